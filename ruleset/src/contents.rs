@@ -21,14 +21,14 @@ use crate::schedule::Clockwork;
 use crate::value::{Names, Value};
 use crate::whitelist;
 
-/// What a version holds.
+/// The decoded contents of a version.
 #[derive(Clone, Debug)]
 pub struct Contents {
     /// Name of the rule set.
     pub ruleset: String,
-    /// Its semantic version.
+    /// The semantic version.
     pub version: String,
-    /// Hash of what games supply: equal hashes mean equal slots.
+    /// Hash of the context schema. Equal hashes mean equal slots.
     pub context_hash: Digest,
     /// Names, types and ranges.
     pub schema: Schema,
@@ -40,37 +40,37 @@ pub struct Contents {
     pub timers: Vec<TimerDef>,
     /// Code, sorted by name.
     pub fragments: Vec<Code>,
-    /// The local image: what an evaluator maps.
+    /// The local image that an evaluator maps into memory.
     pub image: Vec<u8>,
-    /// When it was compiled from sources at hand.
+    /// Source information, if the version was compiled from local sources.
     pub source: Option<Written>,
 }
 
 /// One code fragment.
 #[derive(Clone, Debug)]
 pub struct Code {
-    /// What its bits and slots mean.
+    /// Describes the fragment's input and output slots.
     pub meta: FragmentMeta,
     /// Equal digests mean equal decisions under equal parameters.
     pub digest: Digest,
-    /// The module.
+    /// The WebAssembly module.
     pub wasm: Vec<u8>,
 }
 
-/// What only sources say.
+/// Information that is available only from a version's sources.
 #[derive(Clone, Debug)]
 pub struct Written {
     /// The typed program.
     pub program: Program,
-    /// Its words.
+    /// The source text of the program's declarations.
     pub outline: Outline,
 }
 
 impl Contents {
-    /// Opens a bundle up, checking it as a node does before it activates it (but for signatures).
+    /// Decodes a bundle, with the checks that a node runs before activation, except for signatures.
     ///
     /// # Errors
-    /// What a node would refuse.
+    /// If a node would reject the bundle.
     pub fn of_bundle(
         manifest: &Manifest,
         blobs: &BTreeMap<Digest, Vec<u8>>,
@@ -114,10 +114,10 @@ impl Contents {
         })
     }
 
-    /// The same for a program that was just compiled.
+    /// Like [`Contents::of_bundle`], but keeps the source information of a freshly compiled program.
     ///
     /// # Errors
-    /// As [`Contents::of_bundle`]; a program that the checker made does not fail.
+    /// As for [`Contents::of_bundle`]. A checked program does not fail.
     pub fn of_sources(
         program: Program,
         outline: Outline,
@@ -128,20 +128,20 @@ impl Contents {
         Ok(contents)
     }
 
-    /// A parameter's default as people write it.
+    /// Returns a parameter's default as a typed value.
     #[must_use]
     pub fn param_value(&self, index: usize) -> Option<Value> {
         let param: &ParamMeta = self.schema.params.get(index)?;
         Some(Value::from_raw(param.slot.ty, *self.params.values.get(index)?, self))
     }
 
-    /// What a timer follows; `None` for a schedule that this build cannot read.
+    /// Returns a timer's parsed schedule, or `None` if this build cannot parse it.
     #[must_use]
     pub fn clockwork(&self, timer: &TimerDef) -> Option<Clockwork> {
         Clockwork::new(&self.ruleset, timer).ok()
     }
 
-    /// A trigger or timer as rules name it: `boss_kill`, `timer.night_hunt`.
+    /// Returns the name by which rules refer to a trigger or timer: `boss_kill`, `timer.night_hunt`.
     #[must_use]
     pub fn on_name(&self, on: On) -> String {
         match on {
@@ -156,7 +156,7 @@ impl Contents {
         }
     }
 
-    /// Every rule with the positions of its fragment and of itself, by name.
+    /// Maps each rule's name to its fragment index and its index in that fragment.
     #[must_use]
     pub fn rules(&self) -> BTreeMap<&str, (usize, usize)> {
         let all = self.fragments.iter().enumerate().flat_map(|(fragment, code)| {
@@ -168,7 +168,7 @@ impl Contents {
 }
 
 impl Contents {
-    /// A type without a range, as the language writes it.
+    /// Formats a type, without its range, in rule language syntax.
     pub(crate) fn type_text(&self, ty: Type) -> String {
         match ty {
             Type::Bool => "bool".to_owned(),
@@ -184,7 +184,7 @@ impl Contents {
         }
     }
 
-    /// A type with its range: `int(1, 100)`, `zone`.
+    /// Formats a type with its range: `int(1, 100)`, `zone`.
     pub(crate) fn slot_text(&self, slot: &Slot) -> String {
         let name = self.type_text(slot.ty);
         let bound = |raw| Value::from_raw(slot.ty, raw, self);

@@ -1,4 +1,4 @@
-//! What a rule set costs in the worst case, known before it runs.
+//! Static worst-case cost of a rule set.
 //!
 //! A fragment has no branches and no loops, so its worst case is its only case: the loader's
 //! validation counts exactly the instructions that one evaluation executes. *Operations* are the
@@ -12,43 +12,43 @@ use crate::whitelist;
 /// Bytes that an evaluator keeps for one counter of one player.
 pub const COUNTER_BYTES: u64 = crate::limits::COUNTER_PLAYER_BYTES;
 
-/// What one rule adds to its fragment.
+/// One rule's contribution to the cost of its fragment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleCost {
-    /// Its name.
+    /// The rule's name.
     pub name: String,
-    /// Operators, literals and references.
+    /// Number of operators, literals and references.
     pub operations: u64,
 }
 
-/// What one evaluation of a fragment costs.
+/// The cost of one evaluation of a fragment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FragmentCost {
     /// `<file stem>/<trigger>`.
     pub name: String,
     /// Operations of all rules and of the conditions of loot entries.
     pub operations: u64,
-    /// Instructions that one evaluation executes, always the same number.
+    /// Number of instructions that every evaluation executes.
     pub instructions: u64,
-    /// Bytes of the compiled module.
+    /// Size of the compiled module.
     pub wasm_bytes: u64,
-    /// Rules, the most costly first; equal ones by name.
+    /// Rules by descending cost, then by name.
     pub rules: Vec<RuleCost>,
 }
 
-/// What a rule set costs.
+/// The cost of a rule set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cost {
-    /// Fragments, the most costly first; equal ones by name.
+    /// Fragments by descending cost, then by name.
     pub fragments: Vec<FragmentCost>,
-    /// Bytes per player of all counters.
+    /// Memory per player for all counters.
     pub player_bytes: u64,
     /// Names of the counters.
     pub counters: Vec<String>,
 }
 
 impl Cost {
-    /// The cost of a program. Compiles every fragment: a millisecond for some hundred rules.
+    /// Computes a program's cost. This compiles every fragment, at a few hundred rules per millisecond.
     #[must_use]
     pub fn of(program: &Program) -> Cost {
         let mut fragments: Vec<FragmentCost> =
@@ -60,11 +60,11 @@ impl Cost {
     }
 }
 
-/// The cost of one fragment.
+/// Computes the cost of one fragment.
 #[must_use]
 pub fn fragment(program: &Program, def: &FragmentDef) -> FragmentCost {
     let wasm = emit::encode(program, def);
-    // A module over a limit of the loader has no proof; building it says which limit.
+    // A module that exceeds a loader limit fails validation. The build reports that error.
     let instructions = whitelist::examine(&wasm).map_or(0, |proof| proof.cost);
     let rules = rules(def);
     let masks = def.masks.iter().flat_map(|mask| &mask.entries);
@@ -94,7 +94,7 @@ fn rules(def: &FragmentDef) -> Vec<RuleCost> {
     rules
 }
 
-/// Nodes of an expression. Recursion is bounded by the height that the checker allows.
+/// Counts an expression's nodes. The checker's depth limit bounds the recursion.
 fn operations(expr: &Expr) -> u64 {
     1 + match expr {
         Expr::Const(_)

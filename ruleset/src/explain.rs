@@ -1,8 +1,8 @@
 //! Explains an expression's value: the value and span of each subexpression, and which ones were
 //! decisive.
 //!
-//! This is off the hot path: it evaluates each part by itself on the reference interpreter, from
-//! the table that [`crate::lang::check_with_trace`] keeps beside the program.
+//! This is off the hot path: each subexpression is evaluated separately by the reference interpreter, using
+//! the trace from [`crate::lang::check_with_trace`].
 
 use crate::cases::text;
 use crate::context::ContextView;
@@ -11,30 +11,31 @@ use crate::ir::{Expr, Program};
 use crate::lang::{Part, Shape, Span};
 use crate::meta::FragmentMeta;
 
-/// A part of an expression with its value.
+/// A subexpression and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explained {
-    /// Where it stands.
+    /// The source location.
     pub span: Span,
-    /// What it does with its parts.
+    /// The kind of operator.
     pub shape: Shape,
-    /// Its value in the representation of [`crate::ir`].
+    /// The value in the representation of [`crate::ir`].
     pub raw: i64,
-    /// Its value in the designer's words.
+    /// The value in rule language syntax.
     pub value: String,
-    /// A literal: its text says all.
+    /// Whether this is a literal, whose value needs no explanation.
     pub literal: bool,
-    /// Whether the whole would be another had this been another: the false sides of a false `&&`,
-    /// the true sides of a true `||`, the arm that was chosen and what chose it, and so on inward.
+    /// Whether this subexpression determined the overall result. This applies recursively to the false
+    /// operands of a false `&&`, the true operands of a true `||`, and the condition and selected arm of `?
+    /// :`.
     pub decides: bool,
-    /// Its parts, in order.
+    /// The operands, in order.
     pub parts: Vec<Explained>,
 }
 
 /// Explains an expression for one context.
 ///
 /// # Errors
-/// [`Fault`], which a checked program never has.
+/// [`Fault`], which cannot occur in a checked program.
 pub fn explain(
     program: &Program,
     meta: &FragmentMeta,
@@ -53,7 +54,7 @@ struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// Recursion is bounded by the height of an expression with its conditions put in.
+    /// Recursion is bounded by the expression's depth after inlining named conditions.
     fn part(&self, part: &Part, decides: bool) -> Result<Explained, Fault> {
         let raw = interp::value(&part.ir, self.meta, self.context, self.params)?;
         let mut parts = Vec::with_capacity(part.parts.len());
@@ -61,7 +62,7 @@ impl Explainer<'_> {
         for (index, inner) in part.parts.iter().enumerate() {
             let own = interp::value(&inner.ir, self.meta, self.context, self.params)?;
             let matters = match part.shape {
-                // A false `&&` is false because of its false sides; a true one because of all.
+                // An operand is decisive if its value equals the result.
                 Shape::And | Shape::Or => own == raw,
                 Shape::Choice if index == 0 => {
                     chosen = own != 0;
@@ -85,7 +86,7 @@ impl Explainer<'_> {
 }
 
 impl Explained {
-    /// The smallest parts that decide: comparisons and the like, not what joins them.
+    /// Returns the decisive leaves, such as comparisons, without the logical operators that join them.
     #[must_use]
     pub fn deciding(&self) -> Vec<&Explained> {
         let joins = matches!(self.shape, Shape::And | Shape::Or | Shape::Not | Shape::Condition);

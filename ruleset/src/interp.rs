@@ -10,21 +10,21 @@ use crate::layout::OutShape;
 use crate::meta::FragmentMeta;
 use crate::rng;
 
-/// An evaluation that has no result. The output holds whatever was written before.
+/// A failed evaluation. The output buffer keeps its previous contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// A divisor of zero, or the one quotient that does not fit.
+    /// Division by zero, or `i64::MIN / -1`.
     #[error("division of {dividend} by {divisor} has no result")]
     Division {
-        /// What was divided.
+        /// The left operand.
         dividend: i64,
-        /// By what.
+        /// The right operand.
         divisor: i64,
     },
     /// No fragment has this index.
     #[error("fragment {index} does not exist")]
     NoFragment {
-        /// The index.
+        /// The requested index.
         index: usize,
     },
     /// The output is shorter than the fragment's records.
@@ -32,15 +32,12 @@ pub enum Fault {
     ShortOutput {
         /// Bytes available.
         actual_bytes: usize,
-        /// Bytes written.
+        /// Bytes required.
         needed_bytes: usize,
     },
 }
 
 /// Evaluates one fragment, writing [`OutShape::bytes`] bytes to the front of `out`.
-///
-/// # Errors
-/// See [`Fault`].
 pub fn eval(
     program: &Program,
     fragment: usize,
@@ -112,7 +109,7 @@ pub fn run(
     Ok(slots)
 }
 
-/// The value of one expression of a fragment.
+/// Evaluates one expression of a fragment.
 ///
 /// # Errors
 /// [`Fault::Division`].

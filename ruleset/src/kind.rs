@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// What kind of thing changed, in the order in which a plan lists them.
+/// The kind of a changed item. A plan lists changes in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -26,7 +26,7 @@ pub enum Kind {
     Condition,
     /// A rule.
     Rule,
-    /// The code of one file for one trigger, where no source says more.
+    /// The compiled rules of one file for one trigger. Used when sources are unavailable.
     Fragment,
     /// An event or outcome, by its label.
     Outcome,
@@ -47,7 +47,7 @@ pub enum AnyKind {
 }
 
 impl AnyKind {
-    /// Its name in the language.
+    /// Returns the kind's keyword.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl AnyKind {
 }
 
 impl Kind {
-    /// What rules may declare and refer to by name.
+    /// The kinds that rules can refer to by name.
     pub(crate) const DECLARED: [Kind; 7] = [
         Kind::Parameter,
         Kind::Enum,
@@ -70,7 +70,7 @@ impl Kind {
         Kind::Condition,
     ];
 
-    /// In the words of the language.
+    /// Returns the kind's keyword.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {

@@ -7,7 +7,7 @@ pub mod codegen;
 pub mod contents;
 pub mod cost;
 pub mod data;
-mod drawn;
+mod draw_keys;
 pub mod emit;
 pub mod explain;
 #[cfg(any(test, fuzzing))]

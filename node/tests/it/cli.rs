@@ -486,5 +486,5 @@ fn an_imported_file_is_part_of_the_rule_set_wherever_both_folders_stand() {
     fails(&["check", &hunt], 3, &["C1003", "there is no file ../shared/kill.rules.hcl"]);
     let escaped = main.replace("../shared", "../../etc");
     std::fs::write(Path::new(&hunt).join("main.rules.hcl"), escaped).unwrap();
-    fails(&["check", &hunt], 3, &["C1002", "leaves the folder above"]);
+    fails(&["check", &hunt], 3, &["C1002", "outside the rule set's parent"]);
 }

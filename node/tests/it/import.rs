@@ -204,13 +204,13 @@ fn what_cannot_be_imported_says_why() {
     fs::write(at.join("latin.json"), b"\"\xe9\"").unwrap();
     fs::write(at.join("large.json"), "é".repeat(600_000)).unwrap();
     let cli = cairn().dir(at);
-    cli.fails(3, "import minecraft bad.json", &["bad.json:3:1: a value belongs here, not `}`"]);
+    cli.fails(3, "import minecraft bad.json", &["bad.json:3:1: expected a value, found `}`"]);
     cli.fails(3, "import minecraft latin.json", &["latin.json: byte 1 is not UTF-8"]);
     cli.fails(3, "import minecraft large.json", &["limit 1048576"]);
     cli.fails(2, "import minecraft gone.json", &["cannot read gone.json"]);
     cli.fails(2, "import minecraft empty", &["no *.json file"]);
-    cli.fails(2, "import minecraft data --ruleset Hunt", &["`Hunt` cannot name a rule set"]);
-    cli.fails(2, "import minecraft data --context hunt", &["`hunt` cannot name a context"]);
+    cli.fails(2, "import minecraft data --ruleset Hunt", &["`Hunt` is not a valid rule set"]);
+    cli.fails(2, "import minecraft data --context hunt", &["`hunt` is not a valid context"]);
     cli.fails(3, "import minecraft data data/hunt/loot_table/crypt.json bad.json", &["bad.json:3"]);
     cli.fails(1, "import minecraft data --out bad.json", &["cannot write"]);
     cli.fails(2, "import", &["minecraft"]);

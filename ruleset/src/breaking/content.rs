@@ -7,27 +7,27 @@ use crate::content::{CellType, Content, Table};
 use crate::contents::Contents;
 use crate::kind::{AnyKind, Kind};
 
-/// Removed keys that a finding names, and the characters of each.
+/// Maximum number of removed keys that a finding lists.
 const KEYS_SHOWN: usize = 5;
 const KEY_CHARS_SHOWN: usize = 40;
 
 /// Adds the findings about content to those about rules.
 pub(super) fn compare(
-    (old, was): (&Contents, Content<'_>),
-    (new, is): (&Contents, Content<'_>),
+    (old, old_content): (&Contents, Content<'_>),
+    (new, new_content): (&Contents, Content<'_>),
     found: &mut Vec<Finding<AnyKind>>,
 ) {
     let kind = AnyKind::Rules(Kind::Parameter);
     for before in &old.schema.params {
-        let Some(after) = is.param(&before.name) else { continue };
-        // The comparison of the schemas took it for removed.
+        let Some(after) = new_content.param(&before.name) else { continue };
+        // The schema comparison reported this parameter as removed.
         found.retain(|finding| (finding.kind, &finding.name) != (kind, &before.name));
         let mut subject = Subject { kind, name: before.name.clone(), found };
         param::retyped(&mut subject, &old.slot_text(&before.slot), &after.def().ty.to_string());
     }
-    for before in was.params().map(|param| param.def()) {
+    for before in old_content.params().map(|param| param.def()) {
         let mut subject = Subject { kind, name: before.name.clone(), found };
-        let (a, after) = (&before.ty, is.param(&before.name).map(|param| param.def()));
+        let (a, after) = (&before.ty, new_content.param(&before.name).map(|param| param.def()));
         let Some(after) = after else {
             match new.schema.params.iter().find(|param| param.name == before.name) {
                 Some(to) => param::retyped(&mut subject, &a.to_string(), &new.slot_text(&to.slot)),
@@ -40,12 +40,12 @@ pub(super) fn compare(
         }
         param::compare_units(&mut subject, before.unit.as_deref(), after.unit.as_deref());
     }
-    for before in was.tables() {
+    for before in old_content.tables() {
         let name = &before.def().name;
         let mut subject = Subject { kind: AnyKind::DataTable, name: name.clone(), found };
-        match is.table(name) {
+        match new_content.table(name) {
             Some(after) => table(before, after, &mut subject),
-            None => subject.breaks(
+            None => subject.report(
                 "data-table-removed",
                 format!("the data table {name} is gone"),
                 "games that read it get an error",
@@ -53,8 +53,8 @@ pub(super) fn compare(
             ),
         }
     }
-    for file in was.files().filter(|file| is.file(file.path).is_none()) {
-        Subject { kind: AnyKind::File, name: file.path.to_owned(), found }.breaks(
+    for file in old_content.files().filter(|file| new_content.file(file.path).is_none()) {
+        Subject { kind: AnyKind::File, name: file.path.to_owned(), found }.report(
             "file-removed",
             "the file is gone".to_owned(),
             "programs that open it by its path get an error",
@@ -63,17 +63,17 @@ pub(super) fn compare(
     }
 }
 
-/// Ranges do not count, and the values of an enum are compared with the enum.
+/// Ignores ranges, and enum values, which the enum's own comparison covers.
 fn same_type(a: &CellType, b: &CellType) -> bool {
     (discriminant(&a.kind), a.kind.name(), a.is_list)
         == (discriminant(&b.kind), b.kind.name(), b.is_list)
 }
 
-fn table(was: Table<'_>, is: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
-    for before in &was.def().columns {
+fn table(old: Table<'_>, new: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
+    for before in &old.def().columns {
         let name = &before.name;
-        let Some(after) = is.column(name).map(|at| &is.def().columns[at]) else {
-            subject.breaks(
+        let Some(after) = new.column(name).map(|at| &new.def().columns[at]) else {
+            subject.report(
                 "column-removed",
                 format!("the column {name} is gone"),
                 "games that read it get an error",
@@ -82,7 +82,7 @@ fn table(was: Table<'_>, is: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
             continue;
         };
         if !same_type(&before.ty, &after.ty) {
-            subject.breaks(
+            subject.report(
                 "column-type-changed",
                 format!("the column {name} was {} and is {}", before.ty, after.ty),
                 &format!("games read it as {}", before.ty),
@@ -90,7 +90,7 @@ fn table(was: Table<'_>, is: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
             );
         }
         if after.is_optional && !before.is_optional {
-            subject.breaks(
+            subject.report(
                 "column-optional",
                 format!("the column {name} was required and is optional"),
                 "games read it without checking for an empty cell",
@@ -98,35 +98,35 @@ fn table(was: Table<'_>, is: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
             );
         }
     }
-    let (before, after) = (was.key_column(), is.key_column());
+    let (before, after) = (old.key_column(), new.key_column());
     if before.name != after.name {
-        subject.breaks(
+        subject.report(
             "key-changed",
             format!("the key was {} and is {}", before.name, after.name),
             "games look up rows by the old key",
             "add a table with the new key",
         );
     } else if same_type(&before.ty, &after.ty) {
-        rows(was, is, subject);
+        rows(old, new, subject);
     }
 }
 
 /// One finding covers all removed rows, of which there can be 500,000.
-fn rows(was: Table<'_>, is: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
-    let mut gone = was.rows().map(|row| row.key()).filter(|key| is.row(*key).is_none());
-    let shown = gone.by_ref().take(KEYS_SHOWN);
+fn rows(old: Table<'_>, new: Table<'_>, subject: &mut Subject<'_, AnyKind>) {
+    let mut removed = old.rows().map(|row| row.key()).filter(|key| new.row(*key).is_none());
+    let shown = removed.by_ref().take(KEYS_SHOWN);
     let shown: Vec<String> =
         shown.map(|key| key.to_string().chars().take(KEY_CHARS_SHOWN).collect()).collect();
     let keys = shown.join(", ");
-    let what = match (shown.len(), gone.count()) {
+    let change = match (shown.len(), removed.count()) {
         (0, _) => return,
         (1, _) => format!("the row {keys} is gone"),
         (count, 0) => format!("{count} rows are gone: {keys}"),
         (count, more) => format!("{} rows are gone: {keys} and {more} more", count + more),
     };
-    subject.breaks(
+    subject.report(
         "row-removed",
-        what,
+        change,
         "games that look up a removed key, such as one in a saved game, find no row",
         "keep the row until no game uses its key",
     );

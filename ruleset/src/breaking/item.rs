@@ -10,26 +10,28 @@ use crate::contents::Contents;
 use crate::ir::{EntryDef, Loot, TableDef};
 use crate::kind::Kind;
 
-/// All of an entry but its names.
-type Rest = (u32, (u32, u32), bool, bool);
+/// An entry's weight, count range, and `conditional` and `guaranteed` flags.
+type Attributes = (u32, (u32, u32), bool, bool);
 
 pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
     let (before, after) = (items(&old.tables), items(&new.tables));
-    for was in &old.tables {
-        let Some(is) = new.tables.iter().find(|known| known.name == was.name) else { continue };
-        let mut subject = Subject { kind: Kind::LootTable, name: was.name.clone(), found };
-        let fresh = apart(is, &before);
-        for (rest, gone) in apart(was, &after) {
-            let fresh = fresh.get(&rest).map_or(&[][..], Vec::as_slice);
-            // In declared order. Where their numbers differ, nobody can tell which became which.
-            if gone.len() != fresh.len() {
+    for old_table in &old.tables {
+        let Some(new_table) = new.tables.iter().find(|known| known.name == old_table.name) else {
+            continue;
+        };
+        let mut subject = Subject { kind: Kind::LootTable, name: old_table.name.clone(), found };
+        let added = unmatched_items(new_table, &before);
+        for (key, removed) in unmatched_items(old_table, &after) {
+            let added = added.get(&key).map_or(&[][..], Vec::as_slice);
+            // Pair items in declaration order. If the counts differ, the pairing is ambiguous.
+            if removed.len() != added.len() {
                 continue;
             }
-            for (a, b) in gone.iter().zip(fresh) {
-                subject.breaks(
+            for (a, b) in removed.iter().zip(added) {
+                subject.report(
                     "item-renamed",
-                    format!("what fell as {a} falls as {b}"),
-                    "games get a name that they do not know, and wait for the old one in vain",
+                    format!("the item {a} now drops as {b}"),
+                    "games receive an unknown name instead of the old one",
                     &format!(
                         "keep the item: an entry may have another name, with `item = \"{a}\"`"
                     ),
@@ -50,13 +52,16 @@ fn items(tables: &[TableDef]) -> BTreeSet<&str> {
     tables.iter().flat_map(|table| &table.entries).filter_map(item).collect()
 }
 
-/// Items of a table that are not among the `known`, by what else their entries say.
-fn apart<'a>(table: &'a TableDef, known: &BTreeSet<&str>) -> BTreeMap<Rest, Vec<&'a str>> {
-    let mut found: BTreeMap<Rest, Vec<&str>> = BTreeMap::new();
+/// Groups the table's items that are not in `known` by the attributes of their entries.
+fn unmatched_items<'a>(
+    table: &'a TableDef,
+    known: &BTreeSet<&str>,
+) -> BTreeMap<Attributes, Vec<&'a str>> {
+    let mut found: BTreeMap<Attributes, Vec<&str>> = BTreeMap::new();
     for entry in &table.entries {
         if let Some(item) = item(entry).filter(|item| !known.contains(item)) {
-            let rest = (entry.weight, entry.count, entry.conditional, entry.guaranteed);
-            found.entry(rest).or_default().push(item);
+            let key = (entry.weight, entry.count, entry.conditional, entry.guaranteed);
+            found.entry(key).or_default().push(item);
         }
     }
     found

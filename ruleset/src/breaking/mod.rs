@@ -28,20 +28,20 @@ use crate::image::{Image, ImageError};
 use crate::ir::TriggerDef;
 use crate::kind::{AnyKind, Kind};
 
-/// One thing that breaks somebody.
+/// A breaking change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding<K = Kind> {
-    /// The rule that was broken, a stable word: `field-removed`.
+    /// The stable id of the violated compatibility rule, such as `field-removed`.
     pub rule: &'static str,
-    /// What kind of thing changed.
+    /// The kind of the changed item.
     pub kind: K,
-    /// Its name.
+    /// The name of the changed item.
     pub name: String,
-    /// What changed.
+    /// A description of the change.
     pub what: String,
-    /// Whom it breaks, and how.
+    /// The impact on clients.
     pub why: String,
-    /// How to get there without breaking anybody.
+    /// A backward-compatible alternative.
     pub instead: String,
 }
 
@@ -79,36 +79,36 @@ impl Finding<AnyKind> {
     }
 }
 
-/// Every rule of [`compare`] with what it guards, in alphabetic order: for help and for tests.
+/// The id and guarantee of every rule that [`compare`] checks, in alphabetical order. Used by help and tests.
 pub const RULES: [(&str, &str); 32] = [
-    ("context-lowered", "the version of the context does not fall"),
-    ("context-renamed", "games go on supplying the same context"),
+    ("context-lowered", "the context version does not decrease"),
+    ("context-renamed", "the context keeps its name"),
     ("counter-moved", "a counter keeps its index"),
     ("counter-removed", "a counter stays"),
-    ("counter-trigger-changed", "a counter counts what it counted"),
-    ("counter-window-changed", "a counter looks back as far as it did"),
-    ("dialect-raised", "agents of today can read it"),
+    ("counter-trigger-changed", "a counter keeps its trigger"),
+    ("counter-window-changed", "a counter keeps its window"),
+    ("dialect-raised", "existing agents can read the version"),
     ("enum-removed", "an enum stays"),
     ("enum-value-moved", "a value keeps its index"),
     ("enum-value-removed", "a value stays"),
-    ("field-added", "games know all fields of a trigger"),
+    ("field-added", "a trigger gains no fields"),
     ("field-moved", "a field keeps its slot"),
-    ("field-range-narrowed", "what a game may supply, it may supply later"),
+    ("field-range-narrowed", "a field's range does not shrink"),
     ("field-removed", "a field stays"),
     ("field-type-changed", "a field keeps its type"),
-    ("item-renamed", "what falls keeps its name"),
-    ("loot-removed", "an outcome that rolls loot goes on to"),
-    ("outcome-removed", "a label that was emitted is emitted"),
-    ("param-range-narrowed", "a value that was allowed is allowed"),
+    ("item-renamed", "a dropped item keeps its name"),
+    ("loot-removed", "an outcome that rolled loot still does"),
+    ("outcome-removed", "a label that was emitted still is"),
+    ("param-range-narrowed", "a parameter's range does not shrink"),
     ("param-removed", "a parameter stays"),
     ("param-type-changed", "a parameter keeps its type"),
     ("param-unit-changed", "a parameter keeps its unit"),
-    ("payload-field-optional", "a value that always came always comes"),
-    ("payload-field-removed", "a value that came comes"),
+    ("payload-field-optional", "a required payload value stays required"),
+    ("payload-field-removed", "a payload value stays"),
     ("payload-type-changed", "a value keeps its type"),
-    ("pity-removed", "a pity stays, so that what players have missed is known"),
+    ("pity-removed", "a pity stays, so that players' miss counts remain valid"),
     ("ruleset-renamed", "a rule set keeps its name"),
-    ("table-id-removed", "a loot table that the game calls by an id goes on to have it"),
+    ("table-id-removed", "a loot table keeps its game id"),
     ("timer-moved", "a timer keeps its index"),
     ("timer-removed", "a timer stays"),
     ("trigger-moved", "a trigger keeps its index"),
@@ -123,16 +123,16 @@ pub const CONTENT_RULES: &[(&str, &str)] = &[
     ("data-table-removed", "a data table stays"),
     ("file-removed", "a file stays"),
     ("key-changed", "a data table keeps its key column"),
-    ("row-removed", "a key that had a row has a row"),
+    ("row-removed", "a row stays"),
 ];
 
-/// As [`compare`], including data tables, files, and text and list parameters.
+/// Like [`compare`], but also covers data tables, files, and text and list parameters.
 ///
 /// # Errors
 /// If a [`Contents::image`] is invalid, which its constructors rule out.
 pub fn compare_all(old: &Contents, new: &Contents) -> Result<Vec<Finding<AnyKind>>, ImageError> {
-    let (was, is) = (Image::open(&old.image[..])?, Image::open(&new.image[..])?);
-    Ok(with_content((old, was.content()), (new, is.content())))
+    let (before, after) = (Image::open(&old.image[..])?, Image::open(&new.image[..])?);
+    Ok(with_content((old, before.content()), (new, after.content())))
 }
 
 pub(crate) fn with_content(
@@ -148,8 +148,8 @@ pub(crate) fn with_content(
     sorted(found)
 }
 
-/// What users of `old` lose in `new`, by kind, name and rule. Linear in what both hold. It ignores the
-/// versions' content; see [`compare_all`].
+/// Returns the breaking changes from `old` to `new`, sorted by kind, name and rule. Takes time linear in the
+/// size of both versions. Content is ignored; see [`compare_all`].
 #[must_use]
 pub fn compare(old: &Contents, new: &Contents) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -169,7 +169,7 @@ fn sorted<K: Copy + Ord>(mut found: Vec<Finding<K>>) -> Vec<Finding<K>> {
     found
 }
 
-/// Names one subject and collects what is found about it.
+/// Collects the findings for one item.
 struct Subject<'f, K = Kind> {
     kind: K,
     name: String,
@@ -177,14 +177,14 @@ struct Subject<'f, K = Kind> {
 }
 
 impl<K: Copy> Subject<'_, K> {
-    fn breaks(&mut self, rule: &'static str, what: String, why: &str, instead: &str) {
+    fn report(&mut self, rule: &'static str, change: String, impact: &str, advice: &str) {
         self.found.push(Finding {
             rule,
             kind: self.kind,
             name: self.name.clone(),
-            what,
-            why: why.to_owned(),
-            instead: instead.to_owned(),
+            what: change,
+            why: impact.to_owned(),
+            instead: advice.to_owned(),
         });
     }
 }

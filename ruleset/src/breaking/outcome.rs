@@ -8,14 +8,14 @@ use crate::contents::Contents;
 use crate::ir::Audience;
 use crate::kind::Kind;
 
-/// All that is emitted under one label.
+/// Summary of all outcomes that share a label.
 #[derive(Default)]
 struct Label {
-    /// How many outcomes have it.
+    /// Number of outcomes.
     count: usize,
-    /// How many of them roll loot.
+    /// Number of outcomes that roll loot.
     loot: usize,
-    /// Per value: how many of them have it, and its types.
+    /// For each payload value, the number of outcomes that carry it, and its types.
     values: BTreeMap<String, (usize, BTreeSet<String>)>,
 }
 
@@ -40,57 +40,60 @@ fn labels(contents: &Contents) -> Labels {
 
 pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
     let (before, after) = (labels(old), labels(new));
-    for ((cluster, name), was) in &before {
-        let (verb, who) = match cluster {
+    for ((cluster, name), old_label) in &before {
+        let (verb, clients) = match cluster {
             true => ("broadcast", "consumers of the event"),
             false => ("emit", "games that handle the outcome"),
         };
         let mut subject = Subject { kind: Kind::Outcome, name: format!("{verb} {name}"), found };
-        let Some(is) = after.get(&(*cluster, name.clone())) else {
-            subject.breaks(
+        let Some(new_label) = after.get(&(*cluster, name.clone())) else {
+            subject.report(
                 "outcome-removed",
                 format!("no rule has {verb} \"{name}\" any more"),
-                &format!("{who} wait in vain"),
-                "keep a rule that gives it, or tell them first",
+                &format!("{clients} never receive it"),
+                "keep a rule that produces it, or update those clients first",
             );
             continue;
         };
-        if was.loot == was.count && is.loot < is.count {
-            subject.breaks(
+        if old_label.loot == old_label.count && new_label.loot < new_label.count {
+            subject.report(
                 "loot-removed",
-                "it rolled loot, and does not always now".to_owned(),
-                &format!("{who} expect drops"),
+                "it no longer always rolls loot".to_owned(),
+                &format!("{clients} expect drops"),
                 "use another label for an outcome without loot",
             );
         }
-        for (value, (count, types)) in &was.values {
-            let Some((now, types_now)) = is.values.get(value) else {
-                subject.breaks(
+        for (value, (count, types)) in &old_label.values {
+            let Some((new_count, new_types)) = new_label.values.get(value) else {
+                subject.report(
                     "payload-field-removed",
                     format!("the value {value} is gone"),
-                    &format!("{who} read it"),
+                    &format!("{clients} read it"),
                     "keep it, with a constant if need be",
                 );
                 continue;
             };
-            if *count == was.count && *now < is.count {
-                subject.breaks(
+            if *count == old_label.count && *new_count < new_label.count {
+                subject.report(
                     "payload-field-optional",
-                    format!("the value {value} came always, and now in {now} of {}", is.count),
-                    &format!("{who} read it without asking whether it is there"),
-                    "give it in every outcome of that label, or use another label",
+                    format!(
+                        "the value {value} is now in only {new_count} of {} outcomes",
+                        new_label.count
+                    ),
+                    &format!("{clients} read it without checking that it is present"),
+                    "include it in every outcome of that label, or use another label",
                 );
             }
-            let strange: Vec<&String> = types_now.difference(types).collect();
-            if !strange.is_empty() {
+            let added: Vec<&String> = new_types.difference(types).collect();
+            if !added.is_empty() {
                 let list = |types: Vec<&String>| {
                     types.into_iter().map(String::as_str).collect::<Vec<_>>().join(" or ")
                 };
-                let (a, b) = (list(types.iter().collect()), list(types_now.iter().collect()));
-                subject.breaks(
+                let (a, b) = (list(types.iter().collect()), list(new_types.iter().collect()));
+                subject.report(
                     "payload-type-changed",
                     format!("the value {value} was {a} and is {b}"),
-                    &format!("{who} read it as {a}"),
+                    &format!("{clients} read it as {a}"),
                     "add a value of the new type under another name",
                 );
             }

@@ -6,32 +6,32 @@ use crate::contents::Contents;
 use crate::kind::Kind;
 
 pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
-    for was in &old.schema.params {
-        let mut subject = Subject { kind: Kind::Parameter, name: was.name.clone(), found };
-        let Some(is) = new.schema.params.iter().find(|known| known.name == was.name) else {
+    for before in &old.schema.params {
+        let mut subject = Subject { kind: Kind::Parameter, name: before.name.clone(), found };
+        let Some(after) = new.schema.params.iter().find(|known| known.name == before.name) else {
             removed(&mut subject);
             continue;
         };
-        let (a, b) = (old.slot_text(&was.slot), new.slot_text(&is.slot));
-        // Types of enums are told apart by name, and so are their texts.
-        if std::mem::discriminant(&was.slot.ty) != std::mem::discriminant(&is.slot.ty)
-            || (matches!(was.slot.ty, crate::ir::Type::Enum(_)) && a != b)
+        let (a, b) = (old.slot_text(&before.slot), new.slot_text(&after.slot));
+        // Enum types are identified by name, so compare their text.
+        if std::mem::discriminant(&before.slot.ty) != std::mem::discriminant(&after.slot.ty)
+            || (matches!(before.slot.ty, crate::ir::Type::Enum(_)) && a != b)
         {
             retyped(&mut subject, &a, &b);
-        } else if let Some(lost) = narrowed(&was.slot, &is.slot, new) {
-            subject.breaks(
+        } else if let Some(lost) = narrowed(&before.slot, &after.slot, new) {
+            subject.report(
                 "param-range-narrowed",
                 format!("it was {a} and is {b}"),
                 &format!("an override or a tool that sets {lost} is refused"),
                 "keep the range, and clamp the parameter where it is used",
             );
         }
-        compare_units(&mut subject, was.unit.as_deref(), is.unit.as_deref());
+        compare_units(&mut subject, before.unit.as_deref(), after.unit.as_deref());
     }
 }
 
 pub(super) fn removed(subject: &mut Subject<'_, impl Copy>) {
-    subject.breaks(
+    subject.report(
         "param-removed",
         format!("the parameter {} is gone", subject.name),
         "services that read it get an error",
@@ -39,25 +39,25 @@ pub(super) fn removed(subject: &mut Subject<'_, impl Copy>) {
     );
 }
 
-pub(super) fn retyped(subject: &mut Subject<'_, impl Copy>, was: &str, is: &str) {
-    subject.breaks(
+pub(super) fn retyped(subject: &mut Subject<'_, impl Copy>, before: &str, after: &str) {
+    subject.report(
         "param-type-changed",
-        format!("it was {was} and is {is}"),
-        "services that read it take its value for something else",
+        format!("it was {before} and is {after}"),
+        "services that read it misinterpret its value",
         "add a parameter of the new type",
     );
 }
 
 pub(super) fn compare_units(
     subject: &mut Subject<'_, impl Copy>,
-    was: Option<&str>,
-    is: Option<&str>,
+    before: Option<&str>,
+    after: Option<&str>,
 ) {
-    if let Some(unit) = was.filter(|_| was != is) {
-        subject.breaks(
+    if let Some(unit) = before.filter(|_| before != after) {
+        subject.report(
             "param-unit-changed",
-            format!("it was in {unit} and is in {}", is.unwrap_or("no unit")),
-            "services that read it go on reckoning in the old unit",
+            format!("it was in {unit} and is in {}", after.unwrap_or("no unit")),
+            "services that read it still assume the old unit",
             "add a parameter in the new unit",
         );
     }

@@ -6,14 +6,14 @@ use crate::ir::TableDef;
 use crate::kind::Kind;
 
 pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
-    for was in &old.tables {
-        let is = new.tables.iter().find(|known| known.name == was.name);
-        let mut subject = Subject { kind: Kind::LootTable, name: was.name.clone(), found };
-        for entry in entries(was) {
-            if is.is_some_and(|is| entries(is).any(|known| known == entry)) {
+    for before in &old.tables {
+        let after = new.tables.iter().find(|known| known.name == before.name);
+        let mut subject = Subject { kind: Kind::LootTable, name: before.name.clone(), found };
+        for entry in entries(before) {
+            if after.is_some_and(|after| entries(after).any(|known| known == entry)) {
                 continue;
             }
-            subject.breaks(
+            subject.report(
                 "pity-removed",
                 format!("{entry} has no pity any more"),
                 "hosts keep each player's misses under these names, and requests that state them \

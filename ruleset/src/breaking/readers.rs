@@ -1,4 +1,4 @@
-//! The games that would misread a result or a parameter after a change.
+//! Identifies the games that would misread an outcome or a parameter after a change.
 
 use std::collections::BTreeSet;
 

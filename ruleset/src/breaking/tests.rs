@@ -1,4 +1,4 @@
-//! Every rule, in the direction in which it breaks and in the one in which it does not.
+//! Tests every compatibility rule in both directions.
 
 use super::{RULES, compare, compare_all};
 use crate::contents::Contents;
@@ -65,10 +65,10 @@ rule "drop_too" {
 "#;
 
 #[test]
-fn every_rule_finds_its_break_and_nothing_else() {
-    // What is replaced, by what, what that breaks, what the way back breaks.
+fn each_change_yields_exactly_the_expected_findings() {
+    // (original text, replacement, findings for the change, findings for its reversal)
     let cases: &[(&str, &str, &[&str], &[&str])] = &[
-        // Whoever reads the parameter expects its range, wherever that is.
+        // An override stays within the parameter's range, so it breaks no reader.
         (
             "  range   = [0, 10]\n",
             "  range   = [0, 10]\n  override {\n    zone  = \"eu\"\n    value = 10\n  }\n",
@@ -181,7 +181,7 @@ fn every_rule_finds_its_break_and_nothing_else() {
         ("    bonus = 2.5\n", "", &["payload-field-optional"], &[]),
         ("    table = rare\n    bonus = 2.5", "    bonus = 2.5", &["loot-removed"], &[]),
         ("every = \"2h\"", "every = \"3h\"", &[], &[]),
-        // An item under another name; an entry under another name; an item that comes or goes.
+        // A renamed item, a renamed entry, and added or removed items.
         (
             "entry \"gold\"  { weight = 1 }",
             "entry \"coin\" { weight = 1 }",
@@ -203,10 +203,10 @@ fn every_rule_finds_its_break_and_nothing_else() {
         ),
     ];
     let mut seen: Vec<&str> = Vec::new();
-    for (from, to, forth, back) in cases {
+    for (from, to, forward, reverse) in cases {
         assert_eq!(HEAD.matches(from).count(), 1, "{from}");
         let (old, new) = (contents(HEAD), contents(&HEAD.replace(from, to)));
-        for (a, b, expected) in [(&old, &new, forth), (&new, &old, back)] {
+        for (a, b, expected) in [(&old, &new, forward), (&new, &old, reverse)] {
             let findings = compare(a, b);
             let mut rules: Vec<&str> = findings.iter().map(|finding| finding.rule).collect();
             rules.sort_unstable();
@@ -217,7 +217,7 @@ fn every_rule_finds_its_break_and_nothing_else() {
             }
         }
     }
-    // One trigger that goes altogether, with what hangs on it.
+    // Remove a trigger and every reference to it.
     let without = HEAD
         .replace("trigger \"claim\" { fields = { level = int(1, 100) } }\n", "")
         .replace("on     = claim", "on     = kill")
@@ -236,9 +236,9 @@ fn every_rule_finds_its_break_and_nothing_else() {
     }
 }
 
-/// What `instead` says is done, so it must break nothing itself.
+/// Users follow the advice in `instead`, so it must itself be compatible.
 #[test]
-fn a_trigger_beside_the_old_one_breaks_nothing_and_the_version_excuses_nothing() {
+fn adding_a_field_breaks_despite_a_version_bump_but_appending_a_trigger_does_not() {
     let field = ("zone = zone } }", "zone = zone, party = int(1, 5) } }");
     let raised = HEAD.replace("hunt@1", "hunt@2");
     let found = compare(&contents(HEAD), &contents(&raised.replace(field.0, field.1)));
@@ -246,12 +246,12 @@ fn a_trigger_beside_the_old_one_breaks_nothing_and_the_version_excuses_nothing()
     assert_eq!(found.rule, "field-added");
     assert!(found.why.contains("whatever the version of the context"), "{found:#?}");
     assert!(found.instead.contains("declare another trigger after the old ones"), "{found:#?}");
-    let beside = format!(
+    let appended = format!(
         "{raised}trigger \"kill_by\" {{ fields = {{ level = int(1, 100), zone = zone, party = int(1, 5) }} }}\n\
          rule \"by\" {{\n  on = kill_by\n  emit \"by\" {{}}\n}}\n"
     );
-    assert_eq!(compare(&contents(HEAD), &contents(&beside)), []);
-    // A field at the end is one that is added: where it stands is no way out.
+    assert_eq!(compare(&contents(HEAD), &contents(&appended)), []);
+    // Appending a field also breaks games, so the advice must not suggest it.
     let moved = HEAD
         .replace("{ level = int(1, 100), zone = zone }", "{ zone = zone, level = int(1, 100) }");
     for found in compare(&contents(HEAD), &contents(&moved)) {

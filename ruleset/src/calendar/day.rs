@@ -7,45 +7,45 @@ use crate::ir::INSTANT_MAX;
 use crate::schedule::{Local, Zone};
 use crate::value;
 
-/// A period that cannot be listed.
+/// An invalid period or time zone.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeriodError {
-    /// Not in the IANA database of this build.
+    /// The zone is not in this build's IANA database.
     #[error("time zone `{zone}` is not known")]
     Zone {
-        /// As written.
+        /// The requested zone name.
         zone: String,
     },
-    /// Neither a date nor an instant.
+    /// The input is neither a date nor an instant.
     #[error(
         "`{text}` is neither a date such as 2026-12-01 nor a time such as 2026-12-01T18:00:00Z"
     )]
     Malformed {
-        /// As written.
+        /// The rejected input.
         text: String,
     },
-    /// The years before 1970 and after 9999 have no timers.
+    /// The year is before 1970 or after 9999.
     #[error("`{text}` is outside 1970 to 9999")]
     OutOfRange {
-        /// As written.
+        /// The rejected input.
         text: String,
     },
-    /// The end comes first.
+    /// The period ends before it begins.
     #[error(
         "the period ends at {} and begins at {}, after that",
         value::instant_text(*.to_ms),
         value::instant_text(*.from_ms)
     )]
     Backwards {
-        /// Where it would begin.
+        /// The requested start.
         from_ms: i64,
-        /// Where it would end.
+        /// The requested end.
         to_ms: i64,
     },
-    /// More than ten years.
+    /// The period exceeds ten years.
     #[error("the period has {days} days, limit {}", PERIOD_MS_MAX / 86_400_000)]
     TooLong {
-        /// How many it has.
+        /// The requested length.
         days: i64,
     },
 }
@@ -62,16 +62,16 @@ impl Default for TimeZone {
 }
 
 impl TimeZone {
-    /// By name.
+    /// Looks up a zone by its IANA name.
     ///
     /// # Errors
-    /// `Zone`.
+    /// [`PeriodError::Zone`] if the name is unknown.
     pub fn named(name: &str) -> Result<TimeZone, PeriodError> {
         let clipped = || name.chars().take(64).collect();
         Zone::named(name).map(TimeZone).ok_or_else(|| PeriodError::Zone { zone: clipped() })
     }
 
-    /// The first millisecond that a text means: an instant itself, the start of a date.
+    /// Parses the start of a period. A date yields its first millisecond, and an instant is returned as is.
     ///
     /// # Errors
     /// `Malformed` or `OutOfRange`.
@@ -82,13 +82,13 @@ impl TimeZone {
         }
     }
 
-    /// The last millisecond that a text means: an instant itself, the end of a date.
+    /// Parses the end of a period. A date yields its last millisecond, and an instant is returned as is.
     ///
     /// # Errors
     /// `Malformed` or `OutOfRange`.
     pub fn last(self, text: &str) -> Result<i64, PeriodError> {
         let Some(date) = self.date(text)? else { return instant(text) };
-        // The year 10,000 has no start here: its eve ends with the last instant there is.
+        // The year 10000 is out of range, so 9999-12-31 ends at the maximum instant.
         match date.succ_opt().map(|next| self.start(next, text)) {
             Some(Ok(next)) => Ok(next - 1),
             _ => Ok(INSTANT_MAX),
@@ -103,10 +103,10 @@ impl TimeZone {
         NaiveDate::parse_from_str(text, "%Y-%m-%d").map(Some).map_err(|_| malformed())
     }
 
-    /// Where a date begins: at midnight, or after the gap where a change of offset skips midnight.
+    /// Returns the start of a date: midnight, or the end of the gap if an offset change skips midnight.
     fn start(self, date: NaiveDate, text: &str) -> Result<i64, PeriodError> {
         let midnight = date.and_time(NaiveTime::MIN);
-        // The longest gap is a day that a zone left out when it crossed the date line.
+        // The longest gap is a whole day, skipped when a zone crossed the date line.
         let start = (0..=96).find_map(|quarters| {
             let local = midnight.checked_add_signed(TimeDelta::minutes(15 * quarters))?;
             match self.0.instants(local) {
@@ -118,7 +118,7 @@ impl TimeZone {
         start.filter(|start| (0..=INSTANT_MAX).contains(start)).ok_or_else(out)
     }
 
-    /// A time as people of the zone read it: `Fri 2026-12-04 20:00 +01:00`.
+    /// Formats an instant in local time: `Fri 2026-12-04 20:00 +01:00`.
     #[must_use]
     pub fn text(self, ms: i64) -> String {
         let Some(local) = self.0.local(ms) else { return ms.to_string() };

@@ -7,12 +7,12 @@ use crate::contents::Contents;
 use crate::ir::{Schedule, TimerDef};
 use crate::value::duration_text;
 
-/// Longest line in octets, without its end; RFC 5545, section 3.1.
+/// Maximum line length in octets, excluding CRLF (RFC 5545, section 3.1).
 const LINE_OCTETS_MAX: usize = 75;
 
-/// The document. Equal calendars give equal bytes: `stamp_ms`, the time at which each event says
-/// that it was made, is an argument. Times are UTC, so readers need no zone of ours; fractions of a
-/// second are cut off, which the format does not know.
+/// Renders an iCalendar document. The output is deterministic, with `stamp_ms` as every event's `DTSTAMP`.
+/// Times are in UTC, so readers need no zone definitions, and are truncated to seconds as the format
+/// requires.
 #[must_use]
 pub fn document(contents: &Contents, calendar: &Calendar, stamp_ms: i64) -> String {
     let mut text = String::new();
@@ -23,20 +23,20 @@ pub fn document(contents: &Contents, calendar: &Calendar, stamp_ms: i64) -> Stri
     line(&mut text, "CALSCALE:GREGORIAN");
     for window in &calendar.windows {
         line(&mut text, "BEGIN:VEVENT");
-        // One firing is one event wherever it is listed: a calendar that is imported again updates.
+        // The UID is stable across exports, so reimporting updates events instead of duplicating them.
         let uid = format!("{}-{}.{ruleset}@cairn", window.start_ms, window.timer);
         line(&mut text, &format!("UID:{}", escaped(&uid)));
         line(&mut text, &format!("DTSTAMP:{}", utc(stamp_ms)));
         line(&mut text, &format!("DTSTART:{}", utc(window.start_ms)));
-        // Without an end an event takes no time.
+        // An event without `DTEND` has zero duration.
         if window.end_ms > window.start_ms {
             line(&mut text, &format!("DTEND:{}", utc(window.end_ms)));
         }
         line(&mut text, &format!("SUMMARY:{}", escaped(&window.timer)));
         let timer = contents.timers.iter().find(|timer| timer.name == window.timer);
         if let Some(timer) = timer {
-            let about = format!("Timer of the rule set {ruleset}: {}", schedule(timer));
-            line(&mut text, &format!("DESCRIPTION:{}", escaped(&about)));
+            let description = format!("Timer of the rule set {ruleset}: {}", schedule(timer));
+            line(&mut text, &format!("DESCRIPTION:{}", escaped(&description)));
         }
         line(&mut text, "TRANSP:TRANSPARENT");
         line(&mut text, "END:VEVENT");
@@ -61,21 +61,21 @@ fn utc(ms: i64) -> String {
     at.format("%Y%m%dT%H%M%SZ").to_string()
 }
 
-/// Section 3.3.11.
+/// Escapes a TEXT value (RFC 5545, section 3.3.11).
 fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace(';', "\\;").replace(',', "\\,").replace('\n', "\\n")
 }
 
 /// Writes one line, folded where it is too long, never inside a character.
 fn line(text: &mut String, content: &str) {
-    let mut room = LINE_OCTETS_MAX;
+    let mut remaining = LINE_OCTETS_MAX;
     for c in content.chars() {
-        if c.len_utf8() > room {
+        if c.len_utf8() > remaining {
             text.push_str("\r\n ");
-            room = LINE_OCTETS_MAX - 1;
+            remaining = LINE_OCTETS_MAX - 1;
         }
         text.push(c);
-        room -= c.len_utf8();
+        remaining -= c.len_utf8();
     }
     text.push_str("\r\n");
 }

@@ -1,4 +1,4 @@
-//! When timers are active in a period, and which of them are active together.
+//! Lists the active windows of timers in a period, and their overlaps.
 //!
 //! Windows come from the code that fires the timers, so daylight saving time, exceptions and jitter
 //! are exact. The functions are pure: the period is an argument. Output is bounded: the list for a
@@ -18,57 +18,58 @@ use crate::contents::Contents;
 pub use day::{PeriodError, TimeZone};
 pub use ics::document;
 
-/// Most windows listed of one timer; the rest of its period is left out, and said to be.
+/// Maximum number of windows per timer. Truncation is recorded in [`Calendar::cut`].
 pub const TIMER_WINDOWS_MAX: usize = 1_000;
-/// Most windows listed in all; timers that come after are left out, and said to be.
+/// Maximum total number of windows. Truncated timers are recorded in [`Calendar::cut`].
 pub const WINDOWS_MAX: usize = 10_000;
-/// Most overlaps listed.
+/// Maximum number of overlaps listed.
 pub const OVERLAPS_MAX: usize = 1_000;
-/// Longest period: ten years.
+/// Maximum length of a period: ten years.
 pub const PERIOD_MS_MAX: i64 = 3_660 * 86_400_000;
 
-/// One stretch in which a timer is active, or one instant at which it fires.
+/// An interval in which a timer is active, or an instant at which it fires.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Window {
-    /// When it fires, in milliseconds since the Unix epoch. May lie before the period, when the
-    /// window reaches into it.
+    /// Firing time, in milliseconds since the Unix epoch. Precedes the period if the window is already open
+    /// when the period starts.
     pub start_ms: i64,
-    /// When it ends: the timer's duration later, or when the timer does. Equal to the start for a timer without one.
+    /// The start plus the timer's duration, capped at the end of its schedule. Equals the start if the timer
+    /// has no duration.
     pub end_ms: i64,
-    /// The timer.
+    /// The timer's name.
     pub timer: String,
 }
 
-/// A stretch in which two timers are active at once, or two windows of one timer.
+/// An interval in which two timers, or two windows of one timer, are both active.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Overlap {
-    /// When both are active.
+    /// Inclusive start, in milliseconds since the Unix epoch.
     pub start_ms: i64,
-    /// When one of them no longer is.
+    /// Exclusive end, in milliseconds since the Unix epoch.
     pub end_ms: i64,
-    /// Which, in the order of their names; the same name twice for windows of one timer.
+    /// The timers' names, sorted. They are equal if a timer overlaps itself.
     pub timers: (String, String),
 }
 
-/// What happens in a period.
+/// Timer activity in a period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Calendar {
-    /// By start, then by timer.
+    /// Windows, sorted by start, end and timer.
     pub windows: Vec<Window>,
-    /// By start, then by timers.
+    /// Overlaps, sorted by start, end and timers.
     pub overlaps: Vec<Overlap>,
     /// Timers that are active throughout the period, as far as their windows are listed.
     pub always: Vec<String>,
-    /// Timers of which not every window is listed, with how far the list goes.
+    /// Timers whose list is truncated, each with the start of the first omitted window.
     pub cut: BTreeMap<String, i64>,
     /// Whether there are more overlaps than are listed.
     pub overlaps_cut: bool,
 }
 
-/// Lists a period, both ends included. Cost is that of the windows listed.
+/// Lists timer activity in `from_ms..=to_ms`. The cost is proportional to the number of windows listed.
 ///
 /// # Errors
-/// A period that ends before it begins, or is too long.
+/// If the period ends before it begins, or exceeds [`PERIOD_MS_MAX`].
 pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calendar, PeriodError> {
     if to_ms < from_ms {
         return Err(PeriodError::Backwards { from_ms, to_ms });
@@ -78,36 +79,36 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
     }
     let mut calendar = Calendar::default();
     for timer in &contents.timers {
-        let Some(clockwork) = contents.clockwork(timer) else { continue };
-        let end = |start: i64| clockwork.end_of(start, timer.duration_ms);
-        let runs = |start: &i64| end(*start) > from_ms || *start == from_ms;
-        // Those that began earlier may still be running: back to the first of them.
-        let mut next = clockwork.previous_at_or_before(from_ms).filter(runs);
+        let Some(schedule) = contents.clockwork(timer) else { continue };
+        let end = |start: i64| schedule.end_of(start, timer.duration_ms);
+        let is_open = |start: &i64| end(*start) > from_ms || *start == from_ms;
+        // Windows that began before the period may still be open. Find the earliest.
+        let mut next = schedule.previous_at_or_before(from_ms).filter(is_open);
         for _ in 0..TIMER_WINDOWS_MAX {
-            let before = next.and_then(|start| clockwork.previous_at_or_before(start - 1));
-            let Some(before) = before.filter(runs) else { break };
+            let before = next.and_then(|start| schedule.previous_at_or_before(start - 1));
+            let Some(before) = before.filter(is_open) else { break };
             next = Some(before);
         }
-        next = next.or_else(|| clockwork.next_after(from_ms));
+        next = next.or_else(|| schedule.next_after(from_ms));
         let mut count = 0;
-        // Until when it has been active without a break since the period began.
-        let mut unbroken = from_ms;
+        // End of the timer's continuous activity since the start of the period.
+        let mut active_until = from_ms;
         while let Some(start) = next.filter(|start| *start <= to_ms) {
             if count == TIMER_WINDOWS_MAX || calendar.windows.len() == WINDOWS_MAX {
                 calendar.cut.insert(timer.name.clone(), start);
                 break;
             }
-            if start <= unbroken {
-                unbroken = unbroken.max(end(start));
+            if start <= active_until {
+                active_until = active_until.max(end(start));
             }
             let timer = timer.name.clone();
             calendar.windows.push(Window { start_ms: start, end_ms: end(start), timer });
             count += 1;
-            next = clockwork.next_after(start);
+            next = schedule.next_after(start);
         }
-        // A window ends before the millisecond at which it ends; the period's last one belongs to it.
+        // A window's end is exclusive, whereas the period's is inclusive.
         let listed = calendar.cut.get(&timer.name).map_or(to_ms + 1, |cut| *cut);
-        if count > 0 && timer.duration_ms > 0 && unbroken >= listed {
+        if count > 0 && timer.duration_ms > 0 && active_until >= listed {
             calendar.always.push(timer.name.clone());
         }
     }
@@ -117,10 +118,10 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
     Ok(calendar)
 }
 
-/// Stretches in which two timers are active, or two windows of one timer. For pairs of timers,
-/// windows of one that touch count as one.
+/// Finds the intervals in which two timers, or two windows of one timer, are active. Adjacent overlaps of the
+/// same pair are merged.
 fn overlaps(calendar: &mut Calendar) {
-    // Per timer, the stretch that it is in.
+    // The current active interval of each timer.
     let mut active: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
     let mut found: BTreeMap<(String, String), Vec<(i64, i64)>> = BTreeMap::new();
     let mut count = 0;
@@ -148,13 +149,13 @@ fn overlaps(calendar: &mut Calendar) {
                 }
             }
         }
-        let stretch = active.entry(&window.timer).or_insert((window.start_ms, window.end_ms));
-        stretch.1 = stretch.1.max(window.end_ms);
+        let interval = active.entry(&window.timer).or_insert((window.start_ms, window.end_ms));
+        interval.1 = interval.1.max(window.end_ms);
     }
-    let all = found.into_iter().flat_map(|(timers, stretches)| {
+    let all = found.into_iter().flat_map(|(timers, intervals)| {
         let overlap =
             move |(start_ms, end_ms)| Overlap { start_ms, end_ms, timers: timers.clone() };
-        stretches.into_iter().map(overlap)
+        intervals.into_iter().map(overlap)
     });
     calendar.overlaps = all.collect();
     calendar.overlaps.sort();

@@ -1,4 +1,4 @@
-//! Windows against the clock of real zones, overlaps, and every limit at N and N + 1.
+//! Tests windows in real time zones, overlaps, and every limit at N and N + 1.
 
 use super::*;
 use crate::plan::tests::contents as compiled;
@@ -20,7 +20,7 @@ fn listed(contents: &Contents, from: &str, to: &str, zone: &str) -> Calendar {
 }
 
 #[test]
-fn windows_follow_local_time_across_summer_time() {
+fn windows_follow_local_time_across_dst() {
     let contents = rules(&cron("night", "30 2 * * *", "Europe/Paris", "1h"));
     let zone = TimeZone::named("Europe/Paris").unwrap();
     let starts = |from, to| -> Vec<String> {
@@ -31,7 +31,7 @@ fn windows_follow_local_time_across_summer_time() {
         starts("2026-03-28", "2026-03-30"),
         [
             "Sat 2026-03-28 02:30 +01:00",
-            // 02:30 does not exist: it is as long after the gap.
+            // 02:30 does not exist, so the firing shifts by the length of the gap.
             "Sun 2026-03-29 03:30 +02:00",
             "Mon 2026-03-30 02:30 +02:00",
         ]
@@ -44,12 +44,12 @@ fn windows_follow_local_time_across_summer_time() {
             "Mon 2026-10-26 02:30 +01:00",
         ]
     );
-    // A day of 23 hours begins and ends where its zone says.
+    // Day boundaries follow the zone, so this day has 23 hours.
     let day = (zone.first("2026-03-29").unwrap(), zone.last("2026-03-29").unwrap());
     assert_eq!(day.1 - day.0 + 1, 23 * 3_600_000);
-    // Midnight itself may be missing, and a whole day: Samoa crossed the date line.
-    let beirut = TimeZone::named("Africa/Cairo").unwrap();
-    assert_eq!(beirut.text(beirut.first("2026-04-24").unwrap()), "Fri 2026-04-24 01:00 +03:00");
+    // A zone can skip midnight, or a whole day, as when Samoa crossed the date line.
+    let cairo = TimeZone::named("Africa/Cairo").unwrap();
+    assert_eq!(cairo.text(cairo.first("2026-04-24").unwrap()), "Fri 2026-04-24 01:00 +03:00");
     let apia = TimeZone::named("Pacific/Apia").unwrap();
     assert_eq!(apia.text(apia.first("2011-12-30").unwrap()), "Sat 2011-12-31 00:00 +14:00");
 }
@@ -60,20 +60,20 @@ fn a_window_that_reaches_into_the_period_is_listed() {
     let found = listed(&contents, "2026-12-02T00:30:00Z", "2026-12-02T22:00:00Z", "UTC");
     assert_eq!(found.windows.len(), 1);
     let found = listed(&contents, "2026-12-02T01:00:00Z", "2026-12-02T22:00:00Z", "UTC");
-    assert_eq!(found.windows, [], "it ended with the first millisecond");
-    // Both ends of the period belong to it.
+    assert_eq!(found.windows, [], "the window ends as the period starts");
+    // Both bounds are inclusive.
     let found = listed(&contents, "2026-12-02T23:00:00Z", "2026-12-03T23:00:00Z", "UTC");
     assert_eq!(found.windows.len(), 2);
 }
 
 #[test]
-fn overlaps_are_those_of_the_clock() {
+fn overlaps_are_intersections_of_windows() {
     let timers = cron("a", "0 20 * * FRI", "UTC", "2h")
         + &cron("b", "0 21 * * *", "UTC", "30m")
         + &cron("c", "0 22 * * FRI", "UTC", "1h")
         + "timer \"steady\" {\n  every = \"1h\"\n  duration = \"1h\"\n}\ntimer \"point\" { every = \"1h\" }\n";
     let found = listed(&rules(&timers), "2026-12-04T18:00:00Z", "2026-12-05T00:00:00Z", "UTC");
-    let shown: Vec<String> = found
+    let overlaps: Vec<String> = found
         .overlaps
         .iter()
         .map(|o| {
@@ -81,9 +81,9 @@ fn overlaps_are_those_of_the_clock() {
             format!("{}-{} {} {}", hour(o.start_ms), hour(o.end_ms), o.timers.0, o.timers.1)
         })
         .collect();
-    // What touches (a ends as c begins) does not overlap; one that is always on is one stretch.
+    // Adjacent windows (`a` and `c`) do not overlap. An always-active timer forms a single interval.
     assert_eq!(
-        shown,
+        overlaps,
         ["20:00-22:00 a steady", "21:00-21:30 a b", "21:00-21:30 b steady", "22:00-23:00 c steady",]
     );
 }
@@ -95,28 +95,28 @@ fn windows_of_one_timer_overlap_and_may_cover_everything() {
         + "timer \"steady\" {\n  every = \"1h\"\n  duration = \"1h\"\n}\n\
            timer \"fast\" {\n  every = \"1s\"\n  duration = \"2s\"\n}\n";
     let found = listed(&rules(&timers), "2026-12-01", "2026-12-02", "UTC");
-    let of = |name: &str| -> Vec<String> {
+    let starts = |name: &str| -> Vec<String> {
         let windows = found.windows.iter().filter(|window| window.timer == name);
         windows
             .map(|window| crate::value::instant_text(window.start_ms)[5..13].to_owned())
             .collect()
     };
-    // All that are still running when the period begins, not the last one alone.
-    assert_eq!(of("snow"), ["11-28T19", "11-29T19", "11-30T19", "12-01T19", "12-02T19"]);
-    assert_eq!(of("night"), ["11-30T19", "12-01T19", "12-02T19"]);
-    let twice = |name: &str| {
+    // Every window that is open at the start of the period is listed, not just the latest.
+    assert_eq!(starts("snow"), ["11-28T19", "11-29T19", "11-30T19", "12-01T19", "12-02T19"]);
+    assert_eq!(starts("night"), ["11-30T19", "12-01T19", "12-02T19"]);
+    let self_overlaps = |name: &str| {
         let same = found.overlaps.iter().filter(|o| o.timers.0 == name && o.timers.1 == name);
         same.map(|overlap| (overlap.start_ms, overlap.end_ms)).collect::<Vec<_>>()
     };
     let day = |text| crate::value::parse_instant(text).unwrap();
-    // One stretch, from the second window on until the last but one ends.
-    assert_eq!(twice("snow"), [(day("2026-11-29T19:00:00Z"), day("2026-12-04T19:00:00Z"))]);
-    assert_eq!(twice("night"), []);
-    assert_eq!(twice("steady"), [], "windows that touch do not overlap");
-    // The last is cut off, and covers what is listed of it.
+    // One interval, from the start of the second window to the end of the second to last.
+    assert_eq!(self_overlaps("snow"), [(day("2026-11-29T19:00:00Z"), day("2026-12-04T19:00:00Z"))]);
+    assert_eq!(self_overlaps("night"), []);
+    assert_eq!(self_overlaps("steady"), [], "windows that touch do not overlap");
+    // `fast` is truncated, but is active throughout its listed range.
     assert_eq!(found.always, ["fast", "snow", "steady"]);
     assert!(found.cut.contains_key("fast"));
-    // To the millisecond, at both ends.
+    // Both bounds are exact to the millisecond.
     for (from, to, always) in [
         ("2026-12-01T19:00:00Z", "2026-12-02T18:58:59.999Z", true),
         ("2026-12-01T18:59:59.999Z", "2026-12-02T18:58:59.999Z", false),
@@ -129,11 +129,11 @@ fn windows_of_one_timer_overlap_and_may_cover_everything() {
 }
 
 #[test]
-fn lists_end_at_their_limits_and_say_so() {
+fn lists_are_truncated_and_marked_at_their_limits() {
     let contents = rules("timer \"fast\" { every = \"1s\" }\n");
     let limit = TIMER_WINDOWS_MAX as i64;
-    let whole = calendar(&contents, 1_000, limit * 1_000).unwrap();
-    assert_eq!((whole.windows.len(), whole.cut.len()), (TIMER_WINDOWS_MAX, 0));
+    let complete = calendar(&contents, 1_000, limit * 1_000).unwrap();
+    assert_eq!((complete.windows.len(), complete.cut.len()), (TIMER_WINDOWS_MAX, 0));
     let cut = calendar(&contents, 1_000, (limit + 1) * 1_000).unwrap();
     assert_eq!(cut.windows.len(), TIMER_WINDOWS_MAX);
     assert_eq!(cut.cut.get("fast"), Some(&((limit + 1) * 1_000)));
@@ -156,7 +156,7 @@ fn lists_end_at_their_limits_and_say_so() {
 }
 
 #[test]
-fn ends_of_a_period_are_read_or_refused() {
+fn period_bounds_are_validated() {
     let zone = TimeZone::named("UTC").unwrap();
     assert_eq!(zone.first("1970-01-01"), Ok(0));
     assert_eq!(zone.last("9999-12-31"), Ok(crate::ir::INSTANT_MAX));

@@ -1,12 +1,11 @@
-//! Which clauses the tests have exercised: each condition, each side of `&&` and `||` and each arm
-//! of `? :`, seen both ways.
+//! Condition coverage: tracks whether tests make each `when`, each operand of `&&` and `||`, and each
+//! condition of `? :` both true and false.
 //!
-//! A condition counts once for each rule that uses it, because each rule is a reason of its own to
-//! test it.
+//! A shared condition counts once per rule that uses it, because each rule needs its own test.
 
 use std::collections::BTreeMap;
 
-use super::decide::{context, params};
+use super::decision::{context, params};
 use super::{Case, RuleAt};
 use crate::context::ContextView;
 use crate::interp::{self, Fault};
@@ -14,44 +13,44 @@ use crate::ir::{Expr, Program};
 use crate::lang::{Clause, Owner, Part, Shape, Span, Trace};
 use crate::meta::FragmentMeta;
 
-/// What a clause is to the expression around it.
+/// The role of a clause in its enclosing expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The whole of a `when`.
+    /// An entire `when` condition.
     Whole,
-    /// A side of `&&` or `||`.
+    /// An operand of `&&` or `||`.
     Side,
-    /// What chooses between the arms of `? :`.
+    /// The condition of `? :`.
     Choice,
 }
 
-/// One clause of one rule or entry.
+/// Coverage counts for one clause of a rule or loot entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clausal {
-    /// Whose it is: a rule, or `table.entry`.
+    /// The rule's name, or `table.entry`.
     pub owner: String,
-    /// What it is there.
+    /// The clause's role in its expression.
     pub kind: Kind,
-    /// Where it stands.
+    /// The source location.
     pub span: Span,
-    /// Cases in which it was true.
+    /// Number of cases in which the clause was true.
     pub trues: u64,
-    /// Cases in which it was false.
+    /// Number of cases in which the clause was false.
     pub falses: u64,
     ir: Expr,
 }
 
-/// What all cases together have exercised.
+/// Coverage accumulated over all test cases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// In order of owners, then of places.
+    /// The clauses, ordered by owner, then by source position.
     pub clauses: Vec<Clausal>,
-    /// Clauses to look at, by fragment.
+    /// Indexes into `clauses`, by fragment.
     by_fragment: BTreeMap<usize, Vec<usize>>,
 }
 
 impl Coverage {
-    /// Nothing seen yet.
+    /// Collects the program's clauses, with all counts at zero.
     #[must_use]
     pub fn new(program: &Program, trace: &Trace) -> Coverage {
         let mut rules: BTreeMap<&str, RuleAt> = BTreeMap::new();
@@ -68,7 +67,7 @@ impl Coverage {
                     rules.get(name.as_str()).map(|at| at.fragment).into_iter().collect(),
                 ),
                 Owner::Entry(table, entry) => {
-                    (format!("{table}.{entry}"), rolling(program, clause, table))
+                    (format!("{table}.{entry}"), table_fragments(program, clause, table))
                 }
             };
             coverage.add(&clause.root, &owner, clause.what == "when", &fragments);
@@ -76,25 +75,27 @@ impl Coverage {
         coverage
     }
 
-    fn add(&mut self, part: &Part, owner: &str, whole: bool, fragments: &Vec<usize>) {
-        if whole {
-            self.point(part, owner, Kind::Whole, fragments);
+    fn add(&mut self, part: &Part, owner: &str, is_root: bool, fragments: &Vec<usize>) {
+        if is_root {
+            self.add_point(part, owner, Kind::Whole, fragments);
         }
         for (index, inner) in part.parts.iter().enumerate() {
             match part.shape {
-                // A chain `a && b && c` has three sides, not four.
+                // `a && b && c` has three operands; the inner `a && b` does not count.
                 Shape::And | Shape::Or if inner.shape != part.shape => {
-                    self.point(inner, owner, Kind::Side, fragments);
+                    self.add_point(inner, owner, Kind::Side, fragments);
                 }
-                Shape::Choice if index == 0 => self.point(inner, owner, Kind::Choice, fragments),
+                Shape::Choice if index == 0 => {
+                    self.add_point(inner, owner, Kind::Choice, fragments)
+                }
                 _ => {}
             }
             self.add(inner, owner, false, fragments);
         }
     }
 
-    fn point(&mut self, part: &Part, owner: &str, kind: Kind, fragments: &Vec<usize>) {
-        // What the compiler proved to be constant cannot be seen both ways.
+    fn add_point(&mut self, part: &Part, owner: &str, kind: Kind, fragments: &Vec<usize>) {
+        // A constant clause can never be both true and false.
         if matches!(part.ir, Expr::Const(_)) {
             return;
         }
@@ -117,7 +118,7 @@ impl Coverage {
     /// Evaluates every clause for one case.
     ///
     /// # Errors
-    /// [`Fault`], which a checked program never has.
+    /// [`Fault`], which cannot occur in a checked program.
     pub fn see(&mut self, program: &Program, case: &Case) -> Result<(), Fault> {
         let (bytes, page) = (context(program, case), params(program, case));
         for (fragment, points) in &self.by_fragment {
@@ -137,7 +138,7 @@ impl Coverage {
         Ok(())
     }
 
-    /// Ways that were seen, and ways that there are: two for each clause.
+    /// Returns the numbers of covered and total branches. Each clause has two.
     #[must_use]
     pub fn seen(&self) -> (usize, usize) {
         let seen =
@@ -146,9 +147,9 @@ impl Coverage {
     }
 }
 
-/// The fragments on a clause's trigger in which a table is rolled with conditions. One is enough:
-/// they see the same.
-fn rolling(program: &Program, clause: &Clause, table: &str) -> Vec<usize> {
+/// Returns the first fragment on the clause's trigger that evaluates the conditions of `table`. One suffices,
+/// because they all get the same input.
+fn table_fragments(program: &Program, clause: &Clause, table: &str) -> Vec<usize> {
     let rolls = |fragment: &crate::ir::FragmentDef| {
         fragment.on == clause.on
             && fragment.masks.iter().any(|mask| {

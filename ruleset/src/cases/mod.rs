@@ -1,4 +1,4 @@
-//! Tests of a rule set: what is given, what is expected, and what differed.
+//! Runs a rule set's test cases and compares the results with their expectations.
 //!
 //! A `test` block of the sources becomes one [`Case`] for each row of its table (or one, without a
 //! table); names are resolved and values are in range by then, see
@@ -6,14 +6,14 @@
 //! [`judge()`] compares any back end's result with the expectation. Nothing here reads a clock: a
 //! test without `now` runs at the Unix epoch.
 
+mod compare;
 mod coverage;
-mod decide;
-mod judge;
+mod decision;
 
+pub(crate) use compare::text;
+pub use compare::{Difference, judge, judge_while, left_out, unsaid};
 pub use coverage::{Clausal, Coverage, Kind};
-pub use decide::{Decision, Fell, Item, context, interpret, params};
-pub(crate) use judge::text;
-pub use judge::{Difference, judge, judge_while, left_out, unsaid};
+pub use decision::{Decision, Fell, Item, context, interpret, params};
 
 pub use crate::lang::cases::{
     CASE_COUNT_MAX, CASES_READ_MAX, CASES_SIZE_MAX, Case, EXPECT_COUNT_MAX, Expect, Given, Meant,

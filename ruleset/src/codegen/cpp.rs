@@ -1,13 +1,13 @@
 //! C++17: one header, no dependency but the standard library.
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, pascal, snake, snake_setter};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
-use super::text::{each, only, strings};
+use super::text::{each, only_if, strings};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
-/// Keywords, our own names, and the lower-case macros of common compilers and platforms.
+/// Keywords, names used by the generated code, and the lowercase macros of common compilers and platforms.
 pub(super) const KEYWORDS: &str = "\
     alignas alignof and and_eq asm auto bitand bitor bool break case catch char char8_t char16_t \
     char32_t class compl concept const consteval constexpr constinit const_cast continue \
@@ -19,34 +19,34 @@ pub(super) const KEYWORDS: &str = "\
     unsigned using virtual void volatile wchar_t while xor xor_eq std decode assert errno far \
     huge i386 interface linux major makedev max min minor near small stderr stdin stdout unix";
 
-pub(super) const SPELLING: Spelling = Spelling {
+pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
     flag: "bool",
     number: "std::int64_t",
-    // The least number has no literal of its own.
+    // The minimum value cannot be written as a literal.
     literal: |value| {
         if value == i64::MIN { "INT64_MIN".to_owned() } else { format!("INT64_C({value})") }
     },
     setter: snake_setter,
     member: snake,
-    // Names of our own, and the template parameters that would hide a type.
-    not_types: &[KEYWORDS, "Params Read ValuesByName param_names typed_params"],
-    // Parameters and locals of our own would shadow a method.
-    not_params: &[KEYWORDS, "read read_ raw"],
-    not_values: &[KEYWORDS, "label"],
+    // Generated names, and template parameters that would shadow a type.
+    reserved_types: &[KEYWORDS, "Params Read ValuesByName param_names typed_params"],
+    // Generated parameters and locals would shadow a method.
+    reserved_params: &[KEYWORDS, "read read_ raw"],
+    reserved_values: &[KEYWORDS, "label"],
     members_hide_type: false,
     head,
     enumeration,
     context,
     params,
     outcome,
-    content: content::cpp::SPELLING,
+    content: content::cpp::BACKEND,
     foot: "\n\n}",
 };
 
 fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> String {
-    let sdk = only(*has_content, "\n#include \"cairn.hpp\"\n");
-    // Inside `cairn`, for a rule set may be called like a function of the C library.
+    let sdk = only_if(*has_content, "\n#include \"cairn.hpp\"\n");
+    // Nested in `cairn`, because a rule set may share its name with a C library function.
     let namespace = Scope::new(KEYWORDS).take(snake(ruleset));
     format!(
         r#"{banner}
@@ -167,7 +167,7 @@ fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
     )
 }
 
-/// A statement that gives a raw value its type.
+/// Returns a statement that converts a raw value to its type.
 fn decoded(Value { kind, ty, .. }: &Value, raw: &str) -> String {
     match kind {
         Kind::Flag => format!("return {raw} != 0;"),
@@ -216,10 +216,10 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
     let members = each(values, |Value { name, ident, ty, doc, .. }| {
         format!("/// `{name}`: {doc}.\nstd::optional<{ty}> {ident};")
     });
-    let unused = only(values.is_empty(), "static_cast<void>(values);");
+    let unused = only_if(values.is_empty(), "static_cast<void>(values);");
     let reads = each(values, |value| {
         let (Value { quoted, ident, ty, optional, .. }, decoded) = (value, decoded(value, "raw"));
-        let check = only(!optional, &format!("if (!decoded.{ident}) return std::nullopt;"));
+        let check = only_if(!optional, &format!("if (!decoded.{ident}) return std::nullopt;"));
         format!(
             "if (const auto found = values.find({quoted}); found != values.end()) {{
                 decoded.{ident} = [](std::int64_t raw) -> std::optional<{ty}> {{ {decoded} }}(found->second);

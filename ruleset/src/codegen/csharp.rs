@@ -1,25 +1,25 @@
 //! C# 7.2, .NET Standard 2.1: no dependency.
 //!
-//! No nullable annotations: they would ask for C# 8, and generated files are outside the nullable
-//! context anyway unless they say otherwise.
+//! The output has no nullable annotations: they require C# 8, and generated files are outside the nullable
+//! context by default.
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, pascal, pascal_setter};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
-use super::text::{comment, each, only, strings};
+use super::text::{comment, each, only_if, strings};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
-/// What the file names without a path: a type of the rule set called like it would hide it.
+/// Names that the file uses unqualified, which a rule set's type must not shadow.
 const TYPES: &str = "\
     Schema Params ReadParam Cairn Generated System Math BinaryPrimitives IReadOnlyList \
     IReadOnlyDictionary";
 
-/// What every class inherits: a member called like it would hide it.
+/// The members of `Object`, which a generated member must not hide.
 pub(super) const INHERITED: &str =
     "Equals Finalize GetHashCode GetType MemberwiseClone ReferenceEquals ToString";
 
-pub(super) const SPELLING: Spelling = Spelling {
+pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
     flag: "bool",
     number: "long",
@@ -28,16 +28,16 @@ pub(super) const SPELLING: Spelling = Spelling {
     },
     setter: pascal_setter,
     member: pascal,
-    not_types: &[TYPES],
-    not_params: &[INHERITED, "Params Names TypedNames"],
-    not_values: &[INHERITED, "Label TryDecode"],
+    reserved_types: &[TYPES],
+    reserved_params: &[INHERITED, "Params Names TypedNames"],
+    reserved_values: &[INHERITED, "Label TryDecode"],
     members_hide_type: true,
     head,
     enumeration,
     context,
     params,
     outcome,
-    content: content::csharp::SPELLING,
+    content: content::csharp::BACKEND,
     foot: "\n}",
 };
 
@@ -89,11 +89,11 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, made_for, .. } = def;
     let guard = each(&def.guard, |(at, word)| format!("Put({at}, {word:#x}UL);"));
-    let set = only(!def.fields.is_empty(), "private ulong set;");
+    let set = only_if(!def.fields.is_empty(), "private ulong set;");
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let setters = setters.concat();
-    let whole = match def.all_set {
+    let result = match def.all_set {
         0 => "bytes",
         all => &format!("set == {all}UL ? bytes : null"),
     };
@@ -127,7 +127,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
             /// <summary>The bytes, once every field is set; else null.</summary>
             public byte[] Bytes()
             {{
-                return {whole};
+                return {result};
             }}
             private void Put(int at, ulong value)
             {{
@@ -140,7 +140,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
 fn field(Field { value, min, max, offset, .. }: &Field) -> String {
     let Value { name, ident, index, kind, ty, doc, .. } = value;
     let check = format!("if ((long)value < {min} || (long)value > {max}) return false;");
-    let check = only(*kind != Kind::Flag, &check);
+    let check = only_if(*kind != Kind::Flag, &check);
     let raw = if *kind == Kind::Flag { "value ? 1UL : 0UL" } else { "unchecked((ulong)value)" };
     format!(
         "/// <summary>{name}: {doc}. False, and nothing set, outside that.</summary>
@@ -171,7 +171,7 @@ fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
     )
 }
 
-/// `raw` as a nullable value of the type.
+/// Returns an expression that converts `raw` to the value's nullable type.
 fn decoded(Value { kind, ty, .. }: &Value) -> String {
     match kind {
         Kind::Flag => "(bool?)(raw != 0)".to_owned(),
@@ -220,10 +220,10 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
             "/// <summary>{name}: {doc}.</summary>\npublic {ty}? {ident} {{ get; private set; }}"
         )
     });
-    let raw = only(!values.is_empty(), "long raw;");
+    let raw = only_if(!values.is_empty(), "long raw;");
     let reads = each(values, |value| {
         let (Value { quoted, ident, optional, .. }, decoded) = (value, decoded(value));
-        let check = only(!optional, &format!("if (decoded.{ident} == null) return null;"));
+        let check = only_if(!optional, &format!("if (decoded.{ident} == null) return null;"));
         format!("if (values.TryGetValue({quoted}, out raw)) decoded.{ident} = {decoded};{check}")
     });
     format!(

@@ -1,7 +1,7 @@
 //! Java 22: one public class with nested types, on top of the Java SDK.
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::names::{Scope, camel, pascal, upper};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{each, quoted};
 use super::{content, walk};
 use crate::contents::Contents;
@@ -23,31 +23,31 @@ const TYPES: &str = "\
     Schema Params Boolean Long String List Optional OptionalLong cairn java permits record sealed \
     var yield";
 
-const SPELLING: Spelling = Spelling {
+const BACKEND: Backend = Backend {
     indent: "    ",
     flag: "boolean",
     number: "long",
     literal: |value| format!("{value}L"),
     setter: |verb, name| format!("{verb}{}", pascal(name)),
     member: camel,
-    not_types: &[TYPES],
-    not_params: &[KEYWORDS, INHERITED],
-    not_values: &[KEYWORDS, INHERITED],
+    reserved_types: &[TYPES],
+    reserved_params: &[KEYWORDS, INHERITED],
+    reserved_values: &[KEYWORDS, INHERITED],
     members_hide_type: false,
     head,
     enumeration,
     context,
     params,
     outcome,
-    content: content::java::SPELLING,
+    content: content::java::BACKEND,
     foot: "\n}",
 };
 
 /// A package or class name that would not compile.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} cannot be the name of the generated Java {what}")]
+#[error("{name:?} cannot be the name of the generated Java {kind}")]
 pub struct JavaNameError {
-    what: &'static str,
+    kind: &'static str,
     name: String,
 }
 
@@ -63,14 +63,14 @@ pub fn java(
 ) -> Result<String, JavaNameError> {
     let package = package.unwrap_or("cairn.generated");
     if !package.split('.').all(|part| is_identifier(part, &[KEYWORDS])) {
-        return Err(JavaNameError { what: "package", name: package.to_owned() });
+        return Err(JavaNameError { kind: "package", name: package.to_owned() });
     }
     let default = || Scope::new(TYPES).take(pascal(&contents.schema.ruleset));
     let class = class.map_or_else(default, str::to_owned);
     if !is_identifier(&class, &[KEYWORDS, TYPES]) {
-        return Err(JavaNameError { what: "class", name: class });
+        return Err(JavaNameError { kind: "class", name: class });
     }
-    Ok(walk::file_in(contents, &SPELLING, package, &class))
+    Ok(walk::file_in(contents, &BACKEND, package, &class))
 }
 
 fn is_identifier(name: &str, reserved: &[&str]) -> bool {

@@ -1,10 +1,10 @@
 //! Generates typed source code for games from a rule set: enums, a fixed-layout context per
 //! trigger, parameters by index, outcomes and events.
 //!
-//! The layout is the one that fragments read, see [`crate::layout`]: what a generated context
-//! writes can be handed to the SDK as it is. Every file carries the schema's hash in its header and
-//! as a constant; a game compares it with that of the version it loads (see
-//! [`crate::schema_hash`]), and regenerates when they differ. Equal schemas give equal bytes.
+//! Contexts use the layout that fragments read (see [`crate::layout`]), so their bytes can be passed straight
+//! to the SDK. Every file carries the schema hash in its header and as a constant. A game compares it with
+//! the loaded version's (see [`crate::schema_hash`]), and regenerates when they differ. Equal schemas produce
+//! identical output.
 //!
 //! A context ends with a [`cairn_bundle::guard`], so it fails on a version whose outcomes or enums it would
 //! misread. A [`cairn_bundle::typed_name`] does the same for a parameter.
@@ -12,6 +12,7 @@
 //! Data tables and text and list parameters are not part of that hash. Their generated types call the
 //! language's SDK, and check names and types against each version that they read.
 
+mod backend;
 mod content;
 mod cpp;
 mod csharp;
@@ -19,7 +20,6 @@ mod go;
 mod java;
 mod names;
 mod rust;
-mod spelling;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -46,17 +46,17 @@ pub enum Language {
     Cpp,
 }
 
-/// One source file.
+/// Generates one source file in `language`.
 #[must_use]
 pub fn generate(contents: &Contents, language: Language) -> String {
-    let spelling = match language {
-        Language::Rust => &rust::SPELLING,
-        Language::TypeScript => &ts::SPELLING,
-        Language::Go => &go::SPELLING,
-        Language::CSharp => &csharp::SPELLING,
-        Language::Cpp => &cpp::SPELLING,
+    let backend = match language {
+        Language::Rust => &rust::BACKEND,
+        Language::TypeScript => &ts::BACKEND,
+        Language::Go => &go::BACKEND,
+        Language::CSharp => &csharp::BACKEND,
+        Language::Cpp => &cpp::BACKEND,
     };
-    walk::file(contents, spelling)
+    walk::file(contents, backend)
 }
 
 /// A Rust module `data` for `include!`, with the enums, the row types, and the text and list parameters. It
@@ -65,6 +65,6 @@ pub fn generate(contents: &Contents, language: Language) -> String {
 pub fn rust_data(contents: &Contents) -> Option<String> {
     let head =
         "/// Data tables, and text and list parameters.\n#[allow(dead_code)]\npub mod data {";
-    let body = walk::content_only(contents, &rust::SPELLING)?;
-    Some(text::indented(&format!("{head}\n{body}\n}}"), rust::SPELLING.indent))
+    let body = walk::content_only(contents, &rust::BACKEND)?;
+    Some(text::indented(&format!("{head}\n{body}\n}}"), rust::BACKEND.indent))
 }

@@ -1,14 +1,14 @@
-//! Names of a rule set as identifiers of a programming language.
+//! Converts rule set names to identifiers of a target language.
 
 use std::collections::BTreeSet;
 
-/// Words of a name: `dragon.spawn` and `dragon_spawn` have two.
+/// Splits a name into words: `dragon.spawn` and `dragon_spawn` each have two.
 fn words(name: &str) -> Vec<String> {
     let parts = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|part| !part.is_empty());
     parts.map(str::to_owned).collect()
 }
 
-/// An identifier cannot begin with a digit, nor be empty.
+/// Adds a prefix if the name is empty or starts with a digit.
 fn safe(name: String) -> String {
     match name.chars().next() {
         Some(first) if !first.is_ascii_digit() => name,
@@ -16,14 +16,14 @@ fn safe(name: String) -> String {
     }
 }
 
-fn capital(word: &str) -> String {
+fn capitalize(word: &str) -> String {
     let mut chars = word.chars();
     chars.next().map_or_else(String::new, |c| c.to_ascii_uppercase().to_string() + chars.as_str())
 }
 
 /// `BossKill`.
 pub(super) fn pascal(name: &str) -> String {
-    safe(words(name).iter().map(|word| capital(word)).collect())
+    safe(words(name).iter().map(|word| capitalize(word)).collect())
 }
 
 /// `boss_kill`.
@@ -50,46 +50,46 @@ pub(super) fn snake_setter(verb: &str, name: &str) -> String {
 
 /// `SetBossKill`.
 pub(super) fn pascal_setter(verb: &str, name: &str) -> String {
-    capital(verb) + &pascal(name)
+    capitalize(verb) + &pascal(name)
 }
 
-/// Identifiers of one scope: each is given out once.
+/// Allocates unique identifiers within one scope.
 pub(super) struct Scope {
     taken: BTreeSet<String>,
 }
 
 impl Scope {
-    /// A scope in which the words of `reserved` (keywords, names of our own) are taken.
+    /// Creates a scope in which the whitespace-separated words of `reserved` are unavailable.
     pub(super) fn new(reserved: &str) -> Scope {
         Scope { taken: reserved.split_whitespace().map(str::to_owned).collect() }
     }
 
-    /// The same for several lists of words.
+    /// Like [`Scope::new`], for several lists of words.
     pub(super) fn of(reserved: &[&str]) -> Scope {
         Scope::new(&reserved.join(" "))
     }
 
-    /// The same with more words.
+    /// Reserves more words.
     pub(super) fn with(mut self, reserved: &str) -> Scope {
         self.taken.extend(reserved.split_whitespace().map(str::to_owned));
         self
     }
 
-    /// The identifier itself, or with the first of `_`, `_2`, `_3`… that makes it free.
-    pub(super) fn take(&mut self, wanted: String) -> String {
-        let mut name = wanted.clone();
+    /// Allocates `base`, adding the first free suffix of `_`, `_2`, `_3`… if it is taken.
+    pub(super) fn take(&mut self, base: String) -> String {
+        let mut name = base.clone();
         let mut number = 1;
         while !self.taken.insert(name.clone()) {
             name = match number {
-                1 => format!("{wanted}_"),
-                n => format!("{wanted}_{n}"),
+                1 => format!("{base}_"),
+                n => format!("{base}_{n}"),
             };
             number += 1;
         }
         name
     }
 
-    /// Identifiers of a list, in order.
+    /// Allocates an identifier for each name, in order.
     pub(super) fn all<'n>(
         &mut self,
         names: impl IntoIterator<Item = &'n str>,
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_become_identifiers_and_stay_apart() {
+    fn names_become_unique_identifiers() {
         assert_eq!(pascal("dragon.spawn"), "DragonSpawn");
         assert_eq!(snake("dragon.spawn"), "dragon_spawn");
         assert_eq!(camel("boss_kill"), "bossKill");

@@ -1,8 +1,8 @@
 //! Rust: `no_std`, no allocation, no dependency.
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, pascal, snake, snake_setter, upper};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{comment, each, quoted};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
@@ -13,26 +13,26 @@ pub(super) const KEYWORDS: &str = "\
     self Self static struct super trait true try type typeof unsafe unsized use virtual where \
     while yield union";
 
-/// What the file names without a path: a type of the rule set called like it would hide it.
+/// Names that the file uses unqualified, which a rule set's type must not shadow.
 const PRELUDE: &str = "OutOfRange Params Option Some None Result Ok Err Default Fn IntoIterator R";
 
-pub(super) const SPELLING: Spelling = Spelling {
+pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
     flag: "bool",
     number: "i64",
     literal: |value| if value == i64::MIN { "i64::MIN".to_owned() } else { value.to_string() },
     setter: snake_setter,
     member: snake,
-    not_types: &[KEYWORDS, PRELUDE],
-    not_params: &[KEYWORDS],
-    not_values: &[KEYWORDS],
+    reserved_types: &[KEYWORDS, PRELUDE],
+    reserved_params: &[KEYWORDS],
+    reserved_values: &[KEYWORDS],
     members_hide_type: false,
     head,
     enumeration,
     context,
     params,
     outcome,
-    content: content::rust::SPELLING,
+    content: content::rust::BACKEND,
     foot: "",
 };
 
@@ -172,13 +172,13 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
             return Err(OutOfRange {{ name: {quoted}, value, min: {min}, max: {max} }});
         }}"
     );
-    let (gives, check, end) = match value.kind {
+    let (return_ty, check, end) = match value.kind {
         Kind::Number => ("Result<&mut Self, OutOfRange>", check.as_str(), "Ok(self)"),
         Kind::Flag | Kind::Enum(_) => ("&mut Self", "", "self"),
     };
     format!(
         "/// `{name}`: {doc}.
-        pub fn {ident}(&mut self, value: {ty}) -> {gives} {{{check}
+        pub fn {ident}(&mut self, value: {ty}) -> {return_ty} {{{check}
             self.put({offset}, value as u64);
             self.set |= 1 << {index};
             {end}
@@ -276,7 +276,7 @@ fn decode(values: &[Value]) -> String {
     });
     let required = values.iter().filter(|value| !value.optional);
     let required: Vec<_> = required.map(|one| format!("decoded.{}.is_some()", one.ident)).collect();
-    let whole = match required.is_empty() {
+    let result = match required.is_empty() {
         true => "Some(decoded)".to_owned(),
         false => format!("({}).then_some(decoded)", required.join(" && ")),
     };
@@ -287,6 +287,6 @@ fn decode(values: &[Value]) -> String {
                 _ => {{}}
             }}
         }}
-        {whole}"
+        {result}"
     )
 }

@@ -80,18 +80,18 @@ const ALL: [(Language, &str); 5] = [
 ];
 
 #[test]
-fn golden_files_are_what_is_generated() {
+fn generated_code_matches_golden_files() {
     for (language, suffix) in ALL {
-        let made = generate(&contents(), language);
-        assert_eq!(made, generate(&contents(), language), "{suffix}");
+        let code = generate(&contents(), language);
+        assert_eq!(code, generate(&contents(), language), "{suffix}");
         insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
-            insta::assert_snapshot!(format!("codegen_{suffix}"), made);
+            insta::assert_snapshot!(format!("codegen_{suffix}"), code);
         });
     }
 }
 
 #[test]
-fn the_hash_follows_names_and_types_and_nothing_else() {
+fn schema_hash_depends_only_on_names_and_types() {
     let hash = |text: &str| schema_hash(&plan_tests::contents(text, false));
     let base = hash(RULES);
     for (from, to, same) in [

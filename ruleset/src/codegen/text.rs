@@ -1,7 +1,7 @@
 //! Generated source text: indentation, and the embedding of user-written strings.
 
-/// The text indented by its brackets: a line that begins with a closing one ends a block, a line that ends with an
-/// opening one begins one. So templates may be indented as suits the place where they stand.
+/// Reindents text by its brackets, so that a template's own indentation does not matter. A line that ends
+/// with an opening bracket opens a block, and a line that starts with a closing bracket closes it.
 pub(super) fn indented(text: &str, indent: &str) -> String {
     let (mut out, mut depth) = (String::new(), 0_usize);
     for line in text.lines().map(|line| line.trim_start_matches(' ')) {
@@ -16,7 +16,7 @@ pub(super) fn indented(text: &str, indent: &str) -> String {
     out
 }
 
-/// The lines of each item, every one behind a line break: a template puts them at the end of the line before.
+/// Renders each item, preceded by a newline. Templates put the result at the end of the previous line.
 pub(super) fn each<T>(
     items: impl IntoIterator<Item = T>,
     mut lines: impl FnMut(T) -> String,
@@ -24,17 +24,17 @@ pub(super) fn each<T>(
     items.into_iter().map(|item| format!("\n{}", lines(item))).collect()
 }
 
-/// The same for lines that are not always there.
-pub(super) fn only(wanted: bool, lines: &str) -> String {
-    each(wanted.then_some(lines), str::to_owned)
+/// Returns `lines` preceded by a newline if `condition` holds, and an empty string otherwise.
+pub(super) fn only_if(condition: bool, lines: &str) -> String {
+    each(condition.then_some(lines), str::to_owned)
 }
 
-/// Names as the elements of a list of strings.
+/// Renders names as the elements of a string list.
 pub(super) fn strings(names: &[String]) -> String {
     each(names, |name| format!("{},", quoted(name)))
 }
 
-/// Text as one line of a comment: nothing in it ends the comment.
+/// Sanitizes text for a single comment line, so that it cannot end the comment.
 pub(super) fn comment(text: &str) -> String {
     // U+2028 and U+2029 end a line in C# and TypeScript.
     let ends = |c: char| c.is_control() || matches!(c, '\\' | '\u{2028}' | '\u{2029}');
@@ -48,7 +48,7 @@ pub(super) fn comment(text: &str) -> String {
         .replace('&', "and")
 }
 
-/// A string literal that all languages read alike.
+/// Returns a string literal that means the same in every target language.
 pub(super) fn quoted(text: &str) -> String {
     let mut literal = String::from("\"");
     for c in text.chars() {

@@ -1,39 +1,39 @@
 //! TypeScript, ES2020: no dependency; 64-bit numbers are `bigint`.
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, camel};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
-use super::text::{each, only, quoted, strings};
+use super::text::{each, only_if, quoted, strings};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
-/// What the file names without a path: a type of the rule set called like it would hide it.
+/// Names that the file uses unqualified, which a rule set's type must not shadow.
 const TYPES: &str = "\
     Array BigInt CONTEXT DataView Error Map Number Object PARAMS Params RangeError ReadonlyMap \
     SCHEMA String Symbol Uint8Array";
 
-/// What every object inherits: a method called like it would hide it.
+/// Members that every object has, which a generated method must not shadow.
 pub(super) const INHERITED: &str = "\
     constructor hasOwnProperty isPrototypeOf propertyIsEnumerable read toLocaleString toString \
     valueOf";
 
-pub(super) const SPELLING: Spelling = Spelling {
+pub(super) const BACKEND: Backend = Backend {
     indent: "  ",
     flag: "boolean",
     number: "bigint",
     literal: |value| format!("{value}n"),
     setter: |verb, name| camel(&format!("{verb} {name}")),
     member: camel,
-    not_types: &[TYPES],
-    not_params: &[INHERITED],
-    not_values: &[],
+    reserved_types: &[TYPES],
+    reserved_params: &[INHERITED],
+    reserved_values: &[],
     members_hide_type: false,
     head,
     enumeration,
     context,
     params,
     outcome,
-    content: content::ts::SPELLING,
+    content: content::ts::BACKEND,
     foot: "",
 };
 
@@ -74,9 +74,9 @@ fn context(def: &Context, _: &mut Scope) -> String {
         ("Whose evaluation it is: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
         ("Milliseconds since 1970, up to the year 9999.", "nowMs", NOW_AT, INSTANT_MAX as u64),
     ];
-    let common = each(common, |(about, method, at, max)| {
+    let common = each(common, |(doc, method, at, max)| {
         format!(
-            r#"/** {about} Throws a RangeError outside that. */
+            r#"/** {doc} Throws a RangeError outside that. */
             {method}(value: bigint): this {{
               inRange("{method}", value, value, 0n, {max}n);
               this.view.setBigUint64({at}, value, true);
@@ -129,11 +129,11 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
 }
 
 fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
-    let (what, most) = (quoted(&format!("rate of {name}")), u64::MAX);
+    let (label, limit) = (quoted(&format!("rate of {name}")), u64::MAX);
     format!(
         "/** Hits in the window of `{name}`; more than {max} count as {max}. */
         {ident}(count: bigint): this {{
-          inRange({what}, count, count, 0n, {most}n);
+          inRange({label}, count, count, 0n, {limit}n);
           this.view.setBigUint64({offset}, count < {max}n ? count : {max}n, true);
           return this;
         }}"
@@ -153,7 +153,7 @@ fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
     )
 }
 
-/// `raw`, which may be undefined, as its type.
+/// Returns an expression that converts `raw`, which may be undefined, to the value's type.
 fn decoded(Value { kind, ty, .. }: &Value) -> String {
     match kind {
         Kind::Flag => "raw === undefined ? undefined : raw !== 0n".to_owned(),
@@ -196,10 +196,11 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, types: &mut Scope)
         true => format!("/** `{name}`: {doc}. */\n{ident}?: {ty} | undefined;"),
         false => format!("/** `{name}`: {doc}. */\n{ident}: {ty};"),
     });
-    let unused = only(values.is_empty(), "void values;");
+    let unused = only_if(values.is_empty(), "void values;");
     let locals = each(values, |value| {
         let (Value { quoted, index, ty, optional, .. }, decoded) = (value, decoded(value));
-        let check = only(!optional, &format!("if (value{index} === undefined) return undefined;"));
+        let check =
+            only_if(!optional, &format!("if (value{index} === undefined) return undefined;"));
         let read = format!("(raw: bigint | undefined): {ty} | undefined => {decoded}");
         format!("const value{index} = ({read})(values.get({quoted}));{check}")
     });

@@ -1,13 +1,13 @@
-//! The traversal of a rule set shared by all languages: what is generated, in which order, and
-//! under which names.
+//! The language-independent traversal of a rule set, which determines the generated items, their order and
+//! their names.
 
 use cairn_bundle::guard;
 use cairn_bundle::typed_name::TypedName;
 use cairn_merkle::Digest;
 
+use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content::{self, EnumIdents};
 use super::names::{Scope, pascal};
-use super::spelling::{Context, Counter, Enum, Field, Head, Kind, Outcome, Spelling, Timer, Value};
 use super::text::{comment, indented, quoted};
 use crate::contents::Contents;
 use crate::context::MadeFor;
@@ -17,55 +17,55 @@ use crate::layout::{SET_AT, SET_TIMERS_MAX, context_bytes, slot_at};
 use crate::meta::Schema;
 use crate::schema_hash::{Label, labels, shape};
 
-/// A whole source file.
-pub(super) fn file(contents: &Contents, spelling: &Spelling) -> String {
-    file_in(contents, spelling, "", "")
+/// Generates a source file.
+pub(super) fn file(contents: &Contents, backend: &Backend) -> String {
+    file_in(contents, backend, "", "")
 }
 
-/// A whole source file whose types are nested in a class. None of them gets the name of that class.
+/// Generates a source file whose types are nested in `class`, and avoid its name.
 pub(super) fn file_in(
     contents: &Contents,
-    spelling: &Spelling,
+    backend: &Backend,
     package: &str,
     class: &str,
 ) -> String {
     let schema = &contents.schema;
     let image = image(contents);
     let content = image.as_ref().map(Image::content);
-    let mut types = Scope::of(spelling.not_types).with(class);
+    let mut types = Scope::of(backend.reserved_types).with(class);
     let has_content = content.is_some_and(content::is_generated);
-    let mut parts = vec![(spelling.head)(&head(contents, has_content, package, class))];
-    let enums = enums(schema, spelling, &mut types, &mut parts);
-    let walk = Walk { contents, spelling, enums };
+    let mut parts = vec![(backend.head)(&head(contents, has_content, package, class))];
+    let enums = enums(schema, backend, &mut types, &mut parts);
+    let generator = Generator { contents, backend, enums };
     let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
     for (index, trigger) in schema.triggers.iter().enumerate() {
         let ident = types.take(format!("{}Context", pascal(&trigger.name)));
         let guard = image.as_ref().map(|image| guard::words(image, &fragments, index as u16));
-        let context = walk.context(index, trigger, ident, &guard.unwrap_or_default());
-        parts.push((spelling.context)(&context, &mut types));
+        let context = generator.context(index, trigger, ident, &guard.unwrap_or_default());
+        parts.push((backend.context)(&context, &mut types));
     }
     // Strict compilers reject an empty `Params`, and rule sets with content often have no other parameters.
     if !(has_content && schema.params.is_empty()) {
-        parts.push((spelling.params)(&walk.params()));
+        parts.push((backend.params)(&generator.params()));
     }
     for label in labels(fragments) {
         let kind = if label.cluster { "Event" } else { "Outcome" };
         let ident = types.take(format!("{}{kind}", pascal(label.name)));
-        parts.push((spelling.outcome)(&walk.outcome(&label, ident), &mut types));
+        parts.push((backend.outcome)(&generator.outcome(&label, ident), &mut types));
     }
     // Last, so that adding a table renames no existing type.
     if let Some(content) = content {
-        parts.extend(content::parts(content, spelling, &walk.enums, &mut types));
+        parts.extend(content::parts(content, backend, &generator.enums, &mut types));
     }
-    indented(&(parts.join("\n\n") + spelling.foot), spelling.indent)
+    indented(&(parts.join("\n\n") + backend.foot), backend.indent)
 }
 
 /// The enums and the content's types, not yet indented; `None` if the content has no types.
-pub(super) fn content_only(contents: &Contents, spelling: &Spelling) -> Option<String> {
+pub(super) fn content_only(contents: &Contents, backend: &Backend) -> Option<String> {
     let image = image(contents).filter(|image| content::is_generated(image.content()))?;
-    let (mut types, mut parts) = (Scope::of(spelling.not_types), Vec::new());
-    let enums = enums(&contents.schema, spelling, &mut types, &mut parts);
-    parts.extend(content::parts(image.content(), spelling, &enums, &mut types));
+    let (mut types, mut parts) = (Scope::of(backend.reserved_types), Vec::new());
+    let enums = enums(&contents.schema, backend, &mut types, &mut parts);
+    parts.extend(content::parts(image.content(), backend, &enums, &mut types));
     Some(parts.join("\n\n"))
 }
 
@@ -77,16 +77,16 @@ fn image(contents: &Contents) -> Option<Image<&[u8]>> {
 /// Appends the enums' declarations to `parts`.
 fn enums(
     schema: &Schema,
-    spelling: &Spelling,
+    backend: &Backend,
     types: &mut Scope,
     parts: &mut Vec<String>,
 ) -> Vec<EnumIdents> {
     let idents = types.all(schema.enums.iter().map(|def| def.name.as_str()), pascal);
     let enums = schema.enums.iter().zip(idents).map(|(def, ident)| {
-        let spelled = Enum { name: comment(&def.name), ident, values: &def.values };
-        let (text, names) = (spelling.enumeration)(&spelled, types);
+        let item = Enum { name: comment(&def.name), ident, values: &def.values };
+        let (text, names) = (backend.enumeration)(&item, types);
         parts.push(text);
-        EnumIdents { name: def.name.clone(), ident: spelled.ident, names }
+        EnumIdents { name: def.name.clone(), ident: item.ident, names }
     });
     enums.collect()
 }
@@ -108,21 +108,21 @@ fn head(contents: &Contents, has_content: bool, package: &str, class: &str) -> H
     }
 }
 
-struct Walk<'a> {
+struct Generator<'a> {
     contents: &'a Contents,
-    spelling: &'a Spelling,
+    backend: &'a Backend,
     enums: Vec<EnumIdents>,
 }
 
-impl Walk<'_> {
+impl Generator<'_> {
     fn context(&self, index: usize, trigger: &TriggerDef, ident: String, guard: &[u64]) -> Context {
         let Contents { schema, timers, .. } = self.contents;
         let mut methods = self.members(&ident, &[]);
-        let mut setter = |verb, name: &str| methods.take((self.spelling.setter)(verb, name));
+        let mut setter = |verb, name: &str| methods.take((self.backend.setter)(verb, name));
         let fields = trigger.fields.iter().enumerate().map(|(at, field)| {
             let (Slot { ty, min, max }, doc) = (field.slot, self.doc(&field.slot));
             let value = self.value(at, &field.name, setter("set", &field.name), ty, &doc);
-            let (range, literal) = ((min, max), self.spelling.literal);
+            let (range, literal) = ((min, max), self.backend.literal);
             Field { value, min: literal(min), max: literal(max), range, offset: slot_at(at) }
         });
         let fields: Vec<Field> = fields.collect();
@@ -133,19 +133,19 @@ impl Walk<'_> {
             max: counter.max,
         });
         let counters: Vec<Counter> = counters.collect();
-        let before = fields.len() + counters.len();
+        let first_timer = fields.len() + counters.len();
         let timers = timers.iter().enumerate().map(|(at, timer)| Timer {
             name: comment(&timer.name),
             ident: setter("active", &timer.name),
-            offset: slot_at(before + at),
+            offset: slot_at(first_timer + at),
             set: (at < SET_TIMERS_MAX).then_some((SET_AT as usize + at / 8, 1 << (at % 8))),
         });
         let timers: Vec<Timer> = timers.collect();
-        let known = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
+        let to_u16 = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let shape = shape(&trigger.name, shape_fields(schema, trigger));
         let made_for = MadeFor {
-            counters: known(counters.len()),
-            timers: known(timers.len() + guard.len()),
+            counters: to_u16(counters.len()),
+            timers: to_u16(timers.len() + guard.len()),
             shape,
         };
         Context {
@@ -153,8 +153,8 @@ impl Walk<'_> {
             quoted: quoted(&trigger.name),
             ident,
             index,
-            bytes: context_bytes(before + timers.len() + guard.len()),
-            guard: (before + timers.len()..).map(slot_at).zip(guard.iter().copied()).collect(),
+            bytes: context_bytes(first_timer + timers.len() + guard.len()),
+            guard: (first_timer + timers.len()..).map(slot_at).zip(guard.iter().copied()).collect(),
             made_for: made_for.word(),
             all_set: if fields.is_empty() { 0 } else { u64::MAX >> (64 - fields.len().min(64)) },
             fields,
@@ -164,34 +164,34 @@ impl Walk<'_> {
     }
 
     fn params(&self) -> Vec<Value> {
-        let mut methods = Scope::of(self.spelling.not_params);
+        let mut methods = Scope::of(self.backend.reserved_params);
         let params = self.contents.schema.params.iter().enumerate().map(|(index, param)| {
-            let about = [&self.doc(&param.slot), param.unit.as_deref().unwrap_or(""), &param.doc];
-            let about: Vec<&str> = about.into_iter().filter(|part| !part.is_empty()).collect();
-            let ident = methods.take((self.spelling.member)(&param.name));
-            self.value(index, &param.name, ident, param.slot.ty, &about.join("; "))
+            let notes = [&self.doc(&param.slot), param.unit.as_deref().unwrap_or(""), &param.doc];
+            let notes: Vec<&str> = notes.into_iter().filter(|part| !part.is_empty()).collect();
+            let ident = methods.take((self.backend.member)(&param.name));
+            self.value(index, &param.name, ident, param.slot.ty, &notes.join("; "))
         });
         params.collect()
     }
 
-    /// The outcomes of one label, from all rules: what every one of them gives, and what only some do.
+    /// Merges the outcomes of all rules for one label. A value is optional unless every outcome has it.
     fn outcome(&self, label: &Label<'_>, ident: String) -> Outcome {
-        let mut members = self.members(&ident, self.spelling.not_values);
-        let values = label.values.iter().enumerate().map(|(index, (name, given))| {
-            let doc = match given.ty {
+        let mut members = self.members(&ident, self.backend.reserved_values);
+        let values = label.values.iter().enumerate().map(|(index, (name, payload))| {
+            let doc = match payload.ty {
                 None => "of another type in each rule".to_owned(),
                 Some(ty) => format!("{}{}", self.contents.type_text(ty), unit(ty)),
             };
-            let ident = members.take((self.spelling.member)(name));
-            let value = self.value(index, name, ident, given.ty.unwrap_or(Type::Int), &doc);
-            Value { optional: given.optional, ..value }
+            let ident = members.take((self.backend.member)(name));
+            let value = self.value(index, name, ident, payload.ty.unwrap_or(Type::Int), &doc);
+            Value { optional: payload.optional, ..value }
         });
         let values = values.collect();
         Outcome { name: comment(label.name), quoted: quoted(label.name), ident, values }
     }
 
     fn members(&self, owner: &str, reserved: &[&str]) -> Scope {
-        Scope::of(reserved).with(if self.spelling.members_hide_type { owner } else { "" })
+        Scope::of(reserved).with(if self.backend.members_hide_type { owner } else { "" })
     }
 
     fn value(&self, index: usize, name: &str, ident: String, ty: Type, doc: &str) -> Value {
@@ -202,7 +202,7 @@ impl Walk<'_> {
         let values = of.map_or(&[][..], |def| def.values.as_slice());
         let typed = quoted(&TypedName::spell(name, ty, values));
         let (kind, ty) = match ty {
-            Type::Bool => (Kind::Flag, self.spelling.flag.to_owned()),
+            Type::Bool => (Kind::Flag, self.backend.flag.to_owned()),
             Type::Enum(at) => {
                 let at = usize::from(at);
                 (
@@ -210,7 +210,7 @@ impl Walk<'_> {
                     self.enums.get(at).map(|def| def.ident.clone()).unwrap_or_default(),
                 )
             }
-            _ => (Kind::Number, self.spelling.number.to_owned()),
+            _ => (Kind::Number, self.backend.number.to_owned()),
         };
         let (name, quoted, doc) = (comment(name), quoted(name), comment(doc));
         Value { name, quoted, ident, index, kind, ty, doc, typed, optional: false }
@@ -242,7 +242,7 @@ pub fn schema_hash(contents: &Contents) -> Digest {
     )
 }
 
-/// Name, type and the enum's name of a trigger's fields.
+/// Returns the name, type and enum name of each field of a trigger.
 fn shape_fields<'a>(
     schema: &'a Schema,
     trigger: &'a TriggerDef,

@@ -1,4 +1,4 @@
-//! Numbers as people write them in sheets: `62,5 %`, `1 200`, `0.625`.
+//! Parses locale-formatted numbers from spreadsheets: `62,5 %`, `1 200`, `0.625`.
 
 use super::number::Exact;
 
@@ -28,10 +28,10 @@ impl Mark {
     }
 }
 
-/// A number, and whether a `%` stands behind it.
+/// A number with an optional `%` suffix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Amount {
-    /// Without regard to the `%`.
+    /// The value as written, not divided by 100.
     pub(crate) exact: Exact,
     pub(crate) is_percent: bool,
 }
@@ -42,8 +42,8 @@ impl Amount {
     }
 }
 
-/// The digits of a number with their marks, and whether a `%` stands behind them.
-fn bare(text: &str) -> (&str, bool) {
+/// Strips a `%` suffix, and returns whether there was one.
+fn strip_percent(text: &str) -> (&str, bool) {
     let text = text.trim();
     match text.strip_suffix(['%', '％']) {
         Some(number) => (number.trim(), true),
@@ -51,23 +51,23 @@ fn bare(text: &str) -> (&str, bool) {
     }
 }
 
-/// Reads a number; between thousands may stand what people put there.
+/// Parses a number. Spaces, apostrophes or the other mark may separate thousands.
 pub(crate) fn parse(text: &str, mark: Mark) -> Option<Amount> {
-    let (number, is_percent) = bare(text);
-    let (whole, decimals) = match number.split_once(mark.sign()) {
-        Some((whole, decimals)) => (whole, decimals),
+    let (number, is_percent) = strip_percent(text);
+    let (integer, decimals) = match number.split_once(mark.sign()) {
+        Some((integer, decimals)) => (integer, decimals),
         None => (number, ""),
     };
-    let between = |c: char| {
+    let is_separator = |c: char| {
         (c.is_whitespace() && !c.is_control())
             || matches!(c, '\'' | '’')
             || c == mark.other().sign()
     };
-    let groups: Vec<&str> = whole.split(between).collect();
+    let groups: Vec<&str> = integer.split(is_separator).collect();
     let (first, rest) = groups.split_first()?;
-    let led = first.trim_start_matches(['+', '-']);
-    let grouped =
-        rest.is_empty() || (1..=3).contains(&led.len()) && rest.iter().all(|one| one.len() == 3);
+    let leading = first.trim_start_matches(['+', '-']);
+    let grouped = rest.is_empty()
+        || (1..=3).contains(&leading.len()) && rest.iter().all(|one| one.len() == 3);
     let exact = Exact::parse(&format!("{}.{decimals}", groups.concat())).ok().or_else(|| {
         // `1E+05`, as spreadsheets save large numbers.
         Exact::parse(number).ok().filter(|_| mark == Mark::Point)
@@ -75,32 +75,33 @@ pub(crate) fn parse(text: &str, mark: Mark) -> Option<Amount> {
     grouped.then_some(Amount { exact, is_percent })
 }
 
-/// The decimal mark that a number shows.
-pub(crate) enum Says {
-    Nothing,
-    /// It can be read in both ways: `1,200`.
-    Either,
+/// The decimal mark that a number's text implies.
+pub(crate) enum MarkHint {
+    Unknown,
+    /// The mark may separate decimals or thousands: `1,200`.
+    Ambiguous,
     Mark(Mark),
 }
 
-pub(crate) fn says(text: &str) -> Says {
-    let (number, _) = bare(text);
+pub(crate) fn detect_mark(text: &str) -> MarkHint {
+    let (number, _) = strip_percent(text);
     let is_mark = |c: char| matches!(c, ',' | '.');
-    // `1..5` is a range, and `1.2E+05` what a program wrote.
+    // `1..5` is a range, and `1.2E+05` is machine-formatted.
     if number.contains("..") || number.contains(char::is_alphabetic) {
-        return Says::Nothing;
+        return MarkHint::Unknown;
     }
-    let Some(last) = number.rfind(is_mark) else { return Says::Nothing };
+    let Some(last) = number.rfind(is_mark) else { return MarkHint::Unknown };
     let sign = number[last..].chars().next().unwrap_or('.');
     let before = &number[..last];
     match before.find(is_mark) {
-        // Thousands are marked once for each three digits, decimals once.
-        Some(_) if before.contains(sign) => return Says::Mark(Mark::of(sign).other()),
-        Some(_) => return Says::Mark(Mark::of(sign)),
+        // Only a thousands separator can repeat.
+        Some(_) if before.contains(sign) => return MarkHint::Mark(Mark::of(sign).other()),
+        Some(_) => return MarkHint::Mark(Mark::of(sign)),
         None => {}
     }
-    let whole = before.trim_start_matches(['+', '-']);
-    let thousands =
-        number[last + 1..].len() == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0');
-    if thousands { Says::Either } else { Says::Mark(Mark::of(sign)) }
+    let integer = before.trim_start_matches(['+', '-']);
+    let thousands = number[last + 1..].len() == 3
+        && (1..=3).contains(&integer.len())
+        && !integer.starts_with('0');
+    if thousands { MarkHint::Ambiguous } else { MarkHint::Mark(Mark::of(sign)) }
 }

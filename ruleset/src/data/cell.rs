@@ -1,6 +1,6 @@
-//! Gives one cell its type. The spellings are listed in the documentation of [`super`].
+//! Parses a cell as its column's type. [`super`] documents the accepted formats.
 
-use super::amount::{self, Mark, Says};
+use super::amount::{self, Mark, MarkHint};
 use super::grid::{CellKind, Grid, GridCell, Layout, quoted};
 use super::list;
 use super::suggestion::{did_you_mean, folded, listed};
@@ -56,10 +56,10 @@ impl<'a> CellParser<'a> {
         let (mut has_point, mut has_comma) = (false, false);
         if ty.kind == Kind::Decimal && !ty.is_list {
             for cell in cells.filter(|cell| cell.kind == CellKind::Text) {
-                match amount::says(cell.text) {
-                    Says::Mark(Mark::Point) => has_point = true,
-                    Says::Mark(Mark::Comma) => has_comma = true,
-                    Says::Nothing | Says::Either => {}
+                match amount::detect_mark(cell.text) {
+                    MarkHint::Mark(Mark::Point) => has_point = true,
+                    MarkHint::Mark(Mark::Comma) => has_comma = true,
+                    MarkHint::Unknown | MarkHint::Ambiguous => {}
                 }
             }
         }
@@ -159,7 +159,8 @@ impl<'a> CellParser<'a> {
         if (self.ty.min..=self.ty.max).contains(&raw) {
             return Ok(Datum::Raw(raw));
         }
-        let (min, max) = (shown(&self.ty.kind, self.ty.min), shown(&self.ty.kind, self.ty.max));
+        let (min, max) =
+            (format_raw(&self.ty.kind, self.ty.min), format_raw(&self.ty.kind, self.ty.max));
         Err(Mismatch::new(text, format!("is outside the range {min} to {max}"))
             .help("change the value, or widen the column's `range`"))
     }
@@ -195,9 +196,9 @@ impl<'a> CellParser<'a> {
             return Ok(number);
         }
         let mark = if kind == CellKind::Number { Mark::Point } else { self.mark_of(text)? };
-        let wanted = if is_int { "is not a whole number" } else { "is not a number" };
+        let predicate = if is_int { "is not a whole number" } else { "is not a number" };
         let amount = amount::parse(text, mark).filter(|amount| !(is_int && amount.is_percent));
-        let amount = amount.ok_or_else(|| Mismatch::new(text, wanted))?;
+        let amount = amount.ok_or_else(|| Mismatch::new(text, predicate))?;
         let exponent = text.split_once(['e', 'E']).and_then(|(_, power)| power.parse::<u32>().ok());
         if kind == CellKind::Text && exponent.is_some_and(|power| power >= SHORTENED_EXPONENT_MIN) {
             return Err(Mismatch::new(text, "may have lost digits in a spreadsheet's export")
@@ -207,7 +208,7 @@ impl<'a> CellParser<'a> {
         let scale = if is_int { 0 } else { 6 };
         if exact.scale() > scale {
             return Err(match is_int {
-                true => Mismatch::new(text, wanted).help("round it, or use `type = decimal`"),
+                true => Mismatch::new(text, predicate).help("round it, or use `type = decimal`"),
                 false => Mismatch::new(text, format!("has {} decimals, limit 6", exact.scale()))
                     .help("round it in the source, for example with ROUND(…, 6)"),
             });
@@ -219,12 +220,14 @@ impl<'a> CellParser<'a> {
     /// The decimal mark of a number that is written as text.
     fn mark_of(&self, text: &str) -> Result<Mark, Mismatch> {
         let own = if text.contains(',') { Mark::Comma } else { Mark::Point };
-        match amount::says(text) {
-            Says::Nothing => Ok(Mark::Point),
-            Says::Mark(mark) => Ok(mark),
-            Says::Either if self.ty.kind == Kind::Decimal && self.mark == Some(own) => Ok(own),
-            Says::Either if amount::parse(text, own).is_none() => Ok(own),
-            Says::Either => {
+        match amount::detect_mark(text) {
+            MarkHint::Unknown => Ok(Mark::Point),
+            MarkHint::Mark(mark) => Ok(mark),
+            MarkHint::Ambiguous if self.ty.kind == Kind::Decimal && self.mark == Some(own) => {
+                Ok(own)
+            }
+            MarkHint::Ambiguous if amount::parse(text, own).is_none() => Ok(own),
+            MarkHint::Ambiguous => {
                 let whole = text.replace([',', '.'], "");
                 let help = match self.ty.kind {
                     Kind::Int => format!("write `{whole}` if that is the number"),
@@ -295,8 +298,8 @@ fn variant(of: &EnumDef, text: &str) -> Result<i64, Mismatch> {
     Err(Mismatch::new(text, format!("is not a value of the enum `{}`", of.name)).help(help))
 }
 
-/// A raw value as the language writes it.
-pub(super) fn shown(kind: &Kind, raw: i64) -> String {
+/// Formats a raw value in rule language syntax.
+pub(super) fn format_raw(kind: &Kind, raw: i64) -> String {
     match kind {
         Kind::Decimal => Value::Decimal(raw).to_string(),
         Kind::Duration => Value::Duration(raw).to_string(),

@@ -5,15 +5,15 @@ use std::ops::Range;
 use super::Problem;
 use crate::content::ROWS_MAX;
 
-/// Largest table source, and most text in its cells.
+/// Maximum size of a table source, and of the total text in its cells.
 pub const SOURCE_BYTES_MAX: usize = 64 << 20;
-/// Most cells of a table, list items included: 32 columns at the row limit.
+/// Maximum number of cells in a table, including list items: 32 columns at the row limit.
 pub const CELLS_MAX: usize = 32 * ROWS_MAX;
-/// Most columns of a source, as in spreadsheet applications.
+/// Maximum number of columns in a source, as in spreadsheet applications.
 const WIDTH_MAX: usize = 16_384;
-/// The headings are in one of this many first rows.
+/// Number of leading rows that are searched for headings.
 pub(crate) const HEADING_ROWS_MAX: usize = 100;
-/// The column of records that holds the keys of their map.
+/// The column that holds the map keys when the source is a map of records.
 pub(crate) const MAP_KEY: usize = 0;
 
 /// The kind of file that a [`Grid`] came from.
@@ -54,12 +54,12 @@ pub enum CellKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Entry {
-    /// The end of its text, which starts at the end of the previous entry's.
+    /// End offset in `Grid::text`. The entry starts where the previous one ends.
     end: u32,
     line: u32,
     column: u16,
     kind: CellKind,
-    /// Whether it belongs to the list before it.
+    /// Whether the entry is an item of the preceding list.
     is_item: bool,
 }
 
@@ -67,7 +67,7 @@ struct Entry {
 struct RowEntry {
     number: u32,
     line: u32,
-    /// Index of its first entry.
+    /// Index of the row's first entry.
     first: u32,
     width: u32,
 }
@@ -89,11 +89,11 @@ pub struct Grid {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct GridRow<'a> {
-    /// Its number from 1, counting empty rows as a spreadsheet does.
+    /// The one-based row number, counting empty rows as a spreadsheet does.
     pub number: u32,
-    /// The line on which it starts; in a workbook, its number.
+    /// The line on which the row starts, or the row number in a workbook.
     pub line: u32,
-    /// The number of its fields, including empty ones.
+    /// The number of fields, including empty ones.
     pub width: usize,
     grid: &'a Grid,
     entries: Range<usize>,
@@ -103,13 +103,13 @@ pub struct GridRow<'a> {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct GridCell<'a> {
-    /// Its column, from 0.
+    /// The zero-based column.
     pub column: usize,
-    /// Its line.
+    /// The source line.
     pub line: u32,
-    /// Its type in the source.
+    /// The cell's type in the source.
     pub kind: CellKind,
-    /// Its value.
+    /// The cell's value.
     pub text: &'a str,
     index: usize,
 }
@@ -127,7 +127,7 @@ impl<'a> GridRow<'a> {
 }
 
 impl Grid {
-    /// A grid without rows. Problems name it `file`.
+    /// Creates an empty grid. `file` is the name used in diagnostics.
     #[must_use]
     pub fn new(file: &str, layout: Layout) -> Grid {
         Grid {
@@ -161,7 +161,7 @@ impl Grid {
         grid
     }
 
-    /// The kind of its source.
+    /// Returns the kind of the source file.
     #[must_use]
     pub fn layout(&self) -> &Layout {
         &self.layout
@@ -178,7 +178,7 @@ impl Grid {
         self.guessed_encoding = Some(encoding);
     }
 
-    /// The memory that its cells take.
+    /// Returns the memory used by the cells.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         self.text.len() + size_of_val(&self.entries[..]) + size_of_val(&self.rows[..])
@@ -190,7 +190,7 @@ impl Grid {
         self.rows.push(RowEntry { number, line, first: self.entries.len() as u32, width: 0 });
     }
 
-    /// Adds a sheet's cell to the current row, without the spaces at its ends.
+    /// Trims a sheet's cell and adds it to the current row.
     ///
     /// # Errors
     /// If the grid exceeds a limit.
@@ -315,12 +315,12 @@ pub(crate) fn letters(column: usize) -> String {
 
 /// A value for a message: in backticks, shortened, and with invisible characters escaped.
 pub(crate) fn quoted(text: &str) -> String {
-    let (mut shown, mut rest) = (String::from("`"), text.chars());
+    let (mut out, mut rest) = (String::from("`"), text.chars());
     for c in rest.by_ref().take(60) {
         match crate::scope::is_hidden(c) || (c.is_whitespace() && c != ' ') {
-            true => shown.extend(c.escape_default()),
-            false => shown.push(c),
+            true => out.extend(c.escape_default()),
+            false => out.push(c),
         }
     }
-    shown + if rest.next().is_some() { "…`" } else { "`" }
+    out + if rest.next().is_some() { "…`" } else { "`" }
 }

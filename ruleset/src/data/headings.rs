@@ -27,7 +27,7 @@ pub(crate) fn is_total(text: &str) -> bool {
     TOTALS.contains(&text.trim().trim_end_matches(':').to_lowercase().as_str())
 }
 
-/// The declared columns' places in a source.
+/// The positions of the declared columns in a source.
 pub(super) struct Headings {
     /// One per declared column.
     pub(super) sources: Vec<Source>,
@@ -40,12 +40,12 @@ pub(super) struct Headings {
 /// Matches the declared columns. Returns `None` after reporting a missing or repeated heading.
 pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option<Headings> {
     let columns = &spec.def.columns;
-    let wanted: Vec<&str> = columns
+    let expected: Vec<&str> = columns
         .iter()
         .map(|column| spec.headings.get(&column.name).unwrap_or(&column.name).trim())
         .collect();
     let (first_row, line, present): (usize, u32, Vec<(usize, &str)>) = if grid.is_sheet() {
-        let Some((index, row)) = heading_row(grid, &wanted) else {
+        let Some((index, row)) = heading_row(grid, &expected) else {
             report.error(grid.error("there are no rows, not even headings"));
             return None;
         };
@@ -55,16 +55,17 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
     };
     let is_map = !grid.is_sheet() && grid.rows().any(|row| row.cell(MAP_KEY).is_some());
     let mut by_folded: BTreeMap<String, Vec<(usize, &str)>> = BTreeMap::new();
-    for one in &present {
-        by_folded.entry(folded(one.1)).or_default().push(*one);
+    for entry in &present {
+        by_folded.entry(folded(entry.1)).or_default().push(*entry);
     }
 
     let mut sources = Vec::new();
-    for (index, (column, heading)) in columns.iter().zip(&wanted).enumerate() {
+    for (index, (column, heading)) in columns.iter().zip(&expected).enumerate() {
         let key = folded(heading);
         let mut matches = by_folded.get(&key).cloned().unwrap_or_default();
         let is_exact = key.is_empty() || matches.iter().any(|(_, text)| text == heading);
-        matches.retain(|(_, text)| if is_exact { text == heading } else { !wanted.contains(text) });
+        matches
+            .retain(|(_, text)| if is_exact { text == heading } else { !expected.contains(text) });
         let may_be_absent = column.is_optional
             || column.ty.is_list
             || grid.row_count() == 0
@@ -82,18 +83,18 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
         return None;
     }
     let headings = Headings { sources, first_row, is_map };
-    if let Some(problem) = left_out(grid, &headings, &present) {
+    if let Some(problem) = undeclared(grid, &headings, &present) {
         report.warning(problem.at(line, 0));
     }
     Some(headings)
 }
 
-/// The first of the rows that have the most wanted headings, or the most cells if none has any.
-fn heading_row<'a>(grid: &'a Grid, wanted: &[&str]) -> Option<(usize, GridRow<'a>)> {
-    let wanted: BTreeSet<String> = wanted.iter().map(|heading| folded(heading)).collect();
+/// Returns the first row with the most expected headings, or the widest row if none has any.
+fn heading_row<'a>(grid: &'a Grid, expected: &[&str]) -> Option<(usize, GridRow<'a>)> {
+    let expected: BTreeSet<String> = expected.iter().map(|heading| folded(heading)).collect();
     grid.rows().take(HEADING_ROWS_MAX).enumerate().max_by_key(|(index, row)| {
         let own: BTreeSet<String> = row.cells().map(|cell| folded(cell.text)).collect();
-        let matches = own.intersection(&wanted).count();
+        let matches = own.intersection(&expected).count();
         (matches, if matches == 0 { row.width } else { 0 }, std::cmp::Reverse(*index))
     })
 }
@@ -114,17 +115,17 @@ fn missing(grid: &Grid, heading: &str, present: &[(usize, &str)]) -> Problem {
 }
 
 fn repeated(grid: &Grid, heading: &str, first: (usize, &str), second: (usize, &str)) -> Problem {
-    let shown = |(at, text): (usize, &str)| match grid.is_sheet() {
+    let describe = |(at, text): (usize, &str)| match grid.is_sheet() {
         true => format!("{} in column {}", quoted(text), letters(at)),
         false => quoted(text),
     };
-    let (first, second) = (shown(first), shown(second));
+    let (first, second) = (describe(first), describe(second));
     grid.error(format!("the heading {} is repeated: {first} and {second}", quoted(heading)))
         .help("rename one of them")
 }
 
 /// Lists the columns that have a heading or a value, but no declaration.
-fn left_out(grid: &Grid, headings: &Headings, present: &[(usize, &str)]) -> Option<Problem> {
+fn undeclared(grid: &Grid, headings: &Headings, present: &[(usize, &str)]) -> Option<Problem> {
     let mut others: BTreeMap<usize, Option<&str>> =
         present.iter().map(|(at, text)| (*at, Some(*text))).collect();
     if grid.is_sheet() {

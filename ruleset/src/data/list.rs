@@ -4,12 +4,12 @@ use super::amount::{self, Mark};
 use super::cell::Mismatch;
 use crate::content::Kind;
 
-/// Most items in one cell of a sheet.
+/// Maximum number of items in one cell of a sheet.
 const ITEMS_MAX: usize = 65_536;
-/// The first of these that occurs in a cell separates its items.
+/// Item separators, in order of precedence.
 const SEPARATORS: [char; 4] = ['\n', '|', ';', ','];
 
-/// The items, and whether commas separate them.
+/// Returns the items, and whether commas separate them.
 pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, bool), Mismatch> {
     let is_numeric = matches!(kind, Kind::Int | Kind::Decimal);
     let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
@@ -24,7 +24,7 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
                 r#"write ["a", "b"]; for nested quotes or escapes, use a JSON or YAML source"#,
             )
         })?,
-        // A number may contain a comma, but in text a second separator allows two readings.
+        // A number may contain a comma, but in text a second separator is ambiguous.
         None if !is_numeric && separators.next().is_some() => {
             return Err(Mismatch::new(text, "has more than one kind of separator")
                 .help(r#"use one kind, or quote the items: ["a, b", "c"]"#));
@@ -48,7 +48,8 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
     }
     // `[100,200]` is a list, but `1,000,2,000` and `[1,500, 2,500]` have thousands separators.
     let is_padded = |item: &&str| matches!(item.as_bytes(), [b'0', b'0'..=b'9', ..]);
-    let is_grouped = items.iter().skip(1).any(is_padded) || (is_tight(text) && text.contains(", "));
+    let is_grouped =
+        items.iter().skip(1).any(is_padded) || (has_unspaced_comma(text) && text.contains(", "));
     if is_numeric && separator == ',' && is_grouped {
         return Err(ambiguous(text));
     }
@@ -60,14 +61,14 @@ fn ambiguous(text: &str) -> Mismatch {
         .help("put a space after each comma between items, and none inside a number")
 }
 
-/// Whether a comma stands directly before a digit.
-fn is_tight(text: &str) -> bool {
+/// Whether a comma directly precedes a digit.
+fn has_unspaced_comma(text: &str) -> bool {
     text.split(',').skip(1).any(|item| item.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 /// Whether a comma directly before a digit may be a decimal mark or a thousands separator.
 fn has_ambiguous_comma(text: &str, kind: &Kind) -> bool {
-    is_tight(text)
+    has_unspaced_comma(text)
         && (text.contains(", ")
             || (*kind == Kind::Decimal && !text.contains('.'))
             || [Mark::Point, Mark::Comma].into_iter().any(|mark| {

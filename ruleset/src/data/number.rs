@@ -1,18 +1,18 @@
-//! Numbers as they were written: a whole number of units of some power of ten, never a float.
+//! Exact decimal numbers, stored as an integer and a scale.
 
-/// Most digits that are kept; more is [`NumberError::TooLong`].
+/// Maximum number of significant digits. More cause [`NumberError::TooLong`].
 const DIGIT_COUNT_MAX: usize = 30;
-/// Largest power of ten that is looked at.
+/// Maximum magnitude of an exponent.
 const EXPONENT_MAX: i64 = 10_000;
 
-/// `digits × 10^-scale`, without zeros at the end of its fraction.
+/// `digits × 10^-scale`, without trailing zeros in the fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Exact {
     digits: i128,
     scale: u32,
 }
 
-/// A text that is not an exact number of a size that can be kept.
+/// A failure to parse an [`Exact`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NumberError {
     #[error("not a number")]
@@ -22,21 +22,21 @@ pub(crate) enum NumberError {
 }
 
 impl Exact {
-    /// Reads a number of JSON, with an exponent or without.
+    /// Parses a JSON-style number with an optional exponent.
     pub(crate) fn parse(text: &str) -> Result<Exact, NumberError> {
         let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (negative, number) = match number.strip_prefix('-') {
             Some(number) => (true, number),
             None => (false, number.strip_prefix('+').unwrap_or(number)),
         };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let sound = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
+        let (integer, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let is_digits = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
         let power = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-        let is_empty = whole.len() + fraction.len() == 0 || power.is_empty();
-        if is_empty || !sound(whole) || !sound(fraction) || !sound(power) {
+        let is_empty = integer.len() + fraction.len() == 0 || power.is_empty();
+        if is_empty || !is_digits(integer) || !is_digits(fraction) || !is_digits(power) {
             return Err(NumberError::Malformed);
         }
-        let all = format!("{whole}{fraction}");
+        let all = format!("{integer}{fraction}");
         let significant = all.trim_start_matches('0').trim_end_matches('0');
         if significant.is_empty() {
             return Ok(Exact { digits: 0, scale: 0 });
@@ -47,8 +47,8 @@ impl Exact {
         {
             return Err(NumberError::TooLong);
         }
-        let cut = all.len() - all.trim_end_matches('0').len();
-        let scale = fraction.len() as i64 - cut as i64 - exponent;
+        let trailing_zeros = all.len() - all.trim_end_matches('0').len();
+        let scale = fraction.len() as i64 - trailing_zeros as i64 - exponent;
         let mut digits: i128 = significant.parse().map_err(|_| NumberError::TooLong)?;
         let scale = match scale {
             0.. if scale <= DIGIT_COUNT_MAX as i64 => scale as u32,
@@ -62,12 +62,12 @@ impl Exact {
         Ok(Exact { digits: if negative { -digits } else { digits }, scale })
     }
 
-    /// The number, when it has no fraction and fits.
-    pub(crate) fn whole(self) -> Option<i64> {
+    /// Returns the value if it is an integer that fits.
+    pub(crate) fn to_i64(self) -> Option<i64> {
         (self.scale == 0).then(|| i64::try_from(self.digits).ok()).flatten()
     }
 
-    /// The nearest whole number, halves up.
+    /// Rounds to the nearest integer, with ties toward positive infinity.
     pub(crate) fn nearest(self) -> Option<i64> {
         let one = 10_i128.pow(self.scale);
         i64::try_from((2 * self.digits + one).div_euclid(2 * one)).ok()
@@ -81,12 +81,12 @@ impl Exact {
         Exact { digits, scale }
     }
 
-    /// A percentage as a part of 1.
+    /// Converts a percentage to a fraction.
     pub(crate) fn hundredth(self) -> Exact {
         Exact::of(self.digits, self.scale + 2)
     }
 
-    /// A part of 1 as a percentage.
+    /// Converts a fraction to a percentage.
     pub(crate) fn hundredfold(self) -> Exact {
         match self.scale.checked_sub(2) {
             Some(scale) => Exact { scale, ..self },
@@ -94,19 +94,19 @@ impl Exact {
         }
     }
 
-    /// So much of a whole, where that is a whole number above 0.
-    pub(crate) fn times(self, whole: u64) -> Option<u64> {
+    /// Returns the product with `factor` if it is a positive integer.
+    pub(crate) fn times(self, factor: u64) -> Option<u64> {
         let (product, one) =
-            (self.digits.checked_mul(whole.into())?, 10_i128.checked_pow(self.scale)?);
+            (self.digits.checked_mul(factor.into())?, 10_i128.checked_pow(self.scale)?);
         u64::try_from(product / one).ok().filter(|part| product % one == 0 && *part > 0)
     }
 
-    /// How many digits follow the point.
+    /// Returns the number of fractional digits.
     pub(crate) fn scale(self) -> u32 {
         self.scale
     }
 
-    /// In units of `10^-scale`, cut toward zero where it has more digits.
+    /// Converts to units of `10^-scale`, truncating toward zero.
     pub(crate) fn units(self, scale: u32) -> Option<i128> {
         match scale.checked_sub(self.scale) {
             Some(more) => self.digits.checked_mul(10_i128.checked_pow(more)?),
@@ -114,7 +114,7 @@ impl Exact {
         }
     }
 
-    /// In units of `10^-scale`, the nearest where it has more digits.
+    /// Converts to units of `10^-scale`, rounding to nearest.
     pub(crate) fn rounded(self, scale: u32) -> Option<i128> {
         match self.scale.checked_sub(scale) {
             None | Some(0) => self.units(scale),
@@ -128,22 +128,23 @@ impl Exact {
 
 impl std::fmt::Display for Exact {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (sign, size) = (if self.digits < 0 { "-" } else { "" }, self.digits.unsigned_abs());
+        let (sign, magnitude) =
+            (if self.digits < 0 { "-" } else { "" }, self.digits.unsigned_abs());
         let one = 10_u128.pow(self.scale);
-        write!(f, "{sign}{}", size / one)?;
+        write!(f, "{sign}{}", magnitude / one)?;
         match self.scale {
             0 => Ok(()),
-            scale => write!(f, ".{:0width$}", size % one, width = scale as usize),
+            scale => write!(f, ".{:0width$}", magnitude % one, width = scale as usize),
         }
     }
 }
 
-/// `units × 10^-6` as a literal of the language.
+/// Formats `units × 10^-6` as a rule language literal.
 pub(crate) fn decimal(units: i128) -> String {
-    let (sign, size) = (if units < 0 { "-" } else { "" }, units.unsigned_abs());
-    let fraction = format!("{:06}", size % 1_000_000);
+    let (sign, magnitude) = (if units < 0 { "-" } else { "" }, units.unsigned_abs());
+    let fraction = format!("{:06}", magnitude % 1_000_000);
     let fraction = fraction.trim_end_matches('0');
-    format!("{sign}{}.{}", size / 1_000_000, if fraction.is_empty() { "0" } else { fraction })
+    format!("{sign}{}.{}", magnitude / 1_000_000, if fraction.is_empty() { "0" } else { fraction })
 }
 
 #[cfg(test)]
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_exact_numbers() {
+    fn parsing_is_exact() {
         for (text, digits, scale) in [
             ("0", 0, 0),
             ("-0.000", 0, 0),
@@ -177,12 +178,12 @@ mod tests {
     }
 
     #[test]
-    fn rounding_is_said_and_done_exactly() {
+    fn rounding_is_explicit_and_exact() {
         let exact = |text| Exact::parse(text).unwrap();
-        assert_eq!(exact("9223372036854775808").whole(), None);
+        assert_eq!(exact("9223372036854775808").to_i64(), None);
         assert_eq!(exact("2.5").nearest(), Some(3));
         assert_eq!(exact("-2.5").nearest(), Some(-2));
-        assert_eq!(exact("2.4").whole(), None);
+        assert_eq!(exact("2.4").to_i64(), None);
         assert_eq!(exact("0.0000015").rounded(6), Some(2));
         assert_eq!(exact("0.0000015").units(6), Some(1));
         assert_eq!(exact("0.5").units(6), Some(500_000));

@@ -34,13 +34,13 @@ impl Problem {
         Problem { is_warning: true, ..Problem::error(file, message) }
     }
 
-    /// The same at a position.
+    /// Sets the position.
     #[must_use]
     pub fn at(self, line: u32, column: u32) -> Problem {
         Problem { line, column, ..self }
     }
 
-    /// The same with advice.
+    /// Sets the advice.
     #[must_use]
     pub fn help(self, help: impl Into<String>) -> Problem {
         Problem { help: Some(help.into()), ..self }

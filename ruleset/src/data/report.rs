@@ -6,14 +6,14 @@ use super::Problem;
 use super::cell::Mismatch;
 use super::grid::{Grid, GridRow, quoted};
 
-/// Most errors that are reported for one column, so that a wrong type does not hide the other columns' errors.
+/// Maximum errors reported per column, so that a wrong type does not hide the other columns' errors.
 const COLUMN_ERRORS_MAX: usize = 5;
-/// Most errors that are reported for one table.
+/// Maximum errors reported per table.
 const ERRORS_MAX: usize = 20;
 /// Reading stops after this many errors.
 const COUNTED_MAX: usize = 1_000;
 
-/// The place of a declared column in the source.
+/// The position of a declared column in the source.
 #[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) heading: String,
@@ -24,7 +24,7 @@ pub(super) struct Source {
 #[derive(Default)]
 pub(super) struct Report {
     problems: Vec<Problem>,
-    /// The number of errors by heading; `None` stands for whole rows.
+    /// The number of errors by heading. `None` counts errors about entire rows.
     counts: BTreeMap<Option<String>, usize>,
     shown: usize,
     hidden: usize,
@@ -68,15 +68,18 @@ impl Report {
             return;
         }
         let Mismatch { message, help } = describe();
-        let mut place = grid.row_name(row);
+        let mut location = grid.row_name(row);
         if let Some(source) = source {
             let noun = if grid.is_sheet() { "column" } else { "field" };
-            place = format!("{place}, {noun} {}", quoted(&source.heading));
+            location = format!("{location}, {noun} {}", quoted(&source.heading));
         }
         let column = source.and_then(|source| source.column);
         let line = column.and_then(|column| row.cell(column)).map_or(row.line, |cell| cell.line);
         let column = column.filter(|_| grid.is_sheet()).map_or(0, |column| column as u32 + 1);
-        self.error(Problem { help, ..grid.error(format!("{place}: {message}")).at(line, column) });
+        self.error(Problem {
+            help,
+            ..grid.error(format!("{location}: {message}")).at(line, column)
+        });
     }
 
     /// The problems, and a count of those that are not shown.

@@ -2,7 +2,7 @@
 
 use super::grid::quoted;
 
-/// Longest name for which a similar one is sought.
+/// Maximum length of a name that gets a suggestion.
 const NAME_BYTES_MAX: usize = 128;
 
 /// The letters and digits of a name in lower case, so that `Max HP`, `maxHp` and `max_hp` are equal.

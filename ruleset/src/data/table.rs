@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::cell::{Mismatch, shown};
+use super::cell::{Mismatch, format_raw};
 use super::headings::{self, Headings};
 use super::report::Report;
 use super::suggestion::did_you_mean;
@@ -14,7 +14,7 @@ use crate::content::{Datum, Kind, Reference, TableDef};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableSpec {
-    /// Its columns and key. A column that references a table has the kind of that table's key, and one that
+    /// The columns and key. A column that references a table has the kind of that table's key, and one that
     /// references loot tables is a symbol or text.
     pub def: TableDef,
     /// The source file, relative to the rule set's folder.
@@ -141,7 +141,7 @@ impl<'a> Table<'a> {
         report: &mut Report,
     ) {
         for (index, column) in self.def.columns.iter().enumerate() {
-            // `None` stands for the loot tables.
+            // `None` means that the column references loot tables.
             let target = match &column.references {
                 Some(Reference::Loot) => None,
                 Some(Reference::Table(name)) => {
@@ -191,7 +191,7 @@ fn dangling(value: &str, target: Option<&Table<'_>>, loot: &BTreeSet<String>) ->
 
 fn text_of(kind: &Kind, value: &Datum) -> String {
     match value {
-        Datum::Raw(raw) => shown(kind, *raw),
+        Datum::Raw(raw) => format_raw(kind, *raw),
         Datum::Text(text) => text.clone(),
         _ => String::new(),
     }

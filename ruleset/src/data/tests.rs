@@ -123,7 +123,7 @@ fn the_other_cells_of_a_column_decide_its_decimal_mark() {
 }
 
 #[test]
-fn other_types_have_their_spellings() {
+fn non_numeric_types_parse() {
     check(&CellType::new(Kind::Bool), &[("TRUE", "(1)"), ("No", "(0)"), ("2", "not a bool")]);
     check(&CellType::new(Kind::Duration), &[("1m30s", "(90000)"), ("90", "not a duration")]);
     check(
@@ -152,7 +152,7 @@ fn other_types_have_their_spellings() {
 }
 
 #[test]
-fn lists_have_one_reading() {
+fn ambiguous_lists_are_rejected() {
     check(
         &CellType::new(Kind::Int).within(0, 999).list(),
         &[

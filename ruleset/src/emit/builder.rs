@@ -7,13 +7,13 @@ use crate::ir::{FragmentDef, Program};
 use crate::manifest::{FragmentKind, Provenance};
 use crate::meta::FragmentMeta;
 
-/// Remembers the fragments of the bundle that it built last.
+/// An incremental bundle builder that caches the fragments of its last build.
 ///
-/// What it builds equals [`super::bundle()`] byte for byte: a fragment follows from its definition and its
-/// description alone, and both are compared. Holds every fragment twice, as rules and as bytes.
+/// The output is identical to that of [`super::bundle()`]: a fragment depends only on its definition and
+/// metadata, and both are compared. The cache holds each fragment as both IR and WebAssembly.
 #[derive(Debug, Default)]
 pub struct Builder {
-    known: BTreeMap<String, Compiled>,
+    cache: BTreeMap<String, Compiled>,
 }
 
 #[derive(Debug)]
@@ -24,32 +24,32 @@ struct Compiled {
 }
 
 impl Builder {
-    /// Nothing built yet.
+    /// Creates a builder with an empty cache.
     #[must_use]
     pub fn new() -> Builder {
         Builder::default()
     }
 
-    /// Builds a bundle. Costs what changed since the last one, and comparing and hashing the rest.
+    /// Builds a bundle. Only changed fragments are compiled; the rest are compared and hashed.
     ///
     /// # Errors
-    /// See [`BuildError`]. What was not reached is compiled again next time.
+    /// See [`BuildError`]. Fragments after the failing one are recompiled by the next build.
     pub fn bundle(
         &mut self,
         program: &Program,
         version: &str,
         provenance: Provenance,
     ) -> Result<Built, BuildError> {
-        let mut known = std::mem::take(&mut self.known);
+        let mut cache = std::mem::take(&mut self.cache);
         let mut parts = Vec::with_capacity(program.fragments.len());
         for def in &program.fragments {
             let meta = FragmentMeta::of(program, def);
-            let compiled = match known.remove(&def.name) {
+            let compiled = match cache.remove(&def.name) {
                 Some(last) if last.def == *def && last.meta == meta => last,
                 _ => Compiled { wasm: super::fragment(program, def)?, def: def.clone(), meta },
             };
             parts.push((def.name.clone(), FragmentKind::Code, compiled.wasm.clone()));
-            self.known.insert(def.name.clone(), compiled);
+            self.cache.insert(def.name.clone(), compiled);
         }
         bundle::assemble(program, version, provenance, parts)
     }

@@ -1,4 +1,4 @@
-//! A bundle from a program: code and data segments, sorted, hashed, named by a manifest.
+//! Assembles a program's code and data segments into a bundle with a manifest.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::manifest::{FragmentEntry, FragmentKind, MANIFEST_FORMAT, Manifest, Pr
 use crate::meta::{self, Segment, Segments};
 use crate::whitelist::WhitelistError;
 
-/// A program that cannot become a bundle. Nothing was written.
+/// A failure to build a bundle. Nothing was written.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BuildError {
     /// One fragment is too large: split its source file.
@@ -20,41 +20,38 @@ pub enum BuildError {
         "fragment `{name}` compiles to {actual_bytes} bytes for {rules} rules, limit {CODE_BYTES_MAX}; move some of its rules to another file"
     )]
     FragmentTooLarge {
-        /// The fragment.
+        /// The fragment's name.
         name: String,
-        /// How many rules it has.
+        /// The number of rules in the fragment.
         rules: usize,
-        /// What they compile to.
+        /// The compiled size.
         actual_bytes: usize,
     },
-    /// One fragment would be refused by every loader.
+    /// A fragment fails the loader's validation.
     #[error(
         "fragment `{name}` is over a limit of the loader; move some of its rules to another file"
     )]
     Refused {
-        /// The fragment.
+        /// The fragment's name.
         name: String,
-        /// The limit.
+        /// The validation error.
         source: WhitelistError,
     },
-    /// The manifest would be refused: a name, the version, a count.
+    /// The manifest has an invalid name, version or count.
     #[error("the bundle is over a limit")]
     Bundle(#[from] BundleError),
 }
 
-/// A manifest with everything that it names.
+/// A manifest and all the blobs that it references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Built {
-    /// What the bundle holds.
+    /// The bundle's manifest.
     pub manifest: Manifest,
     /// Fragments by digest.
     pub blobs: BTreeMap<Digest, Vec<u8>>,
 }
 
-/// Builds a bundle. Equal programs, versions and provenance make equal bytes.
-///
-/// # Errors
-/// See [`BuildError`].
+/// Builds a bundle. The output is deterministic for a given program, version and provenance.
 pub fn bundle(
     program: &Program,
     version: &str,
@@ -71,7 +68,7 @@ pub fn bundle(
 /// Name, kind and bytes of a fragment.
 pub(super) type Part = (String, FragmentKind, Vec<u8>);
 
-/// The bundle of a program whose code fragments are `parts`.
+/// Adds the data segments and a manifest to the code fragments in `parts`.
 pub(super) fn assemble(
     program: &Program,
     version: &str,
@@ -80,7 +77,7 @@ pub(super) fn assemble(
 ) -> Result<Built, BuildError> {
     let segments = Segments::of(program);
     let context_hash = meta::context_hash(&segments.schema, &segments.timers);
-    // Code fragments have a slash in their names, so these are free.
+    // These names cannot collide with code fragments, whose names contain a slash.
     parts.extend([
         ("schema".to_owned(), FragmentKind::Schema, segments.schema.encode()),
         ("params".to_owned(), FragmentKind::Params, segments.params.encode()),

@@ -1,4 +1,4 @@
-//! One function's instructions: expressions become straight-line code.
+//! Compiles expressions to the straight-line code of one function.
 //!
 //! A value that is read more than once (a slot, a rule's random state) is loaded at its first use
 //! and kept in a local. There is no control flow, so the first use in program order comes before
@@ -18,35 +18,34 @@ const CTX: u32 = 0;
 /// Local 1: the output's address.
 const OUT: u32 = 1;
 
-/// What a local may hold for reuse.
+/// A value that can be cached in a local.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kept {
+enum Cached {
     Slot(usize),
     Param(u16),
     Now,
-    /// Random state of the seed.
+    /// RNG state derived from the seed.
     Seed,
-    /// Random state of the player.
+    /// RNG state derived from the player.
     Player,
-    /// Random state of a rule under the seed.
+    /// RNG state derived from the seed and a rule's hash.
     Rule(u64),
 }
 
-/// Collects one function `(ctx: i32, out: i32)`.
-pub(super) struct Coder<'a> {
+/// Builds one function `(ctx: i32, out: i32)`.
+pub(super) struct Emitter<'a> {
     meta: &'a FragmentMeta,
     ops: Vec<Instruction<'static>>,
-    kept: BTreeMap<Kept, u32>,
+    cache: BTreeMap<Cached, u32>,
     free: Vec<u32>,
     locals: u32,
 }
 
-impl<'a> Coder<'a> {
-    pub(super) fn new(meta: &'a FragmentMeta) -> Coder<'a> {
-        Coder { meta, ops: Vec::new(), kept: BTreeMap::new(), free: Vec::new(), locals: 0 }
+impl<'a> Emitter<'a> {
+    pub(super) fn new(meta: &'a FragmentMeta) -> Emitter<'a> {
+        Emitter { meta, ops: Vec::new(), cache: BTreeMap::new(), free: Vec::new(), locals: 0 }
     }
 
-    /// The finished function.
     pub(super) fn finish(mut self) -> Function {
         self.ops.push(Instruction::End);
         let mut function = Function::new([(self.locals, ValType::I64)]);
@@ -65,7 +64,7 @@ impl<'a> Coder<'a> {
         ]);
     }
 
-    /// Stores what `value` pushes into an output slot.
+    /// Stores the value that `value` pushes into an output slot.
     pub(super) fn store(&mut self, slot: usize, value: impl FnOnce(&mut Self)) {
         self.ops.push(Instruction::LocalGet(OUT));
         value(self);
@@ -81,7 +80,7 @@ impl<'a> Coder<'a> {
         self.ops.push(Instruction::I64Const(value));
     }
 
-    /// Pushes up to 64 expressions of type bool as the bits of one word, the first lowest.
+    /// Pushes up to 64 boolean expressions as the bits of one word, least significant first.
     pub(super) fn bits<'e>(&mut self, bits: impl Iterator<Item = &'e Expr>) {
         let mut constant = 0i64;
         let mut pushed = false;
@@ -116,15 +115,15 @@ impl<'a> Coder<'a> {
             Expr::Active(index) => self.slot(self.meta.timer_slot(*index)),
             Expr::Param(index) => {
                 let offset = u64::from(PARAMS_OFFSET) + u64::from(*index) * 8;
-                self.keep(Kept::Param(*index), |coder| {
+                self.cached(Cached::Param(*index), |emitter| {
                     // A constant address: the compiler sees that it lies in memory and drops
                     // the bounds check.
-                    coder
+                    emitter
                         .ops
                         .extend([Instruction::I32Const(0), Instruction::I64Load(word(offset))]);
                 });
             }
-            Expr::Now => self.keep(Kept::Now, |coder| coder.context(NOW_AT.into())),
+            Expr::Now => self.cached(Cached::Now, |emitter| emitter.context(NOW_AT.into())),
             Expr::Neg(inner) => {
                 self.constant(0);
                 self.value(inner);
@@ -132,7 +131,7 @@ impl<'a> Coder<'a> {
             }
             Expr::Abs(inner) => {
                 self.value(inner);
-                let x = self.take();
+                let x = self.alloc_local();
                 self.ops.extend([
                     Instruction::LocalTee(x),
                     Instruction::I64Const(0),
@@ -158,20 +157,20 @@ impl<'a> Coder<'a> {
             }
             Expr::Pick { n, rule_hash, draw } => {
                 self.draw(*rule_hash, *draw);
-                self.scale(|coder| coder.value(n));
+                self.scale(|emitter| emitter.value(n));
             }
             Expr::Bucket { n, salt } => {
-                self.keep(Kept::Player, |coder| {
-                    coder.context(PLAYER_AT.into());
-                    coder.constant(rng::GAMMA as i64);
-                    coder.ops.push(Instruction::I64Add);
-                    coder.mix();
+                self.cached(Cached::Player, |emitter| {
+                    emitter.context(PLAYER_AT.into());
+                    emitter.constant(rng::GAMMA as i64);
+                    emitter.ops.push(Instruction::I64Add);
+                    emitter.mix();
                 });
                 self.constant(*salt as i64);
                 self.ops.push(Instruction::I64Xor);
                 self.mix();
                 self.step(0);
-                self.scale(|coder| coder.value(n));
+                self.scale(|emitter| emitter.value(n));
             }
         }
     }
@@ -212,7 +211,7 @@ impl<'a> Coder<'a> {
             }
             Expr::Chance { p, rule_hash, draw } => {
                 self.draw(*rule_hash, *draw);
-                self.scale(|coder| coder.constant(DECIMAL_ONE));
+                self.scale(|emitter| emitter.constant(DECIMAL_ONE));
                 self.value(p);
                 self.ops.push(Instruction::I64LtS);
             }
@@ -223,7 +222,7 @@ impl<'a> Coder<'a> {
         }
     }
 
-    fn binary(&mut self, op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr) {
+    fn binary(&mut self, op: BinaryOp, left: &Expr, right: &Expr, expr: &Expr) {
         let simple = match op {
             BinaryOp::Add => Instruction::I64Add,
             BinaryOp::Sub => Instruction::I64Sub,
@@ -252,10 +251,10 @@ impl<'a> Coder<'a> {
                     _ => Instruction::I64GtS,
                 };
                 self.value(left);
-                let a = self.take();
+                let a = self.alloc_local();
                 self.ops.push(Instruction::LocalTee(a));
                 self.value(right);
-                let b = self.take();
+                let b = self.alloc_local();
                 self.ops.extend([
                     Instruction::LocalTee(b),
                     Instruction::LocalGet(a),
@@ -274,7 +273,7 @@ impl<'a> Coder<'a> {
             | BinaryOp::Ge
             | BinaryOp::And
             | BinaryOp::Or => {
-                self.bit(whole);
+                self.bit(expr);
                 self.ops.push(Instruction::I64ExtendI32U);
                 return;
             }
@@ -285,7 +284,7 @@ impl<'a> Coder<'a> {
     }
 
     fn slot(&mut self, slot: usize) {
-        self.keep(Kept::Slot(slot), |coder| coder.context(slot_at(slot) as u64));
+        self.cached(Cached::Slot(slot), |emitter| emitter.context(slot_at(slot) as u64));
     }
 
     fn context(&mut self, offset: u64) {
@@ -294,30 +293,30 @@ impl<'a> Coder<'a> {
 
     /// Pushes draw number `draw` of a rule, as [`rng::draw`].
     fn draw(&mut self, rule_hash: u64, draw: u32) {
-        self.keep(Kept::Rule(rule_hash), |coder| {
-            coder.keep(Kept::Seed, |coder| {
-                coder.context(SEED_AT.into());
-                coder.constant(rng::GAMMA as i64);
-                coder.ops.push(Instruction::I64Add);
-                coder.mix();
+        self.cached(Cached::Rule(rule_hash), |emitter| {
+            emitter.cached(Cached::Seed, |emitter| {
+                emitter.context(SEED_AT.into());
+                emitter.constant(rng::GAMMA as i64);
+                emitter.ops.push(Instruction::I64Add);
+                emitter.mix();
             });
-            coder.constant(rule_hash as i64);
-            coder.ops.push(Instruction::I64Xor);
-            coder.mix();
+            emitter.constant(rule_hash as i64);
+            emitter.ops.push(Instruction::I64Xor);
+            emitter.mix();
         });
         self.step(draw);
     }
 
-    /// From a rule's state to a draw.
+    /// Replaces the RNG state on top of the stack with draw number `draw`.
     fn step(&mut self, draw: u32) {
         self.constant(rng::draw_step(draw) as i64);
         self.ops.push(Instruction::I64Add);
         self.mix();
     }
 
-    /// [`rng::mix`] of the top of the stack.
+    /// Applies [`rng::mix`] to the top of the stack.
     fn mix(&mut self) {
-        let z = self.take();
+        let z = self.alloc_local();
         for (shift, multiplier) in [(30, Some(rng::MIX_1)), (27, Some(rng::MIX_2)), (31, None)] {
             self.ops.extend([
                 Instruction::LocalTee(z),
@@ -334,27 +333,27 @@ impl<'a> Coder<'a> {
         self.free.push(z);
     }
 
-    /// [`rng::scale`] of the top of the stack by what `n` pushes.
+    /// Applies [`rng::scale`] to the top of the stack, with the bound that `n` pushes.
     fn scale(&mut self, n: impl FnOnce(&mut Self)) {
         self.ops.extend([Instruction::I64Const(32), Instruction::I64ShrU]);
         n(self);
         self.ops.extend([Instruction::I64Mul, Instruction::I64Const(32), Instruction::I64ShrU]);
     }
 
-    /// Pushes a kept value, making it on its first use.
-    fn keep(&mut self, what: Kept, make: impl FnOnce(&mut Self)) {
-        if let Some(local) = self.kept.get(&what) {
+    /// Pushes a cached value, computing it on first use.
+    fn cached(&mut self, key: Cached, make: impl FnOnce(&mut Self)) {
+        if let Some(local) = self.cache.get(&key) {
             self.ops.push(Instruction::LocalGet(*local));
             return;
         }
         make(self);
-        // Never from the free list's point of view again: it stays valid to the end.
-        let local = self.take();
+        // This local is never freed, so it stays valid to the end of the function.
+        let local = self.alloc_local();
         self.ops.push(Instruction::LocalTee(local));
-        self.kept.insert(what, local);
+        self.cache.insert(key, local);
     }
 
-    fn take(&mut self) -> u32 {
+    fn alloc_local(&mut self) -> u32 {
         self.free.pop().unwrap_or_else(|| {
             self.locals += 1;
             OUT + self.locals

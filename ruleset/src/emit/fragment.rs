@@ -1,4 +1,4 @@
-//! One fragment: a module of straight-line functions that call forward only.
+//! Compiles a fragment to a module of straight-line functions that only call later functions.
 //!
 //! A small fragment is one function, so that entering the sandbox costs one call. Rules beyond
 //! [`RULES_PER_FUNCTION`] go to functions of their own: register allocation is superlinear, and a
@@ -10,20 +10,20 @@ use wasm_encoder::{
 };
 
 use super::bundle::BuildError;
-use super::code::Coder;
+use super::code::Emitter;
 use crate::ir::{FragmentDef, Program};
 use crate::layout::{MEMORY_PAGES, OutShape};
 use crate::limits::CODE_BYTES_MAX;
 use crate::meta::{FragmentMeta, SECTION, Segment};
 use crate::whitelist;
 
-/// Rules of one function: one word of the bit set.
+/// Each function computes one word of the bit set of fired rules.
 const RULES_PER_FUNCTION: usize = 64;
 
-/// Compiles one fragment and proves the result against the loader's whitelist.
+/// Compiles one fragment and validates the result against the loader's whitelist.
 ///
 /// # Errors
-/// The module is over a limit of the loader: its bytes, its slots, its cost.
+/// If the module exceeds the loader's limit on size, slots or cost.
 pub fn fragment(program: &Program, def: &FragmentDef) -> Result<Vec<u8>, BuildError> {
     let wasm = encode(program, def);
     if wasm.len() > CODE_BYTES_MAX {
@@ -46,7 +46,7 @@ pub fn encode(program: &Program, def: &FragmentDef) -> Vec<u8> {
     let shape = OutShape::of(&meta);
 
     let mut functions = Vec::new();
-    let mut eval = Coder::new(&meta);
+    let mut eval = Emitter::new(&meta);
     let parts = def.rules.len().div_ceil(RULES_PER_FUNCTION);
     if parts <= 1 {
         masks(&mut eval, def, &shape);
@@ -60,14 +60,14 @@ pub fn encode(program: &Program, def: &FragmentDef) -> Vec<u8> {
         }
         functions.push(eval.finish());
         if first == 1 {
-            let mut coder = Coder::new(&meta);
-            masks(&mut coder, def, &shape);
-            functions.push(coder.finish());
+            let mut emitter = Emitter::new(&meta);
+            masks(&mut emitter, def, &shape);
+            functions.push(emitter.finish());
         }
         for part in 0..parts {
-            let mut coder = Coder::new(&meta);
-            rules(&mut coder, def, &meta, &shape, part);
-            functions.push(coder.finish());
+            let mut emitter = Emitter::new(&meta);
+            rules(&mut emitter, def, &meta, &shape, part);
+            functions.push(emitter.finish());
         }
     }
 
@@ -101,43 +101,44 @@ pub fn encode(program: &Program, def: &FragmentDef) -> Vec<u8> {
     module.finish()
 }
 
-fn masks(coder: &mut Coder<'_>, def: &FragmentDef, shape: &OutShape) {
+fn masks(emitter: &mut Emitter<'_>, def: &FragmentDef, shape: &OutShape) {
     for (index, mask) in def.masks.iter().enumerate() {
-        coder.store(shape.mask_slot(index), |coder| coder.bits(mask.entries.iter()));
+        emitter.store(shape.mask_slot(index), |emitter| emitter.bits(mask.entries.iter()));
     }
 }
 
-/// The rules of one word, and the records of their outcomes.
+/// Emits the rules of one word of the bit set, and their outcome records.
 fn rules(
-    coder: &mut Coder<'_>,
+    emitter: &mut Emitter<'_>,
     def: &FragmentDef,
     meta: &FragmentMeta,
     shape: &OutShape,
     word: usize,
 ) {
     let first = word * RULES_PER_FUNCTION;
-    let of_word = def.rules.iter().enumerate().skip(first).take(RULES_PER_FUNCTION);
+    let chunk = def.rules.iter().enumerate().skip(first).take(RULES_PER_FUNCTION);
     if def.rules.len() > first {
-        coder.store(word, |coder| coder.bits(of_word.clone().map(|(_, rule)| &rule.when)));
+        emitter.store(word, |emitter| emitter.bits(chunk.clone().map(|(_, rule)| &rule.when)));
     }
     let start = shape.records.partition_point(|record| usize::from(record.rule) < first);
     let mut records = shape.records.iter().skip(start);
-    for (index, rule) in of_word {
+    for (index, rule) in chunk {
         for (outcome, record) in rule.outcomes.iter().zip(records.by_ref()) {
             let at = record.slot as usize;
             if let Some(loot) = &outcome.loot {
                 let mask = meta.masks.iter().position(|table| *table == loot.table);
-                coder.store(at, |coder| coder.constant(index as i64));
-                coder.store(at + 1, |coder| coder.constant(loot.table.into()));
-                coder.store(at + 2, |coder| coder.value(&loot.count));
-                coder.store(at + 3, |coder| match mask {
-                    Some(mask) => coder.load_out(shape.mask_slot(mask)),
-                    None => coder.constant(-1),
+                emitter.store(at, |emitter| emitter.constant(index as i64));
+                emitter.store(at + 1, |emitter| emitter.constant(loot.table.into()));
+                emitter.store(at + 2, |emitter| emitter.value(&loot.count));
+                emitter.store(at + 3, |emitter| match mask {
+                    Some(mask) => emitter.load_out(shape.mask_slot(mask)),
+                    None => emitter.constant(-1),
                 });
-                coder.store(at + 4, |coder| coder.constant(loot.draw_base.into()));
+                emitter.store(at + 4, |emitter| emitter.constant(loot.draw_base.into()));
             }
             for (offset, value) in outcome.payload.iter().enumerate() {
-                coder.store(record.payload_slot() + offset, |coder| coder.value(&value.value));
+                emitter
+                    .store(record.payload_slot() + offset, |emitter| emitter.value(&value.value));
             }
         }
     }

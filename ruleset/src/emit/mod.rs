@@ -1,4 +1,4 @@
-//! From the typed program to WebAssembly fragments and a bundle, and to Rust source.
+//! Compiles a typed program to WebAssembly fragments and a bundle, or to Rust source.
 
 mod builder;
 mod bundle;

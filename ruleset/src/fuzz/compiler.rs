@@ -1,4 +1,4 @@
-//! Sources → program → fragments → proof → image, and evaluations that agree.
+//! Fuzzes the pipeline from sources to an image, and checks the interpreter against exact arithmetic.
 
 use crate::context::{self, ContextView};
 use crate::emit::{self, BuildError};
@@ -12,11 +12,11 @@ use crate::{rng, whitelist};
 
 use super::exact::Exact;
 
-/// A line that starts so begins another file.
+/// A line with this prefix starts a new file.
 const NEXT_FILE: &str = "//// ";
-/// Files of one input; the rest of the text belongs to the last.
+/// Maximum number of files per input. The last file gets the remaining text.
 const FILES_MAX: usize = 4;
-/// Evaluations of each fragment.
+/// Number of evaluations per fragment.
 const CONTEXTS: u64 = 4;
 
 pub(super) fn run(text: &str) {
@@ -39,14 +39,17 @@ pub(super) fn run(text: &str) {
     }
 }
 
-/// Tests say more about a rule set, and change nothing in it.
+/// Checking `test` blocks may add diagnostics, but must not change the program.
 fn cases(sources: &[Source], checked: &Checked, texts: &[&str]) {
     if !texts.iter().any(|text| text.contains("test")) {
         return;
     }
     let tested = lang::check_with_cases(sources);
     lang::fuzz::diagnostics(&tested.checked.diagnostics, texts);
-    assert!(tested.checked.diagnostics.len() >= checked.diagnostics.len(), "tests hide a mistake");
+    assert!(
+        tested.checked.diagnostics.len() >= checked.diagnostics.len(),
+        "tests hide a diagnostic"
+    );
     if tested.checked.program.is_some() {
         assert_eq!(tested.checked.program, checked.program, "tests change the program");
     }
@@ -65,13 +68,12 @@ fn sources(text: &str) -> Vec<Source> {
     texts.into_iter().enumerate().map(|(i, text)| Source { name: name(i), text }).collect()
 }
 
-/// The bundle, its encoding and its image hold what the program says.
+/// Checks that the bundle, its encoding and its image match the program.
 fn build(program: &Program) {
     let provenance = Provenance { revision: String::new(), builder: "fuzz".to_owned() };
     let built = match emit::bundle(program, "1.0.0", provenance) {
         Ok(built) => built,
-        // The emitter's limits are errors of their own; a module that our own loader refuses for
-        // anything but a limit is a bug.
+        // Exceeding a limit is a legitimate error. Any other rejection of an emitted module is a bug.
         Err(BuildError::Refused { name, source }) => {
             let limit = matches!(source, whitelist::WhitelistError::Limit { .. });
             assert!(limit, "`{name}` is refused: {source}");
@@ -80,17 +82,18 @@ fn build(program: &Program) {
         Err(BuildError::FragmentTooLarge { .. } | BuildError::Bundle(_)) => return,
     };
     let decoded = Manifest::decode(&built.manifest.encode());
-    assert_eq!(decoded.as_ref(), Ok(&built.manifest), "a manifest survives its encoding");
+    assert_eq!(decoded.as_ref(), Ok(&built.manifest), "the manifest must round-trip");
     let bytes = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
-    let bytes = bytes.unwrap_or_else(|error| panic!("what we build makes an image: {error}"));
-    let image = Image::open(bytes.as_slice()).unwrap_or_else(|error| panic!("it opens: {error}"));
+    let bytes = bytes.unwrap_or_else(|error| panic!("cannot build the image: {error}"));
+    let image =
+        Image::open(bytes.as_slice()).unwrap_or_else(|error| panic!("invalid image: {error}"));
     let code = built.manifest.fragments.iter().filter(|e| e.kind == FragmentKind::Code).count();
     assert_eq!(image.fragment_count(), code);
     assert_eq!(image.param_count(), program.params.len());
     assert_eq!(image.table_count(), program.tables.len());
 }
 
-/// In-range inputs, edges first, give values that every promise of the checker holds for.
+/// Checks the checker's guarantees on in-range inputs, starting with boundary values.
 fn evaluate(program: &Program, def: &FragmentDef, seed: u64) {
     let meta = FragmentMeta::of(program, def);
     let mut bytes = Vec::new();
@@ -109,11 +112,11 @@ fn evaluate(program: &Program, def: &FragmentDef, seed: u64) {
         let out = interp::run(def, &meta, &view, &params);
         let out = out.unwrap_or_else(|fault| panic!("`{}`: {fault}", def.name));
         let exact = Exact { meta: &meta, context: &view, params: &params };
-        assert_eq!(out, expected(def, &meta, &exact), "`{}` computes something else", def.name);
+        assert_eq!(out, expected(def, &meta, &exact), "`{}` has the wrong result", def.name);
     }
 }
 
-/// The output slots, from exact values.
+/// Computes the expected output slots with exact arithmetic.
 fn expected(def: &FragmentDef, meta: &FragmentMeta, exact: &Exact<'_>) -> Vec<i64> {
     let mut slots = vec![0; def.rules.len().div_ceil(64)];
     for mask in &def.masks {
@@ -143,7 +146,7 @@ fn expected(def: &FragmentDef, meta: &FragmentMeta, exact: &Exact<'_>) -> Vec<i6
     slots
 }
 
-/// Fields, rates and activities within what hosts allow.
+/// Generates in-range values for the fields, counters and timers.
 fn slots(program: &Program, def: &FragmentDef, stream: &mut Stream) -> Vec<i64> {
     let fields: Vec<Slot> = match def.on {
         On::Trigger(index) => {
@@ -158,7 +161,7 @@ fn slots(program: &Program, def: &FragmentDef, stream: &mut Stream) -> Vec<i64> 
     slots
 }
 
-/// Numbers from a seed; the first two rounds are all smallest and all largest.
+/// A seeded input generator. Round 0 yields only minimums, and round 1 only maximums.
 struct Stream {
     state: u64,
     round: u64,

@@ -14,14 +14,14 @@ use crate::upload::Upload;
 pub(super) fn run(data: &[u8]) {
     let Some((format, bytes)) = data.split_first() else { return };
     match format {
-        b'M' => same(Manifest::decode(bytes), bytes, Manifest::encode),
-        b'E' => same(Envelope::decode(bytes), bytes, Envelope::encode),
-        b'U' => same(Upload::decode(bytes), bytes, Upload::encode),
+        b'M' => canonical(Manifest::decode(bytes), bytes, Manifest::encode),
+        b'E' => canonical(Envelope::decode(bytes), bytes, Envelope::encode),
+        b'U' => canonical(Upload::decode(bytes), bytes, Upload::encode),
         b'K' => key_list(bytes),
         b'F' => segment::<FragmentMeta>(bytes),
         b'S' => segment::<Schema>(bytes),
         b'P' if bytes.first() == Some(&PARAMS_FORMAT) => {
-            same(Params::decode(bytes), bytes, Segment::encode);
+            canonical(Params::decode(bytes), bytes, Segment::encode);
         }
         b'P' => segment::<Params>(bytes),
         b'L' => segment::<LootTables>(bytes),
@@ -33,35 +33,35 @@ pub(super) fn run(data: &[u8]) {
     }
 }
 
-/// A canonical format: exactly one sequence of bytes per value.
-fn same<T, E>(decoded: Result<T, E>, bytes: &[u8], encode: impl Fn(&T) -> Vec<u8>) {
+/// Checks a canonical format, in which each value has exactly one encoding.
+fn canonical<T, E>(decoded: Result<T, E>, bytes: &[u8], encode: impl Fn(&T) -> Vec<u8>) {
     if let Ok(value) = decoded {
         assert_eq!(encode(&value), bytes, "accepted bytes are the canonical ones");
     }
 }
 
-/// A format whose bytes are named by their digest: the value survives, the bytes may differ (a
-/// number may be written longer than it needs).
+/// Checks a content-addressed format. The value must round-trip, but the bytes may differ, because overlong
+/// varints are accepted.
 fn segment<T: Segment + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(value) = T::decode(bytes) {
         let encoded = value.encode();
-        assert!(encoded.len() <= bytes.len(), "{} grows when written again", T::WHAT);
+        assert!(encoded.len() <= bytes.len(), "{} grows when re-encoded", T::WHAT);
         assert_eq!(T::decode(&encoded).as_ref(), Ok(&value));
-        assert!(T::decode(&[bytes, &[0]].concat()).is_err(), "{}: a byte may follow", T::WHAT);
+        assert!(T::decode(&[bytes, &[0]].concat()).is_err(), "{}: trailing byte", T::WHAT);
     }
 }
 
-/// A proof of inclusion never fits a root that was not made from it.
+/// Against the root of a one-entry tree, only the trivial inclusion proof may verify.
 fn proof(bytes: &[u8]) {
     let Ok((proof, _)) = postcard::take_from_bytes::<Proof>(bytes) else { return };
     let root = crate::inclusion::root(std::slice::from_ref(&proof.entry));
-    let alone = proof.index == 0 && proof.count == 1 && proof.path.is_empty();
-    assert_eq!(proof.verify(&root).is_ok(), alone, "{proof:?}");
+    let is_trivial = proof.index == 0 && proof.count == 1 && proof.path.is_empty();
+    assert_eq!(proof.verify(&root).is_ok(), is_trivial, "{proof:?}");
 }
 
-/// What a list says is read before it is known who signed it.
+/// A key list is parsed before its signature is verified.
 fn key_list(bytes: &[u8]) {
-    same(SignedKeyList::decode(bytes), bytes, SignedKeyList::encode);
+    canonical(SignedKeyList::decode(bytes), bytes, SignedKeyList::encode);
     if let Ok(list) = SignedKeyList::decode(bytes) {
         let _ = Keyring::open(&SecretKey::from_seed([1; 32]).public(), &list);
     }
@@ -73,6 +73,6 @@ fn keys(bytes: &[u8]) {
         assert_eq!(PublicKey::from_file(&key.to_file()).ok(), Some(key));
     }
     if let Ok(key) = SecretKey::from_file(&text) {
-        assert_eq!(*key.to_file(), *SecretKey::from_file(&key.to_file()).expect("ours").to_file());
+        assert_eq!(*key.to_file(), *SecretKey::from_file(&key.to_file()).expect("valid").to_file());
     }
 }

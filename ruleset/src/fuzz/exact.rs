@@ -1,9 +1,8 @@
 //! Evaluates expressions in 128 bits, to check the interval analysis's guarantee that values fit in
 //! 64.
 //!
-//! Written from the language's definition, not from the interpreter: nothing here wraps, and every
-//! guarantee of the checker (no overflow, no zero divisor, chances and counts in range) is an
-//! assertion where it would break.
+//! This follows the language definition and is independent of the interpreter. Nothing wraps, and every
+//! guarantee of the checker (no overflow, no zero divisor, probabilities and counts in range) is asserted.
 
 use crate::context::ContextView;
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr};
@@ -16,9 +15,9 @@ pub(super) struct Exact<'a> {
     pub(super) params: &'a [i64],
 }
 
-/// A value that fits, as the analysis promised.
+/// Asserts that a value fits in an `i64`.
 fn fits(value: i128, expr: &Expr) -> i128 {
-    assert!(i64::try_from(value).is_ok(), "{value} leaves 64 bits in {expr:?}");
+    assert!(i64::try_from(value).is_ok(), "{value} overflows i64 in {expr:?}");
     value
 }
 
@@ -57,17 +56,17 @@ impl Exact<'_> {
 
     fn scaled(&self, bits: u64, n: &Expr) -> i128 {
         let n = self.value(n);
-        assert!((1..=1 << 31).contains(&n), "a choice among {n}");
+        assert!((1..=1 << 31).contains(&n), "bound {n} is out of range");
         (i128::from(bits >> 32) * n) >> 32
     }
 
     pub(super) fn bool(&self, expr: &Expr) -> i128 {
         let value = self.value(expr);
-        assert!(value == 0 || value == 1, "{value} where yes or no belongs: {expr:?}");
+        assert!(value == 0 || value == 1, "expected a bool, found {value}: {expr:?}");
         value
     }
 
-    fn binary(&self, op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr) -> i128 {
+    fn binary(&self, op: BinaryOp, left: &Expr, right: &Expr, expr: &Expr) -> i128 {
         let one = i128::from(DECIMAL_ONE);
         if matches!(op, BinaryOp::And | BinaryOp::Or) {
             let (a, b) = (self.bool(left), self.bool(right));
@@ -75,15 +74,15 @@ impl Exact<'_> {
         }
         let (a, b) = (self.value(left), self.value(right));
         if matches!(op, BinaryOp::Div | BinaryOp::DivDecimal | BinaryOp::Rem) {
-            assert!(b != 0, "division of {a} by zero in {whole:?}");
+            assert!(b != 0, "division of {a} by zero in {expr:?}");
         }
         match op {
             BinaryOp::Add => a + b,
             BinaryOp::Sub => a - b,
             BinaryOp::Mul => a * b,
-            BinaryOp::MulDecimal => fits(a * b, whole) / one,
+            BinaryOp::MulDecimal => fits(a * b, expr) / one,
             BinaryOp::Div => a / b,
-            BinaryOp::DivDecimal => fits(a * one, whole) / b,
+            BinaryOp::DivDecimal => fits(a * one, expr) / b,
             BinaryOp::Rem => a % b,
             BinaryOp::Eq => (a == b).into(),
             BinaryOp::Ne => (a != b).into(),
@@ -93,7 +92,7 @@ impl Exact<'_> {
             BinaryOp::Ge => (a >= b).into(),
             BinaryOp::Min => a.min(b),
             BinaryOp::Max => a.max(b),
-            BinaryOp::And | BinaryOp::Or => unreachable!("answered above"),
+            BinaryOp::And | BinaryOp::Or => unreachable!("handled above"),
         }
     }
 }

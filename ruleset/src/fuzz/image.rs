@@ -6,17 +6,17 @@ use cairn_merkle::Digest;
 use crate::image::{CHECKED_FROM, Image};
 use crate::scope::{Origin, Scope};
 
-/// Bytes of the checksum, which stands right before what it covers.
+/// Size of the checksum, which directly precedes the bytes that it covers.
 const CHECKSUM_BYTES: usize = 32;
 /// Offset of the file's length.
 const LENGTH_AT: usize = CHECKED_FROM - CHECKSUM_BYTES - 8;
 
-/// Seals the bytes, so that a fuzzer gets past the checksum, then opens and walks them.
+/// Fixes up the length and checksum so that the input gets past them, then opens and traverses the image.
 pub(super) fn run(bytes: &[u8]) {
     let mut bytes = bytes.to_vec();
     let length = (bytes.len() as u64).to_le_bytes();
     let Some(sum) = bytes.get(CHECKED_FROM..).map(Digest::of) else {
-        assert!(Image::open(bytes.as_slice()).is_err(), "shorter than its head");
+        assert!(Image::open(bytes.as_slice()).is_err(), "shorter than the header");
         return;
     };
     bytes[LENGTH_AT..LENGTH_AT + 8].copy_from_slice(&length);
@@ -26,20 +26,20 @@ pub(super) fn run(bytes: &[u8]) {
     }
 }
 
-/// Touches everything. What was checked once must not fail, and indices stay in bounds.
+/// Calls every accessor. None may fail or go out of bounds on a validated image.
 fn walk(image: &Image<&[u8]>) {
     for param in image.params() {
         assert_eq!(image.param_index(param.name), Some(param.index), "found by its name");
         assert_eq!(image.param(param.index), Some(param));
     }
-    let nowhere = image.page(&Scope::default());
-    assert_eq!(nowhere.values, image.params().map(|param| param.default).collect::<Vec<_>>());
-    assert!(nowhere.origins.iter().all(|origin| *origin == Origin::Default));
-    for known in image.overrides() {
+    let unscoped = image.page(&Scope::default());
+    assert_eq!(unscoped.values, image.params().map(|param| param.default).collect::<Vec<_>>());
+    assert!(unscoped.origins.iter().all(|origin| *origin == Origin::Default));
+    for entry in image.overrides() {
         let owned = |name: Option<&str>| name.map(str::to_owned);
-        let scope = Scope { zone: owned(known.zone), shard: owned(known.shard) };
-        let (page, at) = (image.page(&scope), usize::from(known.param));
-        assert_eq!((page.values[at], page.origins[at]), (known.value, scope.origin()), "{scope}");
+        let scope = Scope { zone: owned(entry.zone), shard: owned(entry.shard) };
+        let (page, at) = (image.page(&scope), usize::from(entry.param));
+        assert_eq!((page.values[at], page.origins[at]), (entry.value, scope.origin()), "{scope}");
         assert_eq!(page.key, image.page_key(&scope));
     }
     for index in 0..image.trigger_count() as u16 {

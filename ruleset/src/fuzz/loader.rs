@@ -6,25 +6,25 @@ use crate::whitelist::{self, COST_MAX};
 
 pub(super) fn run(wasm: &[u8]) {
     let Ok(proof) = whitelist::examine(wasm) else { return };
-    Validator::new().validate_all(wasm).expect("what we accept is WebAssembly");
+    Validator::new().validate_all(wasm).expect("an accepted module is valid");
     let functions = functions(wasm);
     let eval = eval(wasm).expect("every fragment exports `eval`");
     assert!(proof.cost <= COST_MAX);
     assert_eq!(proof.cost, cost(&functions, eval), "the proof's cost");
 }
 
-/// One function: its instructions, and whom it calls.
+/// A function's instruction count and callees.
 #[derive(Default)]
 struct Function {
-    own: u64,
+    instructions: u64,
     calls: Vec<u32>,
 }
 
-/// Reads the bodies again, with nothing of the examiner's.
+/// Parses the function bodies independently of the whitelist.
 fn functions(wasm: &[u8]) -> Vec<Function> {
     let mut functions = Vec::new();
     for payload in Parser::new(0).parse_all(wasm) {
-        let body = match payload.expect("it was read before") {
+        let body = match payload.expect("already validated") {
             Payload::CodeSectionEntry(body) => body,
             Payload::ImportSection(_)
             | Payload::StartSection { .. }
@@ -35,11 +35,11 @@ fn functions(wasm: &[u8]) -> Vec<Function> {
             _ => continue,
         };
         let mut function = Function::default();
-        for operator in body.get_operators_reader().expect("it was read before") {
-            function.own += 1;
-            match operator.expect("it was read before") {
+        for operator in body.get_operators_reader().expect("already validated") {
+            function.instructions += 1;
+            match operator.expect("already validated") {
                 Operator::Call { function_index } => function.calls.push(function_index),
-                operator => assert!(!branches(&operator), "{operator:?} was let in"),
+                operator => assert!(!is_forbidden(&operator), "{operator:?} was accepted"),
             }
         }
         functions.push(function);
@@ -47,8 +47,8 @@ fn functions(wasm: &[u8]) -> Vec<Function> {
     functions
 }
 
-/// Whatever could repeat, leave, trap without end, or reach outside.
-fn branches(operator: &Operator<'_>) -> bool {
+/// Whether an operator uses control flow, traps, globals, memory growth or floats.
+fn is_forbidden(operator: &Operator<'_>) -> bool {
     matches!(
         operator,
         Operator::Loop { .. }
@@ -82,14 +82,14 @@ fn eval(wasm: &[u8]) -> Option<u32> {
         .map(|export| export.index)
 }
 
-/// Instructions of a call, by running the calls; more than the limit ends the count. The depth is
-/// bounded because calls go forward, which is asserted before each step.
+/// Counts the instructions executed by a call to `eval`, and panics above the limit. The depth is bounded
+/// because every call is asserted to target a later function.
 fn cost(functions: &[Function], eval: u32) -> u64 {
     let mut total = 0;
     let mut stack = vec![eval];
     while let Some(index) = stack.pop() {
         let function = &functions[index as usize];
-        total += function.own;
+        total += function.instructions;
         assert!(total <= COST_MAX, "more instructions than the proof allows");
         for callee in &function.calls {
             assert!(*callee > index, "function {index} calls back to {callee}");

@@ -14,13 +14,13 @@ mod image;
 mod loader;
 pub mod mutate;
 
-/// What checks one property of any bytes: returns when it held.
+/// A fuzz target.
 pub struct Target {
-    /// Name of its program in `fuzz/targets` and of the corpus that is its own.
+    /// The name of the binary in `fuzz/targets`, and of its own corpus.
     pub name: &'static str,
-    /// Corpora that it reads.
+    /// The corpora that the target reads.
     pub corpora: &'static [&'static str],
-    /// The check.
+    /// Checks one input, and panics if a property is violated.
     pub run: fn(&[u8]),
 }
 
@@ -33,27 +33,27 @@ pub const TARGETS: [Target; 5] = [
     Target { name: "decoder", corpora: &["decoder"], run: decoder },
 ];
 
-/// Characters to tokens.
+/// Fuzzes the lexer.
 pub fn lexer(data: &[u8]) {
     crate::lang::fuzz::lexer(&String::from_utf8_lossy(data));
 }
 
-/// Tokens to a tree; what is accepted is HCL.
+/// Fuzzes the parser. Accepted input must be valid HCL.
 pub fn parser(data: &[u8]) {
     crate::lang::fuzz::parser(&String::from_utf8_lossy(data));
 }
 
-/// Sources to a program, its fragments and its image, and what they compute.
+/// Fuzzes compilation to fragments and an image, and evaluation.
 pub fn compiler(data: &[u8]) {
     compiler::run(&String::from_utf8_lossy(data));
 }
 
-/// The proof that a module ends, and what it costs.
+/// Fuzzes the loader's termination check and cost computation.
 pub fn loader(data: &[u8]) {
     loader::run(data);
 }
 
-/// Everything that is read from a file or a peer. The first byte chooses the format.
+/// Fuzzes the decoders of files and peer messages. The first byte selects the format.
 pub fn decoder(data: &[u8]) {
     decoder::run(data);
 }
@@ -65,14 +65,13 @@ mod tests {
     use super::TARGETS;
     use crate::lang::ide;
 
-    /// Whatever a fuzzer kept or found passes its target.
     #[test]
-    fn the_corpus_passes() {
+    fn corpus_inputs_pass_their_targets() {
         let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus");
         for target in TARGETS {
             let mut count = 0;
             for folder in target.corpora.iter().map(|name| corpus.join(name)) {
-                // A corpus of findings alone is not there before the first finding.
+                // A corpus that holds only findings does not exist until the first one.
                 let Ok(entries) = std::fs::read_dir(&folder) else { continue };
                 for entry in entries {
                     let path = entry.expect("an entry").path();
@@ -85,9 +84,9 @@ mod tests {
         }
     }
 
-    /// A word that is missing would be found by chance alone, which takes for ever.
+    /// The fuzzer is very unlikely to generate a keyword that is not in the dictionary.
     #[test]
-    fn the_dictionary_has_every_word_of_the_language() {
+    fn dictionary_has_every_keyword() {
         let dictionary = include_str!("../../../fuzz/dict/hcl.dict");
         let known = ide::vocabulary();
         let words = known.blocks.iter().chain(&known.attributes).chain(&known.functions);
@@ -99,7 +98,7 @@ mod tests {
         assert!(missing.is_empty(), "add to fuzz/dict/hcl.dict\n{}", missing.join("\n"));
     }
 
-    /// Seeds of what the language has learnt since they were written first.
+    /// Keeps the seeds up to date as the language grows.
     #[test]
     fn the_seeds_use_every_block_and_attribute() {
         let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/source");

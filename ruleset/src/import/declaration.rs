@@ -52,23 +52,25 @@ pub fn declaration(name: &str, from: &str, grid: &Grid) -> Result<Declaration, P
         map_key.into_iter().chain(headings.iter().map(|(at, text)| (*at, Some(*text))))
     {
         let cells = cells.remove(&at).unwrap_or_default();
-        let shown = heading.map_or_else(|| "the key".to_owned(), quoted);
+        let label = heading.map_or_else(|| "the key".to_owned(), quoted);
         if cells.iter().any(|cell| cell.kind == CellKind::Map) {
             continue;
         }
         if columns.len() == COLUMNS_MAX {
             notes.push(format!(
-                "The columns from {shown} on are left out: the limit is {COLUMNS_MAX}."
+                "The columns from {label} on are left out: the limit is {COLUMNS_MAX}."
             ));
             break;
         }
         if headings.iter().filter(|(_, other)| Some(*other) == heading).count() > 1 {
-            notes.push(format!("The column {shown} is left out: its heading is repeated."));
+            notes.push(format!("The column {label} is left out: its heading is repeated."));
             continue;
         }
         match infer(grid, &cells) {
-            Ok((ty, is_unique, doubt)) => {
-                notes.extend(doubt.map(|why| format!("The column {shown} is text because {why}.")));
+            Ok((ty, is_unique, outlier)) => {
+                notes.extend(
+                    outlier.map(|reason| format!("The column {label} is text because {reason}.")),
+                );
                 columns.push(Column {
                     heading,
                     ty,
@@ -76,7 +78,7 @@ pub fn declaration(name: &str, from: &str, grid: &Grid) -> Result<Declaration, P
                     is_unique,
                 });
             }
-            Err(why) => notes.push(format!("The column {shown} is left out because {why}.")),
+            Err(reason) => notes.push(format!("The column {label} is left out because {reason}.")),
         }
     }
     notes.dedup();
@@ -99,7 +101,7 @@ pub fn declaration(name: &str, from: &str, grid: &Grid) -> Result<Declaration, P
             ));
         }
     }
-    let text = written(name, from, grid, &columns, key, &notes);
+    let text = render(name, from, grid, &columns, key, &notes);
     Ok(Declaration { text, notes })
 }
 
@@ -136,7 +138,7 @@ fn infer(grid: &Grid, cells: &[GridCell<'_>]) -> Result<(CellType, bool, Option<
         let unit = if matches!(grid.layout(), Layout::Workbook(_)) { "row" } else { "line" };
         format!("in {unit} {line}, {}", mismatch.message)
     };
-    let (mut doubt, mut refusal) = (None, String::new());
+    let (mut outlier, mut last_error) = (None, String::new());
     for kind in [Kind::Bool, Kind::Int, Kind::Decimal, Kind::Duration, Kind::Instant, Kind::Text] {
         let is_numeric = matches!(kind, Kind::Int | Kind::Decimal);
         let is_unlikely = (kind != Kind::Text && !has_values)
@@ -147,7 +149,7 @@ fn infer(grid: &Grid, cells: &[GridCell<'_>]) -> Result<(CellType, bool, Option<
         }
         let ty = if is_list { CellType::new(kind).list() } else { CellType::new(kind) };
         let parser = CellParser::new(grid, &ty, cells.iter().copied());
-        let parse = |cell: &GridCell<'_>| parser.parse(*cell).map_err(|why| (cell.line, why));
+        let parse = |cell: &GridCell<'_>| parser.parse(*cell).map_err(|reason| (cell.line, reason));
         match cells.iter().map(parse).collect::<Result<BTreeSet<Datum>, _>>() {
             Ok(distinct) => {
                 let is_key = |value: &Datum| match value {
@@ -156,24 +158,24 @@ fn infer(grid: &Grid, cells: &[GridCell<'_>]) -> Result<(CellType, bool, Option<
                     _ => false,
                 };
                 let is_unique = distinct.len() == cells.len() && distinct.iter().all(is_key);
-                let doubt = doubt.filter(|_| ty.kind == Kind::Text);
-                return Ok((ty, is_unique, doubt));
+                let outlier = outlier.filter(|_| ty.kind == Kind::Text);
+                return Ok((ty, is_unique, outlier));
             }
-            Err(why) => {
-                refusal = describe(why);
+            Err(reason) => {
+                last_error = describe(reason);
                 let sample = &cells[..cells.len().min(100)];
                 if is_numeric
                     && 2 * sample.iter().filter(|cell| parse(cell).is_ok()).count() >= sample.len()
                 {
-                    doubt = Some(refusal.clone());
+                    outlier = Some(last_error.clone());
                 }
             }
         }
     }
-    Err(doubt.unwrap_or(refusal))
+    Err(outlier.unwrap_or(last_error))
 }
 
-fn written(
+fn render(
     name: &str,
     from: &str,
     grid: &Grid,
@@ -187,7 +189,7 @@ fn written(
         .iter()
         .map(|column| column.heading.map(|text| naming.fresh(&snake_case(text))))
         .collect();
-    grid.fields.iter().for_each(|field| naming.take(&word(field)));
+    grid.fields.iter().for_each(|field| naming.reserve(&word(field)));
     let names: Vec<String> =
         fields.into_iter().map(|name| name.unwrap_or_else(|| naming.fresh("key"))).collect();
 

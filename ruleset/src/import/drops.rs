@@ -3,7 +3,7 @@
 use super::document::Node;
 use super::ratio::{self, Ratio};
 use super::report::{Effect, Marks};
-use super::source::{self, Entry, Gives, Table};
+use super::source::{self, Entry, Payout, Table};
 use super::table_names::TableNames;
 use crate::data::number::Exact;
 use crate::lang::limits::ENTRY_COUNT_MAX;
@@ -71,7 +71,7 @@ impl Drops {
     /// The first candidate whose trial succeeds. Each candidate adds a level of nesting.
     pub(super) fn first(candidates: Vec<Candidate<'_>>, marks: &mut Marks) -> Drops {
         candidates.into_iter().rfold(Drops::Nothing, |later, one| {
-            let odds = one.odds.rest().unwrap_or(Ratio::ZERO);
+            let odds = one.odds.complement().unwrap_or(Ratio::ZERO);
             let otherwise = Candidate { odds, drops: later, node: one.node };
             Drops::weighted(vec![one, otherwise], marks)
         })
@@ -128,18 +128,18 @@ impl Drops {
 
 /// Parses one end of a [`Count`] from the field `name`.
 pub(super) fn count(text: &str, name: &str, limit: u32) -> Result<u32, String> {
-    let whole = Exact::parse(text.trim()).ok().and_then(Exact::whole);
+    let whole = Exact::parse(text.trim()).ok().and_then(Exact::to_i64);
     let count = whole.and_then(|whole| u32::try_from(whole).ok()).filter(|count| *count <= limit);
     count.ok_or_else(|| format!("`{name}` is not an integer from 0 to {limit}"))
 }
 
-fn entry(gives: Gives, count: Count) -> Entry {
-    Entry { gives, weight: None, chance: None, count, when: None, fields: Vec::new() }
+fn entry(payout: Payout, count: Count) -> Entry {
+    Entry { payout, weight: None, chance: None, count, when: None, fields: Vec::new() }
 }
 
 fn report_rounding(node: &Node, marks: &mut Marks) {
     let reason = "the entry is imported, but its probability is rounded to nine decimal places";
-    marks.left_out(node, Effect::Odds, reason, "write fewer digits to make it exact");
+    marks.omitted(node, Effect::Odds, reason, "write fewer digits to make it exact");
 }
 
 struct Builder<'a> {
@@ -170,23 +170,23 @@ impl Builder<'_> {
                 }
             }
             Drops::Repeated(ranges, inner) => {
-                let gives = self.nested(*inner);
+                let payout = self.nested(*inner);
                 for count in ranges {
-                    table.entries.push(Entry { weight: Some(1), ..entry(gives.clone(), count) });
+                    table.entries.push(Entry { weight: Some(1), ..entry(payout.clone(), count) });
                 }
             }
             // Not `guaranteed`, which drops once per request instead of once per roll.
             only => table.entries.push(Entry { weight: Some(1), ..self.entry(only) }),
         }
-        // Only entries with conditions cannot be divided.
-        let parts = source::divided(table, &mut |wanted| self.names.fresh(wanted));
+        // Splitting can fail only for conditional entries, and there are none here.
+        let parts = source::split(table, &mut |base| self.names.fresh(base));
         self.tables.extend(parts.unwrap_or_default());
     }
 
     fn entry(&mut self, drops: Drops) -> Entry {
         match drops.unwrapped() {
-            Drops::Nothing => entry(Gives::Item("nothing".to_owned()), (0, 0)),
-            Drops::Item(item, count) => entry(Gives::Item(item), count),
+            Drops::Nothing => entry(Payout::Item("nothing".to_owned()), (0, 0)),
+            Drops::Item(item, count) => entry(Payout::Item(item), count),
             Drops::Repeated(ranges, inner) if ranges.len() == 1 => {
                 entry(self.nested(*inner), ranges[0])
             }
@@ -194,12 +194,12 @@ impl Builder<'_> {
         }
     }
 
-    fn nested(&mut self, drops: Drops) -> Gives {
+    fn nested(&mut self, drops: Drops) -> Payout {
         if let Drops::Table(name) = drops {
-            return Gives::Table(name);
+            return Payout::Table(name);
         }
         let name = self.names.fresh(&format!("{}_pool", self.root));
         self.table(name.clone(), None, drops);
-        Gives::Table(name)
+        Payout::Table(name)
     }
 }

@@ -1,15 +1,15 @@
-//! Generated rule files: how declarations are packed into them, and which ones the compiler rejects.
+//! Packs generated declarations into rule files, and finds the declarations that the compiler rejects.
 
 use std::collections::BTreeMap;
 
-use super::beside::Beside;
+use super::existing::Existing;
 use super::naming::Naming;
 use super::{ImportError, source};
 use crate::lang::{self, Source, Span};
 
-/// Bytes of declarations in one file, which keeps its syntax tree within the limit.
+/// Maximum size of one file's declarations, which keeps its syntax tree within the limit.
 const FILE_TEXT_BYTES_MAX: usize = 16 << 10;
-/// How often rejected declarations are removed and the rest is compiled again.
+/// Maximum number of attempts to compile after removing rejected declarations.
 pub(super) const ATTEMPT_COUNT_MAX: usize = 16;
 
 pub(super) const PARAM: &str = "param";
@@ -34,14 +34,14 @@ pub(super) fn files(
             Some(file) => file.text.push_str(text),
             None => files.push(Source {
                 name: format!("{}{}", names.fresh(stem), lang::SUFFIX),
-                text: format!("# From {}.\n\n{text}", source::remark(origin)),
+                text: format!("# From {}.\n\n{text}", source::comment_text(origin)),
             }),
         }
     }
     files
 }
 
-/// Why generated files do not compile.
+/// The compiler errors for generated files.
 #[derive(Default)]
 pub(super) struct Rejection {
     /// The first error of each declaration.
@@ -67,7 +67,7 @@ impl Rejection {
 }
 
 /// Formats the files and compiles them with the existing rules. `None` if they compile.
-pub(super) fn format_and_check(files: &mut [Source], beside: &Beside<'_>) -> Option<Rejection> {
+pub(super) fn format_and_check(files: &mut [Source], existing: &Existing<'_>) -> Option<Rejection> {
     let mut rejection = Rejection::default();
     for file in &mut *files {
         match lang::format(&file.text) {
@@ -83,14 +83,14 @@ pub(super) fn format_and_check(files: &mut [Source], beside: &Beside<'_>) -> Opt
     if rejection.first.is_some() {
         return Some(rejection);
     }
-    let checked = beside.check(files);
+    let checked = existing.check(files);
     for error in checked.errors() {
         let name = checked.files.get(error.span.file as usize).map_or("", String::as_str);
         let file = files.iter().find(|file| file.name == name);
         let declared = file.and_then(|file| declared_at(&file.text, error.span));
         rejection.add(name, declared, error.message.clone());
     }
-    rejection.existing = beside.fault(&checked);
+    rejection.existing = existing.first_error(&checked);
     checked.program.is_none().then_some(rejection)
 }
 

@@ -9,10 +9,10 @@
 //! reject (because it exceeds a limit) is omitted, with the compiler's message. The limits below
 //! bound time and memory for any input.
 
-mod beside;
 mod declaration;
 mod document;
 mod drops;
+mod existing;
 mod generated;
 mod hytale;
 mod leaves;
@@ -28,11 +28,11 @@ mod table_names;
 mod tests;
 mod values;
 
-pub use beside::{ruleset, superseded};
 pub use declaration::{Declaration, declaration};
 pub use document::{
     DOCUMENT_BYTES_MAX, DocumentError, NESTING_MAX, NODE_COUNT_MAX, VALUES_BYTES_MAX,
 };
+pub use existing::{ruleset, superseded};
 pub use hytale::hytale;
 pub use leaves::leaves;
 pub use minecraft::{ATOM_COUNT_MAX, CASE_COUNT_MAX, TRIGGERED_COUNT_MAX, loot_tables};
@@ -43,118 +43,118 @@ pub use values::{LINE_COUNT_MAX, suggest, values};
 
 use crate::lang::Source;
 
-/// Most documents of one import.
+/// Maximum number of documents in one import.
 pub const DOCUMENT_COUNT_MAX: usize = 20_000;
-/// Bytes of all documents of one import.
+/// Maximum total size of the documents in one import.
 pub const IMPORT_BYTES_MAX: usize = 64 << 20;
 
-/// A document to be carried over.
+/// A document to import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
-    /// Its path, as it is to be shown.
+    /// The path to show in messages.
     pub path: String,
-    /// What other documents call it: `minecraft:chests/crypt`.
+    /// The id that other documents reference, such as `minecraft:chests/crypt`.
     pub id: String,
-    /// Its contents.
+    /// The document's contents.
     pub text: String,
 }
 
-/// Names of the rule set that is made.
+/// The rule set to import into.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     /// The rule set's name.
     pub ruleset: String,
-    /// Its context, for example `hunt@3`.
+    /// The rule set's context, for example `hunt@3`.
     pub context: String,
 }
 
 /// The result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// A whole rule set, in order of names; formatted and checked. Includes the sources of data tables.
+    /// The generated files, formatted, checked and sorted by name. Includes the sources of data tables.
     pub files: Vec<Source>,
-    /// What became of everything.
+    /// The outcome for each input value.
     pub report: Report,
 }
 
-/// Why nothing could be carried over.
+/// An error that aborts the whole import.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
     /// Too many documents.
     #[error("{actual} documents, limit {DOCUMENT_COUNT_MAX}")]
     TooMany {
-        /// How many there are.
+        /// The number of documents.
         actual: usize,
     },
-    /// Together they are too large.
+    /// The documents exceed [`IMPORT_BYTES_MAX`] in total.
     #[error("{actual_bytes} bytes of documents, limit {IMPORT_BYTES_MAX}")]
     TooLarge {
-        /// Sum of their lengths.
+        /// The total size.
         actual_bytes: usize,
     },
-    /// Two documents have one id.
+    /// Two documents have the same id.
     #[error("{second} and {first} are both `{id}`")]
     Twice {
-        /// The id.
+        /// The duplicate id.
         id: String,
-        /// The path that has it.
+        /// The path of the first document.
         first: String,
-        /// The other path.
+        /// The path of the second document.
         second: String,
     },
-    /// Documents that cannot be read: all of them, each with its place.
+    /// Parse errors for all unreadable documents.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Unreadable(Vec<DocumentError>),
-    /// The name of the rule set or of its context cannot be taken.
-    #[error("`{name}` cannot name a {what}")]
+    /// The rule set name or context is invalid.
+    #[error("`{name}` is not a valid {what} name")]
     Name {
-        /// As given.
+        /// The rejected name.
         name: String,
-        /// What it should name.
+        /// The kind of name: `rule set` or `context`.
         what: &'static str,
     },
-    /// The folder holds another rule set than the one that was asked for.
-    #[error("the rule set there is called `{actual}`, not `{expected}`")]
+    /// The target folder contains a different rule set.
+    #[error("the existing rule set is called `{actual}`, not `{expected}`")]
     OtherRuleset {
-        /// Its name.
+        /// The name of the existing rule set.
         actual: String,
-        /// The name that was given.
+        /// The requested name.
         expected: String,
     },
-    /// The rules that are there already do not compile.
+    /// The existing rules do not compile.
     #[error("{file}: {first}")]
     Beside {
-        /// Its name in the rule set.
+        /// The file with the error.
         file: String,
-        /// The first mistake that the compiler found.
+        /// The first compiler error.
         first: String,
     },
-    /// What was made does not compile although it should: a bug in the importer.
-    #[error("what was made of the documents does not compile, which is a bug: {first}")]
+    /// The generated rules do not compile, which is a bug in the importer.
+    #[error("the generated rules do not compile, which is a bug: {first}")]
     Unsound {
-        /// The first mistake that the compiler found.
+        /// The first compiler error.
         first: String,
     },
 }
 
 impl ImportError {
-    /// What to do about it.
+    /// Returns advice on how to fix the error.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {
             ImportError::TooMany { .. } | ImportError::TooLarge { .. } => {
-                "import in several steps, each to a rule set of its own"
+                "import in several steps, each into a separate rule set"
             }
             ImportError::Twice { .. } => "pass only one of them, or the folder of a single pack",
-            ImportError::Unreadable(_) => "mend the documents; nothing was written",
+            ImportError::Unreadable(_) => "fix the input files; nothing was written",
             ImportError::Name { .. } => {
-                "names are of a-z, 0-9 and `_` and begin with a letter; a context is like `hunt@1`"
+                "names use a-z, 0-9 and `_` and begin with a letter; a context looks like `hunt@1`"
             }
             ImportError::OtherRuleset { .. } => {
-                "nothing was written; leave the name out, or name another folder"
+                "nothing was written; omit the name, or choose another folder"
             }
             ImportError::Beside { .. } => {
-                "mend the rules that are there first, as `cairn check` says; nothing was written"
+                "fix the existing rules first (see `cairn check`); nothing was written"
             }
             ImportError::Unsound { .. } => {
                 "please report it with the documents; nothing was written"
@@ -163,8 +163,8 @@ impl ImportError {
     }
 }
 
-/// Refuses what is over the limits before anything is read.
-fn admit(inputs: &[Input], target: &Target) -> Result<(), ImportError> {
+/// Checks the size limits and the target's names before any parsing.
+fn validate(inputs: &[Input], target: &Target) -> Result<(), ImportError> {
     let actual = inputs.len();
     if actual > DOCUMENT_COUNT_MAX {
         return Err(ImportError::TooMany { actual });
@@ -173,12 +173,12 @@ fn admit(inputs: &[Input], target: &Target) -> Result<(), ImportError> {
     if actual_bytes > IMPORT_BYTES_MAX {
         return Err(ImportError::TooLarge { actual_bytes });
     }
-    let named = |name: &str| name.len() <= 64 && crate::lang::is_name(name);
-    if !named(&target.ruleset) {
+    let is_valid = |name: &str| name.len() <= 64 && crate::lang::is_name(name);
+    if !is_valid(&target.ruleset) {
         return Err(ImportError::Name { name: target.ruleset.clone(), what: "rule set" });
     }
     let (name, version) = target.context.split_once('@').unwrap_or(("", ""));
-    if !named(name) || version.starts_with('0') || version.parse::<u32>().is_err() {
+    if !is_valid(name) || version.starts_with('0') || version.parse::<u32>().is_err() {
         return Err(ImportError::Name { name: target.context.clone(), what: "context" });
     }
     Ok(())

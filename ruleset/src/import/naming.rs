@@ -4,59 +4,57 @@ use std::collections::BTreeMap;
 
 use crate::lang::{Names, Span};
 
-/// Longest name that is made; what a suffix adds stays under the language's limit.
+/// Maximum length of a generated name, which leaves space for a suffix within the language's limit.
 const NAME_BYTES_MAX: usize = 100;
-/// The same for files and triggers: a fragment is called after one of each.
-const PART_BYTES_MAX: usize = 56;
-/// Digits that tell shortened names apart.
+/// Maximum length of a file stem or trigger name. A fragment name combines both.
+const SHORT_BYTES_MAX: usize = 56;
+/// Length of the hash suffix that distinguishes truncated names.
 const HASH_DIGITS: usize = 8;
-/// Words that mean something else where a name may stand.
-const WORDS: [&str; 10] =
+const RESERVED_WORDS: [&str; 10] =
     ["true", "false", "null", "for", "if", "in", "trigger", "param", "condition", "timer"];
 
-/// The names of one kind that are given so far.
+/// Allocates unique names within one namespace.
 #[derive(Debug, Default)]
 pub(super) struct Naming {
     names: Names,
-    /// By name: the number to try next.
+    /// The next numeric suffix to try for each base name.
     next: BTreeMap<String, usize>,
 }
 
 impl Naming {
-    /// A name that is as wanted, or has the first number behind it with which nobody mistakes it
-    /// for another one. Logarithmic in the number of names, repeated for each that is taken.
-    pub(super) fn fresh(&mut self, wanted: &str) -> String {
-        let wanted = word(wanted);
-        let mut name = wanted.clone();
+    /// Returns `base` as a valid name, with a numeric suffix if it is taken or confusable. Each attempt is
+    /// logarithmic in the number of names.
+    pub(super) fn fresh(&mut self, base: &str) -> String {
+        let base = word(base);
+        let mut name = base.clone();
         while !self.names.is_free(&name) {
-            let number = self.next.entry(wanted.clone()).or_insert(2);
-            name = format!("{wanted}_{number}");
+            let number = self.next.entry(base.clone()).or_insert(2);
+            name = format!("{base}_{number}");
             *number += 1;
         }
-        // It was free.
-        self.take(&name);
+        self.reserve(&name);
         name
     }
 
-    /// Keeps a name that somebody else gave.
-    pub(super) fn take(&mut self, name: &str) {
+    /// Reserves an existing name.
+    pub(super) fn reserve(&mut self, name: &str) {
         let _ = self.names.add(name, 0, Span { file: 0, start: 0, end: 0 });
     }
 }
 
-/// A name of the language from any text: `Chests/End City` is `chests_end_city`, and what has neither
-/// a Latin letter nor a digit is `unnamed`. A long one is cut and ends in a hash of the whole, so that it
-/// is the same whatever else has a name.
+/// Converts any text to a valid name: `Chests/End City` becomes `chests_end_city`, and text without ASCII
+/// letters or digits becomes `unnamed`. A long name is truncated and ends in a hash of the full text, so it
+/// does not depend on other names.
 pub fn word(text: &str) -> String {
-    worded(text, NAME_BYTES_MAX)
+    slug(text, NAME_BYTES_MAX)
 }
 
-/// As [`word`], short enough for a file and for a trigger.
-pub(super) fn part(text: &str) -> String {
-    worded(text, PART_BYTES_MAX)
+/// Like [`word`], but short enough for a file stem or trigger name.
+pub(super) fn short_name(text: &str) -> String {
+    slug(text, SHORT_BYTES_MAX)
 }
 
-fn worded(text: &str, most: usize) -> String {
+fn slug(text: &str, max_len: usize) -> String {
     let mut name = String::new();
     for c in text.chars() {
         match c {
@@ -66,35 +64,35 @@ fn worded(text: &str, most: usize) -> String {
         }
     }
     let mut name = name.trim_end_matches('_').to_owned();
-    if name.len() > most {
-        name.truncate(most - HASH_DIGITS - 1);
+    if name.len() > max_len {
+        name.truncate(max_len - HASH_DIGITS - 1);
         let hash = blake3::hash(text.as_bytes()).to_hex();
         name = format!("{}_{}", name.trim_end_matches('_'), &hash[..HASH_DIGITS]);
     }
     match name.bytes().next() {
         None => "unnamed".to_owned(),
         Some(b'0'..=b'9') => format!("n_{name}"),
-        _ if WORDS.contains(&name.as_str()) => format!("{name}_"),
+        _ if RESERVED_WORDS.contains(&name.as_str()) => format!("{name}_"),
         _ => name,
     }
 }
 
-/// Why a text cannot be what the game calls something; `None` when it can.
-pub(super) fn no_id(text: &str) -> Option<&'static str> {
+/// Returns the reason if `text` is not a valid game id.
+pub(super) fn id_error(text: &str) -> Option<&'static str> {
     if is_placeholder(text) {
-        return Some("a placeholder stands here that nobody filled in");
+        return Some("the id contains an unexpanded placeholder");
     }
     let reason =
-        "the game's own name has 1 to 128 bytes that can be seen, without blanks at its ends";
+        "an id must have 1 to 128 bytes of visible text, without leading or trailing spaces";
     (!crate::lang::is_id(text)).then_some(reason)
 }
 
-/// Whether a template should have put something else here: `${SEASON}`, `{{ season }}`, `<% season %>`.
+/// Returns whether `text` has a template placeholder, such as `${SEASON}`, `{{ season }}` or `<% season %>`.
 pub(super) fn is_placeholder(text: &str) -> bool {
     ["${", "%{", "{{", "{%", "<%", "$("].iter().any(|open| text.contains(open))
 }
 
-/// The part of an id that names something here: `minecraft:` goes, other namespaces stay.
+/// Strips the `minecraft:` namespace. Other namespaces are kept.
 pub(super) fn bare(id: &str) -> &str {
     id.strip_prefix("minecraft:").unwrap_or(id)
 }
@@ -104,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_become_names() {
+    fn converts_text_to_valid_names() {
         for (text, expected) in [
             ("iron_ingot", "iron_ingot"),
             ("chests/End City", "chests_end_city"),
@@ -120,21 +118,21 @@ mod tests {
     }
 
     #[test]
-    fn long_names_are_cut_and_stay_apart() {
+    fn truncated_names_stay_distinct() {
         let long = |end: &str| format!("{}/{end}", "deep/".repeat(60));
         assert_eq!(word(&long("a")).len(), NAME_BYTES_MAX);
-        assert_eq!(part(&long("a")).len(), PART_BYTES_MAX);
-        assert_ne!(part(&long("a")), part(&long("b")));
-        assert_eq!(part(&long("a")), part(&long("a")));
+        assert_eq!(short_name(&long("a")).len(), SHORT_BYTES_MAX);
+        assert_ne!(short_name(&long("a")), short_name(&long("b")));
+        assert_eq!(short_name(&long("a")), short_name(&long("a")));
     }
 
     #[test]
-    fn no_two_names_are_alike() {
+    fn confusable_names_get_a_suffix() {
         let mut naming = Naming::default();
-        let made = ["gold_pile", "goldpile", "gold_pile", "tier_1", "tier_l", "tier_l_2"]
-            .map(|wanted| naming.fresh(wanted));
+        let names = ["gold_pile", "goldpile", "gold_pile", "tier_1", "tier_l", "tier_l_2"]
+            .map(|base| naming.fresh(base));
         assert_eq!(
-            made,
+            names,
             ["gold_pile", "goldpile_2", "gold_pile_3", "tier_1", "tier_l_2", "tier_l_2_2"]
         );
     }

@@ -50,7 +50,7 @@ impl Ratio {
     }
 
     /// `1 - self`, unless that is negative.
-    pub(super) fn rest(self) -> Option<Ratio> {
+    pub(super) fn complement(self) -> Option<Ratio> {
         Ratio::new(self.denominator.checked_sub(self.numerator)?, self.denominator)
     }
 
@@ -78,7 +78,7 @@ impl Ratio {
     }
 }
 
-/// A share in billionths. What can drop is never rounded to 0.
+/// Converts a probability to billionths. A positive probability never rounds to 0.
 fn rounded(share: f64) -> u64 {
     ((share * ROUNDED_WHOLE as f64).round() as u64).max(u64::from(share > 0.0))
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::document::{self, Node, Value};
-use super::report::Place;
+use super::report::Position;
 use crate::data::grid::{MAP_KEY, quoted};
 use crate::data::{CellKind, Grid, Layout, Problem};
 
-/// Longest field name, including the names of the maps around it.
+/// Maximum length of a field name, including the names of its enclosing maps.
 const FIELD_BYTES_MAX: usize = 1_024;
 
 /// Reads a list of records, or a map from key to record. The text is JSON if `file` ends in `.json` or
@@ -19,10 +19,10 @@ pub fn records(file: &str, text: &str) -> Result<Grid, Problem> {
     let mut grid = Grid::new(file, Layout::Records);
     grid.fields.push(String::new());
     let mut reader = Reader { grid, columns: BTreeMap::new(), number: 0 };
-    let mut refused = None;
+    let mut problem = None;
     let mut each = |key: Option<String>, record: Node| {
-        refused = reader.record(key.as_deref(), &record).err();
-        refused.as_ref().map_or(Ok(()), |_| Err((record.place, String::new())))
+        problem = reader.record(key.as_deref(), &record).err();
+        problem.as_ref().map_or(Ok(()), |_| Err((record.position, String::new())))
     };
     let extension = file.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -32,8 +32,10 @@ pub fn records(file: &str, text: &str) -> Result<Grid, Problem> {
     };
     match root {
         Ok(root) if root.is_list() || root.is_map() => Ok(reader.grid),
-        Ok(root) => Err(reader.wrong_shape(root.place, "the document is neither a list nor a map")),
-        Err((place, reason)) => Err(refused.unwrap_or_else(|| reader.error(place, &reason))),
+        Ok(root) => {
+            Err(reader.wrong_shape(root.position, "the document is neither a list nor a map"))
+        }
+        Err((position, reason)) => Err(problem.unwrap_or_else(|| reader.error(position, &reason))),
     }
 }
 
@@ -46,44 +48,44 @@ struct Reader {
 }
 
 impl Reader {
-    fn error(&self, place: Place, message: &str) -> Problem {
-        self.grid.error(message).at(place.line, place.column)
+    fn error(&self, position: Position, message: &str) -> Problem {
+        self.grid.error(message).at(position.line, position.column)
     }
 
-    fn wrong_shape(&self, place: Place, message: &str) -> Problem {
-        self.error(place, message)
+    fn wrong_shape(&self, position: Position, message: &str) -> Problem {
+        self.error(position, message)
             .help("a table source is a list of records, or a map from key to record")
     }
 
     fn record(&mut self, key: Option<&str>, record: &Node) -> Result<(), Problem> {
         self.number += 1;
-        let Node { place, .. } = *record;
+        let Node { position, .. } = *record;
         match key {
-            Some("") => return Err(self.error(place, "the record's key is empty")),
+            Some("") => return Err(self.error(position, "the record's key is empty")),
             Some("<<") => {
-                return Err(self.wrong_shape(place, "records cannot be merged in with `<<`"));
+                return Err(self.wrong_shape(position, "records cannot be merged in with `<<`"));
             }
             _ if record.is_map() => {}
             Some(key) => {
                 let message = format!("the value of {} is not a record", quoted(key));
-                return Err(self.wrong_shape(place, &message));
+                return Err(self.wrong_shape(position, &message));
             }
             None => {
                 return Err(
-                    self.wrong_shape(place, &format!("item {} is not a record", self.number))
+                    self.wrong_shape(position, &format!("item {} is not a record", self.number))
                 );
             }
         }
-        self.grid.start_row(self.number, place.line);
+        self.grid.start_row(self.number, position.line);
         self.grid.check_limits(MAP_KEY, 0)?;
         if let Some(key) = key {
-            self.grid.push_exact(MAP_KEY, place.line, CellKind::Text, key, false)?;
+            self.grid.push_exact(MAP_KEY, position.line, CellKind::Text, key, false)?;
         }
         record.entries().iter().try_for_each(|(name, value)| self.field(name, value))
     }
 
     fn field(&mut self, name: &str, node: &Node) -> Result<(), Problem> {
-        let column = self.column(name, node.place)?;
+        let column = self.column(name, node.position)?;
         let (kind, text) = match &node.value {
             Value::Null => return Ok(()),
             Value::Text(text) if text.is_empty() => return Ok(()),
@@ -91,22 +93,22 @@ impl Reader {
             Value::Map(_) => (CellKind::Map, ""),
             value => item(value),
         };
-        self.grid.push_exact(column, node.place.line, kind, text, false)?;
+        self.grid.push_exact(column, node.position.line, kind, text, false)?;
         for one in node.list() {
             let (kind, text) = item(&one.value);
-            self.grid.push_exact(column, one.place.line, kind, text, true)?;
+            self.grid.push_exact(column, one.position.line, kind, text, true)?;
         }
         let mut inner = node.entries().iter();
         inner.try_for_each(|(inner, value)| self.field(&format!("{name}.{inner}"), value))
     }
 
     /// The column of a field of the current record.
-    fn column(&mut self, name: &str, place: Place) -> Result<usize, Problem> {
+    fn column(&mut self, name: &str, position: Position) -> Result<usize, Problem> {
         match self.columns.get_mut(name) {
             Some((_, last)) if *last == self.number => {
                 let message =
                     format!("record {} has the field {} twice", self.number, quoted(name));
-                Err(self.error(place, &message).help("remove one of them"))
+                Err(self.error(position, &message).help("remove one of them"))
             }
             Some((column, last)) => {
                 *last = self.number;
@@ -115,7 +117,7 @@ impl Reader {
             None if name.len() > FIELD_BYTES_MAX => {
                 let message =
                     format!("a field's name has {} bytes, limit {FIELD_BYTES_MAX}", name.len());
-                Err(self.error(place, &message))
+                Err(self.error(position, &message))
             }
             None => {
                 let column = self.grid.fields.len();

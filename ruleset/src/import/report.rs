@@ -1,4 +1,4 @@
-//! The import report: what happened to each part of a document.
+//! The import report: the outcome for each part of a document.
 
 use std::cmp::Reverse;
 
@@ -6,43 +6,43 @@ use serde::Serialize;
 
 use super::document::{Document, Node, Value};
 
-/// A line and a column in characters, both from 1.
+/// A 1-based line and character column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct Position {
     pub(super) line: u32,
     pub(super) column: u32,
 }
 
-impl Place {
-    pub(super) const START: Place = Place { line: 1, column: 1 };
+impl Position {
+    pub(super) const START: Position = Position { line: 1, column: 1 };
 }
 
-/// What became of a part.
+/// The import status of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// It is in the rules, and means the same.
+    /// Imported with the same meaning.
     Carried,
-    /// It is in the rules in another form, or the game must supply something for it.
+    /// Imported in another form, or dependent on input from the game.
     Adapted,
-    /// It is not in the rules.
+    /// Omitted.
     LeftOut,
 }
 
-/// What leaving a part out changes.
+/// The impact of an omission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
-    /// Nothing that players get.
+    /// No impact on drops.
     Nothing,
-    /// What an item is like, not whether or how many fall.
+    /// Changes an item's properties, but not its chance or count.
     Item,
-    /// What falls, how often or how much.
+    /// Changes which items drop, their chances or their counts.
     Odds,
 }
 
 impl Effect {
-    /// One word for people.
+    /// Returns the lowercase name shown in reports.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -53,70 +53,70 @@ impl Effect {
     }
 }
 
-/// One part of a document and what became of it: a leaf, or a list or map with all that it holds.
+/// The report entry for a leaf, or for a whole list or map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Item {
-    /// The document.
+    /// The document's path.
     pub path: String,
-    /// From 1.
+    /// The 1-based line.
     pub line: u32,
-    /// In characters, from 1.
+    /// The 1-based column, in characters.
     pub column: u32,
-    /// Where in the document, as a JSON pointer (RFC 6901).
+    /// The value's JSON pointer (RFC 6901).
     pub pointer: String,
-    /// The value on one line; the first 200 characters of it.
+    /// The value on one line, truncated to 200 characters.
     pub value: String,
-    /// What became of it.
+    /// The import status.
     pub fate: Fate,
-    /// What it is in the rules; absent when it is not there.
+    /// The value's counterpart in the rules, unless it was omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Why it is not there, or not as it was.
+    /// The reason for omitting or adapting the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What to do by hand.
+    /// The suggested manual follow-up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// What is different without it; absent when it is in the rules.
+    /// The impact, if the value was omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<Effect>,
 }
 
-/// What became of everything.
+/// The outcome of an import for every input value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
-    /// The worst loss first, then in order of documents and places.
+    /// The entries, sorted by severity and then by document and position.
     pub items: Vec<Item>,
-    /// Documents of which nothing is in the rules, although they give something.
+    /// Documents that define drops but were omitted entirely.
     pub missing: Vec<String>,
-    /// Loot tables that were made.
+    /// Number of generated loot tables.
     pub table_count: usize,
-    /// Rules that were made.
+    /// Number of generated rules.
     pub rule_count: usize,
-    /// Parameters that were made.
+    /// Number of generated parameters.
     pub param_count: usize,
-    /// Named conditions that were made.
+    /// Number of generated named conditions.
     pub condition_count: usize,
 }
 
 impl Report {
-    /// Puts first what changes most: what is not there before what has another form, odds before looks, whole
-    /// tables before single values.
-    pub(super) fn arrange(&mut self) {
+    /// Sorts by severity: omitted before adapted, odds before item properties, and tables before single
+    /// values.
+    pub(super) fn sort(&mut self) {
         self.items.sort_by_cached_key(|item| {
             let depth = item.pointer.matches('/').count();
-            let place = (item.path.clone(), item.line, item.column);
-            (Reverse(item.fate), Reverse(item.effect), depth, place)
+            let location = (item.path.clone(), item.line, item.column);
+            (Reverse(item.fate), Reverse(item.effect), depth, location)
         });
     }
 
-    /// Items with one fate.
+    /// Returns the items with the given status.
     pub fn with(&self, fate: Fate) -> impl Iterator<Item = &Item> {
         self.items.iter().filter(move |item| item.fate == fate)
     }
 }
 
-/// What is known of a node so far.
+/// The recorded import status of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) fate: Fate,
@@ -126,7 +126,7 @@ pub(super) struct Mark {
     pub(super) effect: Option<Effect>,
 }
 
-/// The marks of one document, by node. A mark on a list or a map stands for all that it holds.
+/// The marks of one document, by node id. A mark on a list or map covers its contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Marks {
     marks: Vec<Option<Mark>>,
@@ -137,7 +137,7 @@ impl Marks {
         Marks { marks: vec![None; document.node_count] }
     }
 
-    /// Of two marks the one that tells more of a loss stays, then the first.
+    /// Keeps the more severe mark, or the earlier mark on a tie.
     fn set(&mut self, node: &Node, mark: Mark) {
         if let Some(slot) = self.marks.get_mut(node.id)
             && slot.as_ref().is_none_or(|known| known.fate < mark.fate)
@@ -146,16 +146,16 @@ impl Marks {
         }
     }
 
-    pub(super) fn carried(&mut self, node: &Node, to: impl Into<String>) {
+    pub(super) fn imported(&mut self, node: &Node, to: impl Into<String>) {
         let to = Some(to.into());
         self.set(node, Mark { fate: Fate::Carried, to, reason: None, hint: None, effect: None });
     }
 
     /// Marks a single value, or each item of a list.
-    pub(super) fn carried_leaves(&mut self, node: &Node, to: &str) {
+    pub(super) fn imported_leaves(&mut self, node: &Node, to: &str) {
         match node.list() {
-            [] if node.entries().is_empty() => self.carried(node, to),
-            items => items.iter().for_each(|item| self.carried_leaves(item, to)),
+            [] if node.entries().is_empty() => self.imported(node, to),
+            items => items.iter().for_each(|item| self.imported_leaves(item, to)),
         }
     }
 
@@ -174,7 +174,7 @@ impl Marks {
         self.set(node, Mark { fate: Fate::Adapted, to, reason, hint, effect: None });
     }
 
-    pub(super) fn left_out(
+    pub(super) fn omitted(
         &mut self,
         node: &Node,
         effect: Effect,
@@ -191,7 +191,7 @@ impl Marks {
     }
 }
 
-/// Walks the whole document: what nobody marked is left out, and says so.
+/// Appends the report items for a document. Unmarked values are reported as omitted.
 pub(super) fn items(document: &Document, marks: &Marks, unknown: &str, into: &mut Vec<Item>) {
     let mut walk = Walk { document, marks, unknown, into };
     walk.node(&document.root, String::new());
@@ -200,7 +200,7 @@ pub(super) fn items(document: &Document, marks: &Marks, unknown: &str, into: &mu
 struct Walk<'a> {
     document: &'a Document,
     marks: &'a Marks,
-    /// The reason for what nobody marked.
+    /// The reason reported for unmarked values.
     unknown: &'a str,
     into: &'a mut Vec<Item>,
 }
@@ -222,7 +222,7 @@ impl Walk<'_> {
                 for (index, (key, inner)) in entries.iter().enumerate() {
                     let at = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
                     if last[key.as_str()] != index {
-                        let mark = unread("the key is given again below, and the last one counts");
+                        let mark = unread("duplicate key; only the last value is used");
                         self.item(inner, at, mark);
                     } else {
                         self.node(inner, at);
@@ -240,7 +240,7 @@ impl Walk<'_> {
             value.push_str("...");
         }
         let Mark { fate, to, reason, hint, effect } = mark;
-        let Place { line, column } = node.place;
+        let Position { line, column } = node.position;
         let path = self.document.path.clone();
         self.into.push(Item { path, line, column, pointer, value, fate, to, reason, hint, effect });
     }

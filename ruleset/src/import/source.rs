@@ -8,28 +8,28 @@ use crate::lang::limits::ENTRY_COUNT_MAX;
 use crate::loot::Chance;
 use crate::scope::is_hidden;
 
-/// What an entry gives.
+/// The loot that an entry drops.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Gives {
-    /// An item, as the game calls it.
+pub(super) enum Payout {
+    /// An item, by game id.
     Item(String),
-    /// Rolls on a table, by its name here.
+    /// A roll on a table, by name.
     Table(String),
-    /// Rolls on the table of another document, by its index.
+    /// A roll on another document's root table, by document index.
     Document(usize),
 }
 
-/// An entry as it will stand in a table.
+/// A loot table entry to generate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    pub(super) gives: Gives,
+    pub(super) payout: Payout,
     /// An entry with neither a weight nor a chance is guaranteed.
     pub(super) weight: Option<u64>,
     pub(super) chance: Option<Chance>,
     pub(super) count: (u32, u32),
-    /// An expression.
+    /// The source text of the entry's condition.
     pub(super) when: Option<String>,
-    /// The trigger's fields in it.
+    /// The trigger fields that `when` reads.
     pub(super) fields: Vec<String>,
 }
 
@@ -37,9 +37,9 @@ pub(super) struct Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Table {
     pub(super) name: String,
-    /// What the game calls it, where it rolls it by itself.
+    /// The game's id, if the game rolls the table directly.
     pub(super) id: Option<String>,
-    /// The trigger whose fields it reads then.
+    /// The trigger that supplies fields for direct rolls.
     pub(super) on: Option<String>,
     pub(super) rolls: (u32, u32),
     /// The rolls draw without replacement.
@@ -48,10 +48,10 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// The declaration, with entries named after what they give.
+    /// Renders the declaration, labeling each entry after its item or table.
     pub(super) fn text(&self) -> String {
         let (mut text, mut labels) = (String::new(), Naming::default());
-        table(&mut text, self, |wanted| labels.fresh(wanted));
+        table(&mut text, self, |base| labels.fresh(base));
         text
     }
 }
@@ -61,99 +61,97 @@ impl Table {
 pub(super) struct Rule {
     pub(super) name: String,
     pub(super) when: Option<String>,
-    pub(super) tables: Vec<Gives>,
+    pub(super) tables: Vec<Payout>,
 }
 
-/// Text that may stand in a comment: one line of printable ASCII, and the letters of any script.
-pub(super) fn remark(text: &str) -> String {
-    let shown = |c: char| {
+/// Sanitizes text for a comment: one line of printable ASCII and letters of any script.
+pub(super) fn comment_text(text: &str) -> String {
+    let sanitize = |c: char| {
         if matches!(c, ' '..='~') || (c.is_alphanumeric() && !is_hidden(c)) { c } else { '?' }
     };
-    text.chars().take(300).map(shown).collect()
+    text.chars().take(300).map(sanitize).collect()
 }
 
-/// The document that a file was made of, as its first line says.
+/// Returns the source document named in a generated file's first line.
 pub(super) fn origin(text: &str) -> Option<&str> {
-    let said = text.lines().next()?.strip_prefix("# From ")?.strip_suffix('.')?;
-    match said.ends_with(')') {
-        true => said.rsplit_once(" (").map(|(path, _)| path),
-        false => Some(said),
+    let header = text.lines().next()?.strip_prefix("# From ")?.strip_suffix('.')?;
+    match header.ends_with(')') {
+        true => header.rsplit_once(" (").map(|(path, _)| path),
+        false => Some(header),
     }
 }
 
-/// A text of the language. What it cannot hold is refused by the compiler, which is listed.
+/// Returns a string literal. The compiler rejects any unsupported characters, and the report lists that
+/// error.
 pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }
 
-/// What an entry is called that gives this.
-fn called(gives: &Gives) -> String {
-    match gives {
-        Gives::Item(id) => match id.strip_prefix('#') {
+fn default_label(payout: &Payout) -> String {
+    match payout {
+        Payout::Item(id) => match id.strip_prefix('#') {
             Some(tag) => word(&format!("tag_{}", bare(tag))),
             None => word(bare(id)),
         },
-        Gives::Table(name) => name.clone(),
-        Gives::Document(_) => "nothing".to_owned(),
+        Payout::Table(name) => name.clone(),
+        Payout::Document(_) => "nothing".to_owned(),
     }
 }
 
-/// The same odds with at most as many entries as a table may have: those without a condition move to tables
-/// inside it, as often as that is needed. The table itself is the last.
-pub(super) fn divided(
+/// Splits a table to fit the entry limit, preserving its odds, by moving unconditional entries into nested
+/// tables. The original table comes last.
+pub(super) fn split(
     mut table: Table,
     fresh: &mut impl FnMut(&str) -> String,
 ) -> Result<Vec<Table>, String> {
-    let mut made = Vec::new();
+    let mut tables = Vec::new();
     while table.entries.len() > ENTRY_COUNT_MAX {
-        let (free, mut kept): (Vec<_>, Vec<_>) = std::mem::take(&mut table.entries)
+        let (movable, mut kept): (Vec<_>, Vec<_>) = std::mem::take(&mut table.entries)
             .into_iter()
             .partition(|entry| entry.when.is_none() && entry.weight.is_some());
         if kept.len() >= ENTRY_COUNT_MAX {
             let count = kept.len();
-            return Err(format!(
-                "{count} entries with conditions of their own, limit {ENTRY_COUNT_MAX}"
-            ));
+            return Err(format!("{count} conditional entries, limit {ENTRY_COUNT_MAX}"));
         }
-        for chunk in free.chunks(ENTRY_COUNT_MAX) {
+        for chunk in movable.chunks(ENTRY_COUNT_MAX) {
             let name = fresh(&format!("{}_part", table.name));
             kept.push(Entry {
-                gives: Gives::Table(name.clone()),
+                payout: Payout::Table(name.clone()),
                 weight: Some(chunk.iter().filter_map(|entry| entry.weight).sum()),
                 chance: None,
                 count: (1, 1),
                 when: None,
                 fields: Vec::new(),
             });
-            made.push(Table { name, rolls: (1, 1), entries: chunk.to_vec(), ..Table::default() });
+            tables.push(Table { name, rolls: (1, 1), entries: chunk.to_vec(), ..Table::default() });
         }
         table.entries = kept;
     }
-    made.push(table);
-    Ok(made)
+    tables.push(table);
+    Ok(tables)
 }
 
 pub(super) fn ruleset(out: &mut String, name: &str, context: &str) {
     let _ = writeln!(out, "ruleset \"{name}\" {{\n  dialect = 1\n  context = \"{context}\"\n}}\n");
 }
 
-/// Fields with their types, each with a remark above it when there is one.
+/// Writes a trigger. Each field has a name, a type and an optional comment.
 pub(super) fn trigger(out: &mut String, name: &str, fields: &[(String, String, Option<String>)]) {
     if fields.is_empty() {
         let _ = writeln!(out, "trigger \"{name}\" {{ fields = {{}} }}\n");
         return;
     }
     let _ = writeln!(out, "trigger \"{name}\" {{\n  fields = {{");
-    for (field, ty, above) in fields {
-        if let Some(above) = above {
-            let _ = writeln!(out, "    # {}", remark(above));
+    for (field, ty, comment) in fields {
+        if let Some(comment) = comment {
+            let _ = writeln!(out, "    # {}", comment_text(comment));
         }
         let _ = writeln!(out, "    {field} = {ty}");
     }
     let _ = writeln!(out, "  }}\n}}\n");
 }
 
-/// A table; `label` gives each entry its label in this table.
+/// Writes a table. `label` makes each entry's label unique.
 pub(super) fn table(out: &mut String, table: &Table, mut label: impl FnMut(&str) -> String) {
     let _ = writeln!(out, "loot_table \"{}\" {{", table.name);
     if let Some(id) = &table.id {
@@ -169,12 +167,11 @@ pub(super) fn table(out: &mut String, table: &Table, mut label: impl FnMut(&str)
         out.push_str("  unique = true\n");
     }
     for one in &table.entries {
-        entry(out, one, &label(&called(&one.gives)));
+        entry(out, one, &label(&default_label(&one.payout)));
     }
     let _ = writeln!(out, "}}\n");
 }
 
-/// An entry of a table, by its label there.
 pub(super) fn entry(out: &mut String, entry: &Entry, label: &str) {
     let mut lines = Vec::new();
     lines.push(match (entry.weight, entry.chance) {
@@ -182,9 +179,9 @@ pub(super) fn entry(out: &mut String, entry: &Entry, label: &str) {
         (None, Some(odds)) => format!("chance = {}", chance(odds)),
         (None, None) => "guaranteed = true".to_owned(),
     });
-    match &entry.gives {
-        Gives::Item(item) if item != label => lines.push(format!("item = {}", quoted(item))),
-        Gives::Table(table) => lines.push(format!("table = {table}")),
+    match &entry.payout {
+        Payout::Item(item) if item != label => lines.push(format!("item = {}", quoted(item))),
+        Payout::Table(table) => lines.push(format!("table = {table}")),
         _ => {}
     }
     if entry.count != (1, 1) {
@@ -212,8 +209,8 @@ pub(super) fn rule(out: &mut String, rule: &Rule, trigger: &str) {
     if let Some(when) = &rule.when {
         let _ = writeln!(out, "  when = {when}");
     }
-    for gives in &rule.tables {
-        if let Gives::Table(table) = gives {
+    for payout in &rule.tables {
+        if let Payout::Table(table) = payout {
             let _ = writeln!(out, "  emit \"loot\" {{\n    table = {table}\n    count = 1\n  }}");
         }
     }
@@ -229,10 +226,10 @@ pub(super) fn chance(chance: Chance) -> String {
     }
 }
 
-/// A count or a number of rolls.
-pub(super) fn range((few, many): (u32, u32)) -> String {
-    match few == many {
-        true => few.to_string(),
-        false => format!("[{few}, {many}]"),
+/// Formats a count or a number of rolls.
+pub(super) fn range((min, max): (u32, u32)) -> String {
+    match min == max {
+        true => min.to_string(),
+        false => format!("[{min}, {max}]"),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::naming::{Naming, word};
-use crate::lang::{Source, written};
+use crate::lang::{Source, scan_blocks};
 
 #[derive(Debug, Default)]
 pub(super) struct TableNames {
@@ -19,8 +19,9 @@ impl TableNames {
     pub(super) fn of<'s>(sources: impl IntoIterator<Item = &'s Source>) -> TableNames {
         let mut names = TableNames::default();
         for source in sources {
-            for block in written(&source.text).iter().filter(|block| block.kind == "loot_table") {
-                names.naming.take(&block.label);
+            for block in scan_blocks(&source.text).iter().filter(|block| block.kind == "loot_table")
+            {
+                names.naming.reserve(&block.label);
                 for key in block.text(&source.text, "id").into_iter().chain([block.label.clone()]) {
                     names.known.insert(key, block.label.clone());
                 }
@@ -38,10 +39,10 @@ impl TableNames {
         self.reserved.insert(id.to_owned());
     }
 
-    /// An unused name that resembles `wanted`.
-    pub(super) fn fresh(&mut self, wanted: &str) -> String {
+    /// Returns an unused name derived from `base`.
+    pub(super) fn fresh(&mut self, base: &str) -> String {
         loop {
-            let name = self.naming.fresh(wanted);
+            let name = self.naming.fresh(base);
             if !self.reserved.contains(&name) && !self.known.contains_key(&name) {
                 self.known.insert(name.clone(), name.clone());
                 return name;

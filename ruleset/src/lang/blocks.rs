@@ -1,23 +1,23 @@
-//! Blocks: labels, braces, and where a brace is missing.
+//! Parses blocks and their labels, and recovers from missing or extra braces.
 //!
 //! Indentation has no meaning in a well-formed file. If a brace is missing, indentation identifies
 //! which one, so that the error is reported at the right position and parsing continues.
 
 use super::lexer::{Token, TokenKind};
 use super::parser::{Layout, Parsed, Parser, TOP_BLOCKS};
-use super::repair::is_block_word;
+use super::repair::is_block_keyword;
 use super::tree::{NodeId, NodeKind};
 use super::{Code, Diagnostic, literal, names};
 
 /// Blocks that hold no other blocks.
 const LEAF_BLOCKS: [&str; 7] = ["entry", "pity", "emit", "broadcast", "budget", "expect", "column"];
 
-/// Whether blocks begin with this word.
+/// Whether `word` is a block keyword.
 pub(super) fn is_block_start(word: &str) -> bool {
-    is_block_word(word) || LEAF_BLOCKS.contains(&word)
+    is_block_keyword(word) || LEAF_BLOCKS.contains(&word)
 }
 
-/// Blanks before a line's first word that are looked at.
+/// Maximum indentation that is measured, in characters.
 const INDENTATION_MAX: usize = 256;
 
 impl Parser<'_> {
@@ -28,7 +28,7 @@ impl Parser<'_> {
         while matches!(self.token.kind, TokenKind::Text | TokenKind::Name) {
             let label = self.token;
             if label.kind == TokenKind::Name {
-                if is_block_word(self.word(name)) && self.peek().kind == TokenKind::Assign {
+                if is_block_keyword(self.lexeme(name)) && self.peek().kind == TokenKind::Assign {
                     let mut lexer = self.lexer;
                     lexer.next();
                     // `entry ruby = {` has a label.
@@ -42,17 +42,15 @@ impl Parser<'_> {
                 while self.token.end < end {
                     self.skip_token();
                 }
-                if !self.is_spoiled() {
+                if !self.has_error() {
                     self.report(
                         Diagnostic::error(
                             Code::Labels,
                             span,
                             format!("the label {word} has no quotes"),
                         )
-                        .cause(
-                            "labels of blocks are strings, so that names and keywords stay apart",
-                        )
-                        .help(format!("write `{} \"{word}\" {{`", self.word(name)))
+                        .cause("block labels are quoted to distinguish names from keywords")
+                        .help(format!("write `{} \"{word}\" {{`", self.lexeme(name)))
                         .edit(span, format!("\"{word}\"")),
                     );
                 }
@@ -65,7 +63,7 @@ impl Parser<'_> {
             let labels = children.iter().skip(1).map(|id| self.tree.bytes(*id));
             let labels: Vec<String> =
                 labels.map(|(start, end)| literal::string(self.slice(start, end))).collect();
-            self.lost.extend(labels);
+            self.failed_names.extend(labels);
             let open = self.token;
             let at = if open.kind == TokenKind::Newline {
                 (name.start, self.previous_end)
@@ -75,7 +73,7 @@ impl Parser<'_> {
             return self.fail(
                 Code::ExpectedToken,
                 at,
-                format!("the block `{}` has no `{{` on this line", self.word(name)),
+                format!("the block `{}` has no `{{` on this line", self.lexeme(name)),
                 "a block is `kind \"name\" {` with the brace on the same line",
                 match open.kind {
                     TokenKind::Colon => {
@@ -93,7 +91,7 @@ impl Parser<'_> {
         }
         if matches!(self.token.kind, TokenKind::Newline | TokenKind::End) {
             self.body(Some(header), &mut children);
-            self.begin();
+            self.begin_statement();
         } else if self.at(TokenKind::BraceClose) {
             self.advance();
         } else {
@@ -104,22 +102,22 @@ impl Parser<'_> {
         Ok(id)
     }
 
-    /// Where a label without quotes ends: what outcomes are called may have dots.
+    /// Returns the end of an unquoted label. Outcome labels may contain dots.
     fn label_end(&self, name: Token, label: Token) -> u32 {
         let rest = self.slice(label.end, self.text.len() as u32);
         let dotted = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.';
         let length = rest.find(|c| !dotted(c)).unwrap_or(rest.len());
-        let whole = rest.get(length..).is_some_and(|more| !more.starts_with(['-', '"']));
+        let is_complete = rest.get(length..).is_some_and(|more| !more.starts_with(['-', '"']));
         let (end, outcome) = (label.end + length as u32, ["emit", "broadcast", "expect"]);
-        match outcome.contains(&self.word(name)) && whole {
+        match outcome.contains(&self.lexeme(name)) && is_complete {
             true if names::is_dotted(self.slice(label.start, end)) => end,
             _ => label.end,
         }
     }
 
-    /// Goes to the `{` of the block that begins at `name`: true when it is the current token, false
-    /// when it was forgotten and the current token is the first inside. Where it does not stand as it
-    /// should, that is reported. `None` when there is no block.
+    /// Advances to the `{` of the block that starts at `name`, and reports a missing or misplaced brace.
+    /// Returns true if the brace is the current token, false if it is missing and the body starts here, and
+    /// `None` if this is not a block.
     fn open_brace(&mut self, name: Token) -> Option<bool> {
         use TokenKind::*;
         let token = self.token;
@@ -140,7 +138,7 @@ impl Parser<'_> {
                 }
                 let end = if braced { next.end } else { self.previous_end };
                 (
-                    format!("the block `{}` has no `{{` on this line", self.word(name)),
+                    format!("the block `{}` has no `{{` on this line", self.lexeme(name)),
                     format!("write `{header} {{`"),
                     (self.span(self.previous_end, end), " {"),
                     braced,
@@ -154,7 +152,7 @@ impl Parser<'_> {
             ),
             _ => return None,
         };
-        if !self.is_spoiled() {
+        if !self.has_error() {
             let span = match token.kind {
                 Assign => self.span(token.start, token.end),
                 _ => self.span(name.start, self.previous_end),
@@ -173,7 +171,7 @@ impl Parser<'_> {
         Some(braced)
     }
 
-    /// The first token on a later line that is not empty, unreported.
+    /// Peeks at the next token after any newlines. Invalid tokens are skipped without a diagnostic.
     pub(super) fn after_newlines(&self) -> Token {
         let mut lexer = self.lexer;
         loop {
@@ -184,22 +182,22 @@ impl Parser<'_> {
         }
     }
 
-    /// Whether the next line is an element of a list as in YAML.
-    pub(super) fn lists_below(&self) -> bool {
+    /// Whether the next line looks like a YAML list item.
+    pub(super) fn yaml_list_follows(&self) -> bool {
         let next = self.after_newlines();
         next.kind == TokenKind::Minus && self.slice(next.end, next.end + 1) == " "
     }
 
-    /// Whether the statement at `token` stands further in than the block at `name`.
+    /// Whether the statement at `token` is indented deeper than the block at `name`.
     fn is_inside(&self, name: Token, token: Token) -> bool {
-        let further = match (self.indentation(name.start), self.indentation(token.start)) {
+        let is_deeper = match (self.indentation(name.start), self.indentation(token.start)) {
             (Some(outer), Some(inner)) => inner > outer,
             _ => false,
         };
-        further && token.kind == TokenKind::Name
+        is_deeper && token.kind == TokenKind::Name
     }
 
-    /// Blanks before the first word of a line; `None` when something stands before it.
+    /// Returns the indentation of the token at offset `at`, or `None` if it is not the first on its line.
     pub(super) fn indentation(&self, at: u32) -> Option<usize> {
         let before = self.slice(0, at).bytes().rev();
         let count = before.take(INDENTATION_MAX).take_while(|b| matches!(b, b' ' | b'\t')).count();
@@ -207,16 +205,16 @@ impl Parser<'_> {
         start.is_none_or(|at| self.slice(at as u32, at as u32 + 1) == "\n").then_some(count)
     }
 
-    /// Whether the `}` at hand stands further left than the block that it closes begins.
-    pub(super) fn closes_further_left(&self, open: (u32, u32)) -> bool {
+    /// Whether the current `}` is indented less than the block that it closes.
+    pub(super) fn is_close_dedented(&self, open: (u32, u32)) -> bool {
         match (self.indentation(self.token.start), self.indentation(open.0)) {
             (Some(end), Some(start)) => end < start,
             _ => false,
         }
     }
 
-    /// Whether the `}` at hand stands further right than the block that it closes begins, and what
-    /// follows it stands no further left than it does: as if the block went on.
+    /// Whether the current `}` appears to close its block too early: it is indented deeper than the block's
+    /// header, and the next statement is indented at least as deep as the brace.
     pub(super) fn closes_early(&self, open: (u32, u32)) -> bool {
         let next = self.after_newlines();
         let indentations = (
@@ -232,59 +230,57 @@ impl Parser<'_> {
         }
     }
 
-    /// Reports a `}` too many: where layout says which one it is, that one.
-    pub(super) fn closes_nothing(&mut self, token: Token) {
+    /// Reports an unmatched `}`, and points to the likely extra brace if indentation identifies it.
+    pub(super) fn report_unmatched_close(&mut self, token: Token) {
         let span = self.span(token.start, token.end);
-        let found = Diagnostic::error(Code::UnexpectedClosing, span, "this `}` closes nothing")
+        let error = Diagnostic::error(Code::UnexpectedClosing, span, "this `}` closes nothing")
             .cause("every block before it is closed already");
-        let found = match self.early.take() {
-            Some((open, brace)) => found
-                .label(self.span(open.0, open.1), "this block was to go on, it seems")
-                .label(self.span(brace.0, brace.1), "but this `}` has closed it")
-                .help("remove the `}` that stands too far in"),
-            None => found.help(
-                "look above for a block that was closed too early, or lacks its first line `kind \"name\" {`; else remove it",
+        let error = match self.early_close.take() {
+            Some((open, brace)) => error
+                .label(self.span(open.0, open.1), "this block appears to continue")
+                .label(self.span(brace.0, brace.1), "but this `}` closes it")
+                .help("remove the over-indented `}`"),
+            None => error.help(
+                "look above for a block that was closed too early, or is missing its header `kind \"name\" {`; else remove it",
             ),
         };
-        if !self.is_spoiled() {
-            self.report(found);
+        if !self.has_error() {
+            self.report(error);
         }
     }
 
-    /// `entry "x" {` no further in than the open block, which holds no blocks.
+    /// Whether the current token starts a sibling of the open leaf block: a header such as `entry "x" {` that
+    /// is indented no deeper.
     pub(super) fn is_sibling(&self, open: (u32, u32)) -> bool {
         let token = self.token;
         if self.layout == Layout::Nothing
             || token.kind != TokenKind::Name
-            || !LEAF_BLOCKS.contains(&self.word(token))
+            || !LEAF_BLOCKS.contains(&self.lexeme(token))
         {
             return false;
         }
         let header = self.slice(open.0, open.1);
         let outer = header.split([' ', '\t', '"', '{']).next().unwrap_or("");
-        let not_further = match (self.indentation(open.0), self.indentation(token.start)) {
+        let not_deeper = match (self.indentation(open.0), self.indentation(token.start)) {
             (Some(outer), Some(inner)) => inner <= outer,
             _ => false,
         };
-        LEAF_BLOCKS.contains(&outer) && not_further && self.peek().kind == TokenKind::Text
+        LEAF_BLOCKS.contains(&outer) && not_deeper && self.peek().kind == TokenKind::Text
     }
 
-    /// Reports that the block opened at `open` does not end before the file does, or before the
-    /// declaration at `before`.
+    /// Reports that the block at `open` is still unclosed at the declaration `before`, or at the end of the
+    /// file.
     pub(super) fn unclosed(&mut self, open: (u32, u32), before: Option<Token>) {
         if self.stopped {
             return;
         }
-        // A `}` that stands too far left was meant for a block around the one that it closed.
-        let open = self.suspect.filter(|inner| inner.0 > open.0).unwrap_or(open);
+        // An under-indented `}` was meant for an outer block, so blame the inner block that consumed it.
+        let open = self.dedented_close.filter(|inner| inner.0 > open.0).unwrap_or(open);
         let span = self.span(open.0, open.1);
-        let mut diagnostic = Diagnostic::error(
-            Code::UnclosedBlock,
-            span,
-            "this block has no closing `}`",
-        )
-        .cause("the file, or a declaration that cannot stand inside, begins before the block ends")
-        .help("add a `}` on a line of its own after the block's last line");
+        let mut diagnostic =
+            Diagnostic::error(Code::UnclosedBlock, span, "this block has no closing `}`")
+                .cause("the block is still open at the next declaration or at the end of the file")
+                .help("add a `}` on a line of its own after the block's last line");
         if let Some(token) = before {
             let span = self.span(token.start, token.end);
             diagnostic = diagnostic.label(span, "this declaration begins inside the open block");
@@ -292,14 +288,14 @@ impl Parser<'_> {
         self.report(diagnostic);
     }
 
-    /// `rule "x"`: a block that may stand at the top.
+    /// Whether the current token starts a top-level block, such as `rule "x"`.
     pub(super) fn is_top_block(&self) -> bool {
         self.at(TokenKind::Name)
-            && TOP_BLOCKS.contains(&self.word(self.token))
+            && TOP_BLOCKS.contains(&self.lexeme(self.token))
             && self.peek().kind == TokenKind::Text
     }
 
-    /// `rule "x" {` at the very start of a line, inside another block.
+    /// Whether a top-level block starts at column 0, which suggests that the open block is unclosed.
     pub(super) fn is_top_block_at_line_start(&self) -> bool {
         let start = self.token.start;
         let line_start = start == 0 || self.slice(start - 1, start) == "\n";

@@ -1,4 +1,4 @@
-//! Lists and objects, and the brackets that pair around them: which one is missing, and where.
+//! Parses lists and objects, and locates missing brackets.
 //!
 //! Indentation has no meaning in well-formed input. If a bracket is missing, indentation identifies the
 //! line that it should precede, so that the rest parses correctly.
@@ -9,20 +9,20 @@ use super::parser::{Failed, Layout, Parsed, Parser};
 use super::tree::{NodeId, NodeKind};
 use super::{Code, Diagnostic, names};
 
-/// Attributes whose value is a set of names with values, between braces.
+/// Attributes whose value is an object, `{ name = value }`.
 const OBJECT_ATTRIBUTES: [&str; 9] =
     ["fields", "trigger", "params", "rates", "active", "pity", "payload", "loot", "misses"];
 
-/// Longest part of an attribute that is looked through again for each `=` in it.
+/// Maximum length of an attribute that is rescanned for each `=` in it.
 const ATTRIBUTE_BYTES_MAX: u32 = 4_096;
 
-/// A token to which reading may go back.
+/// Parser state to backtrack to.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct Checkpoint<'a> {
     lexer: Lexer<'a>,
     token: Token,
     previous_end: u32,
-    /// Errors up to it, its own included.
+    /// Number of errors up to and including `token`.
     errors: usize,
 }
 
@@ -30,18 +30,18 @@ impl<'a> Parser<'a> {
     pub(super) fn list(&mut self) -> Parsed<NodeId> {
         let open = self.token;
         self.enter()?;
-        let outer = self.set_quiet(true);
+        let outer = self.set_in_brackets(true);
         self.advance();
-        self.no_for()?;
+        self.reject_for()?;
         let mut children = Vec::new();
         while !self.at(TokenKind::BracketClose) {
-            if self.begins_line_outside(self.token) && self.begins_statement() {
+            if self.is_dedented(self.token) && self.begins_statement() {
                 return self.unclosed_bracket((open, "]"), self.token);
             }
             children.push(self.expression()?);
             if self.at(TokenKind::Comma) {
                 self.advance();
-            } else if !(self.begins_line_outside(self.token) && self.begins_statement()) {
+            } else if !(self.is_dedented(self.token) && self.begins_statement()) {
                 break;
             }
         }
@@ -55,50 +55,49 @@ impl<'a> Parser<'a> {
     pub(super) fn object(&mut self) -> Parsed<NodeId> {
         let open = self.token;
         self.enter()?;
-        let outer = self.set_quiet(false);
+        let outer = self.set_in_brackets(false);
         self.objects += 1;
         self.advance();
         self.skip_newlines();
-        self.no_for()?;
+        self.reject_for()?;
         let mut children = Vec::new();
-        let spoiled = self.is_spoiled();
-        // The first line that does not stand further in than the attribute: the object may have been
-        // meant to end before it.
+        let had_error = self.has_error();
+        // The first line that is not indented past the attribute. A missing `}` probably precedes it.
         let mut outside = None;
         loop {
-            let further_left = matches!(
+            let dedented = matches!(
                 (self.indentation(self.attribute.0), self.indentation(self.token.start)),
                 (Some(outer), Some(end)) if end < outer
             );
             match (self.at(TokenKind::BraceClose), outside) {
-                // Only where a brace is missing anyway does layout say which.
-                (true, Some(start)) if self.layout == Layout::Objects && further_left => {
+                // Indentation only matters once a brace is known to be missing.
+                (true, Some(start)) if self.layout == Layout::Objects && dedented => {
                     return self.unclosed_before(open, start);
                 }
                 (true, _) => break,
                 (false, _) => {}
             }
-            if !spoiled {
-                self.begin();
+            if !had_error {
+                self.begin_statement();
             }
             let name = self.token;
-            if outside.is_none() && self.begins_line_outside(name) {
-                outside = Some(self.here());
+            if outside.is_none() && self.is_dedented(name) {
+                outside = Some(self.checkpoint());
             }
-            // Behind another element, or on a line of its own: the object before it has not ended.
+            // A `{` after an element means that the previous row's object was not closed.
             let before = self.slice(open.end, name.start).trim_end();
             let row = name.kind == TokenKind::BraceOpen && !before.is_empty();
-            if row && !self.is_spoiled() {
+            if row && !self.has_error() {
                 self.objects = 0;
                 self.report(
                     Diagnostic::error(
                         Code::UnclosedBracket,
                         self.span(name.start, name.end),
-                        "`{` stands where `}` belongs",
+                        "expected `}`, found `{`",
                     )
                     .label(self.span(open.start, open.end), "this bracket is still open")
-                    .cause("between these braces stand `name = value` pairs, so they end before this one")
-                    .help("add `}` at the end of what stands before it, before its comma"),
+                    .cause("an object contains only `name = value` pairs, so it must end before this `{`")
+                    .help("add `}` at the end of the previous row, before its comma"),
                 );
                 return Err(Failed);
             }
@@ -108,8 +107,8 @@ impl<'a> Parser<'a> {
                 return self.fail(
                     Code::ExpectedToken,
                     (name.start, name.end),
-                    format!("{} where a name belongs", self.shown()),
-                    "between these braces stand `name = value` pairs",
+                    format!("expected a name, found {}", self.describe_token()),
+                    "an object contains only `name = value` pairs",
                     match name.kind {
                         TokenKind::Text
                             if matches!(
@@ -117,31 +116,31 @@ impl<'a> Parser<'a> {
                                 TokenKind::Comma | TokenKind::BraceClose
                             ) =>
                         {
-                            "a list stands between `[` and `]`"
+                            "write a list between `[` and `]`"
                         }
-                        TokenKind::Text => "names have no quotes, and `=` stands before the value",
+                        TokenKind::Text => "write `name = value`, without quotes around the name",
                         _ => "write `name = value`",
                     },
                 );
             }
             if self.begins_block(name) {
-                return self.unclosed_before(open, outside.unwrap_or_else(|| self.here()));
+                return self.unclosed_before(open, outside.unwrap_or_else(|| self.checkpoint()));
             }
             let kind = if is_glob { NodeKind::Text } else { NodeKind::Name };
             let name_id = self.add(kind, name.start, name.end)?;
             self.advance();
             if self.at(TokenKind::Colon) {
-                self.colon(name, self.token);
+                self.report_colon(name, self.token);
                 self.token.kind = TokenKind::Assign;
             }
             if !self.at(TokenKind::Assign) {
-                return self.no_pair(open, name);
+                return self.expected_assign(open, name);
             }
             self.advance();
             let value = self.expression()?;
             let value = match self.peek().kind {
                 // What follows a comma here is a name.
-                TokenKind::Number => self.separated(value)?,
+                TokenKind::Number => self.reject_comma_number(value)?,
                 _ => value,
             };
             let id = self.add(NodeKind::Attribute, name.start, self.previous_end)?;
@@ -168,24 +167,23 @@ impl<'a> Parser<'a> {
         Ok(id)
     }
 
-    /// Whether a block begins at `name`, between the braces of an object, on a line of its own that
-    /// stands no further in than the object's attribute: the braces were to be closed before it.
+    /// Whether `name` starts a block on a dedented line, which implies an unclosed object.
     fn begins_block(&self, name: Token) -> bool {
-        is_block_start(self.word(name))
+        is_block_start(self.lexeme(name))
             && matches!(self.peek().kind, TokenKind::Text | TokenKind::BraceOpen)
-            && self.begins_line_outside(name)
+            && self.is_dedented(name)
     }
 
-    /// Whether a token begins a line that stands no further in than the attribute at hand.
-    fn begins_line_outside(&self, token: Token) -> bool {
+    /// Whether `token` starts a line that is not indented past the current attribute.
+    fn is_dedented(&self, token: Token) -> bool {
         match (self.indentation(self.attribute.0), self.indentation(token.start)) {
             (Some(outer), Some(inner)) => inner <= outer,
             _ => false,
         }
     }
 
-    fn here(&self) -> Place<'a> {
-        Place {
+    fn checkpoint(&self) -> Checkpoint<'a> {
+        Checkpoint {
             lexer: self.lexer,
             token: self.token,
             previous_end: self.previous_end,
@@ -193,57 +191,55 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The braces that begin at `open` were not closed before the line at `start`, where reading goes on:
-    /// what was found wrong since is found again.
-    fn unclosed_before<T>(&mut self, open: Token, start: Place<'a>) -> Parsed<T> {
+    /// Reports the object at `open` as unclosed and backtracks to `start`. Later errors are discarded,
+    /// because that text is parsed again.
+    fn unclosed_before<T>(&mut self, open: Token, start: Checkpoint<'a>) -> Parsed<T> {
         (self.lexer, self.token) = (start.lexer, start.token);
         self.previous_end = start.previous_end;
         self.errors.truncate(start.errors);
         self.unclosed_bracket((open, "}"), start.token)
     }
 
-    /// The bracket `open` was not closed before the line that begins with `name`, with which the next
-    /// statement begins.
-    fn unclosed_bracket<T>(&mut self, (open, pair): (Token, &str), name: Token) -> Parsed<T> {
-        if !self.is_spoiled() {
+    /// Reports the bracket `open` as unclosed, and resumes at the statement that starts with `name`.
+    fn unclosed_bracket<T>(&mut self, (open, closer): (Token, &str), name: Token) -> Parsed<T> {
+        if !self.has_error() {
             let span = self.span(name.start, name.end);
-            let message = format!("{} where `{pair}` belongs", self.shown());
+            let message = format!("expected `{closer}`, found {}", self.describe_token());
             self.report(
                 Diagnostic::error(Code::UnclosedBracket, span, message)
                     .label(self.span(open.start, open.end), "this bracket is still open")
-                    .cause("this line stands outside of what the bracket holds")
-                    .help(format!("add `{pair}` on the line before")),
+                    .cause("the indentation suggests that this line is outside the brackets")
+                    .help(format!("add `{closer}` on the line before")),
             );
         }
         self.resume = Some(name.start);
         Err(Failed)
     }
 
-    /// Something else than `=` after a name between the braces that begin at `open`. A block that begins
-    /// there on a line of its own says that they may never have been closed.
-    fn no_pair<T>(&mut self, open: Token, name: Token) -> Parsed<T> {
-        if self.is_spoiled() {
+    /// Reports a missing `=` after a key of the object at `open`. If the line looks like a block header, the
+    /// help also suggests closing the object.
+    fn expected_assign<T>(&mut self, open: Token, name: Token) -> Parsed<T> {
+        if self.has_error() {
             return Err(Failed);
         }
-        let word = self.word(name).to_owned();
-        let begins = self.indentation(name.start).is_some() && is_block_start(&word);
+        let word = self.lexeme(name).to_owned();
+        let is_keyword = self.indentation(name.start).is_some() && is_block_start(&word);
         let block = matches!(self.token.kind, TokenKind::Text | TokenKind::BraceOpen);
         let span = self.span(self.token.start, self.token.end);
-        let message = format!("{} where `=` belongs", self.shown());
-        let found = Diagnostic::error(Code::ExpectedToken, span, message)
-            .cause("between these braces stand `name = value` pairs");
+        let message = format!("expected `=`, found {}", self.describe_token());
+        let diagnostic = Diagnostic::error(Code::ExpectedToken, span, message)
+            .cause("an object contains only `name = value` pairs");
         let pair = self.span(open.start, open.end);
-        self.report(match begins && block {
-            false => found.help(format!("write `{word} = value`")),
-            true => found
+        self.report(match is_keyword && block {
+            false => diagnostic.help(format!("write `{word} = value`")),
+            true => diagnostic
                 .label(pair, "these braces are still open")
                 .help(format!("end the braces that are open with `}}`, or write `{word} = value`")),
         });
         Err(Failed)
     }
 
-    /// Consumes the bracket that pairs with the one at `open`, reading on with `outer`'s line
-    /// breaks.
+    /// Consumes the bracket that closes `open`, and restores the newline mode to `outer`.
     pub(super) fn close(
         &mut self,
         open: u32,
@@ -251,19 +247,20 @@ impl<'a> Parser<'a> {
         text: &str,
         outer: bool,
     ) -> Parsed<()> {
-        self.set_quiet(outer);
+        self.set_in_brackets(outer);
         if self.at(kind) {
             self.advance();
             return Ok(());
         }
-        if self.is_spoiled() {
+        if self.has_error() {
             return Err(Failed);
         }
         let token = self.token;
         let (span, pair) = (self.span(token.start, token.end), self.span(open, open + 1));
-        let message = format!("{} where `{text}` belongs", self.shown());
-        let begins = matches!(token.kind, TokenKind::Name | TokenKind::Text | TokenKind::Number)
-            || token.kind == TokenKind::BraceOpen;
+        let message = format!("expected `{text}`, found {}", self.describe_token());
+        let starts_value =
+            matches!(token.kind, TokenKind::Name | TokenKind::Text | TokenKind::Number)
+                || token.kind == TokenKind::BraceOpen;
         let named = token.kind == TokenKind::Name && self.peek().kind == TokenKind::Assign;
         let last = self.last_word();
         let typed = ["int", "decimal", "duration"].into_iter().find(|ty| *ty == last);
@@ -274,16 +271,16 @@ impl<'a> Parser<'a> {
         let listed = lists && listed.is_some_and(|gap| gap.trim().is_empty());
         let help = match (kind, typed) {
             (TokenKind::ParenClose, _) if listed && token.kind == TokenKind::Comma => {
-                "a list stands between `[` and `]`".to_owned()
+                "write a list between `[` and `]`".to_owned()
             }
             (_, Some(ty)) if token.kind == TokenKind::Number => {
-                format!("a type takes its range in round brackets, as in `{ty}(1, 100)`")
+                format!("a type takes its range in parentheses, as in `{ty}(1, 100)`")
             }
             (TokenKind::BraceClose, _) if named => {
-                format!("add a comma before `{}`, or `}}`", self.word(token))
+                format!("add a comma before `{}`, or `}}`", self.lexeme(token))
             }
-            (TokenKind::BracketClose, _) if begins => {
-                format!("add a comma before `{}`, or `]`", self.word(token))
+            (TokenKind::BracketClose, _) if starts_value => {
+                format!("add a comma before `{}`, or `]`", self.lexeme(token))
             }
             _ if self.slice(self.previous_end, token.start).contains('\n') => {
                 format!("add `{text}` above, or the comma or operator that is missing")
@@ -299,7 +296,7 @@ impl<'a> Parser<'a> {
         Err(Failed)
     }
 
-    /// The word before the current token, dots included; empty where it is none.
+    /// Returns the identifier or path before the current token, or an empty string.
     pub(super) fn last_word(&self) -> &'a str {
         let before = self.slice(self.attribute.1, self.previous_end);
         before
@@ -308,33 +305,32 @@ impl<'a> Parser<'a> {
             .unwrap_or("")
     }
 
-    /// Whether the `=` at hand stands behind a bare name, in an attribute that holds names with values and
-    /// where no such name can begin.
-    pub(super) fn lacks_braces(&self) -> bool {
+    /// Whether the current `=` follows a key in an object-valued attribute whose braces were omitted.
+    pub(super) fn is_missing_braces(&self) -> bool {
         let attribute = self.attribute_name();
         OBJECT_ATTRIBUTES.contains(&attribute)
             && names::is_name(self.last_word())
             && self.previous_end - self.attribute.1 <= ATTRIBUTE_BYTES_MAX
-            && self.is_level('(', ')')
+            && self.is_balanced('(', ')')
     }
 
-    /// Whether as many brackets were closed in the attribute at hand as were opened.
-    fn is_level(&self, open: char, close: char) -> bool {
+    /// Whether the `open` and `close` brackets of the current attribute are balanced so far.
+    fn is_balanced(&self, open: char, close: char) -> bool {
         let before = self.slice(self.attribute.1, self.previous_end);
         before.matches(open).count() == before.matches(close).count()
     }
 
-    /// Reports that; a list is passed over to its end.
-    pub(super) fn no_braces<T>(&mut self) -> Parsed<T> {
+    /// Reports an object without braces. If it was written as a list, skips to the end of the list.
+    pub(super) fn report_missing_braces<T>(&mut self) -> Parsed<T> {
         let attribute = self.attribute_name();
-        let (token, list) = (self.token, !self.is_level('[', ']'));
-        // Of what a player has by table and entry there are sets in sets.
+        let (token, list) = (self.token, !self.is_balanced('[', ']'));
+        // `pity` and `misses` are nested objects, keyed by table and then by entry.
         let nested = self.objects == 1 && matches!(attribute, "pity" | "misses");
         let failed = self.fail(
             Code::ExpectedToken,
             (token.start, token.end),
-            format!("`=` in a value of `{attribute}`, where no name begins"),
-            "names with values stand between `{` and `}`",
+            format!("unexpected `=` in the value of `{attribute}`"),
+            "`name = value` pairs must be enclosed in `{` and `}`",
             match (list, self.objects == 0 || nested) {
                 (true, _) => "write `{` and `}` instead of the brackets around them",
                 (_, true) => "write `{` before the name on its left, and `}` after the last value",
@@ -351,7 +347,7 @@ impl<'a> Parser<'a> {
                 TokenKind::BraceOpen => braces += 1,
                 TokenKind::BraceClose if braces == 0 => break,
                 TokenKind::BraceClose => braces -= 1,
-                TokenKind::Name if self.begins_line_outside(self.token) => break,
+                TokenKind::Name if self.is_dedented(self.token) => break,
                 _ => {}
             }
             self.skip_token();
@@ -359,8 +355,8 @@ impl<'a> Parser<'a> {
         if list {
             self.resume = Some(self.token.start);
         }
-        let alone = self.objects == 0 && self.indentation(self.attribute.0).is_some();
-        if !list && alone && self.line_ends_object() {
+        let on_own_line = self.objects == 0 && self.indentation(self.attribute.0).is_some();
+        if !list && on_own_line && self.line_ends_object() {
             self.objects = 1;
         }
         failed

@@ -15,13 +15,13 @@ pub(super) const BUDGET: Schema = Schema {
     ..schema("budget", &[], &["fragment_operations", "fragment_bytes", "player_bytes"], &[])
 };
 
-/// Contributors that an error names, the most costly first.
+/// Maximum number of contributors that an error lists, most expensive first.
 const CONTRIBUTOR_COUNT_MAX: usize = 5;
 
-/// A limit as written, with its place.
+/// A declared limit and its span.
 type Limit = Option<(u64, Span)>;
 
-/// What the author allows.
+/// The declared cost limits.
 #[derive(Default)]
 pub(super) struct Budget {
     fragment_operations: Limit,
@@ -40,7 +40,7 @@ pub(super) fn read(session: &mut Session<'_>, at: At) -> Budget {
                 Code::OutOfRange,
                 at,
                 format!("a budget of {value}"),
-                "a budget is what may be spent, at least nothing",
+                "a budget cannot be negative",
                 "write a whole number from 0",
             );
             return None;
@@ -54,21 +54,20 @@ pub(super) fn read(session: &mut Session<'_>, at: At) -> Budget {
     }
 }
 
-/// Reports every fragment that is over budget, and counters that are. Nothing is computed for a
-/// budget that nobody set.
-pub(super) fn judge(session: &mut Session<'_>, scope: &Scope, program: &Program) {
+/// Reports fragments and counters that exceed the budget. Costs are computed only if a limit is set.
+pub(super) fn check(session: &mut Session<'_>, scope: &Scope, program: &Program) {
     let budget = &scope.budget;
-    if !session.is_sound() {
+    if !session.rules_are_valid() {
         return;
     }
     if budget.fragment_operations.is_some() || budget.fragment_bytes.is_some() {
         for def in &program.fragments {
             let cost = cost::fragment(program, def);
             if let Some((limit, span)) = budget.fragment_operations {
-                over(session, scope, &cost, (cost.operations, limit), "operations", span);
+                check_limit(session, scope, &cost, (cost.operations, limit), "operations", span);
             }
             if let Some((limit, span)) = budget.fragment_bytes {
-                over(session, scope, &cost, (cost.wasm_bytes, limit), "bytes", span);
+                check_limit(session, scope, &cost, (cost.wasm_bytes, limit), "bytes", span);
             }
         }
     }
@@ -90,7 +89,7 @@ pub(super) fn judge(session: &mut Session<'_>, scope: &Scope, program: &Program)
     }
 }
 
-fn over(
+fn check_limit(
     session: &mut Session<'_>,
     scope: &Scope,
     cost: &FragmentCost,

@@ -15,8 +15,8 @@ use super::{Code, Diagnostic};
 use crate::ir::{On, Slot, Type};
 
 impl Checker<'_, '_> {
-    /// Remembers whether a part of `&&` or `||`, or the parts together, were constant in this use.
-    pub(super) fn clause(&mut self, value: &Val) {
+    /// Records whether an `&&` or `||` expression, or one of its operands, is constant in this use.
+    pub(super) fn record_clause(&mut self, value: &Val) {
         let kept = match self.keep {
             Keep::All => true,
             Keep::Own => self.uses.is_empty(),
@@ -27,13 +27,13 @@ impl Checker<'_, '_> {
         }
         let single = value.range.single().filter(|_| value.ty != Ty::Error);
         let (always, never) = (single == Some(1), single == Some(0));
-        let here = Truth { always, never, ..Truth::default() };
-        here.note(value.at, &mut self.session.clauses);
+        let truth = Truth { always, never, ..Truth::default() };
+        truth.merge_into(value.at, &mut self.session.clauses);
     }
 
-    /// The part of a condition that alone makes the whole so `always`, or never, and what it compares can
-    /// be: "`trigger.level` is 1 to 100". The condition itself where that is no part of it.
-    pub(super) fn decisive(&self, mut at: At, always: bool) -> (At, Option<String>) {
+    /// Returns the operand that makes the condition at `at` constant, or the condition itself, and the range
+    /// of the compared input, such as "`trigger.level` is 1 to 100".
+    pub(super) fn deciding_clause(&self, mut at: At, always: bool) -> (At, Option<String>) {
         let op = if always { BinOp::Or } else { BinOp::And };
         let decides = |part: &At| {
             let known = self.session.clauses.get(part);
@@ -55,11 +55,11 @@ impl Checker<'_, '_> {
             )
         );
         let sides = if compares { self.session.children(at) } else { Default::default() };
-        (at, sides.into_iter().find_map(|side| self.reach(side)))
+        (at, sides.into_iter().find_map(|side| self.describe_range(side)))
     }
 
-    /// What a field, a parameter or a counter can be, in words.
-    fn reach(&self, at: At) -> Option<String> {
+    /// Describes the range of a field, parameter or counter.
+    fn describe_range(&self, at: At) -> Option<String> {
         let (scope, text) = (self.scope, self.session.text(at));
         let slot = match (self.session.kind(at), text.split_once('.')) {
             (NodeKind::Path, Some(("trigger", name))) => {
@@ -83,13 +83,13 @@ impl Checker<'_, '_> {
     }
 }
 
-/// Reports every clause that decides nothing, and every group of them that one of them decides.
+/// Reports each constant clause, or the enclosing group if the clause makes that constant too.
 pub(super) fn report(session: &mut Session<'_>, scope: &Scope) {
     let clauses = std::mem::take(&mut session.clauses);
     let groups = groups(session, &clauses);
     let fixed = fixed_fields(scope);
     for (at, truth) in clauses {
-        if !truth.is_constant() || !is_alone(session, at) {
+        if !truth.is_constant() || !is_atomic(session, at) {
             continue;
         }
         let mut inputs = Inputs::default();
@@ -98,30 +98,34 @@ pub(super) fn report(session: &mut Session<'_>, scope: &Scope) {
             continue;
         }
         let span = session.span(at);
-        let shown = super::constant::shorten(session.text(at));
-        let is = if truth.always { "always" } else { "never" };
+        let snippet = super::constant::shorten(session.text(at));
+        let adverb = if truth.always { "always" } else { "never" };
         let decided = NodeKind::Binary(if truth.never { BinOp::And } else { BinOp::Or });
         let Some(group) = groups.get(&at).filter(|group| session.kind(**group) == decided) else {
             session.report(
-                Diagnostic::warning(Code::ConstantClause, span, format!("`{shown}` is {is} true"))
-                    .cause("the ranges of its inputs leave no other answer, so it decides nothing here")
-                    .help("remove it, or compare with a value inside the ranges of its inputs"),
+                Diagnostic::warning(
+                    Code::ConstantClause,
+                    span,
+                    format!("`{snippet}` is {adverb} true"),
+                )
+                .cause("the ranges of its inputs allow no other result, so it has no effect")
+                .help("remove it, or compare with a value inside the ranges of its inputs"),
             );
             continue;
         };
-        let (whole, text) = (session.span(*group), session.text(*group));
+        let (group_span, text) = (session.span(*group), session.text(*group));
         let text = super::constant::shorten(text);
         session.report(
-            Diagnostic::warning(Code::ConstantClause, whole, format!("`{text}` is {is} true"))
-                .label(span, format!("because this is {is} true"))
-                .cause("the ranges of its inputs leave no other answer, so nothing beside it decides")
-                .help("compare with a value inside the ranges of its inputs, or remove all that it is joined with"),
+            Diagnostic::warning(Code::ConstantClause, group_span, format!("`{text}` is {adverb} true"))
+                .label(span, format!("because this is {adverb} true"))
+                .cause("the ranges of its inputs allow no other result, so the other clauses have no effect")
+                .help("compare with a value inside the ranges of its inputs, or remove the whole group"),
         );
     }
 }
 
-/// The widest group that each clause makes constant if it is: a conjunction that is never true, and a
-/// disjunction that always is, each with what it joins. Linear.
+/// Maps each clause to the outermost chain that it can make constant: a conjunction that is never true, or a
+/// disjunction that is always true. Linear time.
 fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Truth>) -> BTreeMap<At, At> {
     let mut all: Vec<(At, BinOp)> = (clauses.iter())
         .filter_map(|(at, truth)| match session.kind(*at) {
@@ -130,23 +134,23 @@ fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Truth>) -> BTreeMap<At, 
             _ => None,
         })
         .collect();
-    // What stands around another one comes first.
+    // Outer expressions first.
     all.sort_by_key(|(at, _)| {
         let span = session.span(*at);
         (span.file, span.start, std::cmp::Reverse(span.end))
     });
     let mut groups = BTreeMap::new();
     for (group, op) in all {
-        // One inside another one of its kind belongs to that.
+        // A group nested in a group with the same operator is part of the outer chain.
         if groups.get(&group).is_some_and(|outer| session.kind(*outer) == NodeKind::Binary(op)) {
             continue;
         }
-        let mut open = vec![group];
-        while let Some(at) = open.pop() {
+        let mut stack = vec![group];
+        while let Some(at) = stack.pop() {
             for part in session.children(at) {
                 groups.insert(part, group);
                 if session.kind(part) == NodeKind::Binary(op) {
-                    open.push(part);
+                    stack.push(part);
                 }
             }
         }
@@ -154,29 +158,29 @@ fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Truth>) -> BTreeMap<At, 
     groups
 }
 
-/// Neither made of clauses nor a choice: its parts are looked at by themselves.
-fn is_alone(session: &Session<'_>, at: At) -> bool {
+/// Whether the expression is not `&&`, `||` or `?:`, ignoring negation.
+fn is_atomic(session: &Session<'_>, at: At) -> bool {
     match session.kind(at) {
         NodeKind::Binary(BinOp::And | BinOp::Or) | NodeKind::Choice => false,
         NodeKind::Unary(UnaryOp::Not) => {
-            session.child(at, 0).is_some_and(|inner| is_alone(session, inner))
+            session.child(at, 0).is_some_and(|inner| is_atomic(session, inner))
         }
         _ => true,
     }
 }
 
-/// The fields that have a single value in some trigger, or one that is not known.
+/// Returns the fields whose range in some trigger is a single value or unknown.
 fn fixed_fields(scope: &Scope) -> BTreeSet<&str> {
     let fields = scope.triggers.iter().flat_map(|trigger| &trigger.fields);
     let fixed = fields.filter(|(_, slot)| slot.is_none_or(|slot| slot.min == slot.max));
     fixed.map(|(name, _)| name.as_str()).collect()
 }
 
-/// What a clause reads.
+/// A summary of the inputs that a clause reads.
 #[derive(Default)]
 struct Inputs {
     count: usize,
-    /// One of them has a single value, or is a condition, which may differ by its use.
+    /// Whether any input has a single value, or is a condition, whose value depends on the use site.
     fixed: bool,
 }
 
@@ -192,12 +196,12 @@ impl Inputs {
                         .and_then(|index| scope.params.get(index))
                         .is_none_or(|param| param.slot.min == param.slot.max),
                     Some(_) => true,
-                    // What a function names: a counter, a timer.
+                    // A bare counter or timer name in a function argument.
                     None => false,
                 };
             }
             kind => {
-                // The first part of a call is its name.
+                // The first child of a call is the function name.
                 let skipped = usize::from(kind == NodeKind::Call);
                 for child in session.children(at).into_iter().skip(skipped) {
                     self.walk(session, scope, fixed, child);

@@ -20,7 +20,7 @@ use std::fmt;
 
 macro_rules! codes {
     ($($name:ident = $number:literal, $title:literal;)*) => {
-        /// What kind of mistake a diagnostic reports; displays as `C0412`.
+        /// The kind of a diagnostic; displays as `C0412`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u16)]
         pub enum Code { $(#[doc = $title] $name = $number,)* }
@@ -29,7 +29,7 @@ macro_rules! codes {
             /// Every code, in ascending order.
             pub const ALL: &'static [Code] = &[$(Code::$name,)*];
 
-            /// The kind of mistake in a few words, the same for every occurrence.
+            /// Returns a short description of the code, independent of any occurrence.
             pub fn title(self) -> &'static str {
                 match self { $(Code::$name => $title,)* }
             }
@@ -48,13 +48,13 @@ codes! {
     ExpressionTooLong = 8, "expression too long";
     TooManyErrors = 9, "too many errors";
 
-    UnknownCharacter = 101, "character that the language does not have";
+    UnknownCharacter = 101, "unknown character";
     NonAsciiName = 102, "name with a character outside ASCII";
     UnterminatedString = 103, "string without a closing quote";
     BadEscape = 104, "unknown escape in a string";
     Template = 105, "template in a string";
     Heredoc = 106, "heredoc";
-    UnterminatedComment = 107, "comment without an end";
+    UnterminatedComment = 107, "unterminated comment";
     BadNumber = 108, "malformed number";
     TooManyDecimals = 109, "more than six decimals";
     NumberTooLarge = 110, "number too large";
@@ -62,10 +62,10 @@ codes! {
     DashInName = 112, "dash joined to a name";
 
     ExpectedExpression = 201, "value missing";
-    ExpectedToken = 202, "something else expected";
+    ExpectedToken = 202, "unexpected token";
     ExpectedStatement = 203, "not a declaration";
     UnclosedBlock = 204, "block without a closing brace";
-    UnclosedBracket = 205, "bracket without its pair";
+    UnclosedBracket = 205, "unmatched bracket";
     UnexpectedClosing = 206, "closing brace without an opening one";
     LineBreak = 207, "line break inside an expression";
     ForExpression = 208, "for expression";
@@ -86,7 +86,7 @@ codes! {
     SeveralRulesets = 309, "more than one ruleset block";
     Dialect = 310, "unknown dialect";
     ContextName = 311, "malformed context name";
-    TooMany = 312, "too many of one thing";
+    TooMany = 312, "count limit exceeded";
 
     BadName = 401, "malformed name";
     NameTooLong = 402, "name too long";
@@ -96,7 +96,7 @@ codes! {
     UnknownField = 406, "unknown trigger field";
     FieldNotInTrigger = 407, "field that this trigger does not have";
     UnknownFunction = 408, "unknown function";
-    ConditionCycle = 409, "conditions that need each other";
+    ConditionCycle = 409, "cyclic conditions";
     TableCycle = 410, "loot tables that contain each other";
     UnknownValue = 411, "value that the enum does not have";
     MissingPrefix = 412, "reference without its prefix";
@@ -104,7 +104,7 @@ codes! {
     TypeMismatch = 501, "values of different types";
     WrongArguments = 502, "wrong number of arguments";
     OperandType = 503, "operator on the wrong type";
-    ExpectedBool = 504, "not a yes-or-no value";
+    ExpectedBool = 504, "not a boolean value";
     BadDuration = 505, "malformed duration";
     BadInstant = 506, "malformed instant";
     UntypedText = 507, "text without a type";
@@ -118,7 +118,7 @@ codes! {
     CountRange = 605, "loot count outside 0 to 1000";
     AlwaysTrue = 606, "condition that is always true";
     NeverTrue = 607, "condition that is never true";
-    EmptyRange = 608, "range that holds nothing";
+    EmptyRange = 608, "empty range";
     OutOfRange = 609, "value outside its range";
     TooCostly = 610, "too costly";
 
@@ -145,29 +145,29 @@ codes! {
     BadDate = 807, "malformed date";
     DateRange = 808, "range of dates out of bounds";
     DateWithoutInstant = 809, "exception on which the timer never fires";
-    SkippedTime = 821, "time that a change of summer time skips";
-    DoubledTime = 822, "time that a change of summer time repeats";
+    SkippedTime = 821, "time skipped by a daylight saving change";
+    DoubledTime = 822, "time repeated by a daylight saving change";
     OverlappingTimer = 823, "timer that fires again while it is active";
-    ShiftedEnd = 824, "duration that a change of summer time moves the end of";
+    ShiftedEnd = 824, "end time shifted by a daylight saving change";
 
     NoOutcome = 901, "rule without an outcome";
     EmitFromTimer = 903, "emit without a caller";
 
     OverBudget = 1001, "over budget";
     ImportPath = 1002, "import that cannot name a file";
-    ImportMissing = 1003, "import of a file that is not there";
+    ImportMissing = 1003, "imported file not found";
     OverrideWithoutScope = 1004, "override without a zone or a shard";
     DuplicateOverride = 1005, "two overrides of one scope";
     ScopeName = 1006, "unusable name of a zone or a shard";
 
     Unused = 1101, "declaration that nothing uses";
-    TinyWeight = 1102, "weight that rounds to nothing";
+    TinyWeight = 1102, "negligible weight";
     RepeatedEntry = 1103, "entry that repeats another";
     Deprecated = 1104, "use of something deprecated";
     IdleOverride = 1105, "override that changes nothing";
     PayloadSetting = 1106, "payload value that looks like a setting";
-    EitherDay = 1107, "day of the month beside day of the week";
-    ConstantClause = 1108, "clause that decides nothing";
+    EitherDay = 1107, "both day of the month and day of the week";
+    ConstantClause = 1108, "clause without effect";
     FixedZone = 1109, "time zone abbreviation";
 
     UnknownInTest = 1201, "unknown name in a test";
@@ -183,11 +183,11 @@ codes! {
     UnclearCase = 1211, "case without one expectation to complete";
 }
 
-/// Codes offered for a number that is none.
+/// Number of codes suggested for an unknown code.
 const NEAREST_COUNT: usize = 3;
 
 impl Code {
-    /// Whether it is about reading the text alone: files, characters, syntax.
+    /// Whether this is a file-level, lexical or syntax error.
     pub(crate) fn is_syntax(self) -> bool {
         (self as u16) < 300 && self != Code::TooManyErrors
     }
@@ -195,7 +195,7 @@ impl Code {
     /// Reads `C0412`, `c412` or `412`.
     ///
     /// # Errors
-    /// The codes nearest to the number that was meant, or none when the text is no number at all.
+    /// Returns the numerically nearest codes, or an empty list if `text` is not a number.
     pub fn parse(text: &str) -> Result<Code, Vec<Code>> {
         let digits = text.strip_prefix(['C', 'c']).unwrap_or(text);
         let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_are_read_as_people_write_them() {
+    fn parse_accepts_short_and_lowercase_codes() {
         for text in ["C0412", "c412", "412", "0412", "C412"] {
             assert_eq!(Code::parse(text), Ok(Code::MissingPrefix), "{text}");
         }

@@ -65,8 +65,8 @@ pub(super) fn run(sources: &[Source], access: Access<'_>, options: Options) -> C
     let (mut cases, mut content, mut trace) = (Vec::new(), Vec::new(), None);
     let record = Record { index: false, trace: options.trace };
     let (checked, session, scope) =
-        super::run(&super::sorted(sources), access, record, |session, scope, program, sound| {
-            if sound && options.cases {
+        super::run(&super::sorted(sources), access, record, |session, scope, program, valid| {
+            if valid && options.cases {
                 cases = cases::read(session, scope, program);
             }
             content = scope.content.encode(session);

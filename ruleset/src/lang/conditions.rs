@@ -1,18 +1,19 @@
-//! Conditions as a whole: cycles among them, those that are constant.
+//! Whole-program checks of conditions: cycles and constant conditions.
 
 use std::collections::BTreeSet;
 
 use super::infer::Shared;
 use super::limits::RULE_NODE_COUNT_MAX;
-use super::lower::{CONTRARY, EntryTruths};
+use super::lower::{CONTRADICTION_HELP, EntryTruths};
 use super::scope::Scope;
 use super::session::{At, Session};
 use super::tree::NodeKind;
 use super::truth::Truth;
 use super::{Code, Diagnostic};
 
-/// Reports cycles and marks what is in one or leads into one. Linear in the number of references.
-pub(super) fn cycles(session: &mut Session<'_>, scope: &mut Scope) {
+/// Reports cycles, and marks the conditions that are in a cycle or depend on one. Linear in the number of
+/// references.
+pub(super) fn check_cycles(session: &mut Session<'_>, scope: &mut Scope) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
         New,
@@ -38,8 +39,9 @@ pub(super) fn cycles(session: &mut Session<'_>, scope: &mut Scope) {
         while let Some((node, edge)) = stack.pop() {
             let Some(&(inner, at)) = edges[node].get(edge) else {
                 state[node] = State::Done;
-                let leads = edges[node].iter().any(|(inner, _)| scope.conditions[*inner].cyclic);
-                scope.conditions[node].cyclic |= leads;
+                let reaches_cycle =
+                    edges[node].iter().any(|(inner, _)| scope.conditions[*inner].cyclic);
+                scope.conditions[node].cyclic |= reaches_cycle;
                 continue;
             };
             stack.push((node, edge + 1));
@@ -60,19 +62,19 @@ pub(super) fn cycles(session: &mut Session<'_>, scope: &mut Scope) {
                     let mut diagnostic = Diagnostic::error(
                         Code::ConditionCycle,
                         span,
-                        format!("conditions need each other: {} → {name}", path.join(" → ")),
+                        format!("conditions depend on each other: {} → {name}", path.join(" → ")),
                     )
                     .cause("none of them could be computed first")
-                    .help("write out here what is meant instead of referring to the condition");
+                    .help("write the expression here instead of referring to the condition");
                     let links = stack.iter().skip_while(|(node, _)| *node != inner).take(8);
                     for &(node, next) in links {
                         // The stack holds the edge after the one that was taken.
                         let taken = edges[node].get(next.wrapping_sub(1));
-                        if let Some(&(to, place)) = taken.filter(|(_, place)| *place != at) {
+                        if let Some(&(to, site)) = taken.filter(|(_, site)| *site != at) {
                             let (from, to) =
                                 (&scope.conditions[node].name, &scope.conditions[to].name);
-                            let place = session.span(place);
-                            diagnostic = diagnostic.label(place, format!("{from} needs {to} here"));
+                            let site = session.span(site);
+                            diagnostic = diagnostic.label(site, format!("{from} needs {to} here"));
                         }
                     }
                     session.report(diagnostic);
@@ -83,22 +85,22 @@ pub(super) fn cycles(session: &mut Session<'_>, scope: &mut Scope) {
     }
 }
 
-/// Parts after which no more are looked for. An operation has at most four: a call, its name, and
-/// what it compares.
-const PART_COUNT_MAX: usize = 8 * RULE_NODE_COUNT_MAX as usize;
+/// Node count at which the traversal stops. An operation has at most four nodes: a call, its name and its
+/// operands.
+const VISIT_COUNT_MAX: usize = 8 * RULE_NODE_COUNT_MAX as usize;
 
-/// What an expression refers to.
+/// The conditions and trigger fields that an expression references.
 #[derive(Default)]
 pub(super) struct References {
     conditions: Vec<(usize, At)>,
     pub(super) fields: BTreeSet<String>,
-    /// How many parts it has.
-    pub(super) parts: usize,
+    /// Number of syntax nodes visited.
+    pub(super) nodes: usize,
 }
 
 impl References {
-    /// What an expression refers to itself, and through the conditions that it names; not all of what
-    /// has more parts than a rule may have, whose check ends with that.
+    /// Collects references transitively through named conditions. The result is incomplete for an expression
+    /// above the size limit of a rule, which fails to compile anyway.
     pub(super) fn of(session: &Session<'_>, scope: &Scope, at: At) -> References {
         let mut found = References::default();
         found.walk(session, scope, at);
@@ -106,7 +108,7 @@ impl References {
         while let Some((index, _)) = found.conditions.pop() {
             let condition = scope.conditions.get(index).filter(|condition| !condition.cyclic);
             if let Some(when) = condition.and_then(|condition| condition.when)
-                && found.parts <= PART_COUNT_MAX
+                && found.nodes <= VISIT_COUNT_MAX
                 && seen.insert(index)
             {
                 found.walk(session, scope, when);
@@ -115,9 +117,9 @@ impl References {
         found
     }
 
-    /// What the expression itself refers to. Recursion is bounded by the height of one expression.
+    /// Collects direct references. Recursion is bounded by the height of the expression.
     fn walk(&mut self, session: &Session<'_>, scope: &Scope, at: At) {
-        self.parts += 1;
+        self.nodes += 1;
         if session.kind(at) == NodeKind::Path {
             let text = session.text(at);
             if let Some(name) = text.strip_prefix("condition.") {
@@ -136,9 +138,9 @@ impl References {
     }
 }
 
-/// Reports rules, conditions and entries whose `when` held always, or never, wherever it was used. What
-/// comes of a condition that is reported is no mistake of its own.
-pub(super) fn constant(
+/// Reports rules, conditions and entries whose `when` is constant in every use, unless the cause is another
+/// condition that is itself reported.
+pub(super) fn report_constant(
     session: &mut Session<'_>,
     scope: &Scope,
     shared: &mut Shared,
@@ -146,34 +148,36 @@ pub(super) fn constant(
 ) {
     let rules = std::mem::take(&mut shared.constants);
     let truths = &shared.truths;
-    let follows = |leans: &BTreeSet<usize>| {
-        leans.iter().any(|index| truths.get(index).is_some_and(Truth::is_constant))
+    let is_follow_on = |deps: &BTreeSet<usize>| {
+        deps.iter().any(|index| truths.get(index).is_some_and(Truth::is_constant))
     };
     for rule in rules {
-        if !follows(&rule.leans) {
-            session.report(rule.found);
+        if !is_follow_on(&rule.constant_deps) {
+            session.report(rule.diagnostic);
         }
     }
     for (index, truth) in truths {
         let Some(condition) = scope.conditions.get(*index) else { continue };
-        let Some(when) = condition.when.filter(|_| !follows(&truth.leans)) else { continue };
+        let Some(when) = condition.when.filter(|_| !is_follow_on(&truth.constant_deps)) else {
+            continue;
+        };
         let name = &condition.name;
         if truth.always {
             session.error(
                 Code::AlwaysTrue,
                 when,
-                format!("the condition {name} is always true{}", reach(truth)),
-                "it holds for every input that hosts may supply, wherever it is used",
+                format!("the condition {name} is always true{}", range_suffix(truth)),
+                "it is true for every input that hosts may supply, wherever it is used",
                 "remove it, or compare with values inside the ranges of its inputs",
             );
         } else if truth.never {
-            let (about, help) =
-                contrary(truth, "widen it, or remove it with the rules that need it");
+            let (detail, help) =
+                explain_never(truth, "widen it, or remove it with the rules that need it");
             session.error(
                 Code::NeverTrue,
                 when,
-                format!("the condition {name} is never true{about}"),
-                "it fails for every input that hosts may supply, wherever it is used",
+                format!("the condition {name} is never true{detail}"),
+                "it is false for every input that hosts may supply, wherever it is used",
                 help,
             );
         }
@@ -182,38 +186,44 @@ pub(super) fn constant(
         let Some(def) = scope.tables.get(*table).and_then(|table| table.entries.get(*entry)) else {
             continue;
         };
-        let Some(when) = def.when.filter(|_| !follows(&truth.leans)) else { continue };
+        let Some(when) = def.when.filter(|_| !is_follow_on(&truth.constant_deps)) else { continue };
         if truth.always {
             session.error(
                 Code::AlwaysTrue,
                 when,
-                format!("the `when` of the entry {} is always true{}", def.name, reach(truth)),
-                "it holds for every input that hosts may supply",
+                format!(
+                    "the `when` of the entry {} is always true{}",
+                    def.name,
+                    range_suffix(truth)
+                ),
+                "it is true for every input that hosts may supply",
                 "remove `when`: an entry without it is always eligible",
             );
         } else if truth.never {
-            let (about, help) = contrary(truth, "widen its `when`, or remove the entry");
+            let (detail, help) = explain_never(truth, "widen its `when`, or remove the entry");
             session.error(
                 Code::NeverTrue,
                 when,
-                format!("the entry {} is never reached{about}", def.name),
-                "its `when` fails for every input that hosts may supply",
+                format!("the entry {} is never reached{detail}", def.name),
+                "its `when` is false for every input that hosts may supply",
                 help,
             );
         }
     }
 }
 
-/// What to add to what is said of something that never holds, and what to do about it; `widen` where no
-/// contradiction is known.
-fn contrary<'h>(truth: &Truth, widen: &'h str) -> (String, &'h str) {
+/// Returns the message suffix and help for a condition that is never true. The help is `widen` unless a
+/// contradiction was found.
+fn explain_never<'h>(truth: &Truth, widen: &'h str) -> (String, &'h str) {
     match &truth.contradicted {
-        Some(input) => (format!(": its parts contradict each other about {input}"), CONTRARY),
-        None => (reach(truth), widen),
+        Some(input) => {
+            (format!(": its parts contradict each other about {input}"), CONTRADICTION_HELP)
+        }
+        None => (range_suffix(truth), widen),
     }
 }
 
-/// What the input can be that settles it.
-fn reach(truth: &Truth) -> String {
-    truth.reach.as_ref().map_or(String::new(), |reach| format!(": {reach}"))
+/// Returns a message suffix with the range of the deciding input, if known.
+fn range_suffix(truth: &Truth) -> String {
+    truth.input_range.as_ref().map_or(String::new(), |range| format!(": {range}"))
 }

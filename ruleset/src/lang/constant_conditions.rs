@@ -1,4 +1,4 @@
-//! Conditions that are the same for every input, though no interval shows it.
+//! Detects constant conditions that interval analysis misses.
 //!
 //! Operands joined by `&&` may exclude every value of an input, operands joined by `||` may cover
 //! every value, and an operand may appear with its own negation. The `||` case is the negation of
@@ -13,58 +13,59 @@ use crate::ir::{BinaryOp, Expr, On, Type};
 /// A condition that is the same for every input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ConstantCondition {
-    /// Always true, or else never.
+    /// Whether the condition is always true, as opposed to never true.
     pub(super) always: bool,
-    /// Which input settles it; `None` where a part and its opposite do.
+    /// The deciding input; `None` if an operand appears with its own negation.
     pub(super) input: Option<Input>,
-    /// It is a conjunction that never holds, though each part that speaks of the input could.
-    pub(super) contrary: bool,
+    /// Whether this is an unsatisfiable conjunction whose operands on `input` are each satisfiable.
+    pub(super) contradictory: bool,
 }
 
 impl ConstantCondition {
-    /// The input about which parts that could each hold contradict each other.
+    /// Returns the name of the input on which the operands contradict each other.
     pub(super) fn contradicted(self, scope: &Scope, on: Option<On>) -> Option<String> {
-        self.input.filter(|_| self.contrary).map(|input| input.name(scope, on))
+        self.input.filter(|_| self.contradictory).map(|input| input.name(scope, on))
     }
 }
 
-/// Pieces kept of one input's values; more are left out of the search.
-const PIECE_COUNT_MAX: usize = 64;
-/// Parts that are compared with one another.
+/// Maximum number of ranges tracked per input. Larger sets are approximated or skipped.
+const RANGE_COUNT_MAX: usize = 64;
+/// Maximum number of operands that are compared pairwise.
 const PAIRED_COUNT_MAX: usize = 16;
 
-/// Values of one input: sorted, disjoint pieces, both ends inclusive.
-type Pieces = Vec<(i64, i64)>;
+/// A set of values, as sorted, disjoint, inclusive ranges.
+type Ranges = Vec<(i64, i64)>;
 
-/// Looks whether the condition `expr` is one. Linear in its size, but for what the bounds above allow.
+/// Determines whether `expr` is constant. Linear in its size, given the limits above.
 pub(super) fn find(scope: &Scope, on: Option<On>, mut expr: &Expr) -> Option<ConstantCondition> {
-    let mut denied = false;
+    let mut negated = false;
     while let Expr::Not(inner) = expr {
         expr = inner;
-        denied = !denied;
+        negated = !negated;
     }
     [BinaryOp::And, BinaryOp::Or].into_iter().find_map(|op| {
-        let always = (op == BinaryOp::Or) != denied;
-        let input = joined(scope, on, (op, always), expr)?;
-        let contrary = input.is_some_and(|input| {
-            op == BinaryOp::And && !denied && each_could(scope, on, input, expr)
+        let always = (op == BinaryOp::Or) != negated;
+        let input = find_conflict(scope, on, (op, always), expr)?;
+        let contradictory = input.is_some_and(|input| {
+            op == BinaryOp::And && !negated && each_satisfiable(scope, on, input, expr)
         });
-        Some(ConstantCondition { always, input, contrary })
+        Some(ConstantCondition { always, input, contradictory })
     })
 }
 
-/// Whether every part of a conjunction that speaks of one input alone could hold.
-fn each_could(scope: &Scope, on: Option<On>, input: Input, expr: &Expr) -> bool {
+/// Whether each operand of a conjunction that depends only on `input` is satisfiable.
+fn each_satisfiable(scope: &Scope, on: Option<On>, input: Input, expr: &Expr) -> bool {
     let range = input.range(scope, on).1;
-    let mut open = vec![expr];
-    while let Some(part) = open.pop() {
-        match part {
-            Expr::Binary(BinaryOp::And, a, b) => open.extend([a.as_ref(), b.as_ref()]),
-            part => {
-                let pieces = allowed(part).filter(|(of, _)| *of == input).map(|(_, pieces)| pieces);
+    let mut stack = vec![expr];
+    while let Some(operand) = stack.pop() {
+        match operand {
+            Expr::Binary(BinaryOp::And, a, b) => stack.extend([a.as_ref(), b.as_ref()]),
+            operand => {
+                let ranges =
+                    allowed(operand).filter(|(other, _)| *other == input).map(|(_, ranges)| ranges);
                 let empty =
-                    |pieces: Pieces| intersect(&pieces, &[(range.min, range.max)]).is_empty();
-                if pieces.is_some_and(empty) {
+                    |ranges: Ranges| intersect(&ranges, &[(range.min, range.max)]).is_empty();
+                if ranges.is_some_and(empty) {
                     return false;
                 }
             }
@@ -73,44 +74,44 @@ fn each_could(scope: &Scope, on: Option<On>, input: Input, expr: &Expr) -> bool 
     true
 }
 
-/// Which input the parts of `expr` that `op` joins leave no value, or in a disjunction what denies them;
-/// `Some(None)` for a part and its opposite. The whole would then be so `always`, or never.
-fn joined(
+/// Finds an input for which no value satisfies all operands of the `op` chain (negated for `||`), which makes
+/// the condition equal to `always`. Returns `Some(None)` for an operand and its negation.
+fn find_conflict(
     scope: &Scope,
     on: Option<On>,
     (op, always): (BinaryOp, bool),
     expr: &Expr,
 ) -> Option<Option<Input>> {
-    let mut left: BTreeMap<Input, Pieces> = BTreeMap::new();
-    let mut parts: Vec<&Expr> = Vec::new();
+    let mut remaining: BTreeMap<Input, Ranges> = BTreeMap::new();
+    let mut operands: Vec<&Expr> = Vec::new();
     let mut open = vec![expr];
-    while let Some(part) = open.pop() {
-        if let Expr::Binary(own, a, b) = part
+    while let Some(operand) = open.pop() {
+        if let Expr::Binary(own, a, b) = operand
             && *own == op
         {
             open.push(b);
             open.push(a);
             continue;
         }
-        if parts.len() < PAIRED_COUNT_MAX {
-            if parts.iter().any(|other| opposite(part, other)) {
+        if operands.len() < PAIRED_COUNT_MAX {
+            if operands.iter().any(|other| opposite(operand, other)) {
                 return Some(None);
             }
-            parts.push(part);
+            operands.push(operand);
         }
-        let Some((input, mut allowed)) = allowed(part) else { continue };
+        let Some((input, mut allowed)) = allowed(operand) else { continue };
         if op == BinaryOp::Or {
             allowed = complement(&allowed);
         }
         let (ty, range) = input.range(scope, on);
-        // To name all values that an enum has today is no mistake: it may get more.
+        // Listing all current values of an enum is not an error, because more may be added.
         let open = always && matches!(ty, Type::Enum(_));
         let max = if open { i64::MAX } else { range.max };
-        let known = left.entry(input).or_insert_with(|| vec![(range.min, max)]);
+        let known = remaining.entry(input).or_insert_with(|| vec![(range.min, max)]);
         *known = intersect(known, &allowed);
-        match (&known[..], known.len() > PIECE_COUNT_MAX) {
+        match (&known[..], known.len() > RANGE_COUNT_MAX) {
             ([], _) => return Some(Some(input)),
-            // Too many to follow: without the gaps, values seem to be left that are not.
+            // Too many ranges: over-approximate them by their hull.
             ([first, .., last], true) => *known = vec![(first.0, last.1)],
             _ => {}
         }
@@ -122,15 +123,15 @@ fn joined(
 fn opposite(a: &Expr, b: &Expr) -> bool {
     match (a, b) {
         (Expr::Not(inner), other) | (other, Expr::Not(inner)) => **inner == *other,
-        (Expr::Binary(op, a, b), Expr::Binary(other, c, d)) => denied(*op).is_some_and(|op| {
+        (Expr::Binary(op, a, b), Expr::Binary(other, c, d)) => negated(*op).is_some_and(|op| {
             (op == *other && a == c && b == d) || (mirrored(op) == *other && a == d && b == c)
         }),
         _ => false,
     }
 }
 
-/// The comparison that holds when `op` does not.
-fn denied(op: BinaryOp) -> Option<BinaryOp> {
+/// Returns the negation of a comparison operator.
+fn negated(op: BinaryOp) -> Option<BinaryOp> {
     use BinaryOp::*;
     Some(match op {
         Eq => Ne,
@@ -143,7 +144,7 @@ fn denied(op: BinaryOp) -> Option<BinaryOp> {
     })
 }
 
-/// The comparison that holds when the sides change places.
+/// Returns the equivalent comparison for swapped operands.
 fn mirrored(op: BinaryOp) -> BinaryOp {
     use BinaryOp::*;
     match op {
@@ -155,70 +156,70 @@ fn mirrored(op: BinaryOp) -> BinaryOp {
     }
 }
 
-/// Exactly the values of one input for which `part` holds, if it speaks of one input alone.
-fn allowed(part: &Expr) -> Option<(Input, Pieces)> {
+/// Returns the exact set of values that satisfy `operand`, if it depends on a single input.
+fn allowed(operand: &Expr) -> Option<(Input, Ranges)> {
     use BinaryOp::*;
-    if let Some(input) = Input::of(part) {
+    if let Some(input) = Input::of(operand) {
         return Some((input, vec![(1, 1)]));
     }
-    let (input, pieces) = match part {
+    let (input, ranges) = match operand {
         Expr::Not(inner) => {
-            let (input, pieces) = allowed(inner)?;
-            (input, complement(&pieces))
+            let (input, ranges) = allowed(inner)?;
+            (input, complement(&ranges))
         }
         Expr::Binary(op @ (Or | And), a, b) => {
-            let (left, mut pieces) = allowed(a)?;
+            let (left, mut ranges) = allowed(a)?;
             let (right, more) = allowed(b)?;
             if left != right {
                 return None;
             }
-            pieces = match op {
-                And => intersect(&pieces, &more),
+            ranges = match op {
+                And => intersect(&ranges, &more),
                 _ => {
-                    pieces.extend(more);
-                    normal(pieces)
+                    ranges.extend(more);
+                    normalize(ranges)
                 }
             };
-            (left, pieces)
+            (left, ranges)
         }
         Expr::Binary(op, a, b) => {
-            let (line, value, op) = match (Line::of(a), &**b, Line::of(b), &**a) {
-                (Some(line), Expr::Const(value), ..) => (line, *value, *op),
-                (_, _, Some(line), Expr::Const(value)) => (line, *value, mirrored(*op)),
+            let (term, value, op) = match (Affine::of(a), &**b, Affine::of(b), &**a) {
+                (Some(term), Expr::Const(value), ..) => (term, *value, *op),
+                (_, _, Some(term), Expr::Const(value)) => (term, *value, mirrored(*op)),
                 _ => return None,
             };
-            let (least, most) = (i64::MIN, i64::MAX);
-            let below = value.checked_sub(1).map(|below| (least, below));
-            let above = value.checked_add(1).map(|above| (above, most));
-            let pieces = match op {
+            let (lowest, highest) = (i64::MIN, i64::MAX);
+            let below = value.checked_sub(1).map(|below| (lowest, below));
+            let above = value.checked_add(1).map(|above| (above, highest));
+            let ranges = match op {
                 Eq => [Some((value, value)), None],
                 Ne => [below, above],
                 Lt => [below, None],
-                Le => [Some((least, value)), None],
+                Le => [Some((lowest, value)), None],
                 Gt => [above, None],
-                Ge => [Some((value, most)), None],
+                Ge => [Some((value, highest)), None],
                 _ => return None,
             };
-            let pieces = pieces.into_iter().flatten().map(|piece| line.back(piece));
-            (line.input, normal(pieces.collect()))
+            let ranges = ranges.into_iter().flatten().map(|interval| term.preimage(interval));
+            (term.input, normalize(ranges.collect()))
         }
         _ => return None,
     };
-    (pieces.len() <= PIECE_COUNT_MAX).then_some((input, pieces))
+    (ranges.len() <= RANGE_COUNT_MAX).then_some((input, ranges))
 }
 
-/// `factor · input + offset`, of which the interval analysis knows that it never overflows.
-struct Line {
+/// The term `factor · input + offset`. Interval analysis has proved that it cannot overflow.
+struct Affine {
     input: Input,
     /// At least 1.
     factor: i128,
     offset: i128,
 }
 
-impl Line {
-    fn of(expr: &Expr) -> Option<Line> {
+impl Affine {
+    fn of(expr: &Expr) -> Option<Affine> {
         if let Some(input) = Input::of(expr) {
-            return Some(Line { input, factor: 1, offset: 0 });
+            return Some(Affine { input, factor: 1, offset: 0 });
         }
         let Expr::Binary(op, a, b) = expr else { return None };
         let (inner, value) = match (&**a, &**b, op) {
@@ -229,47 +230,46 @@ impl Line {
         let input = Input::of(inner)?;
         let value = i128::from(value);
         match op {
-            BinaryOp::Add => Some(Line { input, factor: 1, offset: value }),
-            BinaryOp::Sub => Some(Line { input, factor: 1, offset: -value }),
-            _ => (value > 0).then_some(Line { input, factor: value, offset: 0 }),
+            BinaryOp::Add => Some(Affine { input, factor: 1, offset: value }),
+            BinaryOp::Sub => Some(Affine { input, factor: 1, offset: -value }),
+            _ => (value > 0).then_some(Affine { input, factor: value, offset: 0 }),
         }
     }
 
-    /// The values of the input that lead into a piece; a piece whose ends are the wrong way round
-    /// when there are none.
-    fn back(&self, (min, max): (i64, i64)) -> (i64, i64) {
+    /// Returns the input values that map into a range. The bounds are reversed if there are none.
+    fn preimage(&self, (min, max): (i64, i64)) -> (i64, i64) {
         let limit = |value: i128| {
             value.clamp(i64::MIN.into(), i64::MAX.into()).try_into().unwrap_or_default()
         };
         let (min, max) = (i128::from(min) - self.offset, i128::from(max) - self.offset);
-        let least = -(-min).div_euclid(self.factor);
-        let (most, out) = (max.div_euclid(self.factor), i128::from(i64::MAX));
-        match least > out || most < i128::from(i64::MIN) {
+        let lowest = -(-min).div_euclid(self.factor);
+        let (highest, out) = (max.div_euclid(self.factor), i128::from(i64::MAX));
+        match lowest > out || highest < i128::from(i64::MIN) {
             true => (1, 0),
-            false => (limit(least), limit(most)),
+            false => (limit(lowest), limit(highest)),
         }
     }
 }
 
-/// Sorted, disjoint pieces of which no two touch.
-fn normal(mut pieces: Pieces) -> Pieces {
-    pieces.retain(|piece| piece.0 <= piece.1);
-    pieces.sort_unstable();
-    let mut merged: Pieces = Vec::with_capacity(pieces.len());
-    for piece in pieces {
+/// Sorts ranges, drops empty ones, and merges those that overlap or are adjacent.
+fn normalize(mut ranges: Ranges) -> Ranges {
+    ranges.retain(|interval| interval.0 <= interval.1);
+    ranges.sort_unstable();
+    let mut merged: Ranges = Vec::with_capacity(ranges.len());
+    for interval in ranges {
         match merged.last_mut() {
-            Some(last) if piece.0 <= last.1.saturating_add(1) => last.1 = last.1.max(piece.1),
-            _ => merged.push(piece),
+            Some(last) if interval.0 <= last.1.saturating_add(1) => last.1 = last.1.max(interval.1),
+            _ => merged.push(interval),
         }
     }
     merged
 }
 
-/// Every other value. Linear.
-fn complement(pieces: &[(i64, i64)]) -> Pieces {
-    let mut gaps = Vec::with_capacity(pieces.len() + 1);
+/// Returns the complement of a set, in linear time.
+fn complement(ranges: &[(i64, i64)]) -> Ranges {
+    let mut gaps = Vec::with_capacity(ranges.len() + 1);
     let mut next = Some(i64::MIN);
-    for (min, max) in pieces {
+    for (min, max) in ranges {
         if let Some(start) = next
             && start < *min
         {
@@ -281,14 +281,14 @@ fn complement(pieces: &[(i64, i64)]) -> Pieces {
     gaps
 }
 
-/// What both lists hold. Linear.
-fn intersect(left: &[(i64, i64)], right: &[(i64, i64)]) -> Pieces {
-    let mut pieces = Vec::new();
+/// Returns the intersection of two sets, in linear time.
+fn intersect(left: &[(i64, i64)], right: &[(i64, i64)]) -> Ranges {
+    let mut ranges = Vec::new();
     let (mut a, mut b) = (0, 0);
     while let (Some(x), Some(y)) = (left.get(a), right.get(b)) {
-        let piece = (x.0.max(y.0), x.1.min(y.1));
-        if piece.0 <= piece.1 {
-            pieces.push(piece);
+        let interval = (x.0.max(y.0), x.1.min(y.1));
+        if interval.0 <= interval.1 {
+            ranges.push(interval);
         }
         if x.1 < y.1 {
             a += 1;
@@ -296,7 +296,7 @@ fn intersect(left: &[(i64, i64)], right: &[(i64, i64)]) -> Pieces {
             b += 1;
         }
     }
-    pieces
+    ranges
 }
 
 #[cfg(test)]
@@ -305,21 +305,21 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn pieces_intersect() {
-        let gaps = normal(vec![(7, 9), (1, 3), (4, 5), (9, 8), (8, 12)]);
+    fn range_set_operations() {
+        let gaps = normalize(vec![(7, 9), (1, 3), (4, 5), (9, 8), (8, 12)]);
         assert_eq!(gaps, [(1, 5), (7, 12)]);
         assert_eq!(
             intersect(&gaps, &[(2, 2), (5, 7), (11, 20)]),
             [(2, 2), (5, 5), (7, 7), (11, 12)]
         );
         assert_eq!(intersect(&gaps, &[(6, 6)]), []);
-        assert_eq!(normal(vec![(i64::MIN, 3), (5, i64::MAX)]), [(i64::MIN, 3), (5, i64::MAX)]);
+        assert_eq!(normalize(vec![(i64::MIN, 3), (5, i64::MAX)]), [(i64::MIN, 3), (5, i64::MAX)]);
         assert_eq!(complement(&gaps), [(i64::MIN, 0), (6, 6), (13, i64::MAX)]);
         assert_eq!(complement(&[(i64::MIN, i64::MAX)]), []);
         assert_eq!(complement(&[]), [(i64::MIN, i64::MAX)]);
     }
 
-    /// Conditions over the input number 0, small numbers everywhere.
+    /// Generates conditions over two counters and small constants.
     fn condition() -> impl Strategy<Value = Expr> {
         use BinaryOp::*;
         let binary = |op, a, b| Expr::Binary(op, Box::new(a), Box::new(b));
@@ -344,17 +344,17 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_all_numbers_are_values_too() {
+    fn comparisons_handle_i64_bounds() {
         use BinaryOp::*;
-        let (least, most) = (i64::MIN, i64::MAX);
+        let (lowest, highest) = (i64::MIN, i64::MAX);
         for (op, value, expected) in [
-            (Ne, most, vec![(least, most - 1)]),
-            (Ne, least, vec![(least + 1, most)]),
-            (Gt, most, vec![]),
-            (Lt, least, vec![]),
-            (Eq, most, vec![(most, most)]),
-            (Ge, most, vec![(most, most)]),
-            (Le, most, vec![(least, most)]),
+            (Ne, highest, vec![(lowest, highest - 1)]),
+            (Ne, lowest, vec![(lowest + 1, highest)]),
+            (Gt, highest, vec![]),
+            (Lt, lowest, vec![]),
+            (Eq, highest, vec![(highest, highest)]),
+            (Ge, highest, vec![(highest, highest)]),
+            (Le, highest, vec![(lowest, highest)]),
         ] {
             let compared = Expr::Binary(op, Box::new(Expr::Rate(0)), Box::new(Expr::Const(value)));
             assert_eq!(allowed(&compared), Some((Input::Rate(0), expected)), "{op:?} {value}");
@@ -362,9 +362,9 @@ mod tests {
     }
 
     proptest! {
-        /// What is said to be settled is so for every value.
+        /// A condition that is reported as constant has that value for every input.
         #[test]
-        fn what_is_settled_is_so(expr in condition()) {
+        fn analysis_is_sound(expr in condition()) {
             let counter = |name: &str| crate::ir::CounterDef {
                 name: name.to_owned(), trigger: 0, window_ms: 1_000, max: 12,
             };
@@ -378,14 +378,13 @@ mod tests {
             }
         }
 
-        /// And where one input alone is spoken of, nothing that is settled is missed.
         #[test]
-        fn of_one_input_nothing_is_missed(expr in condition()) {
-            let Some((input, pieces)) = allowed(&expr) else { return Ok(()) };
+        fn single_input_ranges_are_exact(expr in condition()) {
+            let Some((input, ranges)) = allowed(&expr) else { return Ok(()) };
             for value in 0..=12 {
                 let values = BTreeMap::from([(Input::Rate(0), value), (Input::Rate(1), value)]);
                 let holds = super::super::witness::eval(&expr, &values);
-                let inside = pieces.iter().any(|piece| (piece.0..=piece.1).contains(&value));
+                let inside = ranges.iter().any(|interval| (interval.0..=interval.1).contains(&value));
                 prop_assert_eq!(holds, Some(inside.into()), "{:?} {}", input, value);
             }
         }

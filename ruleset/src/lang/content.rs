@@ -13,10 +13,10 @@ use crate::content::{ContentError, Datum, Draft, FILES_MAX};
 use crate::data::{FileSet, Inputs, Problem, TableSpec, read_tables};
 use crate::limits::BUNDLE_BYTES_MAX;
 
-/// Says how a run treats the files that `data_table` and `files` blocks name.
+/// Policy for the files that `data_table` and `files` blocks name.
 #[derive(Clone, Copy)]
 pub(super) enum Access<'a> {
-    /// Reads them.
+    /// Reads the files.
     Read(&'a dyn Inputs),
     /// Reports each block as an error.
     Refuse,
@@ -35,7 +35,7 @@ pub(super) struct Content {
     pub(super) referenced_loot: BTreeSet<String>,
     /// Values of all enums that were copied into column and list types.
     pub(super) enum_copies: usize,
-    /// A block that declares content, for errors about the whole.
+    /// The first block that declares content. Errors about the content as a whole point here.
     pub(super) first: Option<At>,
     /// The files that were loaded.
     draft: Draft,
@@ -71,11 +71,11 @@ pub(super) fn declare(
 }
 
 /// A string that names a file, a folder or a glob. [`Inputs`] decides whether it may be read.
-pub(super) fn path(session: &mut Session<'_>, at: At, what: &str) -> Option<String> {
-    let path = constant::text(session, at, what)?;
+pub(super) fn path(session: &mut Session<'_>, at: At, subject: &str) -> Option<String> {
+    let path = constant::text(session, at, subject)?;
     if path.is_empty() {
         let (cause, help) = ("it must name files", "write a relative path with `/` separators");
-        session.error(Code::WrongShape, at, format!("{what} is empty"), cause, help);
+        session.error(Code::WrongShape, at, format!("{subject} is empty"), cause, help);
         return None;
     }
     Some(path)

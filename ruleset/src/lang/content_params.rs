@@ -43,7 +43,7 @@ pub(super) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         &block,
         default.as_ref(),
         |session, scope, at| value(session, scope, &block, at, ty?, "override"),
-        |scope, value| shown(scope, ty, value),
+        |scope, value| display_value(scope, ty, value),
     );
     let Some(name) = name else { return };
     let def = ty.and_then(|ty| ty.cell_type(session, scope, &block)).map(|ty| {
@@ -56,16 +56,16 @@ pub(super) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     scope.content.params.push(ContentParam { name, ty, def, default, overrides });
 }
 
-/// A literal of the parameter's type and range. `what` is "default" or "override".
+/// Reads a literal of the parameter's type and range. `subject` is "default" or "override".
 fn value(
     session: &mut Session<'_>,
     scope: &Scope,
     param: &Block,
     at: At,
     ty: ValueType,
-    what: &str,
+    subject: &str,
 ) -> Option<Datum> {
-    if session.is_flawed(at) {
+    if session.is_malformed(at) {
         return None;
     }
     let help = match (ty.is_list, ty.item, session.kind(at)) {
@@ -74,14 +74,14 @@ fn value(
             let items = session.children(at).into_iter();
             // Collected first, so that every invalid item is reported.
             let items: Vec<_> =
-                items.map(|at| value(session, scope, param, at, single, what)).collect();
+                items.map(|at| value(session, scope, param, at, single, subject)).collect();
             return items.into_iter().collect::<Option<_>>().map(Datum::List);
         }
         (true, ..) => "write the items between `[` and `]`, separated by commas",
         (false, Item::Raw(ty, slot), _) => {
             let raw = constant::value(session, scope, at, ty)?;
             let fits =
-                slot.is_none_or(|slot| in_range(session, scope, param, at, what, &slot, raw));
+                slot.is_none_or(|slot| in_range(session, scope, param, at, subject, &slot, raw));
             return fits.then_some(Datum::Raw(raw));
         }
         (false, _, NodeKind::Text) => return Some(Datum::Text(literal::text(session.text(at)))),
@@ -93,13 +93,14 @@ fn value(
     None
 }
 
-/// A value on one short line, for messages.
-pub(super) fn shown(scope: &Scope, ty: Option<ValueType>, value: &Datum) -> String {
+/// Formats a value on one short line, for messages.
+pub(super) fn display_value(scope: &Scope, ty: Option<ValueType>, value: &Datum) -> String {
     shorten(&match (value, ty.map(|ty| ty.item)) {
         (Datum::Raw(raw), Some(Item::Raw(ty, _))) => scope.value_text(ty, (*raw).into()),
         (Datum::Text(text), _) => format!("{text:?}"),
         (Datum::List(items), _) => {
-            let items: Vec<String> = items.iter().map(|item| shown(scope, ty, item)).collect();
+            let items: Vec<String> =
+                items.iter().map(|item| display_value(scope, ty, item)).collect();
             format!("[{}]", items.join(", "))
         }
         _ => "?".to_owned(),

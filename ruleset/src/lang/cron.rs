@@ -5,11 +5,11 @@
 
 use crate::schedule::cron::{DAYS, FIELDS, Field, MONTHS, Mistake, number};
 
-/// The fields as authors are told them.
+/// Field names for diagnostics.
 const NAMES: [&str; 5] = ["minute", "hour", "day of the month", "month", "day of the week"];
 
-/// Abbreviations of other crons.
-const SHORT: [(&str, &str); 7] = [
+/// Macros of other cron implementations, with their expansions.
+const MACROS: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
     ("@daily", "0 0 * * *"),
     ("@midnight", "0 0 * * *"),
@@ -19,68 +19,65 @@ const SHORT: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 
-/// A mistake in an expression.
+/// An error in a cron expression.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Wrong {
+pub(super) struct CronError {
     pub(super) message: String,
-    /// The whole expression as it may have been meant.
-    pub(super) meant: Option<String>,
+    /// The corrected expression.
+    pub(super) suggestion: Option<String>,
 }
 
-/// Looks at each field of an expression.
-///
-/// # Errors
-/// The first mistake.
-pub(super) fn check(expression: &str) -> Result<(), Wrong> {
+/// Validates each field of `expression`, and returns the first error.
+pub(super) fn check(expression: &str) -> Result<(), CronError> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     if fields.len() != FIELDS.len() {
-        let short = SHORT.iter().find(|(name, _)| *name == expression.trim());
-        // The seconds that other crons have before the minute.
+        let short = MACROS.iter().find(|(name, _)| *name == expression.trim());
+        // Some cron implementations have a leading seconds field.
         let seconds = fields.strip_prefix(&["0"]).filter(|rest| rest.len() == FIELDS.len());
         let seconds = seconds.map(|rest| rest.join(" "));
-        // Names of days that are not joined.
+        // Day names separated by spaces instead of commas.
         let days = fields.split_at_checked(FIELDS.len() - 1).and_then(|(others, days)| {
             let days: Vec<&str> = days.iter().map(|day| day.trim_matches(',')).collect();
             let name = |day: &&str| DAYS.contains(&&*day.to_ascii_uppercase());
             let named = days.len() > 1 && days.iter().all(name);
             named.then(|| format!("{} {}", others.join(" "), days.join(",")))
         });
-        let short = short.map(|(_, meant)| (*meant).to_owned());
-        let mut meant = [seconds, days, short, clock(&fields)].into_iter().flatten();
+        let short = short.map(|(_, suggestion)| (*suggestion).to_owned());
+        let mut suggestion = [seconds, days, short, from_clock_time(&fields)].into_iter().flatten();
         let order = NAMES.join(", ");
         let s = if fields.len() == 1 { "" } else { "s" };
         let message = format!("{} field{s} instead of 5: {order}", fields.len());
-        let meant = meant.find(|meant| check(meant).is_ok());
-        return Err(Wrong { message, meant });
+        let suggestion = suggestion.find(|suggestion| check(suggestion).is_ok());
+        return Err(CronError { message, suggestion });
     }
     for (index, (text, field)) in fields.iter().zip(&FIELDS).enumerate() {
         for part in text.split(',') {
-            let Err(mistake) = field.part(part) else { continue };
+            let Err(error) = field.part(part) else { continue };
             // Midnight at the end of a day is the beginning of the next one.
             let every_day = fields[2..] == ["*"; 3];
-            // `21 30`: the hour first, as people say it.
+            // `21 30`: hour and minute are swapped.
             let hour_first = number(fields[0]).is_some_and(|hour| (1..24).contains(&hour))
                 && number(part).is_some_and(|minute| (25..60).contains(&minute));
             if index == 1 && hour_first && part == *text {
-                let meant = [&[part, fields[0]], &fields[2..]].concat().join(" ");
-                return Err(Wrong {
+                let suggestion = [&[part, fields[0]], &fields[2..]].concat().join(" ");
+                return Err(CronError {
                     message: format!(
-                        "the hour is {part}, allowed are 0 to 23: the minute comes first"
+                        "the hour is {part}, expected 0 to 23: the minute comes first"
                     ),
-                    meant: check(&meant).is_ok().then_some(meant),
+                    suggestion: check(&suggestion).is_ok().then_some(suggestion),
                 });
             }
             let late = index == 1 && part == "24" && !every_day;
-            let (message, meant) = advise(field, NAMES[index], part, &mistake);
-            return Err(Wrong {
+            let (message, suggestion) = describe_error(field, NAMES[index], part, &error);
+            return Err(CronError {
                 message: match late {
                     true => format!("{message}: midnight is hour 0 of the day after"),
                     false => message,
                 },
-                meant: meant.filter(|_| !late).map(|meant| {
+                suggestion: suggestion.filter(|_| !late).map(|suggestion| {
                     let parts = text
                         .split(',')
-                        .map(|other| if other == part { meant.as_str() } else { other });
+                        .map(|other| if other == part { suggestion.as_str() } else { other });
                     let mut fields = fields.clone();
                     let list = parts.collect::<Vec<_>>().join(",");
                     fields[index] = &list;
@@ -92,8 +89,8 @@ pub(super) fn check(expression: &str) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// `21:30 SAT` or `21:30`: a time of day, and days if not every day is meant.
-fn clock(fields: &[&str]) -> Option<String> {
+/// Converts a time of day with optional weekdays, such as `21:30 SAT`, to a cron expression.
+fn from_clock_time(fields: &[&str]) -> Option<String> {
     let (time, days) = match *fields {
         [time] => (time, "*"),
         [time, days] if time.contains(':') => (time, days),
@@ -105,9 +102,9 @@ fn clock(fields: &[&str]) -> Option<String> {
     Some(format!("{} {} * * {days}", number(minute)?, number(hour)?))
 }
 
-/// The days of the month and the days of the week of an expression that asks for both: such a timer
-/// fires on either.
-pub(super) fn either(expression: &str) -> Option<(&str, &str)> {
+/// Returns the day-of-month and day-of-week fields if both are restricted. Such a timer fires when either
+/// matches.
+pub(super) fn both_day_fields(expression: &str) -> Option<(&str, &str)> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     match fields[..] {
         [_, _, date, _, day] if date != "*" && day != "*" => Some((date, day)),
@@ -115,7 +112,7 @@ pub(super) fn either(expression: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// Advice for `SUN#1`, the first Sunday of the month in other crons, which no single expression means here.
+/// Returns help for `SUN#1` (the first Sunday of the month), which no single expression supports.
 pub(super) fn nth_weekday(expression: &str) -> Option<String> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     let [minute, hour, "*", month, day] = fields[..] else { return None };
@@ -132,43 +129,50 @@ pub(super) fn nth_weekday(expression: &str) -> Option<String> {
     })
 }
 
-/// The words for a mistake in one element of a list, and what may be meant in the element's place.
-fn advise(field: &Field, name: &str, part: &str, mistake: &Mistake) -> (String, Option<String>) {
+/// Returns the message for an invalid list element, and a suggested replacement.
+fn describe_error(
+    field: &Field,
+    name: &str,
+    part: &str,
+    error: &Mistake,
+) -> (String, Option<String>) {
     let (is_weekday, is_plain) = (field.most == 7, !part.contains('/'));
-    match *mistake {
+    match *error {
         Mistake::Step(step) => {
-            (format!("the step of the {name} is `{step}`, no whole number from 1"), None)
+            (format!("the step of the {name} is `{step}`, expected a positive whole number"), None)
         }
         Mistake::Value(text, at) => {
-            let (message, meant) = no_value(field, name, text);
+            let (message, suggestion) = invalid_value(field, name, text);
             // A range that ends with midnight would run backwards.
-            let meant = meant.filter(|_| at == 0 || number(text) != Some(24));
-            let meant = match part.to_ascii_lowercase().as_str() {
+            let suggestion = suggestion.filter(|_| at == 0 || number(text) != Some(24));
+            let suggestion = match part.to_ascii_lowercase().as_str() {
                 "weekend" | "weekends" if is_weekday => Some("SAT,SUN".to_owned()),
                 "weekday" | "weekdays" if is_weekday => Some("MON-FRI".to_owned()),
-                _ => meant.map(|meant| [&part[..at], &meant, &part[at + text.len()..]].concat()),
+                _ => suggestion.map(|suggestion| {
+                    [&part[..at], &suggestion, &part[at + text.len()..]].concat()
+                }),
             };
-            (message, meant)
+            (message, suggestion)
         }
-        // `FRI-SUN`: Sunday is the last day here, which crons count as 7 and call 0.
+        // `FRI-SUN`: the author means Sunday as day 7, but `SUN` is 0.
         Mistake::Backwards(range, first, 0) if is_weekday => {
-            let meant = match range.split_once('-') {
+            let suggestion = match range.split_once('-') {
                 Some((low, _)) if first != 6 => format!("{low}-SAT,SUN"),
                 _ => "SAT,SUN".to_owned(),
             };
             let message = "a week begins with Sunday here, so a range cannot end with it";
-            (message.to_owned(), is_plain.then_some(meant))
+            (message.to_owned(), is_plain.then_some(suggestion))
         }
         Mistake::Backwards(range, first, last) => {
-            let meant = is_plain.then(|| around(field, first, last));
-            (format!("the {name} `{range}` runs backwards"), meant)
+            let suggestion = is_plain.then(|| split_wrapping(field, first, last));
+            (format!("the {name} `{range}` runs backwards"), suggestion)
         }
     }
 }
 
-/// A range that goes past the last value and on from the first, as a list.
-fn around(field: &Field, first: u32, last: u32) -> String {
-    let most = if field.most == 7 { 6 } else { field.most };
+/// Splits a range that wraps around into a list of two ranges.
+fn split_wrapping(field: &Field, first: u32, last: u32) -> String {
+    let max = if field.most == 7 { 6 } else { field.most };
     let text = |value: u32| {
         let word = value.checked_sub(field.least).and_then(|at| field.names.get(at as usize));
         word.map_or(value.to_string(), |word| (*word).to_owned())
@@ -177,45 +181,45 @@ fn around(field: &Field, first: u32, last: u32) -> String {
         true => text(from),
         false => format!("{}-{}", text(from), text(to)),
     };
-    format!("{},{}", range(first.min(most), most), range(field.least, last))
+    format!("{},{}", range(first.min(max), max), range(field.least, last))
 }
 
-/// The words for what is neither a number nor a name of the field, and the value that may be meant.
-fn no_value(field: &Field, name: &str, text: &str) -> (String, Option<String>) {
+/// Returns the message for an invalid number or name, and a suggested replacement.
+fn invalid_value(field: &Field, name: &str, text: &str) -> (String, Option<String>) {
     let Field { least, most, names, .. } = *field;
     if let Some(value) = number(text) {
-        let meant = (value == 24 && most == 23).then(|| "0".to_owned());
-        return (format!("the {name} is {value}, allowed are {least} to {most}"), meant);
+        let suggestion = (value == 24 && most == 23).then(|| "0".to_owned());
+        return (format!("the {name} is {value}, expected {least} to {most}"), suggestion);
     }
     if text.is_empty() {
-        return (format!("the {name} has an element that is empty"), None);
+        return (format!("the {name} has an empty element"), None);
     }
     let upper = text.to_ascii_uppercase();
-    // Only a longer spelling may be cut: `SUN#1` and `SUNL` are one Sunday a month, and `SAT&SUN` two days.
+    // Abbreviate only full names: `SUN#1` and `SUNL` mean one Sunday a month, and `SAT&SUN` two days.
     let is_spelling = |rest: &str| {
         rest != "L" && rest.trim_end_matches(['.', ';']).chars().all(char::is_alphabetic)
     };
-    let meant = match names.iter().find(|word| upper.strip_prefix(**word).is_some_and(is_spelling))
-    {
-        Some(word) => Some((*word).to_owned()),
-        None if most == 23 => twelve_hours(&upper),
-        None => None,
-    };
+    let suggestion =
+        match names.iter().find(|word| upper.strip_prefix(**word).is_some_and(is_spelling)) {
+            Some(word) => Some((*word).to_owned()),
+            None if most == 23 => to_24_hour(&upper),
+            None => None,
+        };
     let allowed = match (names.first(), names.last()) {
         (Some(first), Some(last)) => format!("{least} to {most} or {first} to {last}"),
         _ => format!("{least} to {most}"),
     };
-    let is = match upper.as_str() {
+    let note = match upper.as_str() {
         word if DAYS.contains(&word) => ", a day of the week",
         word if MONTHS.contains(&word) => ", a month",
         _ => "",
     };
-    let shown: String = text.chars().take(20).collect();
-    (format!("the {name} is `{shown}`{is}; allowed are {allowed}"), meant)
+    let snippet: String = text.chars().take(20).collect();
+    (format!("the {name} is `{snippet}`{note}; expected {allowed}"), suggestion)
 }
 
-/// `7PM` as an hour of 24.
-fn twelve_hours(text: &str) -> Option<String> {
+/// Converts an hour such as `7PM` to the 24-hour clock.
+fn to_24_hour(text: &str) -> Option<String> {
     let (hour, add) = match (text.strip_suffix("AM"), text.strip_suffix("PM")) {
         (Some(hour), _) => (hour, 0),
         (_, Some(hour)) => (hour, 12),
@@ -232,12 +236,12 @@ mod tests {
     use crate::schedule::Plan;
 
     #[test]
-    fn each_mistake_names_its_field_its_value_and_its_limits() {
-        for (expression, message, meant) in [
-            ("0 25 * DEC *", "the hour is 25, allowed are 0 to 23", None),
+    fn errors_name_field_value_and_limits() {
+        for (expression, message, suggestion) in [
+            ("0 25 * DEC *", "the hour is 25, expected 0 to 23", None),
             (
                 "21 30 * * SAT",
-                "the hour is 30, allowed are 0 to 23: the minute comes first",
+                "the hour is 30, expected 0 to 23: the minute comes first",
                 Some("30 21 * * SAT"),
             ),
             (
@@ -245,8 +249,8 @@ mod tests {
                 "2 fields instead of 5: minute, hour, day of the month, month, day of the week",
                 Some("30 21 * * SAT"),
             ),
-            ("10 5,30 * * *", "the hour is 30, allowed are 0 to 23", None),
-            ("2 30 * * 9", "the hour is 30, allowed are 0 to 23: the minute comes first", None),
+            ("10 5,30 * * *", "the hour is 30, expected 0 to 23", None),
+            ("2 30 * * 9", "the hour is 30, expected 0 to 23: the minute comes first", None),
             (
                 "21:30 22:30",
                 "2 fields instead of 5: minute, hour, day of the month, month, day of the week",
@@ -257,17 +261,17 @@ mod tests {
                 "1 field instead of 5: minute, hour, day of the month, month, day of the week",
                 Some("5 21 * * *"),
             ),
-            ("60 19 * * *", "the minute is 60, allowed are 0 to 59", None),
-            ("0 24 * * *", "the hour is 24, allowed are 0 to 23", Some("0 0 * * *")),
+            ("60 19 * * *", "the minute is 60, expected 0 to 59", None),
+            ("0 24 * * *", "the hour is 24, expected 0 to 23", Some("0 0 * * *")),
             (
                 "0 24 * * FRI",
-                "the hour is 24, allowed are 0 to 23: midnight is hour 0 of the day after",
+                "the hour is 24, expected 0 to 23: midnight is hour 0 of the day after",
                 None,
             ),
-            ("0 19 32 * *", "the day of the month is 32, allowed are 1 to 31", None),
-            ("0 19 0 * *", "the day of the month is 0, allowed are 1 to 31", None),
-            ("0 19 * 13 *", "the month is 13, allowed are 1 to 12", None),
-            ("0 19 * * 8", "the day of the week is 8, allowed are 0 to 7", None),
+            ("0 19 32 * *", "the day of the month is 32, expected 1 to 31", None),
+            ("0 19 0 * *", "the day of the month is 0, expected 1 to 31", None),
+            ("0 19 * 13 *", "the month is 13, expected 1 to 12", None),
+            ("0 19 * * 8", "the day of the week is 8, expected 0 to 7", None),
             (
                 "0 19 * * FRI-MON",
                 "the day of the week `FRI-MON` runs backwards",
@@ -282,24 +286,28 @@ mod tests {
             ),
             (
                 "0 19 24 DECEMBER *",
-                "the month is `DECEMBER`; allowed are 1 to 12 or JAN to DEC",
+                "the month is `DECEMBER`; expected 1 to 12 or JAN to DEC",
                 Some("0 19 24 DEC *"),
             ),
             (
                 "0 19 * * FREITAG",
-                "the day of the week is `FREITAG`; allowed are 0 to 7 or SUN to SAT",
+                "the day of the week is `FREITAG`; expected 0 to 7 or SUN to SAT",
                 None,
             ),
             (
                 "0 19 * FRI *",
-                "the month is `FRI`, a day of the week; allowed are 1 to 12 or JAN to DEC",
+                "the month is `FRI`, a day of the week; expected 1 to 12 or JAN to DEC",
                 None,
             ),
-            ("0 MON * * *", "the hour is `MON`, a day of the week; allowed are 0 to 23", None),
-            ("0 7PM * * *", "the hour is `7PM`; allowed are 0 to 23", Some("0 19 * * *")),
-            ("0 12am * * *", "the hour is `12am`; allowed are 0 to 23", Some("0 0 * * *")),
-            ("*/0 * * * *", "the step of the minute is `0`, no whole number from 1", None),
-            ("5,,6 * * * *", "the minute has an element that is empty", None),
+            ("0 MON * * *", "the hour is `MON`, a day of the week; expected 0 to 23", None),
+            ("0 7PM * * *", "the hour is `7PM`; expected 0 to 23", Some("0 19 * * *")),
+            ("0 12am * * *", "the hour is `12am`; expected 0 to 23", Some("0 0 * * *")),
+            (
+                "*/0 * * * *",
+                "the step of the minute is `0`, expected a positive whole number",
+                None,
+            ),
+            ("5,,6 * * * *", "the minute has an empty element", None),
             (
                 "0 0 20 * * FRI",
                 "6 fields instead of 5: minute, hour, day of the month, month, day of the week",
@@ -311,21 +319,25 @@ mod tests {
                 Some("0 0 * * *"),
             ),
         ] {
-            let wrong = check(expression).expect_err(expression);
-            assert_eq!((wrong.message.as_str(), wrong.meant.as_deref()), (message, meant));
-            // What is offered instead is an expression.
-            if let Some(meant) = wrong.meant {
-                assert_eq!(check(&meant), Ok(()), "{meant}");
-                let schedule = Schedule::Cron { expression: meant.clone(), zone: "UTC".into() };
-                assert!(Plan::new(&schedule).is_ok(), "{meant}");
+            let error = check(expression).expect_err(expression);
+            assert_eq!(
+                (error.message.as_str(), error.suggestion.as_deref()),
+                (message, suggestion)
+            );
+            // Every suggestion must be valid.
+            if let Some(suggestion) = error.suggestion {
+                assert_eq!(check(&suggestion), Ok(()), "{suggestion}");
+                let schedule =
+                    Schedule::Cron { expression: suggestion.clone(), zone: "UTC".into() };
+                assert!(Plan::new(&schedule).is_ok(), "{suggestion}");
             }
         }
     }
 
     #[test]
-    fn no_fix_changes_the_days() {
+    fn suggestions_never_change_days() {
         for day in ["SUN#1", "sunday#2", "FRIL", "SAT&SUN", "MON..FRI"] {
-            assert_eq!(check(&format!("0 20 * * {day}")).unwrap_err().meant, None, "{day}");
+            assert_eq!(check(&format!("0 20 * * {day}")).unwrap_err().suggestion, None, "{day}");
         }
         for (day, dates) in [("SUN#1", "\"0 20 1-7 * *\""), ("SUN#5", "\"0 20 29-31 * *\"")] {
             let help = nth_weekday(&format!("0 20 * * {day}")).unwrap();
@@ -337,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_an_expression_passes() {
+    fn valid_expressions_pass() {
         for expression in [
             "* * * * *",
             "0 20 * * FRI",
@@ -353,8 +365,8 @@ mod tests {
             let schedule = Schedule::Cron { expression: expression.into(), zone: "UTC".into() };
             assert!(Plan::new(&schedule).is_ok(), "{expression}");
         }
-        assert_eq!(either("0 19 24 12 FRI"), Some(("24", "FRI")));
-        assert_eq!(either("0 19 24 12 *"), None);
-        assert_eq!(either("0 19 * 12 FRI"), None);
+        assert_eq!(both_day_fields("0 19 24 12 FRI"), Some(("24", "FRI")));
+        assert_eq!(both_day_fields("0 19 24 12 *"), None);
+        assert_eq!(both_day_fields("0 19 * 12 FRI"), None);
     }
 }

@@ -21,7 +21,6 @@ pub(super) const DATA_TABLE: Schema =
 pub(super) const COLUMN: Schema =
     schema("column", &[], &["type", "range", "optional", "heading", "references", "doc"], &[]);
 
-/// A declared data table.
 pub(super) struct DataTable {
     pub(super) name: String,
     pub(super) block: Block,
@@ -37,7 +36,6 @@ pub(super) struct DataTable {
     pub(super) rows: Option<Vec<Vec<Datum>>>,
 }
 
-/// A declared column.
 pub(super) struct Column {
     pub(super) name: String,
     block: Block,
@@ -58,9 +56,9 @@ pub(super) enum Target {
 }
 
 /// Reads the declarations of all data tables, but not their sources.
-pub(super) fn declare(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
+pub(super) fn declare(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
     // Names first, since tables may reference each other in any order.
-    for &at in found {
+    for &at in blocks {
         let block = shape::read(session, at, &DATA_TABLE);
         let (index, names) = (scope.content.tables.len(), &mut scope.content.table_names);
         let name = label(session, &block, "data_table", names, index, DATA_TABLE_COUNT_MAX);
@@ -68,7 +66,7 @@ pub(super) fn declare(session: &mut Session<'_>, found: &[At], scope: &mut Scope
         scope.content.first.get_or_insert(at);
         scope.content.tables.push(DataTable {
             name,
-            is_incomplete: block.damaged,
+            is_incomplete: block.incomplete,
             block,
             columns: Vec::new(),
             column_names: Names::default(),
@@ -110,7 +108,7 @@ fn columns(session: &mut Session<'_>, scope: &Scope, index: usize, table: &mut D
         let target = block.value("references").and_then(|at| target(session, scope, at));
         let ty = value_type::read(session, scope, &block, true);
         let needs_type = block.value("references").is_none() || block.value("range").is_some();
-        if needs_type && block.value("type").is_none() && !block.damaged {
+        if needs_type && block.value("type").is_none() && !block.incomplete {
             session.report(
                 Diagnostic::error(
                     Code::MissingAttribute,
@@ -121,9 +119,9 @@ fn columns(session: &mut Session<'_>, scope: &Scope, index: usize, table: &mut D
                 .help("add for example `type = int` or `type = text`"),
             );
         }
-        table.is_incomplete |= name.is_none() || block.damaged || session.error_count() > errors;
+        table.is_incomplete |= name.is_none() || block.incomplete || session.error_count() > errors;
         let (Some(name), Some(&label)) = (name, block.labels.first()) else { continue };
-        session.declares(label, Symbol::Column(index, number));
+        session.record_def(label, Symbol::Column(index, number));
         let is_optional = is_optional.unwrap_or(false);
         table.columns.push(Column { name, block, ty, is_optional, target, doc, heading });
     }
@@ -138,18 +136,18 @@ fn target(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<Target> {
     if let Some(name) = text.strip_prefix("data.").filter(|_| session.kind(at) == NodeKind::Path) {
         return find(session, scope, at, name).map(Target::Table);
     }
-    if !session.is_flawed(at) {
+    if !session.is_malformed(at) {
         let bare = text.trim_matches('"');
         let bare = bare.strip_prefix("data.").unwrap_or(bare);
-        let meant = scope.content.table_names.find(bare).map(|_| format!("data.{bare}"));
+        let suggestion = scope.content.table_names.find(bare).map(|_| format!("data.{bare}"));
         session.error(
             Code::WrongShape,
             at,
             format!("`{}` cannot be referenced", shorten(text)),
             "a column references the keys of a data table, or loot tables",
-            format!("write `{}` or `loot`", meant.as_deref().unwrap_or("data.TABLE")),
+            format!("write `{}` or `loot`", suggestion.as_deref().unwrap_or("data.TABLE")),
         );
-        session.fix(at, meant);
+        session.fix(at, suggestion);
     }
     None
 }
@@ -159,11 +157,11 @@ pub(super) fn find(session: &mut Session<'_>, scope: &Scope, at: At, name: &str)
     let names = &scope.content.table_names;
     let index = names.find(name);
     match index {
-        Some(index) => session.refers_part(at, 1, Symbol::DataTable(index)),
-        None if session.is_lost_as("data_table", name) => {}
+        Some(index) => session.record_segment_use(at, 1, Symbol::DataTable(index)),
+        None if session.may_have_failed("data_table", name) => {}
         None => {
             let help = match session.similar(name, names.iter()) {
-                Some(meant) => format!("did you mean `data.{meant}`?"),
+                Some(suggestion) => format!("did you mean `data.{suggestion}`?"),
                 None => format!("declare `data_table \"{}\"`, or correct the name", shorten(name)),
             };
             let message = format!("there is no `data_table` called `{}`", shorten(name));
@@ -175,7 +173,7 @@ pub(super) fn find(session: &mut Session<'_>, scope: &Scope, at: At, name: &str)
 }
 
 impl DataTable {
-    /// Resolves the column that is named at `at`. `index` is this table's.
+    /// Resolves the column that is named at `at`. `index` is the index of this table.
     pub(super) fn column(
         &self,
         session: &mut Session<'_>,
@@ -185,11 +183,11 @@ impl DataTable {
     ) -> Option<usize> {
         let column = self.column_names.find(name);
         match column {
-            Some(column) => session.refers(at, Symbol::Column(index, column)),
-            None if session.is_lost_as("column", name) || self.block.damaged => {}
+            Some(column) => session.record_use(at, Symbol::Column(index, column)),
+            None if session.may_have_failed("column", name) || self.block.incomplete => {}
             None => {
                 let help = match session.similar(name, self.column_names.iter()) {
-                    Some(meant) => format!("did you mean `{meant}`?"),
+                    Some(suggestion) => format!("did you mean `{suggestion}`?"),
                     None => format!("add `column \"{}\"` to the table", shorten(name)),
                 };
                 let message =
@@ -208,7 +206,7 @@ fn key(session: &mut Session<'_>, index: usize, table: &DataTable) -> Option<usi
     table.column(session, index, at, &name)
 }
 
-/// Whether a column can be the key; reported if not.
+/// Checks that a column can be the key, and reports an error otherwise.
 fn is_key(session: &mut Session<'_>, table: &DataTable, key: usize) -> bool {
     let column = &table.columns[key];
     let (Some(ty), Some(at)) = (column.ty, table.block.value("key")) else { return false };
@@ -249,13 +247,16 @@ fn referencing_type(
             Some(ValueType { item: Item::Raw(ty, range.or(slot)), ..declared })
         }
         _ => {
-            let wanted = ValueType { item: key, ..declared }.name(scope);
+            let expected = ValueType { item: key, ..declared }.name(scope);
             session.error(
                 Code::TypeMismatch,
                 at,
-                format!("this column is {}, but its references are {wanted}", declared.name(scope)),
+                format!(
+                    "this column is {}, but its references are {expected}",
+                    declared.name(scope)
+                ),
                 "a reference has the type of the key that it names",
-                format!("write `type = {wanted}`"),
+                format!("write `type = {expected}`"),
             );
             None
         }

@@ -4,7 +4,6 @@ use chrono::{Datelike, NaiveDate};
 
 use super::literal;
 
-/// Names of the months, for those who read the message.
 const MONTHS: [&str; 12] = [
     "January",
     "February",
@@ -20,22 +19,22 @@ const MONTHS: [&str; 12] = [
     "December",
 ];
 
-/// Words and signs between two dates that are meant as a range.
-const TO: [&str; 6] = [" - ", " – ", " to ", "/", "...", " "];
+/// Separators that authors mistakenly use for a date range.
+const RANGE_SEPARATORS: [&str; 6] = [" - ", " – ", " to ", "/", "...", " "];
 
-/// Year, month and day of `2026-12-24`, whether it exists or not.
+/// Splits `2026-12-24` into year, month and day, without validating them.
 fn parts(text: &str) -> Option<(i32, u32, u32)> {
-    let shape = text.len() == 10
+    let well_formed = text.len() == 10
         && text.bytes().enumerate().all(|(at, byte)| match at {
             4 | 7 => byte == b'-',
             _ => byte.is_ascii_digit(),
         });
-    let part = |from: usize, to: usize| text.get(from..to).filter(|_| shape)?.parse().ok();
+    let part = |from: usize, to: usize| text.get(from..to).filter(|_| well_formed)?.parse().ok();
     Some((i32::try_from(part(0, 4)?).ok()?, part(5, 7)?, part(8, 10)?))
 }
 
-/// Why a text that is shaped like a date is none.
-pub(super) fn no_date(text: &str) -> Option<String> {
+/// Explains why a well-formed date does not exist.
+pub(super) fn date_error(text: &str) -> Option<String> {
     let (year, month, day) = parts(text)?;
     let Some(name) = (month as usize).checked_sub(1).and_then(|index| MONTHS.get(index)) else {
         return Some(format!(
@@ -47,14 +46,14 @@ pub(super) fn no_date(text: &str) -> Option<String> {
     (day == 0 || day > length).then(|| format!("{name} {year} has {length} days"))
 }
 
-/// The date that a text means which people elsewhere write so: `24.12.2026`, `2026/12/24`.
-fn meant_date(text: &str) -> Option<String> {
+/// Converts a date in another notation, such as `24.12.2026` or `2026/12/24`, to ISO 8601.
+fn suggest_date(text: &str) -> Option<String> {
     let fields: Vec<&str> = text.trim().split(['.', '/', '-']).collect();
     let [first, middle, last] = fields[..] else { return None };
     let (year, day) = if first.len() == 4 { (first, last) } else { (last, first) };
-    // Of two numbers that could both be the month nobody knows which is.
-    let elsewhere = first.len() != 4 && !text.contains('.');
-    if elsewhere && day.parse::<u32>().is_ok_and(|day| day <= 12) {
+    // `04/05/2026` is ambiguous, because either number could be the month.
+    let unknown_order = first.len() != 4 && !text.contains('.');
+    if unknown_order && day.parse::<u32>().is_ok_and(|day| day <= 12) {
         return None;
     }
     let number = |text: &str| text.parse::<u32>().ok();
@@ -62,38 +61,38 @@ fn meant_date(text: &str) -> Option<String> {
     literal::date(&date).map(|_| date)
 }
 
-/// The date or the range of dates that a text means.
-pub(super) fn meant(text: &str) -> Option<String> {
-    if let Some(date) = meant_date(text) {
+/// Suggests a valid date or date range for `text`.
+pub(super) fn suggest(text: &str) -> Option<String> {
+    if let Some(date) = suggest_date(text) {
         return Some(date);
     }
-    let either = |text: &str| {
+    let normalize = |text: &str| {
         let text = text.trim();
-        literal::date(text).map(|_| text.to_owned()).or_else(|| meant_date(text))
+        literal::date(text).map(|_| text.to_owned()).or_else(|| suggest_date(text))
     };
-    TO.iter().chain(&[".."]).find_map(|to| {
-        let (first, last) = text.split_once(to)?;
-        Some(format!("{}..{}", either(first)?, either(last)?))
+    RANGE_SEPARATORS.iter().chain(&[".."]).find_map(|separator| {
+        let (first, last) = text.split_once(separator)?;
+        Some(format!("{}..{}", normalize(first)?, normalize(last)?))
     })
 }
 
-/// Why a text is no instant, where that can be said.
-pub(super) fn no_instant(text: &str) -> Option<String> {
-    if let Some(reason) = text.get(..10).and_then(no_date) {
+/// Explains why `text` is not a valid instant, if the reason is known.
+pub(super) fn instant_error(text: &str) -> Option<String> {
+    if let Some(reason) = text.get(..10).and_then(date_error) {
         return Some(reason);
     }
-    let meant = meant_instant(text)?;
+    let suggestion = suggest_instant(text)?;
     Some(match () {
         () if literal::date(text).is_some() => "an instant is a date and a time".to_owned(),
-        () if meant.strip_suffix('Z') == Some(text) => {
+        () if suggestion.strip_suffix('Z') == Some(text) => {
             "a time of day is an instant only with its offset from UTC".to_owned()
         }
-        () => "between date and time stands `T`, and after the time its offset from UTC".to_owned(),
+        () => "an instant needs `T` before the time, and a UTC offset after it".to_owned(),
     })
 }
 
-/// The instant that a text means, taken as UTC where it does not say.
-pub(super) fn meant_instant(text: &str) -> Option<String> {
+/// Suggests a valid instant for `text`, assuming UTC if it has no offset.
+pub(super) fn suggest_instant(text: &str) -> Option<String> {
     let text = text.trim();
     if literal::date(text).is_some() {
         return Some(format!("{text}T00:00:00Z"));
@@ -111,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_with_a_date_is_said() {
+    fn invalid_dates_are_explained() {
         for (text, expected) in [
             ("2026-02-30", Some("February 2026 has 28 days")),
             ("2024-02-30", Some("February 2024 has 29 days")),
@@ -122,12 +121,12 @@ mod tests {
             ("24.12.2026", None),
             ("soon", None),
         ] {
-            assert_eq!(no_date(text).as_deref(), expected, "{text}");
+            assert_eq!(date_error(text).as_deref(), expected, "{text}");
         }
     }
 
     #[test]
-    fn what_was_meant_is_offered_where_only_one_thing_can_be() {
+    fn only_unambiguous_dates_are_suggested() {
         for (text, expected) in [
             ("24.12.2026", Some("2026-12-24")),
             ("2026/12/24", Some("2026-12-24")),
@@ -141,7 +140,7 @@ mod tests {
             ("2026-02-30", None),
             ("christmas", None),
         ] {
-            assert_eq!(meant(text).as_deref(), expected, "{text}");
+            assert_eq!(suggest(text).as_deref(), expected, "{text}");
         }
         for (text, expected) in [
             ("2026-12-24", Some("2026-12-24T00:00:00Z")),
@@ -151,10 +150,10 @@ mod tests {
             ("2026-13-24T18:00:00Z", None),
             ("", None),
         ] {
-            assert_eq!(meant_instant(text).as_deref(), expected, "{text}");
+            assert_eq!(suggest_instant(text).as_deref(), expected, "{text}");
         }
         assert_eq!(
-            no_instant("2026-13-12T18:00:00Z").as_deref(),
+            instant_error("2026-13-12T18:00:00Z").as_deref(),
             Some("there is no month 13: the year comes first, then month and day")
         );
     }

@@ -1,17 +1,17 @@
-//! Blocks to declarations: names first, so that order never matters, then what they hold.
+//! Collects declarations from blocks. Names are registered first, so declaration order never matters.
 
 use super::constant::{self, shorten};
 use super::content::Access;
 use super::index::Symbol;
 use super::limits::*;
-use super::names::{self, Names, Taken};
+use super::names::{self, NameConflict, Names};
 use super::scope::{Condition, Rule, Scope};
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::tree::{NodeKind, Tree};
 use super::{
-    Code, Diagnostic, Span, content, flaws, imports, loot, params, ruleset_block, timers, triggers,
-    uses,
+    Code, Diagnostic, Span, content, imports, lex_errors, loot, params, ruleset_block, timers,
+    triggers, uses,
 };
 use crate::ir::{CounterDef, EnumDef};
 
@@ -32,10 +32,10 @@ pub(super) const CONDITION: Schema = schema("condition", &["when"], &["deprecate
 /// Reads every declaration of every file.
 pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
     let mut scope = Scope::default();
-    let mut found: Vec<Vec<At>> = vec![Vec::new(); super::parser::TOP_BLOCKS.len()];
+    let mut by_kind: Vec<Vec<At>> = vec![Vec::new(); super::parser::TOP_BLOCKS.len()];
     for file in 0..session.files.len() as u32 {
         for at in session.children(At { file, node: Tree::ROOT }) {
-            ruleset_block::sort(session, at, &mut found);
+            ruleset_block::classify(session, at, &mut by_kind);
         }
     }
     let [
@@ -52,7 +52,7 @@ pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
         imports,
         data_tables,
         files,
-    ] = &found[..]
+    ] = &by_kind[..]
     else {
         return scope;
     };
@@ -72,7 +72,7 @@ pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
     for &at in conditions {
         let block = shape::read(session, at, &CONDITION);
         let index = scope.conditions.len();
-        let when = block.value("when").filter(|_| !session.is_damaged(at));
+        let when = block.value("when").filter(|_| !session.in_error_region(at));
         if let Some(name) = label(
             session,
             &block,
@@ -83,13 +83,13 @@ pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
         ) {
             scope.conditions.push(Condition { name, when, cyclic: false });
         } else if index < CONDITION_COUNT_MAX {
-            scope.nameless.conditions.extend(when);
+            scope.unnamed.conditions.extend(when);
         }
     }
     loot::tables(session, tables, &mut scope);
     content::declare(session, &mut scope, (data_tables, files), access);
     for &at in rules {
-        // The block's inside is read when its fragment is lowered.
+        // The rule's body is read when its fragment is lowered.
         let name = session.child(at, 1).filter(|label| session.kind(*label) == NodeKind::Text);
         let header = session.span(at);
         let labels = name.into_iter().collect();
@@ -100,13 +100,13 @@ pub(super) fn declare(session: &mut Session<'_>, access: Access<'_>) -> Scope {
         {
             scope.rules.push(Rule { name, at });
         } else if index < RULE_COUNT_MAX {
-            scope.nameless.rules.push(at);
+            scope.unnamed.rules.push(at);
         }
     }
     scope
 }
 
-/// The block's only label as a new name of its kind. `None` when it cannot be used; it is reported.
+/// Declares the block's label in `names`. Reports an error and returns `None` if it is unusable.
 pub(super) fn label(
     session: &mut Session<'_>,
     block: &Block,
@@ -118,48 +118,44 @@ pub(super) fn label(
     let Some(&at) = block.labels.first() else {
         if kind == "rule" {
             session.report(
-                Diagnostic::error(
-                    Code::Labels,
-                    block.header,
-                    "`rule` with 0 labels, where 1 belongs",
-                )
-                .cause("the label is the name of what is declared")
-                .help("write `rule \"name\" {`"),
+                Diagnostic::error(Code::Labels, block.header, "`rule` has 0 labels, expected 1")
+                    .cause("the label names the declaration")
+                    .help("write `rule \"name\" {`"),
             );
         }
-        session.lose_name(kind);
+        session.mark_unnamed(kind);
         return None;
     };
     let name = session.string(at);
     if index >= count_max {
-        session.lose(&name);
+        session.mark_failed(&name);
         session.error(
             Code::TooMany,
             at,
             format!("one `{kind}` more than the limit of {count_max}"),
-            "what a rule set makes every machine hold is bounded",
+            "a rule set's memory use on each host is limited",
             "split the rule set, or remove some",
         );
         return None;
     }
     let span = session.span(at);
-    if !named(session, span, &name, kind) {
+    if !check_name(session, span, &name, kind) {
         // Nothing refers to a rule.
         if kind != "rule" {
-            session.lose(&name);
-            session.lose(&name.to_ascii_lowercase());
-            session.lose(&names::snake(&name));
+            session.mark_failed(&name);
+            session.mark_failed(&name.to_ascii_lowercase());
+            session.mark_failed(&names::snake_case(&name));
         }
         return None;
     }
-    unique(session, span, &name, kind, names, index).then(|| {
-        session.declares(at, Symbol::block(kind, index));
+    add_unique(session, span, &name, kind, names, index).then(|| {
+        session.record_def(at, Symbol::block(kind, index));
         name
     })
 }
 
-/// Whether a name is well-formed; reported when not.
-pub(super) fn named(session: &mut Session<'_>, span: Span, name: &str, kind: &str) -> bool {
+/// Checks that `name` is well-formed, and reports an error otherwise.
+pub(super) fn check_name(session: &mut Session<'_>, span: Span, name: &str, kind: &str) -> bool {
     if name.len() > NAME_BYTES_MAX {
         session.report(
             Diagnostic::error(
@@ -167,7 +163,7 @@ pub(super) fn named(session: &mut Session<'_>, span: Span, name: &str, kind: &st
                 span,
                 format!("a name of {} bytes, limit {NAME_BYTES_MAX}", name.len()),
             )
-            .cause("names travel in every bundle and in every answer")
+            .cause("names are included in every bundle and response")
             .help("shorten it"),
         );
         return false;
@@ -177,37 +173,37 @@ pub(super) fn named(session: &mut Session<'_>, span: Span, name: &str, kind: &st
         return true;
     }
     if !name.is_ascii() && !name.contains(char::is_whitespace) {
-        session.report(flaws::non_ascii(span, name, "\""));
+        session.report(lex_errors::non_ascii(span, name, "\""));
         return false;
     }
-    let meant = match dotted {
-        true => name.split('.').map(names::snake).collect::<Vec<_>>().join("."),
-        false => names::snake(name),
+    let suggestion = match dotted {
+        true => name.split('.').map(names::snake_case).collect::<Vec<_>>().join("."),
+        false => names::snake_case(name),
     };
-    let fits = names::is_name(&meant) || (dotted && names::is_dotted(&meant));
+    let fits = names::is_name(&suggestion) || (dotted && names::is_dotted(&suggestion));
     session.report(
         Diagnostic::error(
             Code::BadName,
             span,
-            format!("\"{}\" is no name for `{kind}`", shorten(name)),
+            format!("\"{}\" is not a valid name for `{kind}`", shorten(name)),
         )
         .cause(if dotted {
             "names are a to z, 0 to 9 and `_`, begin with a letter, and may be joined by dots"
         } else {
             "names are a to z, 0 to 9 and `_`, and begin with a letter"
         })
-        .help(match fits && meant.len() <= NAME_BYTES_MAX {
-            // What stands before `=` has no quotes.
-            true if matches!(kind, "field" | "payload") => format!("write `{meant}`"),
-            true => format!("write \"{meant}\""),
+        .help(match fits && suggestion.len() <= NAME_BYTES_MAX {
+            // Attribute names are not quoted.
+            true if matches!(kind, "field" | "payload") => format!("write `{suggestion}`"),
+            true => format!("write \"{suggestion}\""),
             false => "write for example \"crypt_drop\"".to_owned(),
         }),
     );
     false
 }
 
-/// Takes a name; reported when it is taken or looks like one that is.
-pub(super) fn unique(
+/// Adds `name` to `names`, and reports duplicates and confusable names. Returns false for a duplicate.
+pub(super) fn add_unique(
     session: &mut Session<'_>,
     span: Span,
     name: &str,
@@ -217,7 +213,7 @@ pub(super) fn unique(
 ) -> bool {
     match names.add(name, index, span) {
         Ok(()) => true,
-        Err(Taken::Same(first)) => {
+        Err(NameConflict::Duplicate(first)) => {
             session.report(
                 Diagnostic::error(
                     Code::DuplicateName,
@@ -238,7 +234,7 @@ pub(super) fn unique(
             );
             false
         }
-        Err(Taken::Alike(other, first)) => {
+        Err(NameConflict::Confusable(other, first)) => {
             session.report(
                 Diagnostic::error(
                     Code::ConfusableName,
@@ -246,8 +242,8 @@ pub(super) fn unique(
                     format!("`{name}` looks like `{other}`"),
                 )
                 .label(first, "the other name is here")
-                .cause("names that differ only in `_`, or in l, 1, i or 0, o, are taken for each other")
-                .help("rename one of them so that nobody confuses them"),
+                .cause("names that differ only in `_`, or in l, 1, i or 0, o, are easily confused")
+                .help("rename one of them to make them distinct"),
             );
             true
         }
@@ -260,7 +256,7 @@ fn enumeration(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     let name = label(session, &block, "enum", &mut scope.enum_names, index, ENUM_COUNT_MAX);
     let mut values = Vec::new();
     let mut seen = Names::default();
-    let mut whole = true;
+    let mut all_valid = true;
     if let Some(list) = block.value("values") {
         let elements = session.children(list);
         if session.kind(list) != NodeKind::List || elements.is_empty() {
@@ -276,24 +272,24 @@ fn enumeration(session: &mut Session<'_>, at: At, scope: &mut Scope) {
                 Code::TooMany,
                 list,
                 format!("{} values, limit {ENUM_VALUE_COUNT_MAX}", elements.len()),
-                "what a rule set makes every machine hold is bounded",
+                "a rule set's memory use on each host is limited",
                 "split the enum",
             );
         } else {
             let bare = |element: &&At| session.kind(**element) == NodeKind::Path;
             if let Some(first) = elements.iter().find(bare).copied() {
-                // One slip of the pen, however long the list is.
-                let shown = shorten(session.text(first));
+                // Report only the first unquoted value.
+                let snippet = shorten(session.text(first));
                 let others = elements.iter().filter(bare).count() > 1;
-                let help = match (names::is_name(&shown), others) {
-                    (true, false) => format!("write \"{shown}\""),
-                    (true, true) => format!("write \"{shown}\", and quotes around the others"),
+                let help = match (names::is_name(&snippet), others) {
+                    (true, false) => format!("write \"{snippet}\""),
+                    (true, true) => format!("write \"{snippet}\", and quotes around the others"),
                     (false, _) => "write `values = [\"meadow\", \"forest\"]`".to_owned(),
                 };
                 session.error(
                     Code::WrongShape,
                     first,
-                    format!("the value `{shown}` has no quotes"),
+                    format!("the value `{snippet}` has no quotes"),
                     "the values of an enum are strings",
                     help,
                 );
@@ -305,18 +301,18 @@ fn enumeration(session: &mut Session<'_>, at: At, scope: &mut Scope) {
                 }
                 let value = constant::text(session, element, "a value");
                 let span = session.span(element);
-                let value = value.filter(|value| named(session, span, value, "value"));
-                whole &= value.is_some();
+                let value = value.filter(|value| check_name(session, span, value, "value"));
+                all_valid &= value.is_some();
                 let Some(value) = value else { continue };
-                if unique(session, span, &value, "value", &mut seen, values.len()) {
-                    session.declares(element, Symbol::Value(index, values.len()));
+                if add_unique(session, span, &value, "value", &mut seen, values.len()) {
+                    session.record_def(element, Symbol::Value(index, values.len()));
                     values.push(value);
                 }
             }
         }
     }
-    if !whole || session.is_damaged(at) {
-        // Without values it has any.
+    if !all_valid || session.in_error_region(at) {
+        // An empty enum suppresses follow-on errors about its values.
         values.clear();
     }
     if let Some(name) = name {
@@ -334,11 +330,11 @@ fn counter(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     if let Some(at) = block.value("per")
         && session.text(at) != "player"
     {
-        let shown = shorten(session.text(at));
+        let snippet = shorten(session.text(at));
         session.error(
             Code::UnknownName,
             at,
-            format!("counters cannot be kept per `{shown}`"),
+            format!("counters cannot be kept per `{snippet}`"),
             "a counter is kept per player",
             "write `per = player`",
         );
@@ -354,7 +350,7 @@ fn counter(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     }
 }
 
-/// A bare name of something of one kind, as an index.
+/// Resolves a bare name to the index of a `kind` declaration.
 pub(super) fn reference(
     session: &mut Session<'_>,
     at: At,
@@ -362,8 +358,8 @@ pub(super) fn reference(
     names: &Names,
 ) -> Option<usize> {
     if session.kind(at) != NodeKind::Path {
-        let shown = shorten(session.text(at));
-        let unquoted = shown.trim_matches('"');
+        let snippet = shorten(session.text(at));
+        let unquoted = snippet.trim_matches('"');
         let bare = unquoted.strip_prefix(kind).and_then(|rest| rest.strip_prefix('.'));
         let unquoted = bare.unwrap_or(unquoted);
         let help = if names::is_name(unquoted) {
@@ -374,7 +370,7 @@ pub(super) fn reference(
         session.error(
             Code::WrongShape,
             at,
-            format!("`{shown}` does not name a `{kind}`"),
+            format!("`{snippet}` does not name a `{kind}`"),
             "references are bare names; strings are values",
             help,
         );
@@ -382,28 +378,28 @@ pub(super) fn reference(
     }
     let name = session.text(at);
     if let Some(index) = names.find(name) {
-        session.refers(at, Symbol::block(kind, index));
+        session.record_use(at, Symbol::block(kind, index));
         return Some(index);
     }
-    if session.is_lost_as(kind, name) || session.is_flawed(at) {
+    if session.may_have_failed(kind, name) || session.is_malformed(at) {
         return None;
     }
-    // `trigger.kill` and `loot_table.chest` are guesses that lie near.
+    // A needless prefix, as in `trigger.kill` or `loot_table.chest`, is a common error.
     let bare = name.strip_prefix(kind).and_then(|rest| rest.strip_prefix('.'));
-    let meant = match bare.filter(|bare| names.find(bare).is_some()) {
+    let suggestion = match bare.filter(|bare| names.find(bare).is_some()) {
         Some(bare) => Some(bare.to_owned()),
         None => session.similar(name, names.iter()),
     };
-    if meant.is_none()
+    if suggestion.is_none()
         && session.may_search()
-        && let Some((other, block)) = uses::declares(session, name, at)
+        && let Some((other, block)) = uses::find_declaration(session, name, at)
     {
         let on = uses::attribute(session, block, "on").map(|on| session.text(on));
         session.error(
             Code::UnknownName,
             at,
             format!("`{name}` is declared as `{other}`, not as `{kind}`"),
-            format!("only the name of a `{kind}` can stand here"),
+            format!("only the name of a `{kind}` is allowed here"),
             match on.filter(|on| names.find(on).is_some()) {
                 Some(on) => format!("write `{on}`, which `{name}` is on"),
                 None => format!("write the name of a `{kind}`, or declare `{kind} \"{name}\"`"),
@@ -416,11 +412,11 @@ pub(super) fn reference(
         at,
         format!("there is no `{kind}` called `{}`", shorten(name)),
         "no file of the rule set declares it",
-        match &meant {
-            Some(meant) => format!("did you mean `{meant}`?"),
+        match &suggestion {
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None => format!("declare `{kind} \"{}\"`, or correct the name", shorten(name)),
         },
     );
-    session.fix(at, meant);
+    session.fix(at, suggestion);
     None
 }

@@ -16,40 +16,39 @@ pub struct Span {
 /// Whether a diagnostic stops the build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// No program comes out.
+    /// Compilation fails.
     Error,
-    /// Worth a look; the program is made all the same.
+    /// Compilation succeeds, but the source is probably wrong.
     Warning,
 }
 
-/// A piece of a file that another text takes the place of.
+/// A text replacement in a source file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Edit {
-    /// What is replaced.
+    /// The bytes to replace.
     pub span: Span,
-    /// By what.
+    /// The replacement text.
     pub text: String,
 }
 
-/// One mistake: what, where, why, and what to do now.
+/// An error or warning, with its location, cause and suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// The kind of mistake.
+    /// The kind of diagnostic.
     pub code: Code,
-    /// Whether it stops the build.
+    /// Whether the diagnostic fails the build.
     pub severity: Severity,
-    /// The mistake with the actual values, one line, no full stop.
+    /// A one-line description with the actual values and no final period.
     pub message: String,
-    /// Where it is.
+    /// The primary location.
     pub span: Span,
-    /// Other places that take part, each with a short note; the note about `span` itself is the
-    /// message.
+    /// Secondary locations, each with a short note.
     pub labels: Vec<(Span, String)>,
-    /// Why the language refuses this.
+    /// The reason that the language rejects or warns about this code.
     pub cause: String,
-    /// What to write instead.
+    /// Advice on how to fix the source.
     pub help: String,
-    /// `help` as an edit, where it is a plain replacement that needs no thought.
+    /// A machine-applicable version of `help`, if there is one.
     pub fix: Option<Edit>,
 }
 
@@ -86,15 +85,15 @@ impl Diagnostic {
         self
     }
 
-    /// The help as an edit: `text` in the place of `span`.
+    /// Attaches a fix that replaces `span` with `text`.
     pub(crate) fn edit(mut self, span: Span, text: impl Into<String>) -> Diagnostic {
         self.fix = Some(Edit { span, text: text.into() });
         self
     }
 }
 
-/// Most bytes of one text of a diagnostic. A text may quote a name, and a name that is too long
-/// may be as long as its file: hundreds of diagnostics must not repeat it whole.
+/// Maximum length of each string in a diagnostic. A quoted name can be as long as its file, and hundreds of
+/// diagnostics may quote it.
 const TEXT_BYTES_MAX: usize = 1 << 10;
 
 fn clip(mut text: String) -> String {
@@ -110,10 +109,9 @@ fn clip(mut text: String) -> String {
     text
 }
 
-/// Line and column of a byte offset, both counted from 1; the column counts characters.
+/// Returns the 1-based line and column of a byte offset. Columns count characters.
 ///
-/// An offset past the end, or inside a character, counts as the nearest place before it. Linear in
-/// the offset.
+/// An offset past the end or inside a character is rounded down. Linear in the offset.
 pub fn line_col(text: &str, offset: u32) -> (u32, u32) {
     let mut offset = (offset as usize).min(text.len());
     while !text.is_char_boundary(offset) {
@@ -122,7 +120,7 @@ pub fn line_col(text: &str, offset: u32) -> (u32, u32) {
     let before = &text[..offset];
     let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
     let start = before.rfind('\n').map_or(0, |newline| newline + 1);
-    // A byte order mark takes no place in an editor.
+    // Editors do not count a byte order mark.
     let column = before[start..].trim_start_matches('\u{feff}').chars().count() + 1;
     (u32::try_from(line).unwrap_or(u32::MAX), u32::try_from(column).unwrap_or(u32::MAX))
 }
@@ -132,7 +130,7 @@ mod tests {
     use super::{TEXT_BYTES_MAX, clip, line_col};
 
     #[test]
-    fn texts_are_clipped_between_characters() {
+    fn clip_respects_char_boundaries() {
         for length in [TEXT_BYTES_MAX - 1, TEXT_BYTES_MAX] {
             assert_eq!(clip("a".repeat(length)).len(), length);
         }

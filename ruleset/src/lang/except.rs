@@ -5,11 +5,11 @@ use super::limits::{EXCEPT_COUNT_MAX, EXCEPT_DAYS_MAX};
 use super::session::{At, Session};
 use super::shape::Block;
 use super::tree::NodeKind;
-use super::{Code, Diagnostic, dates as written, literal, timers};
+use super::{Code, Diagnostic, dates, literal, timers};
 use crate::ir::{Days, Except, Schedule};
 use crate::schedule::{self, Plan, ScheduleError, date_text};
 
-/// The exceptions of a timer; what is wrong is reported and left out.
+/// Reads a timer's exceptions. Invalid ones are reported and skipped.
 pub(super) fn read(
     session: &mut Session<'_>,
     block: &Block,
@@ -18,11 +18,11 @@ pub(super) fn read(
 ) -> Except {
     let Some(at) = block.value("except") else { return Except::default() };
     if session.kind(at) != NodeKind::List {
-        let shown = shorten(session.text(at));
+        let snippet = shorten(session.text(at));
         session.error(
             Code::WrongShape,
             at,
-            format!("`except` is `{shown}`, not a list"),
+            format!("`except` is `{snippet}`, not a list"),
             "it lists the dates on which the timer does not fire",
             "write `except = [\"2026-12-25\"]`",
         );
@@ -36,25 +36,25 @@ pub(super) fn read(
             None => return Except::default(),
         },
     };
-    let written = session.children(at);
-    if let Some(over) = written.get(EXCEPT_COUNT_MAX) {
+    let items = session.children(at);
+    if let Some(excess) = items.get(EXCEPT_COUNT_MAX) {
         session.error(
             Code::TooMany,
-            *over,
+            *excess,
             format!("exception {} of this timer, limit {EXCEPT_COUNT_MAX}", EXCEPT_COUNT_MAX + 1),
-            "every look at the schedule goes over them",
-            "join dates that follow one another: \"2026-12-24..2026-12-26\"",
+            "every schedule lookup scans all exceptions",
+            "merge consecutive dates: \"2026-12-24..2026-12-26\"",
         );
     }
     let mut found = Vec::new();
-    for at in written.into_iter().take(EXCEPT_COUNT_MAX) {
+    for at in items.into_iter().take(EXCEPT_COUNT_MAX) {
         if let Some(days) = dates(session, at) {
             found.push((days, at));
         }
     }
     for (days, at) in &found {
-        let alone = Except { zone: zone.clone(), days: vec![*days], until_ms: None };
-        match schedule::falls_on(plan, &alone) {
+        let single = Except { zone: zone.clone(), days: vec![*days], until_ms: None };
+        match schedule::falls_on(plan, &single) {
             Ok(true) => {}
             Ok(false) => {
                 let span = session.span(*at);
@@ -72,7 +72,7 @@ pub(super) fn read(
                 timers::bad_zone(session, block.value("zone").unwrap_or(*at), &error);
                 return Except::default();
             }
-            // What else could be wrong was checked when the dates were read.
+            // All other errors were caught when the dates were parsed.
             Err(_) => {}
         }
     }
@@ -81,29 +81,29 @@ pub(super) fn read(
     if days.is_empty() {
         return Except::default();
     }
-    Except { zone, days: joined(&days), until_ms: None }
+    Except { zone, days: remove_overlaps(&days), until_ms: None }
 }
 
-/// Sorted ranges without overlaps. Those that only touch stay apart, so none grows too long.
-fn joined(sorted: &[Days]) -> Vec<Days> {
-    let mut joined: Vec<Days> = Vec::new();
+/// Removes overlaps from sorted ranges. Adjacent ranges are not merged, so none exceeds the length limit.
+fn remove_overlaps(sorted: &[Days]) -> Vec<Days> {
+    let mut disjoint: Vec<Days> = Vec::new();
     for days in sorted {
-        let free = joined.last().map_or(0, |last| last.last + 1);
+        let free = disjoint.last().map_or(0, |last| last.last + 1);
         if days.last >= free {
-            joined.push(Days { first: days.first.max(free), last: days.last });
+            disjoint.push(Days { first: days.first.max(free), last: days.last });
         }
     }
-    joined
+    disjoint
 }
 
-/// `"2026-12-25"` or `"2026-12-24..2026-12-26"`.
+/// Reads `"2026-12-25"` or `"2026-12-24..2026-12-26"`.
 fn dates(session: &mut Session<'_>, at: At) -> Option<Days> {
     let text = constant::text(session, at, "an exception")?;
     let (first, last) = text.split_once("..").unwrap_or((&text, &text));
     let (Some(first), Some(last)) = (literal::date(first), literal::date(last)) else {
         let (first, last) = text.split_once("..").unwrap_or((&text, &text));
-        let reason = written::no_date(first).or_else(|| written::no_date(last));
-        let meant = written::meant(&text);
+        let reason = dates::date_error(first).or_else(|| dates::date_error(last));
+        let suggestion = dates::suggest(&text);
         session.error(
             Code::BadDate,
             at,
@@ -111,12 +111,12 @@ fn dates(session: &mut Session<'_>, at: At) -> Option<Days> {
             reason.unwrap_or(
                 "a date is year, month and day, a range two of them with `..`".to_owned(),
             ),
-            match &meant {
-                Some(meant) => format!("write \"{meant}\""),
+            match &suggestion {
+                Some(suggestion) => format!("write \"{suggestion}\""),
                 None => "write for example \"2026-12-25\" or \"2026-12-24..2026-12-26\"".to_owned(),
             },
         );
-        session.fix(at, meant.map(|meant| format!("\"{meant}\"")));
+        session.fix(at, suggestion.map(|suggestion| format!("\"{suggestion}\"")));
         return None;
     };
     if last < first {
@@ -135,7 +135,7 @@ fn dates(session: &mut Session<'_>, at: At) -> Option<Days> {
             Code::DateRange,
             at,
             format!("{count} days, limit {EXCEPT_DAYS_MAX}"),
-            "an exception is a part of a year; a timer that rests longer can be left out",
+            "exceptions are for temporary pauses, not for disabling a timer",
             "make it shorter, or remove the timer",
         );
         return None;

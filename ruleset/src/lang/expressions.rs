@@ -1,23 +1,21 @@
-//! Expressions, by operator precedence (Pratt, "Top Down Operator Precedence", 1973).
+//! The expression parser (Pratt, "Top Down Operator Precedence", 1973).
 //!
-//! Recursion is bounded by `NESTING_MAX`; a chain of operators of
-//! one level is a loop, its tree's height is bounded by
-//! `EXPRESSION_HEIGHT_MAX`.
+//! Recursion is bounded by `NESTING_MAX`. Operators of equal precedence are parsed in a loop, and
+//! `EXPRESSION_HEIGHT_MAX` bounds the height of the resulting tree.
 
 use super::builtins::BUILTINS;
 use super::lexer::TokenKind;
 use super::limits::{EXPRESSION_HEIGHT_MAX, OPERATOR_COUNT_MAX};
 use super::parser::{OperatorCount, Parsed, Parser};
 use super::tree::{BinOp, NodeId, NodeKind, UnaryOp};
-use super::{Code, Diagnostic, leftover, names};
+use super::{Code, Diagnostic, names, trailing};
 
-/// Whether a value may begin with such a token.
 fn begins_operand(kind: TokenKind) -> bool {
     use TokenKind::*;
     matches!(kind, Number | Text | Name | ParenOpen | BracketOpen | BraceOpen | Not | Minus)
 }
 
-/// Precedences of HCL: `||` lowest, then `&&`, equality, order, sums, products.
+/// Returns a binary operator with its HCL precedence, from `||` (lowest) to multiplication.
 fn binary(kind: TokenKind) -> Option<(u8, BinOp)> {
     use TokenKind::*;
     Some(match kind {
@@ -39,16 +37,16 @@ fn binary(kind: TokenKind) -> Option<(u8, BinOp)> {
 }
 
 impl Parser<'_> {
-    /// An expression with all that belongs to it.
+    /// Parses a complete expression.
     pub(super) fn expression(&mut self) -> Parsed<NodeId> {
         let outer = std::mem::take(&mut self.operators);
-        let id = self.choice()?;
+        let id = self.conditional()?;
         let operand = outer.operand.max(self.operators.total());
         self.operators = OperatorCount { operand, ..outer };
         Ok(id)
     }
 
-    fn choice(&mut self) -> Parsed<NodeId> {
+    fn conditional(&mut self) -> Parsed<NodeId> {
         let start = self.token.start;
         let condition = self.operators(0, false)?;
         if !self.at(TokenKind::Question) {
@@ -63,8 +61,8 @@ impl Parser<'_> {
             return self.fail(
                 Code::ExpectedToken,
                 (token.start, token.end),
-                format!("{} where `:` belongs", self.shown()),
-                "a choice is `condition ? value : other value`, both on one line or in brackets",
+                format!("expected `:`, found {}", self.describe_token()),
+                "a conditional is `condition ? value : other value`, on one line or in parentheses",
                 "add `: other value`",
             );
         }
@@ -74,13 +72,13 @@ impl Parser<'_> {
         self.node(NodeKind::Choice, start, &[condition, then, otherwise])
     }
 
-    /// Operators from a level of precedence on; `inside` says that they are part of a comparison.
-    fn operators(&mut self, least: u8, inside: bool) -> Parsed<NodeId> {
+    /// Parses binary operators of precedence `min_level` or higher.
+    fn operators(&mut self, min_level: u8, in_comparison: bool) -> Parsed<NodeId> {
         let start = self.token.start;
         let mut left = self.operand()?;
         let mut compared = false;
-        while let Some((level, op)) = self.operator(compared || inside)? {
-            if level < least {
+        while let Some((level, op)) = self.operator(compared || in_comparison)? {
+            if level < min_level {
                 break;
             }
             let token = self.token;
@@ -90,7 +88,7 @@ impl Parser<'_> {
                     Code::ChainedComparison,
                     (token.start, token.end),
                     format!("a second comparison, `{}`, in a row", op.symbol()),
-                    "`a < b < c` would compare a yes or no with c",
+                    "`a < b < c` would compare a bool with c",
                     "write `between(b, a, c)`, or join two comparisons with `&&`",
                 );
             }
@@ -103,10 +101,10 @@ impl Parser<'_> {
                 return self.percent(left, token);
             }
             if cfg!(cairn_planted = "parser") {
-                // Planted: a line may end after an operator.
+                // Seeded defect: accepts a line break after an operator.
                 self.skip_newlines();
             }
-            if self.at(TokenKind::Newline) && self.goes_on() {
+            if self.at(TokenKind::Newline) && self.expression_continues() {
                 let span = self.span(token.start, token.end);
                 self.report(
                     Diagnostic::error(
@@ -121,7 +119,7 @@ impl Parser<'_> {
                 );
                 self.skip_newlines();
             }
-            let right = self.operators(level + 1, comparison || (inside && level > 4))?;
+            let right = self.operators(level + 1, comparison || (in_comparison && level > 4))?;
             self.operators.chain += 1;
             if self.operators.total() > OPERATOR_COUNT_MAX {
                 return self.too_long(self.tree.bytes(left).0);
@@ -131,22 +129,21 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    /// The operator at the current token. What other languages write for one is reported and read
-    /// as what it means, unless a comparison stands before one that was `compared` already: that is
-    /// the mistake.
+    /// Returns the operator at the current token. A spelling from another language is reported and parsed as
+    /// the intended operator. In a chained comparison (`compared`), only the chaining is reported.
     fn operator(&mut self, compared: bool) -> Parsed<Option<(u8, BinOp)>> {
         let token = self.token;
         let (op, symbol) = match token.kind {
-            TokenKind::Assign if self.lacks_braces() => return self.no_braces(),
+            TokenKind::Assign if self.is_missing_braces() => return self.report_missing_braces(),
             TokenKind::Assign => ((3, BinOp::Equal), "=="),
-            // Words of a text without its quotes.
+            // Part of an unquoted string, not an operator.
             TokenKind::Name
-                if leftover::TEXTS.contains(&self.attribute_name())
+                if trailing::TEXT_ATTRIBUTES.contains(&self.attribute_name())
                     && names::is_name(&self.last_word().to_ascii_lowercase()) =>
             {
                 return Ok(None);
             }
-            TokenKind::Name => match (self.word(token), self.word_operator_count()) {
+            TokenKind::Name => match (self.lexeme(token), self.word_operator_count()) {
                 ("and" | "AND" | "And", _) => ((2, BinOp::And), "&&"),
                 ("or" | "OR" | "Or", _) => ((1, BinOp::Or), "||"),
                 ("is" | "eq" | "equals", 1) => ((3, BinOp::Equal), "=="),
@@ -156,7 +153,7 @@ impl Parser<'_> {
                     return self.fail(
                         Code::ExpectedToken,
                         (token.start, token.end),
-                        format!("`{}` is no operator", self.word(token)),
+                        format!("`{}` is not an operator", self.lexeme(token)),
                         "there are no lists to search; a function compares with several values",
                         "write `one_of(value, \"a\", \"b\")`",
                     );
@@ -166,43 +163,43 @@ impl Parser<'_> {
             kind => return Ok(binary(kind)),
         };
         let span = self.span(token.start, token.end);
-        // Every level of precedence that ends here asks for it again.
-        let told = self.errors.last().is_some_and(|found| found.span == span);
+        // Each enclosing precedence level sees this token again.
+        let reported = self.errors.last().is_some_and(|error| error.span == span);
         let chained = compared && matches!(op.0, 3 | 4);
-        if !told && !chained && !self.is_spoiled() {
-            let word = self.word(token);
+        if !reported && !chained && !self.has_error() {
+            let word = self.lexeme(token);
             self.report(
                 Diagnostic::error(
                     Code::ExpectedToken,
                     span,
-                    format!("`{word}` where `{symbol}` belongs"),
+                    format!("expected `{symbol}`, found `{word}`"),
                 )
                 .cause(if word == "=" {
                     "`=` gives an attribute its value; values are compared with `==`"
                 } else {
-                    "operators are signs here, as in HCL"
+                    "as in HCL, operators are symbols, not words"
                 })
                 .help(format!("write `{symbol}`")),
             );
             if begins_operand(self.peek().kind) {
-                self.read_as_meant();
+                self.mark_recovered();
             }
         }
         Ok(Some(op))
     }
 
-    /// Words of the operator at the current word: `is not` has two.
+    /// Returns the number of tokens in the current keyword operator: 2 for `is not`, otherwise 1.
     fn word_operator_count(&self) -> usize {
         let next = self.peek();
-        let negated = self.word(self.token) == "is" && self.word(next) == "not";
+        let negated = self.lexeme(self.token) == "is" && self.lexeme(next) == "not";
         1 + usize::from(negated)
     }
 
-    /// `not x` is read as `!x`, once reported.
-    fn word_not(&mut self) -> bool {
+    /// Reports `not x`, and returns true so that it is parsed as `!x`.
+    fn recover_not(&mut self) -> bool {
         use TokenKind::*;
         let token = self.token;
-        let word = self.word(token);
+        let word = self.lexeme(token);
         if token.kind != Name || !matches!(word, "not" | "NOT" | "Not") {
             return false;
         }
@@ -210,14 +207,18 @@ impl Parser<'_> {
         if !matches!(next.kind, Name | ParenOpen | Not) {
             return false;
         }
-        if !self.is_spoiled() {
+        if !self.has_error() {
             let span = self.span(token.start, token.end);
             self.report(
-                Diagnostic::error(Code::ExpectedToken, span, format!("`{word}` where `!` belongs"))
-                    .cause("operators are signs here, as in HCL")
-                    .help("write `!`, with brackets around more than one value: `!(a && b)`"),
+                Diagnostic::error(
+                    Code::ExpectedToken,
+                    span,
+                    format!("expected `!`, found `{word}`"),
+                )
+                .cause("as in HCL, operators are symbols, not words")
+                .help("write `!`, with brackets around more than one value: `!(a && b)`"),
             );
-            self.read_as_meant();
+            self.mark_recovered();
         }
         true
     }
@@ -225,7 +226,7 @@ impl Parser<'_> {
     fn operand(&mut self) -> Parsed<NodeId> {
         use TokenKind::*;
         let mut token = self.token;
-        if self.word_not() {
+        if self.recover_not() {
             token.kind = Not;
         }
         let id = match token.kind {
@@ -236,8 +237,8 @@ impl Parser<'_> {
                     return self.fail(
                         Code::LineBreak,
                         (token.start, token.end),
-                        format!("the line ends after `{}`", self.word(token)),
-                        "as in HCL, a sign stands on the line of its value, in brackets too",
+                        format!("the line ends after `{}`", self.lexeme(token)),
+                        "as in HCL, `!` and `-` must be on the line of their operand, even in brackets",
                         "put the value on this line",
                     );
                 }
@@ -251,7 +252,7 @@ impl Parser<'_> {
             Name => self.name()?,
             ParenOpen => {
                 self.enter()?;
-                let outer = self.set_quiet(true);
+                let outer = self.set_in_brackets(true);
                 self.advance();
                 let inner = self.expression()?;
                 self.close(token.start, ParenClose, ")", outer)?;
@@ -267,35 +268,35 @@ impl Parser<'_> {
                     (token.start, token.end)
                 };
                 let help = match (token.kind, self.peek()) {
-                    (Dot, next) if next.kind == Number => format!("write 0.{}", self.word(next)),
-                    (Newline, _) if self.lists_below() => {
+                    (Dot, next) if next.kind == Number => format!("write 0.{}", self.lexeme(next)),
+                    (Newline, _) if self.yaml_list_follows() => {
                         let name = self.attribute_name();
-                        format!("write `{name} = [a, b]`: a list stands between brackets")
+                        format!("write `{name} = [a, b]`: a list needs square brackets")
                     }
                     _ => "write the value".to_owned(),
                 };
                 return self.fail(
                     Code::ExpectedExpression,
                     at,
-                    format!("{} where a value belongs", self.shown()),
+                    format!("expected a value, found {}", self.describe_token()),
                     "a value is a literal, a reference such as `trigger.level`, or a call",
                     help,
                 );
             }
         };
-        self.no_tail()?;
+        self.reject_postfix()?;
         Ok(id)
     }
 
-    /// What HCL allows after an operand and this language does not.
-    fn no_tail(&mut self) -> Parsed<()> {
+    /// Rejects HCL's postfix operators: indexing, attribute access, splats and expansion.
+    fn reject_postfix(&mut self) -> Parsed<()> {
         let token = self.token;
         match token.kind {
             TokenKind::BracketOpen => self.indexing(),
             TokenKind::Dot => {
                 self.advance();
                 let splat = self.at(TokenKind::Star);
-                let (code, what) = if splat {
+                let (code, message) = if splat {
                     (Code::Splat, "a splat, `.*`")
                 } else {
                     (Code::Indexing, "`.` after a value that has no parts")
@@ -303,8 +304,8 @@ impl Parser<'_> {
                 self.fail(
                     code,
                     (token.start, self.token.end),
-                    what,
-                    "there are no lists and no objects to reach into",
+                    message,
+                    "expressions have no lists or objects to index",
                     "name the value: a parameter, a field, or a condition",
                 )
             }
@@ -326,10 +327,10 @@ impl Parser<'_> {
         Ok(id)
     }
 
-    /// `true`, a reference, or a call.
+    /// Parses a boolean literal, a reference or a call.
     fn name(&mut self) -> Parsed<NodeId> {
         let first = self.token;
-        match self.word(first) {
+        match self.lexeme(first) {
             "true" => return self.leaf(NodeKind::True),
             "false" => return self.leaf(NodeKind::False),
             "if" => {
@@ -337,7 +338,7 @@ impl Parser<'_> {
                 return self.fail(
                     Code::ExpectedExpression,
                     (first.start, first.end),
-                    "`if` begins no value",
+                    "`if` cannot start a value",
                     "a choice between two values is written with `?` and `:`",
                     match weight {
                         true => "a weight is one number: write two entries, each with a `when`",
@@ -362,7 +363,7 @@ impl Parser<'_> {
                     (dot.start, part.end),
                     "a splat, `.*`",
                     "there are no lists here",
-                    "name the one value that is meant",
+                    "refer to a single value",
                 );
             }
             if part.kind != TokenKind::Name || dot.start != end || part.start != dot.end {
@@ -410,7 +411,7 @@ impl Parser<'_> {
         let mut children = vec![self.add(NodeKind::Name, start, end)?];
         self.enter()?;
         let open = self.token.start;
-        let outer = self.set_quiet(true);
+        let outer = self.set_in_brackets(true);
         self.advance();
         while !self.at(TokenKind::ParenClose) {
             children.push(self.expression()?);
@@ -424,9 +425,9 @@ impl Parser<'_> {
         self.node(NodeKind::Call, start, &children)
     }
 
-    pub(super) fn no_for(&mut self) -> Parsed<()> {
+    pub(super) fn reject_for(&mut self) -> Parsed<()> {
         let token = self.token;
-        if token.kind == TokenKind::Name && self.word(token) == "for" {
+        if token.kind == TokenKind::Name && self.lexeme(token) == "for" {
             return self.fail(
                 Code::ForExpression,
                 (token.start, token.end),
@@ -438,7 +439,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// A node over its children, from `start`: a bracket before the first of them belongs to it.
+    /// Adds a node with `children`. Its span begins at `start`, to include a leading parenthesis.
     fn node(&mut self, kind: NodeKind, start: u32, children: &[NodeId]) -> Parsed<NodeId> {
         let id = self.add(kind, start, self.previous_end)?;
         self.tree.adopt(id, children);
@@ -448,24 +449,24 @@ impl Parser<'_> {
         Ok(id)
     }
 
-    /// The expression that began at `start` is given up.
+    /// Reports the expression at `start` as too long.
     fn too_long<T>(&mut self, start: u32) -> Parsed<T> {
         self.fail(
             Code::ExpressionTooLong,
             (start, self.previous_end),
             format!("an expression of more than {OPERATOR_COUNT_MAX} chained operators"),
-            "what is read of an expression is bounded, as in other HCL tools",
+            "the length of an expression is limited, as in other HCL tools",
             "put parts of it in brackets or name them as conditions, or use `one_of`, `min`, `max`",
         )
     }
 
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn describe_token(&self) -> String {
         match self.token.kind {
-            TokenKind::End => "the file ends".to_owned(),
-            TokenKind::Newline => "the line ends".to_owned(),
+            TokenKind::End => "the end of the file".to_owned(),
+            TokenKind::Newline => "the end of the line".to_owned(),
             _ => {
-                let text: String = self.word(self.token).chars().take(40).collect();
-                format!("`{text}` stands")
+                let text: String = self.lexeme(self.token).chars().take(40).collect();
+                format!("`{text}`")
             }
         }
     }

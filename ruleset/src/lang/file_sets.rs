@@ -18,11 +18,11 @@ pub(super) const FILES: Schema =
 /// Reads all `files` blocks. Returns those without errors, each with its `from`.
 pub(super) fn declare(
     session: &mut Session<'_>,
-    found: &[At],
+    blocks: &[At],
     scope: &mut Scope,
 ) -> Vec<(FileSet, At)> {
     let (mut sets, mut names) = (Vec::new(), Names::default());
-    for (index, &at) in found.iter().enumerate() {
+    for (index, &at) in blocks.iter().enumerate() {
         let errors = session.error_count();
         let block = shape::read(session, at, &FILES);
         let name = label(session, &block, "files", &mut names, index, FILE_SET_COUNT_MAX);
@@ -37,7 +37,7 @@ pub(super) fn declare(
         set.unchecked = unchecked.unwrap_or_default();
         set.schemas = schemas.unwrap_or_default();
         scope.content.first.get_or_insert(at);
-        if session.error_count() == errors && !block.damaged {
+        if session.error_count() == errors && !block.incomplete {
             sets.push((set, from_at));
         }
     }

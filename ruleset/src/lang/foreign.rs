@@ -1,39 +1,38 @@
 //! Recognizes syntax from other languages and word processors, and its intended equivalent.
 //!
-//! The lexer emits the intended token with a flaw attached, so that one typo causes one error
-//! instead of a cascade. Lookahead is bounded, independently of the text's length.
+//! The lexer emits the intended token with an error attached, so that one typo causes one error instead of a
+//! cascade. Lookahead is bounded, independently of the text's length.
 
 use self::Advice::{Help, Write};
 use super::lexer::TokenKind;
 use super::limits::NAME_BYTES_MAX;
 
-/// Quotes that are none here, straight ones included where a string may end in them.
+/// Characters that delimit a string token: `"` and the quotes that are mistaken for it.
 pub(super) const QUOTES: [char; 8] =
     ['"', '\'', '`', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}', '\u{201e}'];
 
-/// Longest string in foreign quotes that is read as one: it is looked for at every such quote.
-const WRONG_STRING_BYTES_MAX: usize = 128;
+/// Maximum lookahead for a closing quote. The scan runs at every foreign quote.
+const LOOKAHEAD_BYTES_MAX: usize = 128;
 
 fn is_word(c: char) -> bool {
     c == '_' || c.is_alphanumeric()
 }
 
-/// Bytes of a string at the start of `rest` that is a word without its closing quote, when what
-/// follows the word shows that: `"low, "mid"` or `"crypt }`. What follows is then read as it was
-/// meant, so that one missing quote is one mistake. Looks at one word and the blanks after it.
+/// Returns the length of a leading one-word string whose closing quote is evidently missing, as in `"low,
+/// "mid"` or `"crypt }`. Ending the token there avoids follow-on errors. Lookahead is bounded.
 pub(super) fn unclosed_word(rest: &str) -> Option<usize> {
     let inner = rest.get(1..)?;
     let word = inner.bytes().take(NAME_BYTES_MAX);
     let length = word.take_while(|b| *b == b'_' || *b == b'.' || b.is_ascii_alphanumeric()).count();
-    let blank = |text: &str| text.bytes().take(64).take_while(|b| *b == b' ').count();
+    let spaces = |text: &str| text.bytes().take(64).take_while(|b| *b == b' ').count();
     let after = inner.get(length..)?;
-    let after = after.get(blank(after)..)?;
+    let after = after.get(spaces(after)..)?;
     if length == 0 {
         return None;
     }
     let closed_on_line = || {
         // A quote that closes this string is not followed by a word.
-        let mut bytes = after.bytes().take(WRONG_STRING_BYTES_MAX).peekable();
+        let mut bytes = after.bytes().take(LOOKAHEAD_BYTES_MAX).peekable();
         while let Some(byte) = bytes.next() {
             match byte {
                 b'\n' => return false,
@@ -49,8 +48,8 @@ pub(super) fn unclosed_word(rest: &str) -> Option<usize> {
     let separated = match after.as_bytes().first() {
         Some(b',') => {
             let next = after.get(1..)?;
-            let next = next.get(blank(next)..)?;
-            next.is_empty() || next.starts_with(['"', '\n', '\r', ']', ')']) || names_string(next)
+            let next = next.get(spaces(next)..)?;
+            next.is_empty() || next.starts_with(['"', '\n', '\r', ']', ')']) || assigns_string(next)
         }
         Some(b')' | b']' | b'}' | b'{') => true,
         _ => after.starts_with("&&") || after.starts_with("||"),
@@ -58,23 +57,23 @@ pub(super) fn unclosed_word(rest: &str) -> Option<usize> {
     (separated && !closed_on_line()).then_some(1 + length)
 }
 
-/// Whether `next` begins with a name that is given a string: `zone = "crypt"`.
-fn names_string(next: &str) -> bool {
-    let inside = |b: &u8| *b == b'_' || b.is_ascii_alphanumeric();
-    let length = next.bytes().take(NAME_BYTES_MAX).take_while(inside).count();
+/// Whether `next` starts with a string assignment, such as `zone = "crypt"`.
+fn assigns_string(next: &str) -> bool {
+    let is_word_byte = |b: &u8| *b == b'_' || b.is_ascii_alphanumeric();
+    let length = next.bytes().take(NAME_BYTES_MAX).take_while(is_word_byte).count();
     let mut rest = next.get(length..).unwrap_or("").bytes().take(64).filter(|b| *b != b' ');
     length > 0 && rest.next() == Some(b'=') && rest.next() == Some(b'"')
 }
 
-/// Bytes of a string at the start of `rest` that is a word without its opening quote: `luck" {`.
-/// Such a quote is the last one of its line, so nothing that is well-formed reads so. Looks no
-/// further than to the next quote, so that words that touch quotes cost no more than their line.
+/// Returns the length of a leading word whose opening quote is missing, as in `luck" {`. The quote must be
+/// the last on its line, so valid input never matches. The scan stops at the next quote, which keeps the cost
+/// per line linear.
 pub(super) fn unopened_word(rest: &str) -> Option<usize> {
     if !rest.starts_with(|c: char| c == '_' || c.is_ascii_alphanumeric()) {
         return None;
     }
-    let inside = |b: &u8| b.is_ascii_alphanumeric() || b"_./+:-".contains(b);
-    let length = rest.bytes().take(NAME_BYTES_MAX).take_while(inside).count();
+    let is_word_byte = |b: &u8| b.is_ascii_alphanumeric() || b"_./+:-".contains(b);
+    let length = rest.bytes().take(NAME_BYTES_MAX).take_while(is_word_byte).count();
     let after = rest.get(length..)?.strip_prefix('"')?;
     let line = after.split(['\n', '"']).next()?;
     let ends = line.trim_start().chars().next().is_none_or(|c| ",)]}{#/".contains(c));
@@ -82,8 +81,8 @@ pub(super) fn unopened_word(rest: &str) -> Option<usize> {
     (ends && !quoted).then_some(length + 1)
 }
 
-/// Bytes of the dashes that begin a comment in other languages, at the start of `rest`. What is
-/// subtracted twice stands behind them at once, `--5` or `--(a)`, or has a blank between the signs.
+/// Returns the number of dashes if `rest` starts with a `--` comment. `--5`, `--(a)` and `- -a` are double
+/// negations instead.
 pub(super) fn comment(rest: &str) -> Option<usize> {
     let length = rest.bytes().take_while(|byte| *byte == b'-').count();
     let next = rest.as_bytes().get(length);
@@ -91,9 +90,8 @@ pub(super) fn comment(rest: &str) -> Option<usize> {
     (length >= 2 && !signs).then_some(length)
 }
 
-/// Where a string without its closing quote, or a comment of other languages, ends that begins at
-/// `start` in a line that ends at `end`, when the line ends with the brace of a block that it began:
-/// `{ message = "Go! }`. The brace is then read as what it is. Looks at one line.
+/// Returns the end of an unterminated string or `--` comment at `start`, if its line (up to `end`) closes a
+/// one-line block, as in `{ message = "Go! }`. The brace is then lexed normally.
 pub(super) fn before_brace(text: &str, start: usize, end: usize) -> Option<usize> {
     let before = text.get(..start)?;
     let before = before.get(before.rfind('\n').map_or(0, |at| at + 1)..)?;
@@ -102,23 +100,22 @@ pub(super) fn before_brace(text: &str, start: usize, end: usize) -> Option<usize
     (open && inner.len() > 1 && !inner.contains(['{', '}'])).then_some(start + inner.len())
 }
 
-/// Whether the quote at `start`, the last one of a line that ends at `end`, stands behind a string by
-/// mistake: `"gold""`.
-pub(super) fn second_quote(text: &str, start: usize, end: usize) -> bool {
+/// Whether the quote at `start` is a doubled closing quote, as in `"gold""`. The line ends at `end`.
+pub(super) fn is_doubled_quote(text: &str, start: usize, end: usize) -> bool {
     let rest = text.get(start + 1..end).unwrap_or("");
     text.get(..start).is_some_and(|before| before.ends_with('"'))
         && !rest.starts_with(is_word)
         && !rest.contains('"')
 }
 
-/// The first line of what version control writes where two changes meet.
-pub(super) fn conflict(rest: &str) -> bool {
+/// Whether `rest` starts with a merge conflict marker.
+pub(super) fn is_conflict_marker(rest: &str) -> bool {
     rest.starts_with("<<<<<<<")
 }
 
-/// The letter of a to z that a letter of another alphabet looks like.
+/// Maps a Cyrillic or Greek homoglyph to its Latin letter.
 pub(super) fn latin(c: char) -> char {
-    const ALIKE: [(char, &str); 14] = [
+    const HOMOGLYPHS: [(char, &str); 14] = [
         ('a', "аα"),
         ('c', "сϲ"),
         ('e', "еέ"),
@@ -134,22 +131,22 @@ pub(super) fn latin(c: char) -> char {
         ('x', "хχ"),
         ('y', "уγ"),
     ];
-    ALIKE.iter().find(|(_, alike)| alike.contains(c)).map_or(c, |(latin, _)| *latin)
+    HOMOGLYPHS.iter().find(|(_, glyphs)| glyphs.contains(c)).map_or(c, |(latin, _)| *latin)
 }
 
-/// What an author is told about a sign of another language.
+/// The suggested fix for a symbol from another language.
 #[derive(Clone, Copy)]
 pub(super) enum Advice {
-    /// It is written so here, which is also the edit.
+    /// A replacement that can be applied automatically.
     Write(&'static str),
-    /// No edit says it.
+    /// Help text without an automatic fix.
     Help(&'static str),
 }
 
 const PRODUCT: Advice = Help("write the product out: `x * x`");
 
-/// Signs of other languages: the operator that each is read as, if one is surely meant, and the advice.
-const SIGNS: [(&str, Option<TokenKind>, Advice); 19] = [
+/// Symbols from other languages, each with its intended token (if unambiguous) and advice.
+const SYMBOLS: [(&str, Option<TokenKind>, Advice); 19] = [
     ("===", Some(TokenKind::Equal), Write("==")),
     ("!==", Some(TokenKind::NotEqual), Write("!=")),
     ("<>", Some(TokenKind::NotEqual), Write("!=")),
@@ -167,29 +164,29 @@ const SIGNS: [(&str, Option<TokenKind>, Advice); 19] = [
     ("＝", None, Write("=")),
     ("^", None, PRODUCT),
     ("@", None, Help("write a text between double quotes, as in `context = \"hunt@1\"`")),
-    ("$", None, Help("a reference says what it refers to: `trigger.level`, `param.bonus`")),
-    ("~", None, Help("write `!=` for what is not equal; else remove it")),
+    ("$", None, Help("a reference starts with its kind: `trigger.level`, `param.bonus`")),
+    ("~", None, Help("write `!=` to test for inequality, or remove it")),
 ];
 
-/// The operator of another language at the start of `rest`: its length, and the token that is meant.
+/// Returns the length and intended token of a foreign operator at the start of `rest`.
 pub(super) fn operator(rest: &str) -> Option<(usize, TokenKind)> {
     if rest.starts_with("&&") || rest.starts_with("||") {
         return None;
     }
-    let (text, kind, _) = SIGNS.iter().find(|(text, ..)| rest.starts_with(text))?;
+    let (text, kind, _) = SYMBOLS.iter().find(|(text, ..)| rest.starts_with(text))?;
     Some((text.len(), (*kind)?))
 }
 
-/// The advice about a sign that means nothing here.
+/// Returns the advice for an unknown symbol.
 pub(super) fn advice(text: &str) -> Advice {
-    match SIGNS.iter().find(|(known, ..)| *known == text) {
+    match SYMBOLS.iter().find(|(known, ..)| *known == text) {
         Some((.., advice)) => *advice,
         None if text.starts_with('\'') => Help("write strings with double quotes"),
         None => Help("remove it"),
     }
 }
 
-/// The attribute that is meant by `name`, and whether its value is written alike.
+/// Maps a common synonym to its attribute, and returns whether the value can stay unchanged.
 pub(super) fn attribute(name: &str) -> Option<(&'static str, bool)> {
     Some(match name {
         "if" | "condition" | "where" | "only_if" => ("when", true),
@@ -207,7 +204,7 @@ pub(super) fn attribute(name: &str) -> Option<(&'static str, bool)> {
     })
 }
 
-/// Bytes of a string in foreign quotes at the start of `rest`.
+/// Returns the length of a string in foreign quotes at the start of `rest`.
 pub(super) fn quoted(rest: &str) -> Option<usize> {
     let closing = match rest.chars().next()? {
         '\'' => ['\'', '\u{2019}'],
@@ -218,10 +215,10 @@ pub(super) fn quoted(rest: &str) -> Option<usize> {
     };
     let mut chars = rest.char_indices().skip(1).peekable();
     while let Some((at, c)) = chars.next() {
-        if at > WRONG_STRING_BYTES_MAX || c == '\n' || c == '"' {
+        if at > LOOKAHEAD_BYTES_MAX || c == '\n' || c == '"' {
             return None;
         }
-        // An apostrophe inside a word closes nothing.
+        // An apostrophe inside a word does not close the string.
         if closing.contains(&c) && !chars.peek().is_some_and(|(_, c)| is_word(*c)) {
             return Some(at + c.len_utf8());
         }
@@ -229,8 +226,8 @@ pub(super) fn quoted(rest: &str) -> Option<usize> {
     None
 }
 
-/// Bytes of `$name` or `@name` at the start of `rest`: a name in languages that mark them.
-pub(super) fn marked_name(rest: &str) -> Option<usize> {
+/// Returns the length of `$name` or `@name` at the start of `rest`.
+pub(super) fn sigil_name(rest: &str) -> Option<usize> {
     let name = rest.strip_prefix(['$', '@'])?;
     let word = name.bytes().take(NAME_BYTES_MAX);
     let length = word.take_while(|b| *b == b'_' || b.is_ascii_alphanumeric()).count();
@@ -242,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dashes_begin_a_comment_unless_they_are_signs() {
+    fn double_dash_is_a_comment_unless_negation() {
         for (text, expected) in [
             ("-- rare", Some(2)),
             ("--rare", Some(2)),
@@ -260,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_in_foreign_quotes_end_where_they_seem_to() {
+    fn foreign_quotes_delimit_strings() {
         for (text, expected) in [
             ("'crypt' && x", Some("'crypt'")),
             ("'it's fine', 'b'", Some("'it's fine'")),
@@ -271,15 +268,14 @@ mod tests {
         ] {
             assert_eq!(quoted(text).map(|length| &text[..length]), expected, "{text}");
         }
-        for (length, found) in [(WRONG_STRING_BYTES_MAX - 1, true), (WRONG_STRING_BYTES_MAX, false)]
-        {
+        for (length, found) in [(LOOKAHEAD_BYTES_MAX - 1, true), (LOOKAHEAD_BYTES_MAX, false)] {
             let text = format!("'{}'", "a".repeat(length));
             assert_eq!(quoted(&text).is_some(), found, "{length}");
         }
     }
 
     #[test]
-    fn a_string_without_its_closing_quote_ends_before_the_brace_of_its_line() {
+    fn unterminated_string_ends_before_closing_brace() {
         for (text, expected) in [
             ("emit \"x\" { message = \"Go! }", Some("\"Go!")),
             ("emit \"x\" { message = \"Go!}  ", Some("\"Go!")),
@@ -296,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_without_its_opening_quote_is_the_last_of_its_line() {
+    fn detects_missing_opening_quote() {
         for (text, expected) in [
             ("luck\" {\n", Some("luck\"")),
             ("Europe/Stockholm\"\nzone = \"a\"", Some("Europe/Stockholm\"")),
@@ -317,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_without_its_closing_quote_is_seen_by_what_follows() {
+    fn detects_missing_closing_quote() {
         for (text, expected) in [
             ("\"low, \"mid\"]", Some("\"low")),
             ("\"crypt }\n", Some("\"crypt")),

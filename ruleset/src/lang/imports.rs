@@ -13,9 +13,9 @@ use super::{Code, SUFFIX, Source, limits, literal, parser};
 
 pub(super) const IMPORT: Schema = schema("import", &[], &[], &[]);
 
-/// Names, relative to the rule set's folder, of the files that a source imports; each once, in order.
-/// What cannot name a file is left out: [`super::check`] reports it. Parses the source when it has
-/// the word in it.
+/// Returns the files that `source` imports, relative to the rule set's folder, in order and without
+/// duplicates. Invalid paths are skipped; [`super::check`] reports them. The source is parsed only if it
+/// contains `import`.
 pub fn imports(source: &Source) -> Vec<String> {
     let text = &source.text;
     if text.len() > limits::SOURCE_BYTES_MAX || !text.contains("import") {
@@ -28,8 +28,8 @@ pub fn imports(source: &Source) -> Vec<String> {
         let (Some(kind), Some(label)) = (tree.child(block, 0), tree.child(block, 1)) else {
             continue;
         };
-        let is = tree.kind(block) == NodeKind::Block && tree.kind(label) == NodeKind::Text;
-        if is && slice(tree.bytes(kind)) == "import" {
+        let is_block = tree.kind(block) == NodeKind::Block && tree.kind(label) == NodeKind::Text;
+        if is_block && slice(tree.bytes(kind)) == "import" {
             let path = literal::string(slice(tree.bytes(label)));
             names.extend(resolve(&source.name, &path).ok().filter(|name| !names.contains(name)));
         }
@@ -37,11 +37,11 @@ pub fn imports(source: &Source) -> Vec<String> {
     names
 }
 
-/// The file that `path`, written in the file `from`, means: both are relative to the rule set's
-/// folder. The folder above that is as far as it goes.
+/// Resolves `path`, imported by the file `from`. Both `from` and the result are relative to the rule set's
+/// folder. The result must stay inside that folder's parent.
 fn resolve(from: &str, path: &str) -> Result<String, &'static str> {
     if path.starts_with('/') || path.contains(['\\', ':']) {
-        return Err("it is not relative: a rule set is the same wherever its folder stands");
+        return Err("it is not relative: a rule set must not depend on its folder's location");
     }
     if !path.ends_with(SUFFIX) {
         return Err("it does not end in .rules.hcl");
@@ -59,17 +59,17 @@ fn resolve(from: &str, path: &str) -> Result<String, &'static str> {
         }
     }
     if parts.iter().filter(|part| **part == "..").count() > 1 {
-        return Err("it leaves the folder above the rule set's own");
+        return Err("it is outside the rule set's parent folder");
     }
     let name = parts.join("/");
     if super::is_file_name(&name) { Ok(name) } else { Err("it cannot name a source file") }
 }
 
-/// Checks that the import at `at` names a file that is there.
+/// Checks that the import at `at` names an existing file.
 pub(super) fn read(session: &mut Session<'_>, at: At) {
     let block = shape::read(session, at, &IMPORT);
     let Some(&label) = block.labels.first() else { return };
-    if session.is_flawed(label) {
+    if session.is_malformed(label) {
         return;
     }
     let path = session.string(label);
@@ -86,7 +86,7 @@ pub(super) fn read(session: &mut Session<'_>, at: At) {
             Code::ImportMissing,
             label,
             format!("there is no file {name}"),
-            "the path counts from the folder of the file that it is written in",
+            "the path is relative to the importing file",
             "correct the path; files below the rule set's own folder need no import",
         ),
         Ok(_) => {}
@@ -99,7 +99,7 @@ mod tests {
     use crate::lang::{Checked, check};
 
     #[test]
-    fn paths_count_from_the_file_that_they_are_written_in() {
+    fn paths_are_relative_to_the_importing_file() {
         for (from, path, expected) in [
             ("a.rules.hcl", "../shared/z.rules.hcl", Some("../shared/z.rules.hcl")),
             ("x/a.rules.hcl", "../../shared/z.rules.hcl", Some("../shared/z.rules.hcl")),
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn imported_declarations_are_part_of_the_rule_set() {
-        // Back and twice: once is enough.
+        // A circular, repeated import loads the file once.
         let shared = "import \"../shared/t.rules.hcl\" {}\ntrigger \"kill\" { fields = {} }\n";
         let checked = run(&[("a.rules.hcl", MAIN), ("../shared/t.rules.hcl", shared)]);
         assert_eq!(checked.diagnostics, []);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_out_of_bounds_is_an_error_at_the_import() {
+    fn missing_or_escaping_imports_are_errors() {
         let codes = |main: &str| -> Vec<String> {
             let checked = run(&[("a.rules.hcl", main)]);
             checked.diagnostics.iter().map(|found| found.code.to_string()).collect()

@@ -1,4 +1,4 @@
-//! Where every name is declared and used, recorded while the checker resolves it.
+//! The symbol index: declarations and uses of every name, recorded during name resolution.
 //!
 //! Tools never resolve a name again; they use the checker's resolution. A file with errors is
 //! indexed as far as it parses. An ordinary check records nothing.
@@ -10,7 +10,7 @@ use super::infer::Ty;
 use super::interval::Interval;
 use crate::ir::Type;
 
-/// Something that has a name, by its position among its kind in the scope.
+/// A named entity, identified by its index among the declarations of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Symbol {
     Enum(usize),
@@ -33,7 +33,7 @@ pub(super) enum Symbol {
 }
 
 impl Symbol {
-    /// The declaration number `index` of a kind of block; `None` for kinds that nothing refers to.
+    /// Returns the symbol of the `index`th block of `kind`; `None` for kinds that cannot be referenced.
     pub(super) fn block(kind: &str, index: usize) -> Option<Symbol> {
         Some(match kind {
             "enum" => Symbol::Enum(index),
@@ -50,28 +50,27 @@ impl Symbol {
     }
 }
 
-/// Declarations, uses and expressions of one run.
+/// Declarations, uses and expression types of one compilation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     declared: BTreeMap<Symbol, Span>,
-    /// A condition is checked once for each trigger that uses it, so one place may stand for the
-    /// fields of several.
+    /// A condition is checked once per trigger that uses it, so one span can refer to several fields.
     used: BTreeSet<(Span, Symbol)>,
     values: BTreeMap<Span, (Type, Interval)>,
 }
 
 impl Index {
-    /// Notes a declaration; `name` is where its name stands, quotes excluded.
+    /// Records a declaration. `name` is the span of its name, without quotes.
     pub(super) fn declare(&mut self, symbol: Symbol, name: Span) {
         self.declared.entry(symbol).or_insert(name);
     }
 
-    /// Notes a use.
+    /// Records a use.
     pub(super) fn refer(&mut self, symbol: Symbol, name: Span) {
         self.used.insert((name, symbol));
     }
 
-    /// Notes what an expression may be; uses of one condition are joined.
+    /// Records an expression's type and range. Ranges from several uses of a condition are merged.
     pub(super) fn value(&mut self, at: Span, ty: Ty, range: Interval) {
         if let Ty::Known(ty) = ty {
             let known = self.values.entry(at).or_insert((ty, range));
@@ -79,34 +78,33 @@ impl Index {
         }
     }
 
-    /// Where a symbol is declared.
     pub(super) fn declaration(&self, symbol: Symbol) -> Option<Span> {
         self.declared.get(&symbol).copied()
     }
 
-    /// All uses, in order of their places.
+    /// Returns all uses, sorted by span.
     pub(super) fn uses(&self) -> impl Iterator<Item = (Span, Symbol)> + '_ {
         self.used.iter().copied()
     }
 
-    /// What the name at a place stands for, with the place of the name. Both ends count: the
-    /// cursor stands between characters. Linear in the size of the index.
+    /// Returns the span and symbols of the name at `offset`. The span's end is inclusive, because a cursor is
+    /// between characters. Linear in the size of the index.
     pub(super) fn at(&self, file: u32, offset: u32) -> Option<(Span, Vec<Symbol>)> {
-        let here = |span: &Span| span.file == file && (span.start..=span.end).contains(&offset);
-        let used = self.used.iter().filter(|(span, _)| here(span)).copied();
+        let covers = |span: &Span| span.file == file && (span.start..=span.end).contains(&offset);
+        let used = self.used.iter().filter(|(span, _)| covers(span)).copied();
         let declared = self.declared.iter().map(|(symbol, span)| (*span, *symbol));
         let mut found: Vec<(Span, Symbol)> =
-            used.chain(declared.filter(|(span, _)| here(span))).collect();
-        // Of two names that touch, the one that begins here was meant.
-        let place = found.iter().map(|(span, _)| *span).max_by_key(|span| span.start)?;
-        found.retain(|(span, _)| *span == place);
-        Some((place, found.into_iter().map(|(_, symbol)| symbol).collect()))
+            used.chain(declared.filter(|(span, _)| covers(span))).collect();
+        // Between two adjacent names, prefer the second.
+        let nearest = found.iter().map(|(span, _)| *span).max_by_key(|span| span.start)?;
+        found.retain(|(span, _)| *span == nearest);
+        Some((nearest, found.into_iter().map(|(_, symbol)| symbol).collect()))
     }
 
     /// The smallest expression around an offset, with its type and range.
     pub(super) fn expression(&self, file: u32, offset: u32) -> Option<(Span, Type, Interval)> {
-        let here = |span: &Span| span.file == file && (span.start..=span.end).contains(&offset);
-        let found = self.values.iter().filter(|(span, _)| here(span));
+        let covers = |span: &Span| span.file == file && (span.start..=span.end).contains(&offset);
+        let found = self.values.iter().filter(|(span, _)| covers(span));
         let (span, (ty, range)) = found.min_by_key(|(span, _)| span.end - span.start)?;
         Some((*span, *ty, *range))
     }
@@ -117,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_two_names_that_touch_the_one_that_begins_here_is_meant() {
+    fn adjacent_names_resolve_to_the_second() {
         let span = |start, end| Span { file: 0, start, end };
         let mut index = Index::default();
         index.refer(Symbol::Param(0), span(0, 4));
@@ -130,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ranges_of_all_uses_count() {
+    fn ranges_of_all_uses_are_merged() {
         let span = Span { file: 0, start: 3, end: 9 };
         let mut index = Index::default();
         index.value(span, Ty::Error, Interval::point(9));

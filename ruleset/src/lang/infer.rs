@@ -1,4 +1,4 @@
-//! Expressions: names to indices, types, intervals, and the lowered form, in one walk.
+//! The expression checker: name resolution, type inference, interval analysis and lowering in one pass.
 //!
 //! A condition is walked again at each use, for the trigger of the rule that uses it. Within one
 //! rule every `chance` and `pick` in the text has one draw number, so a condition that is named
@@ -19,16 +19,16 @@ use super::truth::{Constant, Truth};
 use super::{Code, Diagnostic};
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, On, Type};
 
-/// Operations of named conditions that are looked through in one run for what settles them. More only
-/// leaves something unseen.
+/// Maximum number of operations searched for constant conditions per compilation. Beyond it, constant
+/// conditions go undetected.
 const SEARCH_SIZE_MAX: u32 = 1 << 22;
 
-/// What the checker knows of an expression's type.
+/// The inferred type of an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ty {
-    /// Wrong and reported; silences what depends on it.
+    /// An error was reported. Suppresses follow-on errors.
     Error,
-    /// A string literal whose meaning depends on what it meets.
+    /// A string literal whose type depends on its context.
     Text,
     Known(Type),
 }
@@ -40,34 +40,34 @@ pub(super) struct Val {
     pub(super) ty: Ty,
     pub(super) range: Interval,
     pub(super) ir: Expr,
-    /// Nodes of `ir`.
+    /// Number of nodes in `ir`.
     pub(super) size: u32,
-    /// Made of string literals: may take another type on a second look.
+    /// Whether the expression consists of string literals, and so can be inferred again as another type.
     pub(super) literal: bool,
 }
 
-/// What outlives one rule.
+/// Checker state that is shared across rules.
 #[derive(Default)]
 pub(super) struct Shared {
     pub(super) symbols: Vec<String>,
     symbol_index: BTreeMap<String, i64>,
-    /// Per condition that was used.
+    /// Constancy of each used condition, by index.
     pub(super) truths: BTreeMap<usize, Truth>,
-    /// Rules that fire always, or never.
+    /// Rules that always or never fire.
     pub(super) constants: Vec<Constant>,
-    /// What settles a condition, per trigger or timer.
+    /// Cache of the constant-condition analysis, by condition and trigger or timer.
     constant_conditions: BTreeMap<(usize, Option<On>), Option<ConstantCondition>>,
-    /// Operations looked through for that.
+    /// Number of operations searched for constant conditions.
     searched: u32,
-    /// Expressions visited in the whole run.
+    /// Number of expression nodes visited in this compilation.
     nodes: u32,
 }
 
 impl Shared {
-    /// Counts one visit; false when the run has made all that it may.
+    /// Counts one visit. Returns false if the visit budget is exhausted.
     pub(super) fn visit(&mut self) -> bool {
         self.nodes = self.nodes.saturating_add(1);
-        !self.is_spent()
+        !self.is_exhausted()
     }
 
     /// Counts work that equals `nodes` visits.
@@ -75,33 +75,31 @@ impl Shared {
         self.nodes = self.nodes.saturating_add(nodes);
     }
 
-    /// Visits so far.
     pub(super) fn visits(&self) -> u32 {
         self.nodes
     }
 
-    /// Does in another way what was done since there were `before` visits: the more expensive of the
-    /// two counts.
-    pub(super) fn again(&mut self, before: u32, work: impl FnOnce(&mut Shared)) {
+    /// Runs `work` as an alternative to the work done since the visit count was `before`, and charges only
+    /// the more expensive of the two.
+    pub(super) fn charge_max(&mut self, before: u32, work: impl FnOnce(&mut Shared)) {
         let once = std::mem::replace(&mut self.nodes, before);
         work(self);
         self.nodes = self.nodes.max(once);
     }
 
-    /// Counts what was read since there were `before` visits, at a quarter of a visit each, where that is
-    /// more than the visits. It leaves room for one: whoever makes it is told that there is no more.
-    pub(super) fn read(&mut self, before: u32, parts: usize) {
-        let parts = u32::try_from(parts / 4).unwrap_or(u32::MAX);
-        self.nodes = self.nodes.max(before.saturating_add(parts).min(RULESET_NODE_COUNT_MAX));
+    /// Charges a quarter of a visit per scanned node, if that exceeds the visits since `before`. Never
+    /// exhausts the budget, so that the next visit reports the error.
+    pub(super) fn charge_scan(&mut self, before: u32, scanned: usize) {
+        let scanned = u32::try_from(scanned / 4).unwrap_or(u32::MAX);
+        self.nodes = self.nodes.max(before.saturating_add(scanned).min(RULESET_NODE_COUNT_MAX));
     }
 
-    /// Whether the run has made all visits that it may.
-    pub(super) fn is_spent(&self) -> bool {
+    /// Whether the visit budget is exhausted.
+    pub(super) fn is_exhausted(&self) -> bool {
         self.nodes > RULESET_NODE_COUNT_MAX
     }
 
-    /// What settles a condition; looked for once under each key, and no longer when conditions that
-    /// name each other have made it too much.
+    /// Runs the constant-condition analysis, cached by `key`. Skips it beyond [`SEARCH_SIZE_MAX`].
     pub(super) fn constant_condition(
         &mut self,
         scope: &Scope,
@@ -122,14 +120,14 @@ impl Shared {
     }
 }
 
-/// What is learned from an expression, of it and of the conditions that it names.
+/// Selects the constancy results that the checker records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keep {
-    /// It is evaluated so.
+    /// An actual use: records the expression and the conditions that it references.
     All,
-    /// It is judged by itself: of the conditions that it names nothing, since no rule uses them so.
+    /// A standalone check: records only the expression, because no rule uses its conditions this way.
     Own,
-    /// It is looked at for mistakes alone.
+    /// Only reports errors.
     Nothing,
 }
 
@@ -138,19 +136,19 @@ pub(super) struct Checker<'c, 'a> {
     pub(super) session: &'c mut Session<'a>,
     pub(super) scope: &'c Scope,
     pub(super) shared: &'c mut Shared,
-    /// What is evaluated; `None` for what no rule uses and no trigger fits.
+    /// The trigger or timer; `None` for an unused declaration that matches no trigger.
     pub(super) on: Option<On>,
     pub(super) keep: Keep,
     /// Hash of the rule's name; `None` where draws are not allowed.
     pub(super) rule_hash: Option<u64>,
     /// Hash of the name of the declaration that is being read.
     pub(super) salt: u64,
-    /// Where each condition, or the table, is named; outermost first.
+    /// The references through which the current condition or table was reached, outermost first.
     pub(super) uses: Vec<At>,
-    /// Conditions named so far that were the same for every input here.
-    pub(super) leans: BTreeSet<usize>,
-    /// Whether a `lookup` was seen. Cells are compiled as constants but may be edited, so from then on no
-    /// condition is judged constant by the form of its expression.
+    /// The referenced conditions that are constant in this use.
+    pub(super) constant_deps: BTreeSet<usize>,
+    /// Whether a `lookup` was seen. Cells are compiled as constants but may be edited, so this disables the
+    /// structural detection of constant conditions.
     pub(super) reads_data: bool,
     draws: BTreeMap<At, u32>,
     depth: u32,
@@ -158,9 +156,8 @@ pub(super) struct Checker<'c, 'a> {
     exhausted: bool,
 }
 
-/// What is too much in one rule.
-fn operations() -> String {
-    format!("more than {RULE_NODE_COUNT_MAX} operations once conditions are put in their places")
+fn rule_size_message() -> String {
+    format!("more than {RULE_NODE_COUNT_MAX} operations after inlining conditions")
 }
 
 impl<'c, 'a> Checker<'c, 'a> {
@@ -181,7 +178,7 @@ impl<'c, 'a> Checker<'c, 'a> {
             rule_hash,
             salt,
             uses: Vec::new(),
-            leans: BTreeSet::new(),
+            constant_deps: BTreeSet::new(),
             reads_data: false,
             draws: BTreeMap::new(),
             depth: 0,
@@ -190,7 +187,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// Draw numbers given out so far.
+    /// Returns the number of draws allocated so far.
     pub(super) fn draw_count(&self) -> u32 {
         self.draws.len() as u32
     }
@@ -200,7 +197,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         *self.draws.entry(at).or_insert(next)
     }
 
-    /// Reports an error, and beside it the use that it comes up in.
+    /// Reports an error, with a label at the outermost use site.
     pub(super) fn error(
         &mut self,
         code: Code,
@@ -217,33 +214,40 @@ impl<'c, 'a> Checker<'c, 'a> {
         self.session.report(diagnostic);
     }
 
-    pub(super) fn broken(&self, at: At) -> Val {
+    pub(super) fn error_val(&self, at: At) -> Val {
         let range = Interval::point(0);
         Val { at, ty: Ty::Error, range, ir: Expr::Const(0), size: 1, literal: false }
     }
 
-    /// A value of a known type; a single possible value becomes a constant.
-    pub(super) fn known(&mut self, at: At, ty: Type, range: Interval, ir: Expr, size: u32) -> Val {
+    /// Builds a typed value, folded to a constant if its range is a single point.
+    pub(super) fn typed_val(
+        &mut self,
+        at: At,
+        ty: Type,
+        range: Interval,
+        ir: Expr,
+        size: u32,
+    ) -> Val {
         let (ir, size) = match range.single() {
             Some(value) => (Expr::Const(value), 1),
             None => (ir, size),
         };
         if size > RULE_NODE_COUNT_MAX {
-            self.too_costly(at, operations());
-            return self.broken(at);
+            self.too_costly(at, rule_size_message());
+            return self.error_val(at);
         }
         Val { at, ty: Ty::Known(ty), range, ir, size, literal: false }
     }
 
-    /// Reports the limit that was hit, once.
-    fn too_costly(&mut self, at: At, over: String) {
+    /// Reports an exceeded cost limit, at most once per checker.
+    fn too_costly(&mut self, at: At, message: String) {
         if !self.exhausted {
             self.exhausted = true;
             self.error(
                 Code::TooCostly,
                 at,
-                over,
-                "what rules cost in the worst case is bounded before they run",
+                message,
+                "the worst-case cost of rules is limited at compile time",
                 "split the rule, or let conditions share fewer parts",
             );
         }
@@ -257,30 +261,30 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// Checks the expression at `at`; `hint` is what a string literal in it stands for.
+    /// Checks the expression at `at`. `hint` is the expected type of its string literals.
     pub(super) fn infer(&mut self, at: At, hint: Option<Type>) -> Val {
         self.nodes += 1;
         let within = self.shared.visit();
         if self.exhausted {
-            return self.broken(at);
+            return self.error_val(at);
         }
-        let over = if self.nodes > RULE_NODE_COUNT_MAX {
-            Some(operations())
+        let message = if self.nodes > RULE_NODE_COUNT_MAX {
+            Some(rule_size_message())
         } else if !within {
             Some(format!(
-                "more than {RULESET_NODE_COUNT_MAX} operations in all rules together, once conditions are put in their places"
+                "more than {RULESET_NODE_COUNT_MAX} operations in all rules together, after inlining conditions"
             ))
         } else if self.depth >= EXPANDED_HEIGHT_MAX {
             Some(format!(
-                "operations inside one another more than {EXPANDED_HEIGHT_MAX} deep, once conditions are put in their places"
+                "operations nested more than {EXPANDED_HEIGHT_MAX} deep, after inlining conditions"
             ))
         } else {
             None
         };
-        if let Some(over) = over {
+        if let Some(message) = message {
             let at = self.uses.first().copied().unwrap_or(at);
-            self.too_costly(at, over);
-            return self.broken(at);
+            self.too_costly(at, message);
+            return self.error_val(at);
         }
         self.depth += 1;
         if let Some(recorder) = &mut self.session.recorder {
@@ -307,9 +311,9 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// Keeps an expression with its place, for explanations.
+    /// Records an expression and its span in the trace.
     fn record(&mut self, at: At, value: &Val) {
-        let keeps = self.session.recorder.as_ref().is_some_and(trace::Recorder::keeps);
+        let keeps = self.session.recorder.as_ref().is_some_and(trace::Recorder::has_capacity);
         let (span, shape) = (self.session.span(at), trace::shape(self.session, at));
         let part = match value.ty {
             Ty::Known(ty) if keeps => {
@@ -330,22 +334,22 @@ impl<'c, 'a> Checker<'c, 'a> {
             NodeKind::Number => match literal::number(self.session.text(at)) {
                 Some(Number::Int(value)) => self.constant(at, Type::Int, value),
                 Some(Number::Decimal(value)) => self.constant(at, Type::Decimal, value),
-                None => self.broken(at),
+                None => self.error_val(at),
             },
             NodeKind::Text => self.text(at, hint),
             NodeKind::Path => self.path(at),
             NodeKind::Call => self.call(at, hint),
             NodeKind::Unary(op) => self.unary(at, op),
             NodeKind::Binary(op) => self.binary(at, op),
-            NodeKind::Choice => self.choice(at, hint),
-            NodeKind::Damaged => self.broken(at),
+            NodeKind::Choice => self.conditional(at, hint),
+            NodeKind::Damaged => self.error_val(at),
             _ => {
-                let shown = shorten(self.session.text(at));
+                let snippet = shorten(self.session.text(at));
                 self.error(
                     Code::WrongShape,
                     at,
-                    format!("`{shown}` is not a single value"),
-                    "expressions compute one value; lists and braces stand in declarations alone",
+                    format!("`{snippet}` is not a single value"),
+                    "expressions compute one value; lists and objects are only allowed in declarations",
                     match self.session.kind(at) {
                         NodeKind::Object => {
                             "write each of its values as `name = value`, directly in the block"
@@ -355,18 +359,18 @@ impl<'c, 'a> Checker<'c, 'a> {
                         }
                     },
                 );
-                self.broken(at)
+                self.error_val(at)
             }
         }
     }
 
     fn constant(&mut self, at: At, ty: Type, value: i64) -> Val {
-        self.known(at, ty, Interval::point(value), Expr::Const(value), 1)
+        self.typed_val(at, ty, Interval::point(value), Expr::Const(value), 1)
     }
 
     fn text(&mut self, at: At, hint: Option<Type>) -> Val {
-        if self.session.is_flawed(at) {
-            return self.broken(at);
+        if self.session.is_malformed(at) {
+            return self.error_val(at);
         }
         let text = self.session.string(at);
         let (ty, value) = match hint {
@@ -380,12 +384,12 @@ impl<'c, 'a> Checker<'c, 'a> {
             ),
             Some(Type::Symbol) => (Type::Symbol, self.symbol(at, &text)),
             Some(Type::Bool | Type::Int | Type::Decimal) | None => {
-                return Val { ty: Ty::Text, literal: true, ..self.broken(at) };
+                return Val { ty: Ty::Text, literal: true, ..self.error_val(at) };
             }
         };
         match value {
             Some(value) => Val { literal: true, ..self.constant(at, ty, value) },
-            None => self.broken(at),
+            None => self.error_val(at),
         }
     }
 
@@ -408,7 +412,7 @@ impl<'c, 'a> Checker<'c, 'a> {
                 Code::TooMany,
                 at,
                 format!("one symbol more than the limit of {SYMBOL_COUNT_MAX}"),
-                "what a rule set makes every machine hold is bounded",
+                "a rule set's memory use on each host is limited",
                 "use fewer different strings",
             );
             return None;
@@ -420,29 +424,29 @@ impl<'c, 'a> Checker<'c, 'a> {
     }
 
     fn unary(&mut self, at: At, op: UnaryOp) -> Val {
-        let Some(operand) = self.session.child(at, 0) else { return self.broken(at) };
-        let duration = op == UnaryOp::Negate && !self.are_numbers(operand);
+        let Some(operand) = self.session.child(at, 0) else { return self.error_val(at) };
+        let duration = op == UnaryOp::Negate && !self.is_quoted_number(operand);
         let hint = duration.then_some(Type::Duration);
         let value = self.infer(operand, hint);
         let range = value.range;
         match (op, value.ty) {
-            (_, Ty::Error) => self.broken(at),
+            (_, Ty::Error) => self.error_val(at),
             (UnaryOp::Not, Ty::Known(Type::Bool)) => {
                 let range = Interval::new(1 - range.max, 1 - range.min);
-                self.known(at, Type::Bool, range, Expr::Not(Box::new(value.ir)), value.size + 1)
+                self.typed_val(at, Type::Bool, range, Expr::Not(Box::new(value.ir)), value.size + 1)
             }
             (UnaryOp::Negate, Ty::Known(ty @ (Type::Int | Type::Decimal | Type::Duration))) => {
                 let ir = Expr::Neg(Box::new(value.ir));
-                self.known(at, ty, range.negated(), ir, value.size + 1)
+                self.typed_val(at, ty, range.negated(), ir, value.size + 1)
             }
             _ => {
-                let (symbol, wants) = match op {
-                    UnaryOp::Not => ("!", "yes-or-no values"),
+                let (symbol, expected) = match op {
+                    UnaryOp::Not => ("!", "bools"),
                     UnaryOp::Negate => ("-", "numbers and durations"),
                 };
                 let found = self.type_text(&value);
                 let help = match (op, value.ty) {
-                    _ if self.are_numbers(operand) => "write the number without quotes",
+                    _ if self.is_quoted_number(operand) => "write the number without quotes",
                     (UnaryOp::Not, Ty::Known(_)) => {
                         "compare the value with something, and put that in brackets: `!(a > b)`"
                     }
@@ -452,30 +456,30 @@ impl<'c, 'a> Checker<'c, 'a> {
                     Code::OperandType,
                     operand,
                     format!("`{symbol}` before {found}"),
-                    format!("`{symbol}` works on {wants}"),
+                    format!("`{symbol}` works on {expected}"),
                     help,
                 );
-                self.broken(at)
+                self.error_val(at)
             }
         }
     }
 
-    /// Two expressions that meet: text in one takes the type of the other.
-    pub(super) fn pair(&mut self, left: At, right: At, hint: Option<Type>) -> (Val, Val) {
+    /// Infers two operands. A string literal on one side takes the type of the other side.
+    pub(super) fn infer_pair(&mut self, left: At, right: At, hint: Option<Type>) -> (Val, Val) {
         let (left_text, right_text) = (self.is_only_text(left), self.is_only_text(right));
-        // A text beside a value is of the value's type, whatever stands around both.
-        let beside = |value: &Val| match value.ty {
+        // The other operand's type takes precedence over the outer hint.
+        let hint_from = |value: &Val| match value.ty {
             Ty::Known(ty) => Some(ty),
             Ty::Error | Ty::Text => hint,
         };
         let (mut a, mut b);
         if left_text && !right_text {
             b = self.infer(right, hint);
-            a = self.infer(left, beside(&b));
+            a = self.infer(left, hint_from(&b));
         } else {
             a = self.infer(left, hint);
             let same = hint.filter(|_| left_text == right_text);
-            b = self.infer(right, same.or_else(|| beside(&a)));
+            b = self.infer(right, same.or_else(|| hint_from(&a)));
         }
         if a.ty != b.ty {
             match (a.literal, b.ty, b.literal, a.ty) {
@@ -487,8 +491,8 @@ impl<'c, 'a> Checker<'c, 'a> {
         (a, b)
     }
 
-    /// Whether an expression is made of string literals alone, so that its type is that of what it
-    /// meets. Recursion is bounded by the height of expressions.
+    /// Whether an expression yields only string literals, so that its type comes from its context. Recursion
+    /// is bounded by the expression's height.
     pub(super) fn is_only_text(&self, at: At) -> bool {
         let children = || self.session.children(at).into_iter();
         match self.session.kind(at) {
@@ -503,15 +507,15 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// A whole number as a decimal, exactly.
+    /// Converts an int to a decimal, exactly.
     pub(super) fn widen(&mut self, value: Val) -> Val {
         let at = value.at;
         let one = Val { size: 1, ..self.constant(at, Type::Int, DECIMAL_ONE) };
         self.operate(at, BinaryOp::Mul, Type::Decimal, value, one)
     }
 
-    /// Makes both sides decimals when one is.
-    pub(super) fn level(&mut self, a: Val, b: Val) -> (Val, Val) {
+    /// Widens an int operand if the other operand is a decimal.
+    pub(super) fn promote(&mut self, a: Val, b: Val) -> (Val, Val) {
         match (a.ty, b.ty) {
             (Ty::Known(Type::Int), Ty::Known(Type::Decimal)) => (self.widen(a), b),
             (Ty::Known(Type::Decimal), Ty::Known(Type::Int)) => {
@@ -522,7 +526,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// The value itself if it is a yes or no; reported when not.
+    /// Returns `value` if it is a bool, and reports an error otherwise.
     pub(super) fn expect_bool(&mut self, value: Val) -> Val {
         match value.ty {
             Ty::Known(Type::Bool) | Ty::Error => value,
@@ -532,12 +536,12 @@ impl<'c, 'a> Checker<'c, 'a> {
                 let mut diagnostic = Diagnostic::error(
                     Code::ExpectedBool,
                     span,
-                    format!("{found} where a yes or no belongs"),
+                    format!("expected a bool, found {found}"),
                 )
                 .cause("conditions are true or false; nothing else counts as either")
                 .help(match value.ty {
                     Ty::Text => {
-                        "say what is compared with it, as in `x == \"a\"` or `one_of(x, \"a\", \"b\")`; a condition has no quotes"
+                        "compare it with a value, as in `x == \"a\"` or `one_of(x, \"a\", \"b\")`; a condition has no quotes"
                     }
                     _ => "compare the value with something, for example `x > 0`",
                 });
@@ -548,30 +552,31 @@ impl<'c, 'a> Checker<'c, 'a> {
                     diagnostic = diagnostic.label(self.session.span(*first), "it is used here");
                 }
                 self.session.report(diagnostic);
-                self.broken(value.at)
+                self.error_val(value.at)
             }
         }
     }
 
-    /// The condition at `at`, which is judged as a whole: of what it joins, none is a clause more.
-    pub(super) fn judged(&mut self, at: At) -> Val {
+    /// Checks a complete `when` expression. Its root is not recorded as a clause, because constant conditions
+    /// are reported separately.
+    pub(super) fn check_when(&mut self, at: At) -> Val {
         let value = self.infer(at, None);
         let value = self.expect_bool(value);
         self.session.clauses.remove(&at);
         value
     }
 
-    fn choice(&mut self, at: At, hint: Option<Type>) -> Val {
+    fn conditional(&mut self, at: At, hint: Option<Type>) -> Val {
         let parts = self.session.children(at);
-        let [condition, then, otherwise] = parts[..] else { return self.broken(at) };
+        let [condition, then, otherwise] = parts[..] else { return self.error_val(at) };
         let condition = self.infer(condition, None);
         let condition = self.expect_bool(condition);
-        let (a, b) = self.pair(then, otherwise, hint);
-        let (a, b) = self.level(a, b);
+        let (a, b) = self.infer_pair(then, otherwise, hint);
+        let (a, b) = self.promote(a, b);
         let literal = a.literal && b.literal;
         match (condition.ty, a.ty, b.ty) {
-            (_, Ty::Error, _) | (_, _, Ty::Error) | (Ty::Error, ..) => self.broken(at),
-            (_, Ty::Text, Ty::Text) => Val { ty: Ty::Text, literal: true, ..self.broken(at) },
+            (_, Ty::Error, _) | (_, _, Ty::Error) | (Ty::Error, ..) => self.error_val(at),
+            (_, Ty::Text, Ty::Text) => Val { ty: Ty::Text, literal: true, ..self.error_val(at) },
             (_, Ty::Known(ty), other) if other == Ty::Known(ty) => {
                 let value = match condition.range.single() {
                     Some(1) => Val { at, ..a },
@@ -580,7 +585,7 @@ impl<'c, 'a> Checker<'c, 'a> {
                         let size = condition.size.saturating_add(a.size).saturating_add(b.size);
                         let ir =
                             Expr::Select(Box::new(condition.ir), Box::new(a.ir), Box::new(b.ir));
-                        self.known(at, ty, a.range.hull(b.range), ir, size.saturating_add(1))
+                        self.typed_val(at, ty, a.range.hull(b.range), ir, size.saturating_add(1))
                     }
                 };
                 Val { literal, ..value }

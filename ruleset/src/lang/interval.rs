@@ -1,7 +1,7 @@
 //! Intervals: the smallest and largest value that an expression can take.
 //!
-//! Bounds are exact integers in the representation of the type, computed in 128 bits from operands
-//! of 64, so nothing in here overflows. The analysis ignores paths: both arms of a choice count.
+//! Bounds are exact integers in the type's raw representation. They are computed in 128 bits from 64-bit
+//! operands, so they cannot overflow. The analysis is path-insensitive: both branches of `?:` count.
 
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr};
 
@@ -12,10 +12,10 @@ pub(super) struct Interval {
     pub(super) max: i64,
 }
 
-/// What an operation may do to some input.
+/// A way in which an operation can fail for some input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hazard {
-    /// It may leave the 64 bits, before or after rescaling; the bounds it would need.
+    /// The result can exceed 64 bits, before or after rescaling. Holds the exact bounds.
     Overflow(i128, i128),
     /// The divisor may be zero.
     Zero,
@@ -32,7 +32,7 @@ impl Interval {
         Interval { min, max: max.max(min) }
     }
 
-    /// The value, when there is only one.
+    /// Returns the value of a single-point interval.
     pub(super) fn single(self) -> Option<i64> {
         (self.min == self.max).then_some(self.min)
     }
@@ -48,8 +48,8 @@ impl Interval {
     pub(super) fn abs(self) -> Interval {
         // `fit` keeps `i64::MIN` out of every interval.
         let (a, b) = (self.min.saturating_abs(), self.max.saturating_abs());
-        let least = if self.min <= 0 && self.max >= 0 { 0 } else { a.min(b) };
-        Interval { min: least, max: a.max(b) }
+        let low = if self.min <= 0 && self.max >= 0 { 0 } else { a.min(b) };
+        Interval { min: low, max: a.max(b) }
     }
 
     pub(super) fn negated(self) -> Interval {
@@ -57,19 +57,19 @@ impl Interval {
     }
 }
 
-/// Bounds as an interval. `i64::MIN` counts as overflow: negating it, or dividing it by -1, would.
+/// Narrows bounds to 64 bits. `i64::MIN` counts as overflow, because negating it would overflow.
 fn fit(min: i128, max: i128) -> Result<Interval, Hazard> {
     match (i64::try_from(min), i64::try_from(max)) {
-        (Ok(least), Ok(most)) if least > i64::MIN => Ok(Interval { min: least, max: most }),
+        (Ok(low), Ok(high)) if low > i64::MIN => Ok(Interval { min: low, max: high }),
         _ => Err(Hazard::Overflow(min, max)),
     }
 }
 
-fn corners(left: Interval, right: Interval, of: impl Fn(i128, i128) -> i128) -> (i128, i128) {
+fn corners(left: Interval, right: Interval, op: impl Fn(i128, i128) -> i128) -> (i128, i128) {
     let mut bounds: Option<(i128, i128)> = None;
     for a in [left.min, left.max] {
         for b in [right.min, right.max] {
-            let value = of(a.into(), b.into());
+            let value = op(a.into(), b.into());
             let (min, max) = bounds.unwrap_or((value, value));
             bounds = Some((min.min(value), max.max(value)));
         }
@@ -77,7 +77,7 @@ fn corners(left: Interval, right: Interval, of: impl Fn(i128, i128) -> i128) -> 
     bounds.unwrap_or((0, 0))
 }
 
-/// What `left op right` can be.
+/// Returns the range of `left op right`.
 pub(super) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<Interval, Hazard> {
     let one = i128::from(DECIMAL_ONE);
     let compare = |always: bool, never: bool| match (always, never) {
@@ -105,7 +105,7 @@ pub(super) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<In
             corners(a, b, |a, b| a * scale / b)
         }
         BinaryOp::Rem => {
-            // Planted: forgets the divisors that end at zero.
+            // Seeded defect: misses divisors whose maximum is zero.
             let reaches = if cfg!(cairn_planted = "compiler") { b.max > 0 } else { b.max >= 0 };
             if b.min <= 0 && reaches {
                 return Err(Hazard::Zero);
@@ -114,18 +114,18 @@ pub(super) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<In
                 let rest = i128::from(a) % i128::from(b);
                 return fit(rest, rest);
             }
-            let most = i128::from(b.abs().max) - 1;
-            let min = if a.min >= 0 { 0 } else { (-most).max(a.min.into()) };
-            let max = if a.max <= 0 { 0 } else { most.min(a.max.into()) };
+            let high = i128::from(b.abs().max) - 1;
+            let min = if a.min >= 0 { 0 } else { (-high).max(a.min.into()) };
+            let max = if a.max <= 0 { 0 } else { high.min(a.max.into()) };
             (min, max)
         }
         BinaryOp::Eq | BinaryOp::Ne => {
-            let apart = a.max < b.min || b.max < a.min;
+            let disjoint = a.max < b.min || b.max < a.min;
             let same = a.single().is_some() && a.single() == b.single();
             return Ok(if op == BinaryOp::Eq {
-                compare(same, apart)
+                compare(same, disjoint)
             } else {
-                compare(apart, same)
+                compare(disjoint, same)
             });
         }
         BinaryOp::Lt => return Ok(compare(a.max < b.min, a.min >= b.max)),
@@ -140,9 +140,9 @@ pub(super) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<In
     fit(bounds.0, bounds.1)
 }
 
-/// What a comparison says of one and the same value on both sides, whatever the value is. Draws
-/// are told apart by their numbers. Linear in the smaller expression.
-pub(super) fn with_itself(op: BinaryOp, left: &Expr, right: &Expr) -> Option<Interval> {
+/// Folds a comparison of two identical expressions. Distinct draws have distinct numbers, so they never
+/// match. Linear in the smaller expression.
+pub(super) fn self_comparison(op: BinaryOp, left: &Expr, right: &Expr) -> Option<Interval> {
     let holds = match op {
         BinaryOp::Eq | BinaryOp::Le | BinaryOp::Ge => 1,
         BinaryOp::Ne | BinaryOp::Lt | BinaryOp::Gt => 0,
@@ -151,7 +151,7 @@ pub(super) fn with_itself(op: BinaryOp, left: &Expr, right: &Expr) -> Option<Int
     (left == right).then(|| Interval::point(holds))
 }
 
-/// One operation on values; `None` where the interval analysis would have refused it.
+/// Evaluates one operation. Returns `None` on overflow or division by zero.
 pub(super) fn apply(op: BinaryOp, a: i128, b: i128) -> Option<i128> {
     let one = i128::from(DECIMAL_ONE);
     Some(match op {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     proptest! {
-        /// What the interval promises holds for every value inside the operands' intervals.
+        /// The result interval contains the result for all values in the operands' intervals.
         #[test]
         fn intervals_are_sound(
             op in proptest::sample::select(&BinaryOp::ALL[..]),
@@ -215,15 +215,15 @@ mod tests {
 
     #[test]
     fn hazards_are_found() {
-        let whole = Interval::new(i64::MIN + 1, i64::MAX);
+        let full = Interval::new(i64::MIN + 1, i64::MAX);
         let small = Interval::new(-2, 3);
-        assert!(matches!(binary(BinaryOp::Add, whole, small), Err(Hazard::Overflow(..))));
+        assert!(matches!(binary(BinaryOp::Add, full, small), Err(Hazard::Overflow(..))));
         assert_eq!(binary(BinaryOp::Div, small, small), Err(Hazard::Zero));
         assert_eq!(binary(BinaryOp::Rem, small, Interval::point(0)), Err(Hazard::Zero));
         let big = Interval::point(4_000_000_000_000);
         assert!(matches!(binary(BinaryOp::MulDecimal, big, big), Err(Hazard::Overflow(..))));
         assert!(matches!(
-            binary(BinaryOp::DivDecimal, whole, Interval::point(5)),
+            binary(BinaryOp::DivDecimal, full, Interval::point(5)),
             Err(Hazard::Overflow(..))
         ));
     }

@@ -1,18 +1,16 @@
-//! Characters to tokens, one at a time: nothing is stored, so a token costs no memory.
+//! A streaming lexer. Tokens are produced on demand and not stored.
 //!
-//! A malformed token is still emitted, with its flaw attached, so that the parser continues where
-//! the author intended. Names are lexed as HCL does, dashes included, because `a-1` would otherwise
-//! mean one thing here and another in every HCL tool.
+//! A malformed token is still emitted, with its error attached, so that the parser can continue. As in HCL,
+//! names may contain dashes; otherwise `a-1` would mean something different to other HCL tools.
 
 use super::Code;
 use super::foreign;
 use super::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::scope::is_hidden;
 
-/// What may stand before the first character of a file, and means nothing there.
+/// Ignored at the start of a file.
 pub(super) const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// What a token is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TokenKind {
     Name,
@@ -20,9 +18,9 @@ pub(super) enum TokenKind {
     Text,
     Newline,
     End,
-    /// Nothing that the parser may use; its flaw says why.
+    /// Invalid input, which the parser reports and skips.
     Bad,
-    /// Handed out on request only, see [`Lexer::with_comments`].
+    /// Emitted only by [`Lexer::with_comments`].
     Comment,
     Assign,
     Equal,
@@ -53,51 +51,51 @@ pub(super) enum TokenKind {
 }
 
 impl TokenKind {
-    /// Whether nothing is missing where a line ends behind such a token.
+    /// Whether a value can end with this token.
     pub(super) fn ends_value(self) -> bool {
         use TokenKind::*;
         matches!(self, Name | Number | Text | Newline | ParenClose | BracketClose | BraceClose)
     }
 }
 
-/// What is wrong with a token, and where in the text.
+/// A lexical error and its byte range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Flaw {
+pub(super) struct LexError {
     pub(super) code: Code,
     pub(super) start: u32,
     pub(super) end: u32,
 }
 
-/// A token: kind, bytes, and its first flaw.
+/// A token with its byte range and its first error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Token {
     pub(super) kind: TokenKind,
     pub(super) start: u32,
     pub(super) end: u32,
-    pub(super) flaw: Option<Flaw>,
+    pub(super) error: Option<LexError>,
 }
 
-/// A position in a text of at most [`super::limits::SOURCE_BYTES_MAX`] bytes, so offsets fit in
-/// 32 bits. A clone looks ahead.
+/// A cursor into a text of at most [`super::limits::SOURCE_BYTES_MAX`] bytes, so offsets fit in 32 bits. Copy
+/// it to look ahead.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lexer<'a> {
     text: &'a str,
     at: usize,
-    /// Bytes that may still be searched in vain for the end of a heredoc. Each search goes to the
-    /// end of the text, and where tokens are passed over nothing else bounds how many there are.
+    /// Remaining byte budget for failed searches for a heredoc's terminator. Each one scans to the end of the
+    /// text, and nothing else bounds their number while the parser skips tokens.
     heredoc_bytes: usize,
-    /// Comments come out as tokens instead of being passed over.
+    /// Whether comments are emitted instead of skipped.
     comments: bool,
 }
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(text: &'a str) -> Lexer<'a> {
-        // Editors of one family begin a file with a byte order mark; HCL tools pass over it.
+        // Some Windows editors write a byte order mark, and HCL tools skip it.
         let at = if text.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len_utf8() } else { 0 };
         Lexer { text, at, heredoc_bytes: 2 * text.len(), comments: false }
     }
 
-    /// For those who care about comments: each comes out as a [`TokenKind::Comment`].
+    /// Creates a lexer that emits [`TokenKind::Comment`] tokens.
     pub(super) fn with_comments(text: &'a str) -> Lexer<'a> {
         Lexer { comments: true, ..Lexer::new(text) }
     }
@@ -115,7 +113,7 @@ impl<'a> Lexer<'a> {
         self.at += rest.find(|c| !keep(c)).unwrap_or(rest.len());
     }
 
-    /// The next token. Amortised linear in the text; after the end it is [`TokenKind::End`] forever.
+    /// Returns the next token, or [`TokenKind::End`] forever at the end. Total time is linear in the text.
     pub(super) fn next(&mut self) -> Token {
         loop {
             self.take_while(|c| c == ' ' || c == '\t');
@@ -123,8 +121,8 @@ impl<'a> Lexer<'a> {
             if rest.starts_with('#') || rest.starts_with("//") {
                 let start = self.at;
                 self.at += rest.find('\n').unwrap_or(rest.len());
-                if let Some(flaw) = hidden(self.text, start, self.at) {
-                    return self.token(TokenKind::Bad, start, Some(flaw));
+                if let Some(error) = find_hidden(self.text, start, self.at) {
+                    return self.token(TokenKind::Bad, start, Some(error));
                 }
                 if self.comments {
                     return self.token(TokenKind::Comment, start, None);
@@ -138,13 +136,13 @@ impl<'a> Lexer<'a> {
                         Some(length) => self.at += length + 4,
                         None => {
                             self.at = self.text.len();
-                            let flaw = flaw(Code::UnterminatedComment, start, start + 2);
-                            return self.token(TokenKind::Bad, start, Some(flaw));
+                            let error = lex_error(Code::UnterminatedComment, start, start + 2);
+                            return self.token(TokenKind::Bad, start, Some(error));
                         }
                     },
                 }
-                if let Some(flaw) = hidden(self.text, start, self.at) {
-                    return self.token(TokenKind::Bad, start, Some(flaw));
+                if let Some(error) = find_hidden(self.text, start, self.at) {
+                    return self.token(TokenKind::Bad, start, Some(error));
                 }
                 if self.comments {
                     return self.token(TokenKind::Comment, start, None);
@@ -153,16 +151,16 @@ impl<'a> Lexer<'a> {
                 let start = self.at;
                 let end = start + rest.find('\n').unwrap_or(rest.len());
                 self.at = foreign::before_brace(self.text, start, end).unwrap_or(end);
-                let flaw = flaw(Code::UnknownCharacter, start, start + length);
-                return self.token(TokenKind::Bad, start, Some(flaw));
+                let error = lex_error(Code::UnknownCharacter, start, start + length);
+                return self.token(TokenKind::Bad, start, Some(error));
             } else {
                 return self.significant();
             }
         }
     }
 
-    fn token(&self, kind: TokenKind, start: usize, flaw: Option<Flaw>) -> Token {
-        Token { kind, start: start as u32, end: self.at as u32, flaw }
+    fn token(&self, kind: TokenKind, start: usize, error: Option<LexError>) -> Token {
+        Token { kind, start: start as u32, end: self.at as u32, error }
     }
 
     fn significant(&mut self) -> Token {
@@ -179,8 +177,8 @@ impl<'a> Lexer<'a> {
         }
         if let Some(length) = foreign::unopened_word(rest) {
             self.at += length;
-            let flaw = flaw(Code::UnterminatedString, start, self.at);
-            return self.token(TokenKind::Text, start, Some(flaw));
+            let error = lex_error(Code::UnterminatedString, start, self.at);
+            return self.token(TokenKind::Text, start, Some(error));
         }
         if first == '_'
             || first.is_ascii_alphabetic()
@@ -196,15 +194,17 @@ impl<'a> Lexer<'a> {
         }
         if let Some(length) = foreign::quoted(rest) {
             self.at += length;
-            let flaw = flaw(Code::UnknownCharacter, start, self.at);
-            return self.token(TokenKind::Text, start, Some(flaw));
+            let error = lex_error(Code::UnknownCharacter, start, self.at);
+            return self.token(TokenKind::Text, start, Some(error));
         }
-        if let Some(length) = foreign::marked_name(rest) {
+        if let Some(length) = foreign::sigil_name(rest) {
             self.at += length;
-            let flaw = flaw(Code::UnknownCharacter, start, start + 1);
-            return self.token(TokenKind::Name, start, Some(flaw));
+            let error = lex_error(Code::UnknownCharacter, start, start + 1);
+            return self.token(TokenKind::Name, start, Some(error));
         }
-        if foreign::conflict(rest) && (start == 0 || self.text.as_bytes()[start - 1] == b'\n') {
+        if foreign::is_conflict_marker(rest)
+            && (start == 0 || self.text.as_bytes()[start - 1] == b'\n')
+        {
             return self.conflict();
         }
         if rest.starts_with("<<") {
@@ -212,19 +212,19 @@ impl<'a> Lexer<'a> {
         }
         if let Some((length, kind)) = foreign::operator(rest) {
             self.at += length;
-            let flaw = flaw(Code::UnknownCharacter, start, self.at);
-            return self.token(kind, start, Some(flaw));
+            let error = lex_error(Code::UnknownCharacter, start, self.at);
+            return self.token(kind, start, Some(error));
         }
         if let Some((length, kind)) = punctuation(rest) {
             self.at += length;
             return self.token(kind, start, None);
         }
-        // A run of strays is one mistake, not hundreds; the first is taken whatever it is.
+        // A run of stray characters is one error. The first is always consumed, to make progress.
         self.at += first.len_utf8();
         self.take_while(|c| is_stray(c) && is_hidden(c) == is_hidden(first));
         let code = if is_hidden(first) { Code::HiddenCharacter } else { Code::UnknownCharacter };
-        let flaw = flaw(code, start, self.at);
-        self.token(TokenKind::Bad, start, Some(flaw))
+        let error = lex_error(code, start, self.at);
+        self.token(TokenKind::Bad, start, Some(error))
     }
 
     fn name(&mut self) -> Token {
@@ -240,19 +240,19 @@ impl<'a> Lexer<'a> {
         } else {
             None
         };
-        self.token(TokenKind::Name, start, code.map(|code| flaw(code, start, self.at)))
+        self.token(TokenKind::Name, start, code.map(|code| lex_error(code, start, self.at)))
     }
 
     fn number(&mut self) -> Token {
         let start = self.at;
         self.take_while(|c| c == '_' || c == '.' || c.is_alphanumeric());
         let text = self.text.get(start..self.at).unwrap_or("");
-        // An ellipsis or a method-like tail belongs to what follows only in other languages.
-        let code = number_fault(text);
-        self.token(TokenKind::Number, start, code.map(|code| flaw(code, start, self.at)))
+        // A suffix such as `..9` or `.abs` is part of the malformed number.
+        let code = number_error(text);
+        self.token(TokenKind::Number, start, code.map(|code| lex_error(code, start, self.at)))
     }
 
-    /// Reads a string token again as text for people, which may have joiners and escape any character.
+    /// Lexes a string token again as free text, which may contain joiners and escape any character.
     pub(super) fn prose(&self, token: Token) -> Token {
         let mut lexer = Lexer { at: token.start as usize, ..*self };
         if lexer.peek() == Some('"') { lexer.string(true) } else { token }
@@ -262,34 +262,34 @@ impl<'a> Lexer<'a> {
         let start = self.at;
         if let Some(length) = foreign::unclosed_word(self.rest()) {
             self.at += length;
-            let flaw = flaw(Code::UnterminatedString, start, self.at);
-            return self.token(TokenKind::Text, start, Some(flaw));
+            let error = lex_error(Code::UnterminatedString, start, self.at);
+            return self.token(TokenKind::Text, start, Some(error));
         }
         self.at += 1;
-        let mut first: Option<Flaw> = None;
+        let mut first: Option<LexError> = None;
         loop {
             let here = self.at;
-            let mut fault = |code, from: usize, to: usize| {
-                first.get_or_insert(flaw(code, from, to));
+            let mut report = |code, from: usize, to: usize| {
+                first.get_or_insert(lex_error(code, from, to));
             };
             match self.peek() {
                 next @ (None | Some('\n' | '\r'))
                     if next != Some('\r') || self.rest().starts_with("\r\n") =>
                 {
-                    if foreign::second_quote(self.text, start, here) {
+                    if foreign::is_doubled_quote(self.text, start, here) {
                         self.at = start + 1;
-                        let flaw = flaw(Code::UnterminatedString, start, self.at);
-                        return self.token(TokenKind::Bad, start, Some(flaw));
+                        let error = lex_error(Code::UnterminatedString, start, self.at);
+                        return self.token(TokenKind::Bad, start, Some(error));
                     }
-                    // The open quote is what needs the author's eye.
+                    // The missing quote takes precedence over other errors in the string.
                     self.at = foreign::before_brace(self.text, start, here).unwrap_or(here);
-                    first = Some(flaw(Code::UnterminatedString, start, self.at));
+                    first = Some(lex_error(Code::UnterminatedString, start, self.at));
                     break;
                 }
                 Some('"') => {
                     self.at += 1;
                     if here - start - 1 > STRING_BYTES_MAX {
-                        fault(Code::NameTooLong, start, self.at);
+                        report(Code::NameTooLong, start, self.at);
                     }
                     break;
                 }
@@ -298,8 +298,8 @@ impl<'a> Lexer<'a> {
                         let next = self.rest().get(1..).and_then(|rest| rest.chars().next());
                         let length =
                             1 + next.filter(|c| *c != '\n' && *c != '\r').map_or(0, char::len_utf8);
-                        fault(Code::BadEscape, here, here + length);
-                        // Planted: counts two bytes, whatever the escaped character takes.
+                        report(Code::BadEscape, here, here + length);
+                        // Seeded defect: advances two bytes regardless of the character's length.
                         if cfg!(cairn_planted = "lexer") { 2 } else { length }
                     });
                 }
@@ -308,13 +308,13 @@ impl<'a> Lexer<'a> {
                 }
                 Some('$' | '%') if self.rest().get(1..2) == Some("{") => {
                     self.at += template_length(self.rest());
-                    fault(Code::Template, here, self.at);
+                    report(Code::Template, here, self.at);
                 }
                 None => break,
                 Some(c) => {
                     self.at += c.len_utf8();
                     if is_hidden(c) && !(is_prose && is_joiner(c)) {
-                        fault(Code::HiddenCharacter, here, self.at);
+                        report(Code::HiddenCharacter, here, self.at);
                     }
                 }
             }
@@ -322,7 +322,7 @@ impl<'a> Lexer<'a> {
         self.token(TokenKind::Text, start, first)
     }
 
-    /// Both sides of a merge that nobody has resolved, as one mistake.
+    /// Consumes an unresolved merge conflict as one invalid token.
     fn conflict(&mut self) -> Token {
         let (start, rest) = (self.at, self.rest());
         let line = rest.find('\n').unwrap_or(rest.len());
@@ -334,8 +334,12 @@ impl<'a> Lexer<'a> {
                 self.at += line;
             }
         }
-        let shown = rest.get(..line).unwrap_or("").trim_end().len();
-        self.token(TokenKind::Bad, start, Some(flaw(Code::UnknownCharacter, start, start + shown)))
+        let length = rest.get(..line).unwrap_or("").trim_end().len();
+        self.token(
+            TokenKind::Bad,
+            start,
+            Some(lex_error(Code::UnknownCharacter, start, start + length)),
+        )
     }
 
     fn heredoc(&mut self) -> Token {
@@ -361,15 +365,15 @@ impl<'a> Lexer<'a> {
                 }
             }
         }
-        self.token(TokenKind::Text, start, Some(flaw(Code::Heredoc, start, end)))
+        self.token(TokenKind::Text, start, Some(lex_error(Code::Heredoc, start, end)))
     }
 }
 
-fn flaw(code: Code, start: usize, end: usize) -> Flaw {
-    Flaw { code, start: start as u32, end: end as u32 }
+fn lex_error(code: Code, start: usize, end: usize) -> LexError {
+    LexError { code, start: start as u32, end: end as u32 }
 }
 
-/// A character that is a token of its own, whatever comes behind it.
+/// Returns the token for a character that never starts a longer token.
 fn single(first: char) -> Option<TokenKind> {
     use TokenKind::*;
     Some(match first {
@@ -416,7 +420,7 @@ fn punctuation(rest: &str) -> Option<(usize, TokenKind)> {
     Some((1, kind))
 }
 
-/// A character that starts no token.
+/// Whether `c` cannot start a token.
 fn is_stray(c: char) -> bool {
     !(c == ' '
         || c == '\t'
@@ -427,15 +431,15 @@ fn is_stray(c: char) -> bool {
         || "#=<>!+-*/%?:,.()[]{}".contains(c))
 }
 
-/// A character that scripts and joined emoji need between others, and that turns no text around.
+/// Whether `c` is an invisible character that scripts and emoji need, and not a bidi override.
 fn is_joiner(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}'..='\u{2064}')
 }
 
-/// What must not stand in a comment.
-fn hidden(text: &str, start: usize, end: usize) -> Option<Flaw> {
+/// Finds the first forbidden invisible character in a comment.
+fn find_hidden(text: &str, start: usize, end: usize) -> Option<LexError> {
     let comment = text.get(start..end).unwrap_or("");
-    // Long comments are common: most are plain ASCII in one look.
+    // Fast path: most comments are printable ASCII.
     let plain = |b: u8| b.is_ascii() && (b >= b' ' || b == b'\t') && b != 0x7f;
     if comment.bytes().all(plain) {
         return None;
@@ -444,10 +448,10 @@ fn hidden(text: &str, start: usize, end: usize) -> Option<Flaw> {
         let line_end = || text.get(start + at + 1..).is_some_and(|rest| rest.starts_with('\n'));
         is_hidden(*c) && !is_joiner(*c) && *c != '\n' && !(*c == '\r' && line_end())
     })?;
-    Some(flaw(Code::HiddenCharacter, start + at, start + at + c.len_utf8()))
+    Some(lex_error(Code::HiddenCharacter, start + at, start + at + c.len_utf8()))
 }
 
-fn number_fault(text: &str) -> Option<Code> {
+fn number_error(text: &str) -> Option<Code> {
     let (whole, decimals) = match text.split_once('.') {
         Some((whole, decimals)) => (whole, Some(decimals)),
         None => (text, None),
@@ -465,7 +469,7 @@ fn number_fault(text: &str) -> Option<Code> {
     super::literal::number(text).is_none().then_some(Code::NumberTooLarge)
 }
 
-/// Bytes of the escape at the start of `rest`, if it is one.
+/// Returns the length of the escape sequence at the start of `rest`, if it is valid.
 fn escape_length(rest: &str, is_prose: bool) -> Option<usize> {
     let (digits, length) = match rest.as_bytes().get(1)? {
         b'"' | b'\\' | b'n' | b'r' | b't' => return Some(2),
@@ -477,7 +481,7 @@ fn escape_length(rest: &str, is_prose: bool) -> Option<usize> {
     char::from_u32(value).filter(|c| is_prose || !is_hidden(*c)).map(|_| length)
 }
 
-/// Bytes of the template at the start of `rest`: to its closing brace, or to the end of the line.
+/// Returns the length of the template at the start of `rest`, up to its `}` or the end of the line.
 fn template_length(rest: &str) -> usize {
     let mut depth = 0_u32;
     let mut quoted = false;
@@ -515,12 +519,12 @@ mod tests {
         }
     }
 
-    fn flaws(text: &str) -> Vec<Code> {
+    fn errors(text: &str) -> Vec<Code> {
         let mut lexer = Lexer::new(text);
         let mut codes = Vec::new();
         loop {
             let token = lexer.next();
-            codes.extend(token.flaw.map(|flaw| flaw.code));
+            codes.extend(token.error.map(|error| error.code));
             if token.kind == TokenKind::End {
                 return codes;
             }
@@ -550,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn flaws_are_named_and_the_token_survives() {
+    fn malformed_tokens_carry_error_codes() {
         for (text, expected) in [
             ("1.5.2", Code::BadNumber),
             ("1e5", Code::BadNumber),
@@ -576,22 +580,22 @@ mod tests {
             ("a\rb", Code::HiddenCharacter),
             ("# a\r", Code::HiddenCharacter),
         ] {
-            assert_eq!(flaws(text), [expected], "{text:?}");
+            assert_eq!(errors(text), [expected], "{text:?}");
         }
-        for seen in
+        for allowed in
             ["# 👩\u{200d}🚀 ❤\u{fe0f}", "// نمی\u{200c}خواهم", "/* คำ\u{200b}ถาม \u{200f}שלום */"]
         {
-            assert_eq!(flaws(seen), [], "{seen}");
+            assert_eq!(errors(allowed), [], "{allowed}");
         }
-        for turned in ['\u{202a}', '\u{202e}', '\u{2066}', '\u{2069}'] {
-            assert_eq!(flaws(&format!("# a{turned}b")), [Code::HiddenCharacter]);
+        for bidi in ['\u{202a}', '\u{202e}', '\u{2066}', '\u{2069}'] {
+            assert_eq!(errors(&format!("# a{bidi}b")), [Code::HiddenCharacter]);
         }
-        assert_eq!(flaws("a\r\n# b\r\n/* c\r\n */ \"\\u0041\" 9223372036854775807"), []);
+        assert_eq!(errors("a\r\n# b\r\n/* c\r\n */ \"\\u0041\" 9223372036854775807"), []);
     }
 
     #[test]
-    fn a_name_of_128_bytes_passes_and_129_do_not() {
-        assert_eq!(flaws(&"a".repeat(128)), []);
-        assert_eq!(flaws(&"a".repeat(129)), [Code::NameTooLong]);
+    fn names_are_limited_to_128_bytes() {
+        assert_eq!(errors(&"a".repeat(128)), []);
+        assert_eq!(errors(&"a".repeat(129)), [Code::NameTooLong]);
     }
 }

@@ -1,13 +1,13 @@
-//! What literals mean: decimals, strings, durations, instants.
+//! Parsing and formatting of literals: numbers, strings, durations and instants.
 
 use crate::ir::{DECIMAL_ONE, INSTANT_MAX};
 use crate::scope::is_hidden;
 
-/// A number as written.
+/// The value of a number literal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Number {
     Int(i64),
-    /// Times 10⁶.
+    /// Fixed point, scaled by 10⁶.
     Decimal(i64),
 }
 
@@ -24,8 +24,8 @@ pub(super) fn number(text: &str) -> Option<Number> {
     whole.checked_mul(DECIMAL_ONE)?.checked_add(part).map(Number::Decimal)
 }
 
-/// What is meant by a duration in everyday words: `30min`, `0.5h`, `10 minutes`.
-pub(super) fn meant_duration(text: &str) -> Option<String> {
+/// Converts an informal duration, such as `30min`, `0.5h` or `10 minutes`, to a valid literal.
+pub(super) fn suggest_duration(text: &str) -> Option<String> {
     let text = text.trim();
     let at = text.find(|c: char| !(c.is_ascii_digit() || c == '.'))?;
     let (number, unit) = text.split_at_checked(at)?;
@@ -48,39 +48,38 @@ pub(super) fn meant_duration(text: &str) -> Option<String> {
     (ms > 0 && rest == 0 && ms < 1 << 53).then(|| duration_text(ms))
 }
 
-/// Whether a string holds a number, in whatever way it is written, and nothing else.
+/// Whether `text` looks like a number, allowing a sign and separators.
 pub(super) fn is_numeric(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let inside = |byte: u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'_' | b',');
-    digits.starts_with(|c: char| c.is_ascii_digit()) && digits.bytes().all(inside)
+    let allowed = |byte: u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'_' | b',');
+    digits.starts_with(|c: char| c.is_ascii_digit()) && digits.bytes().all(allowed)
 }
 
-/// A number that stands in a string as rules write it; of one with a sign only what kind it is.
+/// Parses a string's contents as a number literal. For negative numbers, only the variant is reliable.
 pub(super) fn quoted_number(text: &str) -> Option<Number> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let whole = digits.split_once('.').map_or(digits, |(whole, _)| whole);
     let plain = digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let led = whole.len() > 1 && whole.starts_with('0');
-    number(text).filter(|_| plain && !led)
+    let leading_zero = whole.len() > 1 && whole.starts_with('0');
+    number(text).filter(|_| plain && !leading_zero)
 }
 
-/// What a percentage from more than 0 to 100 is as a decimal: `15` is `0.15`.
+/// Converts a percentage in (0, 100] to a decimal literal: `15` becomes `0.15`.
 pub(super) fn percent(text: &str) -> Option<String> {
     let millionths = match number(text)? {
         Number::Int(value) => value.checked_mul(DECIMAL_ONE)?,
         Number::Decimal(value) => value,
     };
-    let share = (1..=100 * DECIMAL_ONE).contains(&millionths) && millionths % 100 == 0;
-    share.then(|| decimal_text((millionths / 100).into()))
+    let valid = (1..=100 * DECIMAL_ONE).contains(&millionths) && millionths % 100 == 0;
+    valid.then(|| decimal_text((millionths / 100).into()))
 }
 
-/// The meaning of a string literal, quotes included in `text`. What the lexer flagged is kept as
-/// written, so that errors can still quote it.
+/// Decodes a quoted string literal. Malformed parts are kept, so that diagnostics can quote them.
 pub(super) fn string(text: &str) -> String {
     let inner = text.strip_prefix(super::foreign::QUOTES).unwrap_or(text);
     let inner = inner.strip_suffix(super::foreign::QUOTES).unwrap_or(inner);
     if inner.contains(is_hidden) {
-        // The lexer has reported them: what can be seen is what was meant.
+        // The lexer has reported the invisible characters, so ignore them.
         return string(&inner.replace(is_hidden, ""));
     }
     decode(inner)
@@ -99,7 +98,7 @@ pub(super) fn has_template(literal: &str) -> bool {
     })
 }
 
-/// Replaces the escapes of a string's inside.
+/// Decodes the escape sequences in a string's contents.
 fn decode(inner: &str) -> String {
     if !inner.contains(['\\', '{']) {
         return inner.to_owned();
@@ -164,17 +163,17 @@ pub(super) fn instant(text: &str) -> Option<i64> {
 
 /// Reads a date, `2026-12-24`, as days since 1970-01-01.
 pub(super) fn date(text: &str) -> Option<u32> {
-    // The parser alone would take blanks, signs and `2026-1-2` too.
-    let shape = text.bytes().enumerate().all(|(at, byte)| match at {
+    // chrono would also accept whitespace, signs and `2026-1-2`.
+    let well_formed = text.bytes().enumerate().all(|(at, byte)| match at {
         4 | 7 => byte == b'-',
         _ => byte.is_ascii_digit(),
     });
     let date = chrono::NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?;
     let days = date.signed_duration_since(chrono::NaiveDate::default()).num_days();
-    u32::try_from(days).ok().filter(|_| text.len() == 10 && shape)
+    u32::try_from(days).ok().filter(|_| text.len() == 10 && well_formed)
 }
 
-/// Writes a decimal as a person would: `1.25`, `0.05`, `3.0`.
+/// Formats a decimal without excess zeros: `1.25`, `0.05`, `3.0`.
 pub(super) fn decimal_text(value: i128) -> String {
     let one = i128::from(DECIMAL_ONE);
     let sign = if value < 0 { "-" } else { "" };
@@ -184,7 +183,7 @@ pub(super) fn decimal_text(value: i128) -> String {
     format!("{sign}{whole}.{}", if decimals.is_empty() { "0" } else { decimals })
 }
 
-/// Writes a duration as the language reads it: `1m30s`.
+/// Formats a duration in literal syntax: `1m30s`.
 pub(super) fn duration_text(value: i128) -> String {
     if value == 0 {
         return "0s".to_owned();
@@ -216,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn percentages_are_shares_of_one() {
+    fn percentages_convert_to_fractions() {
         for (text, expected) in [
             ("15", Some("0.15")),
             ("100", Some("1.0")),
@@ -232,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_descend() {
+    fn duration_units_must_descend() {
         for (text, expected) in [
             ("90s", Some(90_000)),
             ("1m30s", Some(90_000)),
@@ -263,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_exist() {
+    fn dates_are_validated() {
         for (text, expected) in [
             ("1970-01-01", Some(0)),
             ("2024-02-29", Some(19_782)),

@@ -44,7 +44,7 @@ struct Run {
 impl<'c> Checker<'c, '_> {
     pub(super) fn lookup(&mut self, at: At, column: At, key: At, default: Option<At>) -> Val {
         self.reads_data = true;
-        self.try_lookup(at, column, key, default).unwrap_or_else(|| self.broken(at))
+        self.try_lookup(at, column, key, default).unwrap_or_else(|| self.error_val(at))
     }
 
     fn try_lookup(&mut self, at: At, column: At, key_at: At, default: Option<At>) -> Option<Val> {
@@ -71,7 +71,7 @@ impl<'c> Checker<'c, '_> {
         let range = default.as_ref().map_or(declared, |default| declared.hull(default.range));
         let Some(rows) = &source.table.rows else {
             // The source was skipped or has a reported error. The rest of the rule can still be checked.
-            return Some(self.known(at, source.slot.ty, range, Expr::Const(range.min), 1));
+            return Some(self.typed_val(at, source.slot.ty, range, Expr::Const(range.min), 1));
         };
         let (mut runs, key_value) = match &key {
             Key::Text(text) => (vec![source.text_run(rows, text)], None),
@@ -101,7 +101,7 @@ impl<'c> Checker<'c, '_> {
         let placeholder = Expr::Const(0);
         let key = key_value.map_or(&placeholder, |key| &key.ir);
         let default = default.as_ref().map_or(&placeholder, |default| &default.ir);
-        Some(self.known(at, source.slot.ty, range, tree(&runs, key, default), size))
+        Some(self.typed_val(at, source.slot.ty, range, tree(&runs, key, default), size))
     }
 
     /// Resolves `data.table.column`, and checks that rules can read the column.
@@ -169,13 +169,13 @@ impl<'c> Checker<'c, '_> {
         };
         let key = self.infer(at, Some(ty));
         if ![Ty::Known(ty), Ty::Error].contains(&key.ty) {
-            let (found, wanted) = (self.type_text(&key), scope.type_name(ty));
+            let (found, expected) = (self.type_text(&key), scope.type_name(ty));
             self.error(
                 Code::TypeMismatch,
                 at,
-                format!("this key is {found}, but the key of `{table}` is {wanted}"),
+                format!("this key is {found}, but the key of `{table}` is {expected}"),
                 "a row is found by a value of its key column",
-                format!("pass {wanted}"),
+                format!("pass {expected}"),
             );
         }
         (key.ty == Ty::Known(ty)).then_some(Key::Raw(ty, key))
@@ -188,13 +188,13 @@ impl<'c> Checker<'c, '_> {
             value = self.widen(value);
         }
         if ![Ty::Known(ty), Ty::Error].contains(&value.ty) {
-            let (found, wanted) = (self.type_text(&value), self.scope.type_name(ty));
+            let (found, expected) = (self.type_text(&value), self.scope.type_name(ty));
             self.error(
                 Code::TypeMismatch,
                 at,
-                format!("this default is {found}, but the column is {wanted}"),
+                format!("this default is {found}, but the column is {expected}"),
                 "the default takes the place of a cell",
-                format!("pass {wanted}"),
+                format!("pass {expected}"),
             );
         }
         (value.ty == Ty::Known(ty)).then_some(value)
@@ -230,13 +230,13 @@ impl<'c> Checker<'c, '_> {
 
     /// Reports that the key can be `absent`, which has no row.
     fn missing(&mut self, source: Source<'_>, at: At, key: &Key, absent: i64) {
-        let (scope, written) = (self.scope, shorten(self.session.text(at)));
+        let (scope, snippet) = (self.scope, shorten(self.session.text(at)));
         let missing = match key {
             Key::Raw(ty, value) if value.range.single().is_none() => {
-                format!("{}, which `{written}` can be", scope.value_text(*ty, absent.into()))
+                format!("{}, which `{snippet}` can be", scope.value_text(*ty, absent.into()))
             }
             Key::Raw(ty, _) => scope.value_text(*ty, absent.into()),
-            Key::Text(_) => written,
+            Key::Text(_) => snippet,
         };
         self.error(
             Code::OutOfRange,
@@ -250,8 +250,8 @@ impl<'c> Checker<'c, '_> {
 
 impl Source<'_> {
     fn text_run(self, rows: &[Vec<Datum>], text: &str) -> Run {
-        let wanted = Datum::Text(text.to_owned());
-        let found = rows.binary_search_by(|row| row.get(self.key).cmp(&Some(&wanted)));
+        let needle = Datum::Text(text.to_owned());
+        let found = rows.binary_search_by(|row| row.get(self.key).cmp(&Some(&needle)));
         Run { start: 0, cell: found.ok().and_then(|row| raw(&rows[row], self.column)) }
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::constant::{self, shorten};
-use super::declare::{label, named, reference, unique};
+use super::declare::{add_unique, check_name, label, reference};
 use super::index::Symbol;
 use super::limits::*;
 use super::names::Names;
-use super::scope::{Entry, Scope, Table, Worst};
+use super::scope::{Entry, MaxDraws, Scope, Table};
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::tree::NodeKind;
@@ -34,10 +34,10 @@ pub(super) const ENTRY: Schema = Schema {
 };
 
 /// Reads all loot tables: their names first, because entries refer to tables declared later.
-pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
+pub(super) fn tables(session: &mut Session<'_>, nodes: &[At], scope: &mut Scope) {
     let mut blocks: Vec<Block> = Vec::new();
-    let mut nameless: Vec<Block> = Vec::new();
-    for &at in found {
+    let mut unnamed: Vec<Block> = Vec::new();
+    for &at in nodes {
         let block = shape::read(session, at, &TABLE);
         let index = scope.tables.len();
         let names = &mut scope.table_names;
@@ -49,23 +49,23 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
                 pities: Vec::new(),
                 id: None,
                 on: None,
-                worst: Worst::default(),
+                max_draws: MaxDraws::default(),
             });
             blocks.push(block);
         } else if index < TABLE_COUNT_MAX {
-            nameless.push(block);
+            unnamed.push(block);
         }
     }
-    for block in nameless {
-        // An index that no table has.
-        let index = TABLE_COUNT_MAX + scope.nameless.tables;
+    for block in unnamed {
+        // Use an index outside the range of real tables.
+        let index = TABLE_COUNT_MAX + scope.unnamed.tables;
         let entries = entries(session, index, &block, scope, &mut Vec::new());
         draws(session, &block, &entries);
         pity::pities(session, index, &block, &entries);
-        scope.nameless.entries.extend(entries.iter().filter_map(|entry| entry.when));
-        scope.nameless.tables += 1;
+        scope.unnamed.entries.extend(entries.iter().filter_map(|entry| entry.when));
+        scope.unnamed.tables += 1;
     }
-    // Where each reference to a table is written, per table and entry.
+    // For each table, the nested tables that it references, with spans.
     let mut references: Vec<Vec<(usize, Span)>> = Vec::new();
     let mut ids = BTreeMap::new();
     for (index, block) in blocks.iter().enumerate() {
@@ -73,7 +73,7 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
         let entries = entries(session, index, block, scope, &mut edges);
         let draws = draws(session, block, &entries);
         let pities = pity::pities(session, index, block, &entries);
-        let id = block.value("id").and_then(|at| own_id(session, at, scope, &mut ids));
+        let id = block.value("id").and_then(|at| table_id(session, at, scope, &mut ids));
         let on = block.value("on").and_then(|at| Some((trigger(session, at, scope)?, at)));
         if let Some(table) = scope.tables.get_mut(index) {
             (table.entries, table.draws, table.pities) = (entries, draws, pities);
@@ -81,24 +81,24 @@ pub(super) fn tables(session: &mut Session<'_>, found: &[At], scope: &mut Scope)
         }
         references.push(edges);
     }
-    nesting(session, scope, &references);
+    check_nesting(session, scope, &references);
 }
 
-/// `on = boss_kill`: a trigger alone, as nobody rolls a table by itself when a timer fires.
+/// Resolves a table's `on`. Timers are not allowed, because games roll tables directly only on triggers.
 fn trigger(session: &mut Session<'_>, at: At, scope: &Scope) -> Option<On> {
     let index = reference(session, at, "trigger", &scope.trigger_names)?;
     u16::try_from(index).ok().map(On::Trigger)
 }
 
-/// `id = "mod:chests/ruin"`: what the game calls the table. No other table may be called so.
-fn own_id(
+/// Reads the game's identifier for a table, such as `id = "mod:chests/ruin"`, which must be unique.
+fn table_id(
     session: &mut Session<'_>,
     at: At,
     scope: &Scope,
     ids: &mut BTreeMap<String, Span>,
 ) -> Option<String> {
     let text = constant::text(session, at, "`id`")?;
-    let id = id(session, at, text)?;
+    let id = check_id(session, at, text)?;
     let span = session.span(at);
     let taken = ids.get(&id).copied().or_else(|| scope.table_names.span(&id));
     if let Some(first) = taken {
@@ -115,8 +115,8 @@ fn own_id(
     Some(id)
 }
 
-/// What a game calls something, if a game can call it so; reported when not.
-fn id(session: &mut Session<'_>, at: At, text: String) -> Option<String> {
+/// Returns `text` if it is a valid game identifier, and reports an error otherwise.
+fn check_id(session: &mut Session<'_>, at: At, text: String) -> Option<String> {
     if is_id(&text) {
         return Some(text);
     }
@@ -124,8 +124,8 @@ fn id(session: &mut Session<'_>, at: At, text: String) -> Option<String> {
     session.error(
         Code::BadName,
         at,
-        format!("\"{}\" is nothing that a game calls a thing", shorten(&text)),
-        format!("it is 1 to {NAME_BYTES_MAX} bytes that can be seen, without blanks at its ends"),
+        format!("\"{}\" is not a valid game identifier", shorten(&text)),
+        format!("it must be 1 to {NAME_BYTES_MAX} printable bytes, without surrounding spaces"),
         match is_id(bare) {
             true => format!("write \"{bare}\""),
             false => "write it as the game does, for example \"mod:ruby\"".to_owned(),
@@ -145,20 +145,20 @@ fn entries(
     let mut seen = Names::default();
     let blocks: Vec<At> =
         block.blocks.iter().filter(|(kind, _)| *kind == "entry").map(|(_, at)| *at).collect();
-    if blocks.is_empty() && !block.damaged {
+    if blocks.is_empty() && !block.incomplete {
         session.report(
             Diagnostic::error(Code::EmptyTable, block.header, "this loot table has no entries")
                 .cause("a roll on it would have nothing to give")
-                .help("add what it gives, for example `entry \"gold_coin\" { weight = 1 }`"),
+                .help("add an entry, for example `entry \"gold_coin\" { weight = 1 }`"),
         );
         return entries;
     }
-    if let Some(over) = blocks.get(ENTRY_COUNT_MAX) {
+    if let Some(excess) = blocks.get(ENTRY_COUNT_MAX) {
         session.error(
             Code::TooMany,
-            *over,
+            *excess,
             format!("entry {} of this loot table, limit {ENTRY_COUNT_MAX}", ENTRY_COUNT_MAX + 1),
-            "which entries are eligible is one bit each of 64",
+            "eligibility is a 64-bit mask with one bit per entry",
             "move some entries to a table of their own and refer to it with `table = …`",
         );
     }
@@ -174,19 +174,19 @@ fn entries(
             when: inner.value("when"),
             guaranteed: false,
             chance: None,
-            broken: false,
+            invalid: false,
         };
         if let Some(at) = inner.value("guaranteed") {
             match constant::boolean(session, at, "`guaranteed`") {
                 Some(guaranteed) => entry.guaranteed = guaranteed,
-                None => entry.broken = true,
+                None => entry.invalid = true,
             }
         }
         if let Some(label) = inner.labels.first() {
             let (name, span) = (session.string(*label), session.span(*label));
-            entry.broken |= !named(session, span, &name, "entry")
-                || !unique(session, span, &name, "entry", &mut seen, entries.len());
-            session.declares(*label, Symbol::Entry(table, entries.len()));
+            entry.invalid |= !check_name(session, span, &name, "entry")
+                || !add_unique(session, span, &name, "entry", &mut seen, entries.len());
+            session.record_def(*label, Symbol::Entry(table, entries.len()));
             entry.name = name;
         }
         loot_odds::chance(session, &inner, &mut entry);
@@ -200,12 +200,12 @@ fn entries(
                     "it is given with every request, so it takes no part in the draw",
                     "remove `weight`, or remove `guaranteed`",
                 );
-                entry.broken = true;
+                entry.invalid = true;
             }
             None if entry.guaranteed => entry.weight = 0,
             None => {
-                // What `guaranteed` says may be what could not be read.
-                if !inner.damaged && !entry.broken {
+                // The invalid part of the block may have set `guaranteed`.
+                if !inner.incomplete && !entry.invalid {
                     session.report(
                         Diagnostic::error(
                             Code::MissingAttribute,
@@ -216,10 +216,10 @@ fn entries(
                         .help("add `weight = 1`, a `chance` of its own, or `guaranteed = true` to give it every time"),
                     );
                 }
-                entry.broken = true;
+                entry.invalid = true;
             }
             Some(at) => match weight(session, at, inner.value("when").is_some()) {
-                None => entry.broken = true,
+                None => entry.invalid = true,
                 Some(weight) => {
                     entry.weight = weight;
                     let before = sum;
@@ -229,20 +229,20 @@ fn entries(
                             Code::WeightTooLarge,
                             at,
                             format!("with this entry the weights add up to {sum}, limit {WEIGHT_SUM_MAX}"),
-                            "a roll is one number of 32 bits",
+                            "a roll uses one 32-bit random number",
                             "divide all weights of the table by the same number",
                         );
                     }
                 }
             },
         }
-        gives(session, &inner, scope, &mut entry, edges);
+        read_drop(session, &inner, scope, &mut entry, edges);
         entries.push(entry);
     }
     let draws = entries.iter().any(Entry::is_weighted);
     let always = |entry: &Entry| entry.when.is_none() && entry.is_weighted() == draws;
     let may_give_nothing = !draws && entries.iter().any(|entry| entry.chance.is_some());
-    if !may_give_nothing && !entries.iter().any(always) && !block.damaged {
+    if !may_give_nothing && !entries.iter().any(always) && !block.incomplete {
         let kind = if draws { "weighted entry" } else { "entry" };
         session.report(
             Diagnostic::error(
@@ -259,36 +259,36 @@ fn entries(
 
 fn draws(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> Draws {
     let rolls = rolls(session, block, entries);
-    let is_unique = loot_odds::unique(session, block, entries, rolls.map(|(_, many)| many));
+    let is_unique = loot_odds::unique(session, block, entries, rolls.map(|(_, max)| max));
     Draws::new(rolls.unwrap_or((1, 1)), is_unique)
 }
 
-/// `rolls = N` or `rolls = [fewest, most]`.
+/// Reads `rolls = N` or `rolls = [min, max]`.
 fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> Option<(u32, u32)> {
     let Some(at) = block.value("rolls") else { return Some((1, 1)) };
-    let (low, high) = ends(session, at, "rolls")?;
+    let (low, high) = bounds(session, at, "rolls")?;
     let bounded = |value: i64| u32::try_from(value).ok().filter(|n| *n <= TABLE_ROLLS_MAX);
-    let (Some(few), Some(many)) = (bounded(low), bounded(high).filter(|many| *many > 0)) else {
+    let (Some(min), Some(max)) = (bounded(low), bounded(high).filter(|max| *max > 0)) else {
         session.error(
             Code::RollsRange,
             at,
             format!(
-                "{low} to {high} rolls, allowed are 0 to {TABLE_ROLLS_MAX}, the most at least 1"
+                "{low} to {high} rolls, expected 0 to {TABLE_ROLLS_MAX}, with a maximum of at least 1"
             ),
-            "so many entries are drawn for each roll that is asked for",
+            "`rolls` is the number of entries drawn per requested roll",
             "change the numbers, or ask for more rolls with `count` in the outcome",
         );
         return None;
     };
-    if few > many {
+    if min > max {
         session.error(
             Code::RollsRange,
             at,
-            format!("{few} to {many} rolls"),
-            "the fewest come first",
-            format!("write `rolls = [{many}, {few}]`"),
+            format!("{min} to {max} rolls"),
+            "the minimum comes first",
+            format!("write `rolls = [{max}, {min}]`"),
         );
-        session.fix(at, Some(format!("[{many}, {few}]")));
+        session.fix(at, Some(format!("[{max}, {min}]")));
         return None;
     }
     if !entries.is_empty() && !entries.iter().any(Entry::is_weighted) {
@@ -301,26 +301,29 @@ fn rolls(session: &mut Session<'_>, block: &Block, entries: &[Entry]) -> Option<
         );
         return None;
     }
-    Some((few, many))
+    Some((min, max))
 }
 
 fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
     if constant::is_decimal(session, at) {
-        let shown = shorten(session.text(at));
-        let all = "multiply all weights of the table by the same number, until each is whole";
-        let thousands = shown.split_once('.').filter(|(whole, decimals)| {
+        let snippet = shorten(session.text(at));
+        let scale_help =
+            "multiply all weights of the table by the same number, until each is whole";
+        let thousands = snippet.split_once('.').filter(|(whole, decimals)| {
             decimals.len() == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0')
         });
         session.error(
             Code::WrongShape,
             at,
-            format!("`weight` is `{shown}`, not a whole number"),
-            "a weight is a whole number; what counts is its part of the sum of all",
+            format!("`weight` is `{snippet}`, not a whole number"),
+            "a weight is a whole number, relative to the sum of all weights",
             match thousands {
                 Some((whole, rest)) => {
-                    format!("write {whole}{rest} if the point separates thousands; else {all}")
+                    format!(
+                        "write {whole}{rest} if the point separates thousands; else {scale_help}"
+                    )
                 }
-                None => all.to_owned(),
+                None => scale_help.to_owned(),
             },
         );
         return None;
@@ -331,7 +334,7 @@ fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
             Code::ZeroWeight,
             at,
             format!("the weight {value} is outside 1 to {WEIGHT_SUM_MAX}"),
-            "a weight is how often an entry is drawn beside the others",
+            "a weight is how often an entry is drawn relative to the others",
             "write a whole number from 1; a larger one is drawn more often",
         );
         return None;
@@ -341,7 +344,7 @@ fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
             Code::ZeroWeight,
             at,
             "a weight of 0: the entry would never be given",
-            "its `when` says when it takes part, its weight how often it is drawn then",
+            "`when` decides whether it is eligible, and the weight how often it is drawn",
             "write `weight = 1`, or more",
         );
         session.fix(at, Some("1".to_owned()));
@@ -352,8 +355,8 @@ fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
             Code::ZeroWeight,
             at,
             "a weight of 0: the entry would never be given",
-            "weights are shares of the whole, at least 1",
-            "write `weight = 1`, or more; an entry that is never to fall is left out of the table",
+            "weights are relative, and at least 1",
+            "write `weight = 1`, or more; remove an entry that should never drop",
         );
         return None;
     }
@@ -363,14 +366,14 @@ fn weight(session: &mut Session<'_>, at: At, conditional: bool) -> Option<u32> {
             Code::WeightTooLarge,
             at,
             format!("the weight {value} is outside 1 to {WEIGHT_SUM_MAX}"),
-            "a roll is one number of 32 bits",
+            "a roll uses one 32-bit random number",
             "divide all weights of the table by the same number",
         );
     }
     fits
 }
 
-fn gives(
+fn read_drop(
     session: &mut Session<'_>,
     block: &Block,
     scope: &Scope,
@@ -378,10 +381,10 @@ fn gives(
     edges: &mut Vec<(usize, Span)>,
 ) {
     if let Some(at) = block.value("count") {
-        let most = if block.value("table").is_some() { ENTRY_ITEMS_MAX } else { ITEM_COUNT_MAX };
-        match count(session, at, most) {
+        let limit = if block.value("table").is_some() { ENTRY_ITEMS_MAX } else { ITEM_COUNT_MAX };
+        match count(session, at, limit) {
             Some(count) => entry.count = count,
-            None => entry.broken = true,
+            None => entry.invalid = true,
         }
     }
     match (block.value("item"), block.value("table")) {
@@ -397,39 +400,39 @@ fn gives(
                 .cause("an entry gives an item or rolls on another table")
                 .help("remove one, or make two entries"),
             );
-            entry.broken = true;
+            entry.invalid = true;
         }
         (None, Some(at)) => match reference(session, at, "loot_table", &scope.table_names) {
             Some(table) => {
                 edges.push((table, session.span(at)));
                 entry.table = Some(table);
             }
-            None => entry.broken = true,
+            None => entry.invalid = true,
         },
         (Some(at), None) => {
             let item = constant::text(session, at, "`item`");
-            entry.item = item.and_then(|item| id(session, at, item));
-            entry.broken |= entry.item.is_none();
+            entry.item = item.and_then(|item| check_id(session, at, item));
+            entry.invalid |= entry.item.is_none();
         }
         (None, None) => entry.item = Some(entry.name.clone()),
     }
 }
 
-/// The two ends of `N` or `[fewest, most]`.
-fn ends(session: &mut Session<'_>, at: At, name: &str) -> Option<(i64, i64)> {
+/// Reads `N` or `[min, max]` as inclusive bounds.
+fn bounds(session: &mut Session<'_>, at: At, name: &str) -> Option<(i64, i64)> {
     let list = session.kind(at) == NodeKind::List;
-    let ends = if list { session.children(at) } else { Default::default() };
-    let dashed = if list { None } else { constant::span_of(session, at) };
-    let [low, high] = ends[..] else {
+    let bounds = if list { session.children(at) } else { Default::default() };
+    let dashed = if list { None } else { constant::informal_range(session, at) };
+    let [low, high] = bounds[..] else {
         if !list && dashed.is_none() {
             let both = constant::integer(session, at, &format!("`{name}`"))?;
             return Some((both, both));
         }
-        let shown = shorten(session.text(at));
+        let snippet = shorten(session.text(at));
         session.error(
             Code::WrongShape,
             at,
-            format!("`{name}` is `{shown}`, not a number or a range of two"),
+            format!("`{name}` is `{snippet}`, not a number or a range of two"),
             "it is fixed or lies between two numbers, both included",
             match dashed {
                 Some((low, high)) => format!("write `{name} = [{low}, {high}]`"),
@@ -438,22 +441,22 @@ fn ends(session: &mut Session<'_>, at: At, name: &str) -> Option<(i64, i64)> {
         );
         return None;
     };
-    let low = constant::integer(session, low, "the fewest")?;
-    Some((low, constant::integer(session, high, "the most")?))
+    let low = constant::integer(session, low, "the minimum")?;
+    Some((low, constant::integer(session, high, "the maximum")?))
 }
 
-/// `N` or `[fewest, most]` of what an entry gives.
-fn count(session: &mut Session<'_>, at: At, most: u32) -> Option<(u32, u32)> {
-    let (low, high) = ends(session, at, "count")?;
-    let bounded = |value: i64| u32::try_from(value).ok().filter(|n| *n <= most);
+/// Reads an entry's `count`: `N` or `[min, max]`.
+fn count(session: &mut Session<'_>, at: At, limit: u32) -> Option<(u32, u32)> {
+    let (low, high) = bounds(session, at, "count")?;
+    let bounded = |value: i64| u32::try_from(value).ok().filter(|n| *n <= limit);
     match (bounded(low), bounded(high)) {
         (Some(low), Some(high)) if low <= high => Some((low, high)),
         (Some(low), Some(high)) => {
             session.error(
                 Code::EntryCount,
                 at,
-                format!("a count from {low} to {high} holds nothing"),
-                "the fewest come first",
+                format!("a count from {low} to {high} is an empty range"),
+                "the minimum comes first",
                 format!("swap the two: write `[{high}, {low}]`"),
             );
             session.fix(at, Some(format!("[{high}, {low}]")));
@@ -463,7 +466,7 @@ fn count(session: &mut Session<'_>, at: At, most: u32) -> Option<(u32, u32)> {
             session.error(
                 Code::EntryCount,
                 at,
-                format!("a count from {low} to {high}, allowed are 0 to {most}"),
+                format!("a count from {low} to {high}, expected 0 to {limit}"),
                 "it is the number of items, or of rolls on the other table",
                 "change the count; with `count = 0` the entry gives nothing",
             );
@@ -472,8 +475,8 @@ fn count(session: &mut Session<'_>, at: At, most: u32) -> Option<(u32, u32)> {
     }
 }
 
-/// Cycles, depth and the worst case of draws, in one walk without recursion.
-fn nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usize, Span)>]) {
+/// Checks cycles and nesting depth, and computes worst-case draw counts, in one iterative traversal.
+fn check_nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usize, Span)>]) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
         New,
@@ -521,10 +524,10 @@ fn nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usiz
                             // The stack holds the edge after the one that was taken.
                             let edges = references.get(from).map_or(&[][..], Vec::as_slice);
                             let taken = edges.get(next.wrapping_sub(1));
-                            if let Some(&(to, place)) = taken.filter(|(_, place)| *place != span) {
+                            if let Some(&(to, site)) = taken.filter(|(_, site)| *site != span) {
                                 let (from, to) = (&scope.tables[from].name, &scope.tables[to].name);
                                 diagnostic =
-                                    diagnostic.label(place, format!("{from} rolls on {to} here"));
+                                    diagnostic.label(site, format!("{from} rolls on {to} here"));
                             }
                         }
                         session.report(diagnostic);
@@ -534,23 +537,25 @@ fn nesting(session: &mut Session<'_>, scope: &mut Scope, references: &[Vec<(usiz
                 continue;
             }
             state[table] = State::Done;
-            let (mut given, mut tried, mut drawn) = (0_u64, 0_u64, 0_u64);
+            let (mut guaranteed, mut independent, mut weighted) = (0_u64, 0_u64, 0_u64);
             for entry in &scope.tables[table].entries {
                 let mut cost = 1_u64;
                 if let Some(inner) = entry.table.filter(|inner| state[*inner] == State::Done) {
                     depth[table] = depth[table].max(depth[inner].saturating_add(1));
-                    let inner = scope.tables[inner].worst.of(entry.count.1.into());
+                    let inner = scope.tables[inner].max_draws.total(entry.count.1.into());
                     cost = cost.saturating_add(inner);
                 }
                 match entry.guaranteed {
-                    true => given = given.saturating_add(cost),
-                    false if entry.chance.is_some() => tried = tried.saturating_add(cost),
-                    false => drawn = drawn.max(cost),
+                    true => guaranteed = guaranteed.saturating_add(cost),
+                    false if entry.chance.is_some() => {
+                        independent = independent.saturating_add(cost)
+                    }
+                    false => weighted = weighted.max(cost),
                 }
             }
             let (_, draws) = scope.tables[table].draws.range();
-            let roll = drawn.saturating_mul(draws.into()).saturating_add(tried);
-            scope.tables[table].worst = Worst { request: given, roll };
+            let per_roll = weighted.saturating_mul(draws.into()).saturating_add(independent);
+            scope.tables[table].max_draws = MaxDraws { per_request: guaranteed, per_roll };
             if depth[table] == TABLE_DEPTH_MAX + 1
                 && let Some((_, span)) = edges.first()
             {

@@ -10,7 +10,7 @@ use super::tree::{BinOp, NodeKind};
 use crate::ir::DECIMAL_ONE;
 use crate::loot::Chance;
 
-/// Reads an entry's `chance`. After an error the entry still has one, so that nothing asks for its weight.
+/// Reads an entry's `chance`. An invalid one gets a placeholder, to avoid a missing-weight error.
 pub(super) fn chance(session: &mut Session<'_>, block: &Block, entry: &mut Entry) {
     let Some(at) = block.value("chance") else { return };
     let chance = if entry.guaranteed || block.value("weight").is_some() {
@@ -26,13 +26,13 @@ pub(super) fn chance(session: &mut Session<'_>, block: &Block, entry: &mut Entry
     } else {
         fraction(session, at).and_then(|fraction| exact(session, at, fraction))
     };
-    entry.broken |= chance.is_none();
+    entry.invalid |= chance.is_none();
     entry.chance = Some(chance.unwrap_or(Chance::CERTAIN));
 }
 
 /// The numerator and denominator of `1 / 128`, `0.25` or `1`.
 fn fraction(session: &mut Session<'_>, at: At) -> Option<(i64, i64)> {
-    if session.is_flawed(at) {
+    if session.is_malformed(at) {
         return None;
     }
     if let (NodeKind::Binary(BinOp::Divide), &[above, below]) =
@@ -62,15 +62,15 @@ fn exact(
     at: At,
     (numerator, denominator): (i64, i64),
 ) -> Option<Chance> {
-    let shown = shorten(session.text(at));
+    let snippet = shorten(session.text(at));
     if !(1..=denominator).contains(&numerator) {
         session.error(
             Code::ChanceRange,
             at,
-            format!("the chance is {shown}; it must be above 0 and at most 1"),
+            format!("the chance is {snippet}; it must be above 0 and at most 1"),
             "it is the probability that a roll gives the entry",
-            match literal::percent(&shown) {
-                Some(share) => format!("write {share} if you mean {shown} %"),
+            match literal::percent(&snippet) {
+                Some(decimal) => format!("write {decimal} if you mean {snippet} %"),
                 None if numerator == 0 => "remove an entry that never drops".to_owned(),
                 None => "write for example `chance = 1 / 128` or `chance = 0.25`".to_owned(),
             },
@@ -84,7 +84,7 @@ fn exact(
         session.error(
             Code::ChanceRange,
             at,
-            format!("the chance {shown} cannot be stored exactly"),
+            format!("the chance {snippet} cannot be stored exactly"),
             format!("the denominator is at most {small}, or divides {large}, or the chance is 1 in at most {large}"),
             format!("round it to `{nearest} / {large}`, or multiply two chances with a nested table"),
         );
@@ -92,7 +92,7 @@ fn exact(
     chance
 }
 
-/// Reads a table's `unique`. `draws` is the most draws of a roll, or `None` if `rolls` has an error.
+/// Reads a table's `unique`. `draws` is the maximum per roll, or `None` if `rolls` has an error.
 pub(super) fn unique(
     session: &mut Session<'_>,
     block: &Block,
@@ -101,7 +101,7 @@ pub(super) fn unique(
 ) -> bool {
     let Some(at) = block.value("unique") else { return false };
     let is_unique = constant::boolean(session, at, "`unique`") == Some(true);
-    let is_checked = is_unique && !block.damaged && entries.iter().all(|entry| !entry.broken);
+    let is_checked = is_unique && !block.incomplete && entries.iter().all(|entry| !entry.invalid);
     let weighted = entries.iter().filter(|entry| entry.is_weighted()).count();
     match draws.filter(|_| is_checked) {
         Some(1) => session.error(

@@ -1,14 +1,14 @@
-//! Declarations to the program: fragments, their rules, and the masks of their loot tables.
+//! Lowers declarations to the IR: fragments, their rules, and the eligibility masks of their loot tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::constant::{self, shorten};
 use super::constant_conditions::ConstantCondition;
-use super::declare::{named, reference};
+use super::declare::{check_name, reference};
 use super::index::Symbol;
 use super::infer::{Checker, Keep, Shared, Ty, Val};
 use super::limits::*;
-use super::scope::{Entry, Scope, Worst};
+use super::scope::{Entry, MaxDraws, Scope};
 use super::session::{At, Session};
 use super::shape::{self, Block, Schema};
 use super::truth::{Constant, Truth};
@@ -33,42 +33,42 @@ pub(super) const EMIT: Schema =
     Schema { kind: "emit", labels: 1, required: &[], optional: &[], open: true, blocks: &[] };
 pub(super) const BROADCAST: Schema = Schema { kind: "broadcast", ..EMIT };
 
-/// Draw numbers set aside for each loot outcome of a rule.
+/// Log2 of the count of draw numbers reserved for each loot outcome of a rule.
 const LOOT_DRAWS_SHIFT: u32 = 28;
 
-/// What the rules of one fragment refer to, with the place that refers to it first.
-type Reached = BTreeMap<usize, At>;
+/// The loot tables that a fragment uses, by index, each with its first reference.
+type TableUses = BTreeMap<usize, At>;
 
-/// What one fragment is made of.
+/// The declarations that make up one fragment.
 struct Group {
     on: On,
-    /// By index, with their blocks.
+    /// Index and block of each rule.
     rules: Vec<(usize, Block)>,
-    /// Tables that the game rolls by itself when this happens, with the place that says so.
-    tables: Reached,
+    /// Tables that the game rolls directly on this trigger, each with its `on` attribute.
+    tables: TableUses,
 }
 
 impl Group {
     fn new(on: On) -> Group {
-        Group { on, rules: Vec::new(), tables: Reached::new() }
+        Group { on, rules: Vec::new(), tables: TableUses::new() }
     }
 }
 
 /// Whether an entry's condition was constant, by table and entry.
 pub(super) type EntryTruths = BTreeMap<(usize, usize), Truth>;
 
-/// Checks all rules and makes the program. What is wrong is reported and left out of it.
+/// Checks all rules and builds the program. Invalid parts are reported and omitted.
 pub(super) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
-    conditions::cycles(session, scope);
+    conditions::check_cycles(session, scope);
     let mut shared = Shared::default();
     let mut groups: BTreeMap<(u32, u8, u16), Group> = BTreeMap::new();
     for (index, rule) in scope.rules.iter().enumerate() {
         let block = shape::read(session, rule.at, &RULE);
         let on = block.value("on").and_then(|at| on(session, scope, at));
-        // A rule on nothing is checked as far as that goes.
+        // A rule without a valid `on` is still checked for other errors.
         let Some(on) = on else {
-            let mut lost = Reached::new();
-            lower_rule(session, scope, &mut shared, None, &rule.name, &block, &mut lost);
+            let mut discarded = TableUses::new();
+            lower_rule(session, scope, &mut shared, None, &rule.name, &block, &mut discarded);
             continue;
         };
         let group = groups.entry(key(rule.at, on)).or_insert_with(|| Group::new(on));
@@ -79,10 +79,10 @@ pub(super) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
         let group = groups.entry(key(at, on)).or_insert_with(|| Group::new(on));
         group.tables.insert(index, at);
     }
-    for &at in &scope.nameless.rules {
+    for &at in &scope.unnamed.rules {
         let block = shape::read(session, at, &RULE);
         let on = block.value("on").and_then(|at| on(session, scope, at));
-        lower_rule(session, scope, &mut shared, on, "", &block, &mut Reached::new());
+        lower_rule(session, scope, &mut shared, on, "", &block, &mut TableUses::new());
     }
     let mut truths = EntryTruths::new();
     let mut fragments = Vec::new();
@@ -95,7 +95,7 @@ pub(super) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
     }
     unevaluated::unused(session, scope, &mut shared, &mut truths);
     let scope = &*scope;
-    conditions::constant(session, scope, &mut shared, &truths);
+    conditions::report_constant(session, scope, &mut shared, &truths);
     for table in &scope.tables {
         for entry in &table.entries {
             if let Some(when) = entry.when {
@@ -140,7 +140,7 @@ pub(super) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
     }
 }
 
-/// What is written in one file for one trigger or timer is one fragment.
+/// Returns the fragment key. There is one fragment per file and trigger or timer.
 fn key(at: At, on: On) -> (u32, u8, u16) {
     match on {
         On::Trigger(trigger) => (at.file, 0, trigger),
@@ -167,28 +167,28 @@ fn entry(entry: &Entry) -> EntryDef {
 pub(super) fn on(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<On> {
     if let Some(name) = session.text(at).strip_prefix("timer.") {
         if let Some(index) = scope.timer_names.find(name) {
-            session.refers(at, Symbol::Timer(index));
+            session.record_use(at, Symbol::Timer(index));
             return u16::try_from(index).ok().map(On::Timer);
         }
-        if session.is_lost_as("timer", name) {
+        if session.may_have_failed("timer", name) {
             return None;
         }
-        let meant = session.similar(name, scope.timer_names.iter());
+        let suggestion = session.similar(name, scope.timer_names.iter());
         session.error(
             Code::UnknownName,
             at,
             format!("there is no `timer` called `{}`", shorten(name)),
             "no file of the rule set declares it",
-            match &meant {
-                Some(meant) => format!("did you mean `timer.{meant}`?"),
+            match &suggestion {
+                Some(suggestion) => format!("did you mean `timer.{suggestion}`?"),
                 None => format!("declare `timer \"{}\"`, or correct the name", shorten(name)),
             },
         );
-        session.fix(at, meant.map(|meant| format!("timer.{meant}")));
+        session.fix(at, suggestion.map(|suggestion| format!("timer.{suggestion}")));
         return None;
     }
     let text = session.text(at).trim_matches('"');
-    // `night.timer` and `timers.night` are guesses that lie near.
+    // `night.timer` and `timers.night` are common errors.
     let part = text.split('.').find(|part| scope.timer_names.find(part).is_some());
     let name = part.filter(|_| text.contains('.')).unwrap_or(text);
     if scope.trigger_names.find(name).is_none() && scope.timer_names.find(name).is_some() {
@@ -228,7 +228,7 @@ fn fragment(
     };
     let first = rules.first().map(|(_, block)| block.header);
     let first = first.or_else(|| tables.values().next().map(|at| session.span(*at)));
-    let mut whole = |code, message: String, help: &str| {
+    let mut report = |code, message: String, help: &str| {
         if let Some(span) = first {
             session.report(
                 Diagnostic::error(code, span, message)
@@ -238,14 +238,14 @@ fn fragment(
         }
     };
     if name.len() > NAME_BYTES_MAX {
-        whole(
+        report(
             Code::NameTooLong,
             format!("the fragment's name {name} is {} bytes, limit {NAME_BYTES_MAX}", name.len()),
             "shorten the path of the file or the name of the trigger",
         );
     }
     if rules.len() > FRAGMENT_RULE_COUNT_MAX {
-        whole(
+        report(
             Code::TooMany,
             format!(
                 "the fragment {name} has {} rules, limit {FRAGMENT_RULE_COUNT_MAX}",
@@ -254,16 +254,16 @@ fn fragment(
             "move some of the rules to another file",
         );
     }
-    let mut reached = tables;
+    let mut used = tables;
     let mut lowered = Vec::new();
     let mut nodes = 0_u32;
     for (index, block) in &rules {
         let name = scope.rules.get(*index).map_or("", |rule| &rule.name);
-        let (rule, size) = lower_rule(session, scope, shared, Some(on), name, block, &mut reached);
+        let (rule, size) = lower_rule(session, scope, shared, Some(on), name, block, &mut used);
         nodes = nodes.saturating_add(size);
         lowered.push(rule);
     }
-    let masks = masks(session, scope, shared, truths, on, reached, &mut nodes);
+    let masks = masks(session, scope, shared, truths, on, used, &mut nodes);
     if nodes > FRAGMENT_NODE_COUNT_MAX
         && let Some(span) = first
     {
@@ -282,24 +282,24 @@ fn fragment(
     FragmentDef { name, on, rules: lowered, masks }
 }
 
-/// Eligibility of the conditional entries of every table that `reached` leads to.
+/// Lowers the eligibility conditions of all tables reachable from `used`.
 fn masks(
     session: &mut Session<'_>,
     scope: &Scope,
     shared: &mut Shared,
     truths: &mut EntryTruths,
     on: On,
-    reached: Reached,
+    used: TableUses,
     nodes: &mut u32,
 ) -> Vec<MaskDef> {
-    let mut all = Reached::new();
-    let mut open: Vec<(usize, At)> = reached.into_iter().collect();
-    while let Some((index, at)) = open.pop() {
+    let mut all = TableUses::new();
+    let mut stack: Vec<(usize, At)> = used.into_iter().collect();
+    while let Some((index, at)) = stack.pop() {
         if all.insert(index, at).is_some() {
             continue;
         }
         let entries = scope.tables.get(index).map_or(&[][..], |table| &table.entries);
-        open.extend(entries.iter().filter_map(|entry| entry.table).map(|inner| (inner, at)));
+        stack.extend(entries.iter().filter_map(|entry| entry.table).map(|inner| (inner, at)));
     }
     let mut masks = Vec::new();
     for (index, at) in all {
@@ -316,9 +316,9 @@ fn masks(
             let salt = rng::name_hash(&table.name);
             let mut checker = Checker::new(session, scope, shared, Some(on), None, salt);
             checker.uses.push(at);
-            let value = checker.judged(when);
-            let here = checker.truth_of(&value);
-            here.note((index, number), truths);
+            let value = checker.check_when(when);
+            let truth = checker.entry_truth(&value);
+            truth.merge_into((index, number), truths);
             *nodes = nodes.saturating_add(value.size);
             entries.push(value.ir);
         }
@@ -335,12 +335,12 @@ fn lower_rule(
     on: Option<On>,
     name: &str,
     block: &Block,
-    reached: &mut Reached,
+    used: &mut TableUses,
 ) -> (RuleDef, u32) {
     let hash = rng::name_hash(name);
     let mut checker = Checker::new(session, scope, shared, on, Some(hash), hash);
     if on.is_none() {
-        // What it uses is used by no rule that could be read.
+        // An invalid rule does not count as a use of its conditions.
         checker.keep = Keep::Nothing;
     }
     let (when, mut size) = match block.value("when") {
@@ -350,7 +350,7 @@ fn lower_rule(
                 let text = checker.session.text(at);
                 checker.session.outline.rule(name, text);
             }
-            let value = checker.judged(at);
+            let value = checker.check_when(at);
             if value.ty != Ty::Error {
                 constant_rule(&mut checker, &value);
             }
@@ -375,28 +375,28 @@ fn lower_rule(
             }
         },
     };
-    if block.blocks.is_empty() && !block.damaged {
+    if block.blocks.is_empty() && !block.incomplete {
         checker.session.report(
             Diagnostic::error(Code::NoOutcome, block.header, "this rule does nothing")
                 .cause("a rule has at least one `emit` or `broadcast`")
                 .help("add `emit \"name\" {` with what happens, or remove the rule"),
         );
     }
-    if let Some((_, over)) = block.blocks.get(OUTCOME_COUNT_MAX) {
+    if let Some((_, excess)) = block.blocks.get(OUTCOME_COUNT_MAX) {
         checker.error(
             Code::TooMany,
-            *over,
+            *excess,
             format!("outcome {} of this rule, limit {OUTCOME_COUNT_MAX}", OUTCOME_COUNT_MAX + 1),
-            "every evaluation has room for every outcome",
+            "each evaluation reserves space for every outcome",
             "make a second rule with the same condition",
         );
     }
     let mut outcomes = Vec::new();
     for (number, (kind, at)) in block.blocks.iter().take(OUTCOME_COUNT_MAX).enumerate() {
-        let place = (name, number);
-        outcomes.push(outcome(&mut checker, place, kind, *at, reached, &mut size));
+        let position = (name, number);
+        outcomes.push(outcome(&mut checker, position, kind, *at, used, &mut size));
     }
-    // Only now is it known how many draws the expressions take.
+    // Loot draws are numbered after the expressions' draws, whose count is only known now.
     let draws = checker.draw_count();
     let rolls = outcomes.iter_mut().filter_map(|outcome: &mut OutcomeDef| outcome.loot.as_mut());
     for (number, loot) in rolls.enumerate() {
@@ -405,22 +405,21 @@ fn lower_rule(
     (RuleDef { name: name.to_owned(), hash, when, outcomes, on_fault }, size)
 }
 
-/// What to do about parts that contradict each other.
-pub(super) const CONTRARY: &str = "turn round the comparison that is the wrong way, or change a value; if either part will do, join them with `||`, in brackets beside others";
+/// Help for contradictory operands.
+pub(super) const CONTRADICTION_HELP: &str = "reverse a comparison, or change a value; if either part is enough, join them with `||` in parentheses";
 
-/// Notes a `when` that is the same for every input. It is reported once it is known which of the
-/// conditions that it names are.
+/// Records a constant `when`. It is reported later, unless a referenced condition turns out to be the cause.
 fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
     let span = checker.session.span(value.at);
     let mut part = None;
-    let (always, about, cause, help) = match value.range.single() {
+    let (always, detail, cause, help) = match value.range.single() {
         Some(single) => {
             let always = single == 1;
-            let (decisive, reach) = checker.decisive(value.at, always);
+            let (decisive, range) = checker.deciding_clause(value.at, always);
             part = Some(decisive).filter(|part| *part != value.at);
             let cause = match always {
-                true => "it holds for every input that hosts may supply",
-                false => "it fails for every input that hosts may supply",
+                true => "it is true for every input that hosts may supply",
+                false => "it is false for every input that hosts may supply",
             };
             let help = match (always, part) {
                 (true, None) => "remove `when`: a rule without it always fires",
@@ -430,15 +429,15 @@ fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
             };
             let text = checker.session.text(decisive);
             let decimal = |part: &str| part.ends_with(|c: char| c.is_ascii_digit());
-            let whole = text.contains('/') && !text.split('.').rev().skip(1).any(decimal);
-            let help = match !always && text.starts_with("chance(") && whole {
+            let int_division = text.contains('/') && !text.split('.').rev().skip(1).any(decimal);
+            let help = match !always && text.starts_with("chance(") && int_division {
                 true => {
-                    "`/` of whole numbers is a whole number: write a share as a decimal, as in `chance(0.1)`"
+                    "`/` of whole numbers is a whole number: write a fraction as a decimal, as in `chance(0.1)`"
                 }
                 false => help,
             };
-            let about = reach.map_or(String::new(), |reach| format!(": {reach}"));
-            (always, about, cause, help)
+            let detail = range.map_or(String::new(), |range| format!(": {range}"));
+            (always, detail, cause, help)
         }
         None if checker.reads_data => return,
         None => {
@@ -446,56 +445,57 @@ fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
             let Some(constant @ ConstantCondition { always, input, .. }) = constant else { return };
             let input = input.map(|input| input.name(checker.scope, checker.on));
             let contradicted = constant.contradicted(checker.scope, checker.on);
-            let (paired, contrary) = (input.is_none(), contradicted.is_some());
-            let (about, cause) = match (input, contradicted) {
+            let (has_negation, contradictory) = (input.is_none(), contradicted.is_some());
+            let (detail, cause) = match (input, contradicted) {
                 (_, Some(input)) => (
                     format!(": its parts contradict each other about {input}"),
                     "no value of that input satisfies all parts joined by `&&`",
                 ),
-                (None, _) => {
-                    (String::new(), "one of its parts holds exactly when another one does not")
-                }
+                (None, _) => (String::new(), "one of its parts is the negation of another"),
                 (Some(input), None) => {
                     (format!(", whatever {input} is"), "no value of that input makes a difference")
                 }
             };
-            let either = matches!(value.ir, Expr::Binary(BinaryOp::Or, ..));
+            let is_or = matches!(value.ir, Expr::Binary(BinaryOp::Or, ..));
             let help = match always {
-                true if paired => "change one of the parts, or remove `when`",
-                true if either => {
-                    "if both parts are meant, join them with `&&`; else remove `when`"
+                true if has_negation => "change one of the parts, or remove `when`",
+                true if is_or => {
+                    "if both parts are required, join them with `&&`; else remove `when`"
                 }
                 true => "compare with a value that it can have, or remove `when`",
-                false if paired => "change one of the parts, or remove the rule",
-                false if contrary => CONTRARY,
+                false if has_negation => "change one of the parts, or remove the rule",
+                false if contradictory => CONTRADICTION_HELP,
                 false => "compare with a value that it can have, or remove the rule",
             };
-            (always, about, cause, help)
+            (always, detail, cause, help)
         }
     };
-    let (code, is) = if always { (Code::AlwaysTrue, "always") } else { (Code::NeverTrue, "never") };
-    let found = match part {
-        None => Diagnostic::error(code, span, format!("this `when` is {is} true{about}")),
+    let (code, adverb) =
+        if always { (Code::AlwaysTrue, "always") } else { (Code::NeverTrue, "never") };
+    let diagnostic = match part {
+        None => Diagnostic::error(code, span, format!("this `when` is {adverb} true{detail}")),
         Some(part) => {
-            let shown = shorten(checker.session.text(part));
-            let message =
-                format!("this `when` is {is} true, because `{shown}` is {is} true{about}");
+            let snippet = shorten(checker.session.text(part));
+            let message = format!(
+                "this `when` is {adverb} true, because `{snippet}` is {adverb} true{detail}"
+            );
             let part = checker.session.span(part);
-            Diagnostic::error(code, part, message).label(span, format!("all of it is {is} true"))
+            Diagnostic::error(code, part, message)
+                .label(span, format!("all of it is {adverb} true"))
         }
     };
-    let found = found.cause(cause).help(help);
-    let leans = std::mem::take(&mut checker.leans);
-    checker.shared.constants.push(Constant { found, leans });
+    let diagnostic = diagnostic.cause(cause).help(help);
+    let constant_deps = std::mem::take(&mut checker.constant_deps);
+    checker.shared.constants.push(Constant { diagnostic, constant_deps });
 }
 
-/// The outcome at `place`: of this rule, so many of its own before it.
+/// Lowers an outcome. `position` is the rule's name and the outcome's index in the rule.
 fn outcome(
     checker: &mut Checker<'_, '_>,
-    place: (&str, usize),
+    position: (&str, usize),
     kind: &str,
     at: At,
-    reached: &mut Reached,
+    used: &mut TableUses,
     size: &mut u32,
 ) -> OutcomeDef {
     let audience = if kind == "emit" { Audience::Caller } else { Audience::Cluster };
@@ -504,7 +504,7 @@ fn outcome(
     if audience == Audience::Caller && matches!(checker.on, Some(On::Timer(_))) {
         checker.session.report(
             Diagnostic::error(Code::EmitFromTimer, block.header, "`emit` when a timer fires")
-                .cause("`emit` answers whoever asked for an evaluation; a timer has no caller")
+                .cause("`emit` returns an outcome to the caller, and a timer has no caller")
                 .help("write `broadcast`"),
         );
     }
@@ -512,13 +512,13 @@ fn outcome(
     if let Some(label) = block.labels.first() {
         name = checker.session.string(*label);
         let span = checker.session.span(*label);
-        named(checker.session, span, &name, kind);
+        check_name(checker.session, span, &name, kind);
     }
     let loot = block.value("table").and_then(|at| {
         let table = reference(checker.session, at, "loot_table", &checker.scope.table_names)?;
-        reached.entry(table).or_insert(at);
+        used.entry(table).or_insert(at);
         let count = count(checker, at, block.value("count"), table);
-        told(checker, place, "count", block.value("count"), &count.0);
+        record_source(checker, position, "count", block.value("count"), &count.0);
         *size = size.saturating_add(count.1);
         Some(LootDef { table: u16::try_from(table).ok()?, count: count.0, draw_base: 0 })
     });
@@ -534,16 +534,16 @@ fn outcome(
                 Code::TooMany,
                 *name_at,
                 format!("value {} of this outcome, limit {PAYLOAD_COUNT_MAX}", number + 1),
-                "every evaluation has room for every value",
+                "each evaluation reserves space for every value",
                 "send fewer values",
             );
             break;
         }
         let span = checker.session.span(*name_at);
-        named(checker.session, span, key, "payload");
+        check_name(checker.session, span, key, "payload");
         let value = checker.infer(*at, Some(Type::Symbol));
         *size = size.saturating_add(value.size);
-        told(checker, place, key, Some(*at), &value.ir);
+        record_source(checker, position, key, Some(*at), &value.ir);
         if let Ty::Known(ty) = value.ty {
             payload.push(PayloadDef { name: key.to_owned(), ty, value: value.ir });
         }
@@ -551,8 +551,8 @@ fn outcome(
     OutcomeDef { name, audience, loot, payload }
 }
 
-/// Keeps the text of a value that is computed.
-fn told(
+/// Records the source text of a non-constant value in the outline.
+fn record_source(
     checker: &mut Checker<'_, '_>,
     (rule, outcome): (&str, usize),
     name: &str,
@@ -565,22 +565,27 @@ fn told(
     }
 }
 
-/// How often the table named at `table_at` is rolled, with the size of the expression.
+/// Lowers the roll count for the table at `table_at`. Returns the expression and its size.
 fn count(checker: &mut Checker<'_, '_>, table_at: At, at: Option<At>, table: usize) -> (Expr, u32) {
-    let worst = checker.scope.tables.get(table).map_or_else(Worst::default, |table| table.worst);
+    let worst =
+        checker.scope.tables.get(table).map_or_else(MaxDraws::default, |table| table.max_draws);
     let Some(at) = at else {
-        rolls(checker, table_at, worst.of(1));
+        check_draw_limit(checker, table_at, worst.total(1));
         return (Expr::Const(1), 1);
     };
     let value = checker.infer(at, None);
     match value.ty {
         Ty::Error => {}
         Ty::Known(Type::Int) if value.range.within(0, LOOT_COUNT_MAX) => {
-            rolls(checker, at, worst.of(u64::try_from(value.range.max).unwrap_or(u64::MAX)));
+            check_draw_limit(
+                checker,
+                at,
+                worst.total(u64::try_from(value.range.max).unwrap_or(u64::MAX)),
+            );
         }
         Ty::Known(Type::Int) => {
-            let ends = ("0", "1000");
-            checker.out_of(Code::CountRange, &value, "0 to 1000", ends, |value| {
+            let bounds = ("0", "1000");
+            checker.report_out_of_range(Code::CountRange, &value, "0 to 1000", bounds, |value| {
                 !(0..=i128::from(LOOT_COUNT_MAX)).contains(&value)
             });
         }
@@ -590,10 +595,10 @@ fn count(checker: &mut Checker<'_, '_>, table_at: At, at: Option<At>, table: usi
                 Code::TypeMismatch,
                 at,
                 format!("`count` is {found}"),
-                "it says how often the table is rolled",
+                "it is the number of times that the table is rolled",
                 match value.ty {
                     Ty::Known(Type::Decimal) => {
-                        "decimals never become whole numbers: compute with those alone, as in `a * 3 / 2`"
+                        "decimals never become whole numbers: use only whole numbers, as in `a * 3 / 2`"
                     }
                     _ => "write a whole number",
                 },
@@ -603,14 +608,14 @@ fn count(checker: &mut Checker<'_, '_>, table_at: At, at: Option<At>, table: usi
     (value.ir, value.size)
 }
 
-/// Reports an outcome that draws more than hosts do.
-fn rolls(checker: &mut Checker<'_, '_>, at: At, worst: u64) {
+/// Reports an outcome whose worst-case draw count exceeds the hosts' limit.
+fn check_draw_limit(checker: &mut Checker<'_, '_>, at: At, worst: u64) {
     if worst > OUTCOME_DRAWS_MAX {
         checker.error(
             Code::TooManyRolls,
             at,
             format!("up to {worst} rolls, nested tables included, limit {OUTCOME_DRAWS_MAX}"),
-            "what one outcome costs in the worst case is bounded",
+            "the worst-case cost of an outcome is limited",
             "lower this count, or the counts of the entries that roll on other tables",
         );
     }

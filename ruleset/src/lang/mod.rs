@@ -1,11 +1,10 @@
 //! The front end: source text in, a typed [`Program`] and diagnostics out.
 //!
-//! Phases, one module each: characters to tokens (`lexer`), tokens to an arena tree with error
-//! recovery (`parser`, `expressions`), blocks to declarations (`declare`), names to indices, types and
-//! intervals to lowered expressions (`infer`), declarations to the program (`lower`). All errors of
-//! all files come out of one run: a phase continues past an error with a placeholder that suppresses
-//! follow-on errors. A declaration that could not be parsed completely is such a placeholder
-//! (`damage`).
+//! Each phase is a module: characters to tokens (`lexer`), tokens to an arena tree with error recovery
+//! (`parser`, `expressions`), blocks to declarations (`declare`), names to indices, types and intervals to
+//! lowered expressions (`infer`), declarations to the program (`lower`). One run reports all errors in all
+//! files: a phase continues past an error with a placeholder that suppresses follow-on errors. A partially
+//! parsed declaration is such a placeholder (`error_regions`).
 //!
 //! Nothing here reads a clock, a file or a random source, and the order of the sources does not
 //! matter. Table sources and plain files come from the caller's [`crate::data::Inputs`] (`content`).
@@ -25,15 +24,14 @@ mod constant_conditions;
 mod content;
 mod content_params;
 mod cron;
-mod damage;
 mod data_tables;
 mod dates;
 mod declare;
 mod diagnostic;
+mod error_regions;
 mod except;
 mod expressions;
 mod file_sets;
-mod flaws;
 mod foreign;
 mod format;
 #[cfg(any(test, fuzzing))]
@@ -43,7 +41,7 @@ mod imports;
 mod index;
 mod infer;
 mod interval;
-mod leftover;
+mod lex_errors;
 mod lexer;
 pub mod limits;
 mod literal;
@@ -51,7 +49,6 @@ mod lookup;
 mod loot;
 mod loot_odds;
 mod lower;
-mod misnomer;
 mod names;
 mod operators;
 mod outline;
@@ -59,7 +56,9 @@ mod overrides;
 mod page;
 mod params;
 mod parser;
+mod payload_typos;
 mod pity;
+mod raw_blocks;
 mod recovery;
 mod references;
 mod repair;
@@ -69,6 +68,7 @@ mod session;
 mod shape;
 mod timers;
 mod trace;
+mod trailing;
 mod tree;
 mod triggers;
 mod truth;
@@ -78,7 +78,6 @@ mod uses;
 mod value_type;
 mod warnings;
 mod witness;
-mod written;
 
 use cases::Case;
 pub use code::Code;
@@ -89,8 +88,8 @@ pub use imports::imports;
 pub(crate) use names::{Names, is_name};
 pub use outline::{ConditionDef, Outline};
 pub use page::{page, page_names};
+pub(crate) use raw_blocks::{RawBlock, scan_blocks};
 pub use trace::{Clause, Owner, Part, Shape, TRACE_SIZE_MAX, Trace};
-pub(crate) use written::{Written, written};
 
 pub use crate::value::is_id;
 
@@ -108,50 +107,49 @@ use session::{File, Session};
 pub struct Source {
     /// Path relative to the rule set's folder, with `/`, for example `crypt/bosses.rules.hcl`.
     pub name: String,
-    /// Its contents.
+    /// The file's contents.
     pub text: String,
 }
 
-/// What [`check`] found.
+/// The result of [`check`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checked {
     /// Names of the sources, sorted; [`Span::file`] is an index into it.
     pub files: Vec<String>,
     /// The program; absent when there is an error.
     pub program: Option<Program>,
-    /// What the sources say in words that the program no longer has.
+    /// Source-level information that lowering removes from the program.
     pub outline: Outline,
-    /// Everything found: what cannot be read first, then the rest, each by file and place.
+    /// All diagnostics: syntax errors first, then sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
 }
 
 impl Checked {
-    /// What stops the build.
+    /// Returns the diagnostics that fail the build.
     pub fn errors(&self) -> impl Iterator<Item = &Diagnostic> {
         self.diagnostics.iter().filter(|found| found.severity == Severity::Error)
     }
 }
 
-/// What [`check_with_cases`] found.
+/// The result of [`check_with_cases`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tested {
-    /// The rule set, and everything found in rules and tests.
+    /// The rule set, with the diagnostics of both rules and tests.
     pub checked: Checked,
-    /// Every case of every test, in order of files and places; empty when there is an error.
+    /// All test cases, sorted by file and position. Empty if there is an error.
     pub cases: Vec<Case>,
-    /// Every expression with its place, when it was asked for and there is no error.
+    /// The source map of all expressions, if it was requested and there is no error.
     pub trace: Option<Trace>,
 }
 
-/// How the name of a source file ends.
+/// File name suffix of rule files.
 pub const SUFFIX: &str = ".rules.hcl";
-/// How the name of a file ends that holds tests alone.
+/// File name suffix of test-only files.
 pub const TEST_SUFFIX: &str = ".test.hcl";
 
-/// Compiles a rule set to its typed form, or says everything that is wrong with it.
+/// Compiles a rule set to its typed form, and reports all diagnostics.
 ///
-/// Tests are parsed and left out: what comes out is the same with and without them. Time and
-/// memory are bounded by [`limits`] whatever the sources hold.
+/// Tests are parsed but do not affect the result. Time and memory are bounded by [`limits`] for any input.
 ///
 /// This function and its variants return no content: `files` and `data_table` blocks are errors, and
 /// text and list parameters are only checked. Use [`compile()`] to build a version.
@@ -166,24 +164,24 @@ pub fn check_declarations(sources: &[Source]) -> Checked {
     compile::run(sources, Access::Skip, Options::default()).tested.checked
 }
 
-/// As [`check`], and reads the tests, too. They are judged once the rules are sound, because they
-/// are about what the rules say.
+/// Like [`check`], but also compiles the tests. They depend on the rules, so they are checked only if the
+/// rules have no errors.
 pub fn check_with_cases(sources: &[Source]) -> Tested {
     compile::run(sources, Access::Refuse, Options::CASES).tested
 }
 
-/// As [`check_with_cases`], with a table that says where every part of every expression was
-/// written. Costs some times the memory of the program, bounded by [`TRACE_SIZE_MAX`].
+/// Like [`check_with_cases`], but also records the source span of every subexpression. This takes several
+/// times the program's memory, bounded by [`TRACE_SIZE_MAX`].
 pub fn check_with_trace(sources: &[Source]) -> Tested {
     compile::run(sources, Access::Refuse, Options::TRACE).tested
 }
 
-/// What a run keeps beside the program.
+/// Optional data to record during compilation.
 #[derive(Clone, Copy, Default)]
 struct Record {
-    /// What names stand for.
+    /// Build the symbol index.
     index: bool,
-    /// Where expressions were written.
+    /// Record the source spans of expressions.
     trace: bool,
 }
 
@@ -193,8 +191,8 @@ fn sorted(sources: &[Source]) -> Vec<&Source> {
     sorted
 }
 
-/// All phases; `sorted` is in order of names. The session keeps what `record` asks for. `then` reads
-/// what is about the rules, and is told whether these are sound.
+/// Runs all phases on sources that are sorted by name. `then` is a final pass, such as compiling tests; its
+/// last argument says whether the rules are free of errors.
 fn run<'a>(
     sorted: &[&'a Source],
     access: Access<'_>,
@@ -209,15 +207,14 @@ fn run<'a>(
     session.recorder = record.trace.then(trace::Recorder::new);
     let mut scope = declare::declare(&mut session, access);
     let program = lower::lower(&mut session, &mut scope);
-    let sound = session.is_sound();
-    // Before anything is read that only adds to the rules: a mistake there says nothing against
-    // what is worth a look here.
-    budget::judge(&mut session, &scope, &program);
+    let is_valid = session.rules_are_valid();
+    // Run the lints before `then`, so that errors in tests do not suppress warnings about the rules.
+    budget::check(&mut session, &scope, &program);
     warnings::report(&mut session, &scope);
-    then(&mut session, &mut scope, &program, sound);
+    then(&mut session, &mut scope, &program, is_valid);
     let outline = std::mem::take(&mut session.outline);
     let mut diagnostics = session.finish();
-    // What cannot be read comes first: everything else may change once it can be.
+    // Syntax errors come first, because fixing them may change all other diagnostics.
     let key = |found: &Diagnostic| (!found.code.is_syntax(), found.span, found.code);
     // Problems in one table source share a span, and keep the order of their lines.
     let tie = |a: &Diagnostic, b: &Diagnostic| {
@@ -230,9 +227,9 @@ fn run<'a>(
     (checked, session, scope)
 }
 
-/// Parses what is within the caps; the rest is reported and stands there empty, so that indices of
-/// files stay what they are.
-fn read<'a>(sorted: &[&'a Source], found: &mut Vec<Diagnostic>) -> Vec<File<'a>> {
+/// Parses the sources. Files over a limit are reported and replaced by empty ones, which keeps file indices
+/// stable.
+fn read<'a>(sorted: &[&'a Source], diagnostics: &mut Vec<Diagnostic>) -> Vec<File<'a>> {
     let mut files = Vec::new();
     let mut total = 0_usize;
     for (index, source) in sorted.iter().enumerate() {
@@ -242,7 +239,7 @@ fn read<'a>(sorted: &[&'a Source], found: &mut Vec<Diagnostic>) -> Vec<File<'a>>
         let before = total;
         total = total.saturating_add(size);
         let refused = if index >= FILE_COUNT_MAX {
-            // One report stands for all the rest.
+            // Report only the first excess file.
             (index == FILE_COUNT_MAX).then(|| {
                 (
                     Code::TooManyFiles,
@@ -274,49 +271,49 @@ fn read<'a>(sorted: &[&'a Source], found: &mut Vec<Diagnostic>) -> Vec<File<'a>>
             if !is_file_name(&source.name) {
                 let name: String = source.name.chars().take(80).collect();
                 let message = format!("\"{name}\" cannot name a source file");
-                let help = match renamed(&source.name) {
-                    Some(meant) => format!("rename it to {meant}"),
+                let help = match suggest_file_name(&source.name) {
+                    Some(suggestion) => format!("rename it to {suggestion}"),
                     None => format!(
                         "use a relative path of a-z, A-Z, 0-9, `_`, `-`, `.` and `/` that ends in {SUFFIX}"
                     ),
                 };
-                found.push(
+                diagnostics.push(
                     Diagnostic::error(Code::FileName, span, message)
                         .cause("fragments are named after their file")
                         .help(help),
                 );
             }
             let mut parse = parser::parse(&source.text, number);
-            if found.len() < ERROR_COUNT_MAX {
-                found.append(&mut parse.errors);
+            if diagnostics.len() < ERROR_COUNT_MAX {
+                diagnostics.append(&mut parse.errors);
             }
             files.push(File::new(source, parse));
             continue;
         };
         if let Some((code, message, help)) = refused {
-            found.push(
+            diagnostics.push(
                 Diagnostic::error(code, span, message)
                     .cause("the compiler's memory and time are bounded")
                     .help(help),
             );
         }
-        files.push(File::refused(source));
+        files.push(File::rejected(source));
     }
     files
 }
 
-/// The nearest path that can name a source file.
-fn renamed(name: &str) -> Option<String> {
+/// Returns the closest valid source file name.
+fn suggest_file_name(name: &str) -> Option<String> {
     let stem = name.strip_suffix(SUFFIX).or(name.strip_suffix(".hcl")).unwrap_or(name);
     let allowed = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
     let stem: String = stem.chars().map(|c| if allowed(c) { c } else { '_' }).collect();
-    let meant = format!("{stem}{SUFFIX}");
-    is_file_name(&meant).then_some(meant)
+    let suggestion = format!("{stem}{SUFFIX}");
+    is_file_name(&suggestion).then_some(suggestion)
 }
 
 fn is_file_name(name: &str) -> bool {
     let stem = name.strip_suffix(SUFFIX).or(name.strip_suffix(TEST_SUFFIX)).unwrap_or("");
-    // An imported file may stand beside the rule set's folder.
+    // An imported file may be in a sibling of the rule set's folder.
     let stem = stem.strip_prefix("../").unwrap_or(stem);
     name.len() <= NAME_BYTES_MAX
         && stem.split('/').all(|part| {

@@ -11,9 +11,8 @@ pub(crate) fn is_name(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
 }
 
-/// What a name of other tools is called here: `CropHarvested` and `crop-harvested` are
-/// `crop_harvested`. It may still be no name.
-pub(super) fn snake(text: &str) -> String {
+/// Converts `CropHarvested` or `crop-harvested` to `crop_harvested`. The result may still be invalid.
+pub(super) fn snake_case(text: &str) -> String {
     let mut name = String::with_capacity(text.len());
     let mut before = '_';
     for c in text.chars() {
@@ -26,8 +25,8 @@ pub(super) fn snake(text: &str) -> String {
     name.trim_matches('_').to_owned()
 }
 
-/// The value that other tools' words for yes and no stand for.
-pub(super) fn meant_bool(word: &str) -> Option<&'static str> {
+/// Maps other spellings of booleans, such as `yes` and `off`, to `true` or `false`.
+pub(super) fn suggest_bool(word: &str) -> Option<&'static str> {
     match word {
         "true" | "True" | "TRUE" | "yes" | "on" => Some("true"),
         "false" | "False" | "FALSE" | "no" | "off" => Some("false"),
@@ -35,20 +34,20 @@ pub(super) fn meant_bool(word: &str) -> Option<&'static str> {
     }
 }
 
-/// Names joined by dots, as events are called.
+/// Whether `text` is a dot-separated sequence of names, like an event name.
 pub(super) fn is_dotted(text: &str) -> bool {
     text.split('.').all(is_name)
 }
 
-/// What a hasty reader sees: `l`, `1` and `i` are one stroke, `0` and `o` one circle, underscores
-/// are nothing. Two names with one skeleton are confusable.
+/// Normalizes look-alike characters (`l`, `1`, `i`; `0`, `o`) and drops underscores. Names with the same
+/// skeleton are confusable.
 fn skeleton(name: &str) -> String {
-    let see = |c| match c {
+    let fold = |c| match c {
         '1' | 'i' => 'l',
         '0' => 'o',
         c => c,
     };
-    name.chars().filter(|c| *c != '_').map(see).collect()
+    name.chars().filter(|c| *c != '_').map(fold).collect()
 }
 
 /// The digits of a name, in order.
@@ -56,59 +55,59 @@ fn digits(name: &str) -> String {
     name.chars().filter(char::is_ascii_digit).collect()
 }
 
-/// Why a name cannot be taken.
+/// A conflict with an existing name.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Taken {
-    /// By the declaration at this place.
-    Same(Span),
-    /// By a name that looks like it.
-    Alike(String, Span),
+pub(crate) enum NameConflict {
+    /// The same name is declared at this span.
+    Duplicate(Span),
+    /// A similar-looking name is declared at this span.
+    Confusable(String, Span),
 }
 
-/// Of the names of one skeleton, by digits, the first that looks like one with these digits: `tier_1` and
-/// `tier_l` look alike; digits that differ are seen to differ.
-fn like<'n>(alike: &'n BTreeMap<String, String>, digits: &str) -> Option<&'n str> {
+/// Finds a confusable name among those with the same skeleton. `tier_1` and `tier_l` are confusable; two
+/// names that both contain digits, but different ones, are not.
+fn find_confusable<'n>(by_digits: &'n BTreeMap<String, String>, digits: &str) -> Option<&'n str> {
     let other = match digits {
-        "" => alike.values().next(),
-        digits => alike.get(digits).or_else(|| alike.get("")),
+        "" => by_digits.values().next(),
+        digits => by_digits.get(digits).or_else(|| by_digits.get("")),
     };
     other.map(String::as_str)
 }
 
-/// The names of one kind.
+/// The namespace of one kind of declaration.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     index: BTreeMap<String, (usize, Span)>,
-    /// Per skeleton, then per digits: the first name that has them.
+    /// The first declared name for each skeleton and digit sequence.
     skeletons: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 impl Names {
-    /// Gives `name` the index `index`, unless it is taken. Logarithmic in the number of names,
-    /// however alike they are.
-    pub(crate) fn add(&mut self, name: &str, index: usize, span: Span) -> Result<(), Taken> {
+    /// Binds `name` to `index`, unless it is a duplicate. Logarithmic, even if all names are similar.
+    pub(crate) fn add(&mut self, name: &str, index: usize, span: Span) -> Result<(), NameConflict> {
         if let Some((_, first)) = self.index.get(name) {
-            return Err(Taken::Same(*first));
+            return Err(NameConflict::Duplicate(*first));
         }
         self.index.insert(name.to_owned(), (index, span));
-        let (digits, alike) = (digits(name), self.skeletons.entry(skeleton(name)).or_default());
-        let other = like(alike, &digits).and_then(|other| self.index.get_key_value(other));
+        let (digits, by_digits) = (digits(name), self.skeletons.entry(skeleton(name)).or_default());
+        let other =
+            find_confusable(by_digits, &digits).and_then(|other| self.index.get_key_value(other));
         let result = match other {
-            Some((other, (_, first))) => Err(Taken::Alike(other.clone(), *first)),
+            Some((other, (_, first))) => Err(NameConflict::Confusable(other.clone(), *first)),
             None => Ok(()),
         };
-        alike.entry(digits).or_insert_with(|| name.to_owned());
+        by_digits.entry(digits).or_insert_with(|| name.to_owned());
         result
     }
 
-    /// Whether [`Names::add`] would take the name.
+    /// Whether [`Names::add`] would accept `name`.
     pub(crate) fn is_free(&self, name: &str) -> bool {
-        !self.index.contains_key(name) && self.alike(name).is_none()
+        !self.index.contains_key(name) && self.confusable(name).is_none()
     }
 
-    /// The first name that looks like this one.
-    fn alike(&self, name: &str) -> Option<&str> {
-        like(self.skeletons.get(&skeleton(name))?, &digits(name))
+    /// Returns the first name that is confusable with `name`.
+    fn confusable(&self, name: &str) -> Option<&str> {
+        find_confusable(self.skeletons.get(&skeleton(name))?, &digits(name))
     }
 
     pub(super) fn find(&self, name: &str) -> Option<usize> {
@@ -124,39 +123,42 @@ impl Names {
     }
 }
 
-/// The nearest candidate by edits, if it is near: at most a third of the letters differ. Underscores
-/// are none.
+/// Returns the closest candidate within an edit distance of a third of the length, ignoring underscores.
 pub(super) fn similar<'n>(word: &str, candidates: impl Iterator<Item = &'n str>) -> Option<String> {
     if word.len() > NAME_BYTES_MAX / 2 {
         return None;
     }
-    // `goldhook` is one word of `golden_hook`, not more edits away from it.
+    // Without underscores, `goldhook` is close enough to `golden_hook`.
     let letters = |text: &str| text.replace('_', "");
     let own = letters(word);
     let allowed = (own.len() / 3).max(1);
     let count = |text: &str| text.bytes().filter(|byte| *byte != b'_').count();
     candidates
         .filter(|candidate| count(candidate).abs_diff(own.len()) <= allowed)
-        .map(|candidate| (edits(own.as_bytes(), letters(candidate).as_bytes(), allowed), candidate))
+        .map(|candidate| {
+            (edit_distance(own.as_bytes(), letters(candidate).as_bytes(), allowed), candidate)
+        })
         .filter(|(distance, _)| *distance <= allowed)
         .min()
         .map(|(_, candidate)| candidate.to_owned())
 }
 
-/// Whether a word is another one with one slip of the pen behind its first letter, or with two
-/// letters in each other's place. Stricter than [`similar`]: the word has a meaning of its own.
-pub(super) fn is_slip(word: &str, meant: &str) -> bool {
+/// Whether `word` is one edit from `target`: a transposition, or an edit after the first letter. Stricter
+/// than [`similar`], because `word` is a valid name too.
+pub(super) fn is_typo(word: &str, target: &str) -> bool {
     let sorted = |text: &str| {
         let mut bytes = text.as_bytes().to_vec();
         bytes.sort_unstable();
         bytes
     };
-    let alike = word.bytes().next() == meant.bytes().next() || sorted(word) == sorted(meant);
-    word.len() <= meant.len() + 1 && alike && edits(word.as_bytes(), meant.as_bytes(), 1) == 1
+    let plausible = word.bytes().next() == target.bytes().next() || sorted(word) == sorted(target);
+    word.len() <= target.len() + 1
+        && plausible
+        && edit_distance(word.as_bytes(), target.as_bytes(), 1) == 1
 }
 
-/// Damerau-Levenshtein distance with adjacent swaps; of one above `most` only that it is.
-fn edits(left: &[u8], right: &[u8], most: usize) -> usize {
+/// Returns the Damerau-Levenshtein distance, or any value above `limit` if the distance exceeds it.
+fn edit_distance(left: &[u8], right: &[u8], limit: usize) -> usize {
     let mut above: Vec<usize> = (0..=right.len()).collect();
     let (mut before, mut line) = (above.clone(), above.clone());
     for (row, a) in left.iter().enumerate() {
@@ -171,10 +173,10 @@ fn edits(left: &[u8], right: &[u8], most: usize) -> usize {
             }
             line.push(best);
         }
-        // A row follows from the two before it and never falls below both.
-        let near = |row: &[usize]| row.iter().any(|distance| *distance <= most);
+        // Exit early: no row can have a smaller minimum than both preceding rows.
+        let near = |row: &[usize]| row.iter().any(|distance| *distance <= limit);
         if !near(&above) && !near(&line) {
-            return most + 1;
+            return limit + 1;
         }
         std::mem::swap(&mut before, &mut above);
         std::mem::swap(&mut above, &mut line);
@@ -200,26 +202,35 @@ mod tests {
     }
 
     #[test]
-    fn slips_of_the_pen_are_close() {
+    fn detects_single_typos() {
         for word in ["cuont", "conut", "coun", "counts", "ocunt", "couunt"] {
-            assert!(is_slip(word, "count"), "{word}");
+            assert!(is_typo(word, "count"), "{word}");
         }
         for word in ["count", "amount", "mount", "discount", "court_date", "c", ""] {
-            assert!(!is_slip(word, "count"), "{word}");
+            assert!(!is_typo(word, "count"), "{word}");
         }
     }
 
     #[test]
-    fn look_alikes_are_refused() {
+    fn rejects_confusable_names() {
         let span = Span { file: 0, start: 0, end: 1 };
         let mut names = Names::default();
         assert_eq!(names.add("gold_pile", 0, span), Ok(()));
-        assert_eq!(names.add("gold_pile", 1, span), Err(Taken::Same(span)));
-        assert_eq!(names.add("goldpile", 2, span), Err(Taken::Alike("gold_pile".into(), span)));
-        assert_eq!(names.add("go1d_pile", 3, span), Err(Taken::Alike("gold_pile".into(), span)));
+        assert_eq!(names.add("gold_pile", 1, span), Err(NameConflict::Duplicate(span)));
+        assert_eq!(
+            names.add("goldpile", 2, span),
+            Err(NameConflict::Confusable("gold_pile".into(), span))
+        );
+        assert_eq!(
+            names.add("go1d_pile", 3, span),
+            Err(NameConflict::Confusable("gold_pile".into(), span))
+        );
         assert_eq!(names.add("tier_1", 4, span), Ok(()));
         assert_eq!(names.add("tier_11", 5, span), Ok(()));
         assert_eq!(names.add("tier_10", 6, span), Ok(()));
-        assert_eq!(names.add("tier_l", 7, span), Err(Taken::Alike("tier_1".into(), span)));
+        assert_eq!(
+            names.add("tier_l", 7, span),
+            Err(NameConflict::Confusable("tier_1".into(), span))
+        );
     }
 }

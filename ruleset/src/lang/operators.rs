@@ -1,4 +1,4 @@
-//! Operators: which types they join, and which inputs would break them.
+//! Type checking of binary operators, with overflow and division-by-zero diagnostics.
 
 use std::collections::BTreeSet;
 
@@ -13,38 +13,38 @@ use super::{Code, Diagnostic, shape, witness};
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, Type};
 
 impl Checker<'_, '_> {
-    /// An operation whose types fit: its interval, or the input that breaks it.
+    /// Lowers a well-typed operation and computes its range, or reports an input for which it fails.
     pub(super) fn operate(&mut self, at: At, op: BinaryOp, ty: Type, a: Val, b: Val) -> Val {
         if a.ty == Ty::Error || b.ty == Ty::Error {
-            return self.broken(at);
+            return self.error_val(at);
         }
         match interval::binary(op, a.range, b.range) {
             Ok(range) => {
-                let same = interval::with_itself(op, &a.ir, &b.ir).filter(|_| !self.reads_data);
+                let same = interval::self_comparison(op, &a.ir, &b.ir).filter(|_| !self.reads_data);
                 let range = same.unwrap_or(range);
                 let size = a.size.saturating_add(b.size).saturating_add(1);
                 let ir = Expr::Binary(op, Box::new(a.ir), Box::new(b.ir));
-                self.known(at, ty, range, ir, size)
+                self.typed_val(at, ty, range, ir, size)
             }
             Err(hazard) => {
-                self.hazard(at, op, ty, &a, &b, hazard);
-                self.broken(at)
+                self.report_hazard(at, op, ty, &a, &b, hazard);
+                self.error_val(at)
             }
         }
     }
 
-    /// Inputs for which `breaks` holds, in words; empty when none is found.
-    pub(super) fn witness(&mut self, exprs: &[&Expr], breaks: impl Fn(&[i128]) -> bool) -> String {
+    /// Describes input values for which `fails` is true. Returns an empty string if none are found.
+    pub(super) fn witness(&mut self, exprs: &[&Expr], fails: impl Fn(&[i128]) -> bool) -> String {
         if self.session.may_search() {
-            witness::find(self.scope, self.on, exprs, breaks)
+            witness::find(self.scope, self.on, exprs, fails)
         } else {
             String::new()
         }
     }
 
-    fn hazard(&mut self, at: At, op: BinaryOp, ty: Type, a: &Val, b: &Val, hazard: Hazard) {
+    fn report_hazard(&mut self, at: At, op: BinaryOp, ty: Type, a: &Val, b: &Val, hazard: Hazard) {
         let scope = self.scope;
-        let shown = shorten(self.session.text(at));
+        let snippet = shorten(self.session.text(at));
         match hazard {
             Hazard::Zero if b.range.single() == Some(0) => {
                 let divisor = shorten(self.session.text(b.at));
@@ -72,8 +72,10 @@ impl Checker<'_, '_> {
                     Code::DivisionByZero,
                     b.at,
                     format!("the divisor `{divisor}` can be zero{when}"),
-                    format!("its values are {range}; both arms of a choice are computed, so `?:` does not protect"),
-                    self.without_zero(b),
+                    format!(
+                        "its values are {range}; `?:` evaluates both branches, so it is not a guard"
+                    ),
+                    self.divisor_help(b),
                 );
             }
             Hazard::Overflow(min, max) => {
@@ -87,40 +89,48 @@ impl Checker<'_, '_> {
                     raw.is_none_or(|raw| i64::try_from(raw).is_err() || raw == i128::from(i64::MIN))
                 });
                 let when = if when.is_empty() { String::new() } else { format!(" when {when}") };
-                let reach = if max > i128::from(i64::MAX) { max } else { min };
+                let extreme = if max > i128::from(i64::MAX) { max } else { min };
                 let bound =
                     "narrow the ranges of the inputs, or bound a part with `min`, `max` or `clamp`";
-                let most = i128::from(i64::MAX);
-                let (reach, cause, help) = match (op, ty) {
-                    // Before it is cut to six digits a product has twelve, and so has what is divided.
+                let limit = i128::from(i64::MAX);
+                let (extreme, cause, help) = match (op, ty) {
+                    // Before rescaling, a decimal product or dividend has twelve decimal places.
                     (BinaryOp::MulDecimal, _) => {
-                        let (reach, most) = (twelve(ty, reach), twelve(ty, most));
-                        (reach, format!("a product with a decimal must stay within ±{most}"), bound)
+                        let (extreme, limit) =
+                            (rescaled_text(ty, extreme), rescaled_text(ty, limit));
+                        (
+                            extreme,
+                            format!("a product with a decimal must stay within ±{limit}"),
+                            bound,
+                        )
                     }
                     (BinaryOp::DivDecimal, _) => {
-                        let (reach, most) = (twelve(ty, reach), twelve(ty, most));
+                        let (extreme, limit) =
+                            (rescaled_text(ty, extreme), rescaled_text(ty, limit));
                         (
-                            format!("{reach} before it is divided"),
-                            format!("what a decimal divides must stay within ±{most}"),
+                            format!("{extreme} before it is divided"),
+                            format!("a value divided by a decimal must stay within ±{limit}"),
                             "narrow the ranges of the inputs, or multiply by the inverse: `x * 0.5` is `x / 2.0`",
                         )
                     }
                     (_, Type::Decimal) => {
-                        let most = scope.value_text(ty, most);
+                        let limit = scope.value_text(ty, limit);
                         (
-                            scope.value_text(ty, reach),
-                            format!("every value must stay within ±{most}"),
+                            scope.value_text(ty, extreme),
+                            format!("every value must stay within ±{limit}"),
                             bound,
                         )
                     }
-                    _ => {
-                        (reach.to_string(), format!("every value must stay within ±{most}"), bound)
-                    }
+                    _ => (
+                        extreme.to_string(),
+                        format!("every value must stay within ±{limit}"),
+                        bound,
+                    ),
                 };
                 self.error(
                     Code::Overflow,
                     at,
-                    format!("`{shown}` can overflow: it reaches {reach}{when}"),
+                    format!("`{snippet}` can overflow: it reaches {extreme}{when}"),
                     cause,
                     help,
                 );
@@ -128,51 +138,51 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// How to divide by something that may be zero.
-    fn without_zero(&self, divisor: &Val) -> String {
+    /// Returns help for a divisor that can be zero.
+    fn divisor_help(&self, divisor: &Val) -> String {
         let inputs = match self.session.kind(divisor.at) {
             NodeKind::Path => Vec::new(),
             _ => self.inputs(divisor.at),
         };
-        let of = match &inputs[..] {
+        let subject = match &inputs[..] {
             [] => String::new(),
             [one] => format!(" of `{one}`"),
             some => {
                 format!("s of {}", shape::list(&some.iter().map(|one| &**one).collect::<Vec<_>>()))
             }
         };
-        let leaves = if inputs.len() > 1 { "they leave" } else { "it leaves" };
-        let narrow = format!("narrow the range{of} so that {leaves} out zero");
+        let verb = if inputs.len() > 1 { "they leave" } else { "it leaves" };
+        let narrow = format!("narrow the range{subject} so that {verb} out zero");
         if divisor.range.max <= 0 {
             return narrow;
         }
-        let least = match divisor.ty {
+        let min = match divisor.ty {
             Ty::Known(Type::Duration) => "\"1s\"",
             Ty::Known(Type::Decimal) => "0.01",
             _ => "1",
         };
         let text = self.session.text(divisor.at);
-        let bounded = format!("max({}, {least})", if shorten(text) == text { text } else { "…" });
-        let sense = match divisor.ty {
+        let bounded = format!("max({}, {min})", if shorten(text) == text { text } else { "…" });
+        let note = match divisor.ty {
             Ty::Known(Type::Int) => "",
             _ => " with the smallest divisor that makes sense",
         };
-        // What a function answers has no range that stands somewhere.
-        let answer = self.session.kind(divisor.at) == NodeKind::Call;
-        match (divisor.range.min < 0, answer) {
-            (true, true) => format!("divide by `{bounded}`, which takes {least} for what is below"),
+        // A call's result has no declared range to narrow.
+        let is_call = self.session.kind(divisor.at) == NodeKind::Call;
+        match (divisor.range.min < 0, is_call) {
+            (true, true) => format!("divide by `{bounded}`, which takes {min} for smaller values"),
             (true, false) => {
-                format!("{narrow}; `{bounded}` would take {least} for what is below")
+                format!("{narrow}; `{bounded}` would take {min} for smaller values")
             }
-            (false, true) => format!("divide by `{bounded}`{sense}"),
-            (false, false) => format!("divide by `{bounded}`{sense}, or {narrow}"),
+            (false, true) => format!("divide by `{bounded}`{note}"),
+            (false, false) => format!("divide by `{bounded}`{note}, or {narrow}"),
         }
     }
 
-    /// The fields and parameters that an expression names itself, each once; at most four.
+    /// Returns up to four distinct fields and parameters that an expression references directly.
     fn inputs(&self, at: At) -> Vec<String> {
-        let (mut found, mut open) = (Vec::new(), vec![at]);
-        while let Some(at) = open.pop() {
+        let (mut found, mut stack) = (Vec::new(), vec![at]);
+        while let Some(at) = stack.pop() {
             let text = self.session.text(at);
             let input = text.starts_with("trigger.") || text.starts_with("param.");
             if self.session.kind(at) == NodeKind::Path && input && found.len() < 4 {
@@ -181,7 +191,7 @@ impl Checker<'_, '_> {
                     found.push(name);
                 }
             }
-            open.extend(self.session.children(at).into_iter().rev());
+            stack.extend(self.session.children(at).into_iter().rev());
         }
         found
     }
@@ -190,26 +200,26 @@ impl Checker<'_, '_> {
         use Type::*;
         let (Some(left), Some(right)) = (self.session.child(at, 0), self.session.child(at, 1))
         else {
-            return self.broken(at);
+            return self.error_val(at);
         };
         match op {
             BinOp::And | BinOp::Or => {
-                let outer = std::mem::take(&mut self.leans);
+                let outer = std::mem::take(&mut self.constant_deps);
                 let a = self.infer(left, None);
                 let a = self.expect_bool(a);
-                let first = std::mem::take(&mut self.leans);
+                let first = std::mem::take(&mut self.constant_deps);
                 let b = self.infer(right, None);
                 let b = self.expect_bool(b);
-                let second = std::mem::replace(&mut self.leans, outer);
-                self.clause(&a);
-                self.clause(&b);
+                let second = std::mem::replace(&mut self.constant_deps, outer);
+                self.record_clause(&a);
+                self.record_clause(&b);
                 let (op, neutral) = match op {
                     BinOp::And => (BinaryOp::And, 1),
                     _ => (BinaryOp::Or, 0),
                 };
-                self.leans.extend(leaning(neutral, (&a, first), (&b, second)));
+                self.constant_deps.extend(merge_deps(neutral, (&a, first), (&b, second)));
                 let value = self.logic(at, op, a, b);
-                self.clause(&value);
+                self.record_clause(&value);
                 value
             }
             BinOp::Equal
@@ -218,7 +228,7 @@ impl Checker<'_, '_> {
             | BinOp::LessEqual
             | BinOp::Greater
             | BinOp::GreaterEqual => {
-                let (a, b) = self.pair(left, right, None);
+                let (a, b) = self.infer_pair(left, right, None);
                 let op = match op {
                     BinOp::Equal => BinaryOp::Eq,
                     BinOp::NotEqual => BinaryOp::Ne,
@@ -230,27 +240,27 @@ impl Checker<'_, '_> {
                 self.compare(at, op, a, b)
             }
             _ => {
-                if self.joins_texts(left, right, op) {
+                if self.is_concatenation(left, right, op) {
                     let span = self.session.span(at);
                     self.session.report(
                         Diagnostic::error(Code::OperandType, span, "`+` with a text")
                             .cause("rules never build text: strings are names and short constants")
                             .help("give the value an attribute of its own in the payload"),
                     );
-                    return self.broken(at);
+                    return self.error_val(at);
                 }
-                let (x, y) = (self.computed(left, op), self.computed(right, op));
-                // Draws are numbered in this order. Texts that are numbers have none, and what they are
-                // beside says what was meant.
-                let (a, b) = match (self.are_numbers(left), self.are_numbers(right)) {
+                let (x, y) = (self.arithmetic_hint(left, op), self.arithmetic_hint(right, op));
+                // Inference order determines draw numbers. Quoted numbers contain no draws, so they can be
+                // inferred last, using the other operand's type.
+                let (a, b) = match (self.is_quoted_number(left), self.is_quoted_number(right)) {
                     (true, true) => (self.infer(left, None), self.infer(right, None)),
                     (true, false) => {
                         let b = self.infer(right, Some(y));
-                        (self.in_quotes(left, (op, x), &b), b)
+                        (self.infer_quoted(left, (op, x), &b), b)
                     }
                     (false, true) => {
                         let a = self.infer(left, Some(x));
-                        let b = self.in_quotes(right, (op, y), &a);
+                        let b = self.infer_quoted(right, (op, y), &a);
                         (a, b)
                     }
                     (false, false) => (self.infer(left, Some(x)), self.infer(right, Some(y))),
@@ -259,12 +269,12 @@ impl Checker<'_, '_> {
                     return self.mismatch(at, op.symbol(), &a, &b);
                 }
                 if a.ty == Ty::Error || b.ty == Ty::Error {
-                    return self.broken(at);
+                    return self.error_val(at);
                 }
                 let (a, b) = match (op, a.ty, b.ty) {
-                    // A decimal times or over a whole number stays exact without widening.
+                    // Multiplying or dividing a decimal by an int needs no widening.
                     (BinOp::Multiply, ..) | (BinOp::Divide, Ty::Known(Decimal), _) => (a, b),
-                    _ => self.level(a, b),
+                    _ => self.promote(a, b),
                 };
                 let (Ty::Known(x), Ty::Known(y)) = (a.ty, b.ty) else {
                     return self.mismatch(at, op.symbol(), &a, &b);
@@ -292,39 +302,42 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// Whether an expression is made of strings alone that hold numbers: no unit, so no durations.
-    /// Recursion is bounded by the height of expressions.
-    pub(super) fn are_numbers(&self, at: At) -> bool {
+    /// Whether an expression yields only quoted numbers, which have no unit and so are not durations.
+    /// Recursion is bounded by the expression's height.
+    pub(super) fn is_quoted_number(&self, at: At) -> bool {
         let parts = self.session.children(at);
         match self.session.kind(at) {
             NodeKind::Text => {
-                !self.session.is_flawed(at) && literal::is_numeric(&self.session.string(at))
+                !self.session.is_malformed(at) && literal::is_numeric(&self.session.string(at))
             }
-            NodeKind::Unary(UnaryOp::Negate) => parts.iter().all(|part| self.are_numbers(*part)),
+            NodeKind::Unary(UnaryOp::Negate) => {
+                parts.iter().all(|part| self.is_quoted_number(*part))
+            }
             NodeKind::Choice | NodeKind::Call => {
-                self.is_only_text(at) && parts.iter().skip(1).all(|part| self.are_numbers(*part))
+                self.is_only_text(at)
+                    && parts.iter().skip(1).all(|part| self.is_quoted_number(*part))
             }
             _ => false,
         }
     }
 
-    /// Numbers in quotes: a duration with a mistake where one is added to a time, else texts.
-    fn in_quotes(&mut self, at: At, (op, ty): (BinOp, Type), other: &Val) -> Val {
+    /// Infers a quoted number: as a malformed duration in a sum with a time, and as a string otherwise.
+    fn infer_quoted(&mut self, at: At, (op, ty): (BinOp, Type), other: &Val) -> Val {
         let sum = matches!(op, BinOp::Add | BinOp::Subtract | BinOp::Remainder);
         match other.ty {
-            // What was meant is known once the other side is.
-            Ty::Error => self.broken(at),
+            // The intended type is unknown until the other operand is fixed.
+            Ty::Error => self.error_val(at),
             Ty::Known(Type::Duration | Type::Instant) if sum => self.infer(at, Some(ty)),
-            // What `min` and the like answer is no text.
+            // Inferring a call such as `min` would treat its string arguments as durations.
             _ if self.session.kind(at) == NodeKind::Call => {
-                Val { ty: Ty::Text, literal: true, ..self.broken(at) }
+                Val { ty: Ty::Text, literal: true, ..self.error_val(at) }
             }
             _ => self.infer(at, None),
         }
     }
 
-    /// What a string stands for in arithmetic: a duration, or in a sum or a difference an instant.
-    fn computed(&self, at: At, op: BinOp) -> Type {
+    /// Returns the type of a string in arithmetic: an instant for a date in `+` or `-`, otherwise a duration.
+    fn arithmetic_hint(&self, at: At, op: BinOp) -> Type {
         if !(matches!(op, BinOp::Add | BinOp::Subtract) && self.is_only_text(at)) {
             return Type::Duration;
         }
@@ -341,32 +354,32 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// Whether a sum is an attempt to join texts: one of the two is a string and no duration.
-    fn joins_texts(&self, left: At, right: At, op: BinOp) -> bool {
+    /// Whether this is an attempt to concatenate: `+` with a string that is not a duration.
+    fn is_concatenation(&self, left: At, right: At, op: BinOp) -> bool {
         let text = |at: At| {
             self.session.kind(at) == NodeKind::Text
-                && !self.session.is_flawed(at)
+                && !self.session.is_malformed(at)
                 && !self.session.string(at).starts_with(|c: char| c.is_ascii_digit())
-                && !self.are_numbers(at)
+                && !self.is_quoted_number(at)
         };
         op == BinOp::Add && (text(left) || text(right))
     }
 
-    /// A comparison of values of one type.
+    /// Checks a comparison, whose operands must have the same type.
     pub(super) fn compare(&mut self, at: At, op: BinaryOp, a: Val, b: Val) -> Val {
         if a.ty == Ty::Error || b.ty == Ty::Error {
-            return self.broken(at);
+            return self.error_val(at);
         }
-        let (a, b) = self.level(a, b);
+        let (a, b) = self.promote(a, b);
         if a.ty == Ty::Text && b.ty == Ty::Text {
             self.error(
                 Code::UntypedText,
                 at,
                 "two texts are compared",
-                "a text has a meaning only beside a value whose type is known",
+                "a string takes its type from the value that it is compared with",
                 "compare with a field or a parameter",
             );
-            return self.broken(at);
+            return self.error_val(at);
         }
         let symbol = match op {
             BinaryOp::Eq => "==",
@@ -390,17 +403,17 @@ impl Checker<'_, '_> {
                 "only numbers, durations and instants have an order",
                 "use `==`, `!=` or `one_of`",
             );
-            return self.broken(at);
+            return self.error_val(at);
         }
         self.operate(at, op, Type::Bool, a, b)
     }
 
-    /// `a && b` or `a || b` of checked yes-or-no values.
+    /// Lowers `a && b` or `a || b`. Both operands must already be checked as bools.
     pub(super) fn logic(&mut self, at: At, op: BinaryOp, a: Val, b: Val) -> Val {
         if a.ty == Ty::Error || b.ty == Ty::Error {
-            return self.broken(at);
+            return self.error_val(at);
         }
-        // `true && x` is `x`: nothing is computed for it.
+        // Fold `true && x` and `false || x` to `x`.
         let neutral = i64::from(op == BinaryOp::And);
         if a.range.single() == Some(neutral) {
             return Val { at, ..b };
@@ -411,8 +424,8 @@ impl Checker<'_, '_> {
         self.operate(at, op, Type::Bool, a, b)
     }
 
-    /// What is written there, in brackets where it needs them, or an ellipsis if it is long.
-    fn shown(&self, value: &Val) -> String {
+    /// Returns an operand's source text, parenthesized if necessary, or an ellipsis if it is long.
+    fn snippet(&self, value: &Val) -> String {
         let text = self.session.text(value.at);
         match self.session.kind(value.at) {
             _ if shorten(text) != text => "…".to_owned(),
@@ -429,9 +442,9 @@ impl Checker<'_, '_> {
                 return "subtract them for the time between them, or add a duration to one".into();
             }
             (Ty::Known(Type::Duration), Ty::Known(Type::Instant)) if symbol == "-" => {
-                let (first, second) = (self.shown(b), self.shown(a));
+                let (first, second) = (self.snippet(b), self.snippet(a));
                 return format!(
-                    "how long ago an instant was is `since({first})`; `{first} - {second}` is an instant"
+                    "the time since an instant is `since({first})`; `{first} - {second}` is an instant"
                 );
             }
             (Ty::Known(Type::Duration), Ty::Known(Type::Instant))
@@ -441,7 +454,7 @@ impl Checker<'_, '_> {
                 let instant = if a.ty == Ty::Known(Type::Instant) { a } else { b };
                 return format!(
                     "`since({})` is a duration: how long ago it was",
-                    self.shown(instant)
+                    self.snippet(instant)
                 );
             }
             (Ty::Known(Type::Duration), Ty::Known(Type::Int))
@@ -449,7 +462,7 @@ impl Checker<'_, '_> {
                 if compares && [a, b].iter().any(|side| number(side)) =>
             {
                 let side = if number(a) { a } else { b };
-                return match constant::units(self.session.text(side.at)) {
+                return match constant::unit_help(self.session.text(side.at)) {
                     Some(units) if side.range.single() != Some(0) => units,
                     _ => "write a duration with its unit, as in \"0s\" or \"90m\"".to_owned(),
                 };
@@ -472,18 +485,17 @@ impl Checker<'_, '_> {
                 if compares && (number(a) || number(b)) =>
             {
                 let side = if number(a) { a } else { b };
-                let meant = match side.range.single() {
+                let suggestion = match side.range.single() {
                     _ if !matches!(symbol, "==" | "!=") => {
                         return "true and false have no order: use `==` or `!=`".to_owned();
                     }
                     Some(0) => "false",
                     Some(1) => "true",
                     _ => {
-                        return "a yes or no is true or false: compare it with one of them"
-                            .to_owned();
+                        return "compare a bool with true or false".to_owned();
                     }
                 };
-                return format!("write {meant} instead of {}", self.session.text(side.at));
+                return format!("write {suggestion} instead of {}", self.session.text(side.at));
             }
             (one, other) if one == other => {
                 return "compute with numbers or durations".to_owned();
@@ -497,33 +509,33 @@ impl Checker<'_, '_> {
             (other, Ty::Text) => (b, other),
             _ => return "make both sides the same type".to_owned(),
         };
-        let written = match self.session.kind(text.at) {
+        let contents = match self.session.kind(text.at) {
             NodeKind::Text => self.session.string(text.at),
             _ => String::new(),
         };
-        let (fits, wanted) = match other {
-            Ty::Known(Type::Bool) => (names::meant_bool(&written), "true or false"),
+        let (unquoted, expected) = match other {
+            Ty::Known(Type::Bool) => (names::suggest_bool(&contents), "true or false"),
             Ty::Known(Type::Int | Type::Decimal) => {
-                (literal::quoted_number(&written).map(|_| &*written), "a number")
+                (literal::quoted_number(&contents).map(|_| &*contents), "a number")
             }
             Ty::Known(Type::Duration) if symbol == "/" && a.ty == Ty::Text => (None, "a duration"),
             Ty::Known(Type::Duration) if matches!(symbol, "*" | "/") => {
-                (literal::quoted_number(&written).map(|_| &*written), "a number")
+                (literal::quoted_number(&contents).map(|_| &*contents), "a number")
             }
             _ => return "make both sides the same type".to_owned(),
         };
-        match fits {
-            Some(meant) => format!("write {meant} without quotes"),
-            None if compares || self.are_numbers(text.at) => {
-                format!("write {wanted} instead of {}", self.shown(text))
+        match unquoted {
+            Some(suggestion) => format!("write {suggestion} without quotes"),
+            None if compares || self.is_quoted_number(text.at) => {
+                format!("write {expected} instead of {}", self.snippet(text))
             }
-            None => format!("write {wanted} on both sides, or on neither"),
+            None => format!("write {expected} on both sides, or on neither"),
         }
     }
 
     pub(super) fn mismatch(&mut self, at: At, symbol: &str, a: &Val, b: &Val) -> Val {
         if a.ty == Ty::Error || b.ty == Ty::Error {
-            return self.broken(at);
+            return self.error_val(at);
         }
         let (left, right) = (self.type_text(a), self.type_text(b));
         let span = self.session.span(at);
@@ -550,20 +562,20 @@ impl Checker<'_, '_> {
             diagnostic = diagnostic.label(self.session.span(*first), "it is used here");
         }
         self.session.report(diagnostic);
-        self.broken(at)
+        self.error_val(at)
     }
 }
 
-/// On which conditions a conjunction or a disjunction leans, when its sides lean on these: not on those
-/// of a side that leaves all to the other one, nor of one that the other one settles.
-fn leaning(
+/// Merges the constant conditions that the operands of `&&` or `||` depend on. An operand that does not
+/// affect the result contributes none.
+fn merge_deps(
     neutral: i64,
     (a, first): (&Val, BTreeSet<usize>),
     (b, second): (&Val, BTreeSet<usize>),
 ) -> BTreeSet<usize> {
     let side = |value: &Val| value.range.single().map(|value| value == neutral);
     match (side(a), side(b)) {
-        // Each of the two would do.
+        // Either operand decides the result, and one of them depends on no condition.
         (Some(false), Some(false)) if first.is_empty() || second.is_empty() => BTreeSet::new(),
         (Some(true), None | Some(false)) | (None, Some(false)) => second,
         (None | Some(false), Some(true)) | (Some(false), None) => first,
@@ -571,8 +583,8 @@ fn leaning(
     }
 }
 
-/// A product of millionths, or of milliseconds and millionths, in the words of the language.
-fn twelve(ty: Type, value: i128) -> String {
+/// Formats an intermediate result that has an extra scale factor of 10⁶.
+fn rescaled_text(ty: Type, value: i128) -> String {
     let value = value / i128::from(DECIMAL_ONE);
     match ty {
         Type::Duration => format!("\"{}\"", literal::duration_text(value)),

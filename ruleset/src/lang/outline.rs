@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::ir::{Expr, On};
 
-/// Words of the sources, by name. Rules and entries without a `when`, and values that
-/// are constant, are absent.
+/// Source text of expressions, by name. Omits constant values, and rules and entries without a `when`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outline {
     /// Named conditions.
@@ -15,26 +14,25 @@ pub struct Outline {
     pub rules: BTreeMap<String, String>,
     /// `when` of each conditional entry, by table and entry.
     pub entries: BTreeMap<(String, String), String>,
-    /// Counts and payload values of the outcomes of each rule, in order: the text of each by its
-    /// name.
+    /// For each rule and each of its outcomes in order, the text of the count and payload values by name.
     pub values: BTreeMap<String, Vec<BTreeMap<String, String>>>,
-    /// What is deprecated, by the word of its block and its name, with the words for its users.
+    /// Deprecation messages, by block kind and name.
     pub deprecated: BTreeMap<(&'static str, String), String>,
 }
 
-/// `condition "veteran" { when = ... }`.
+/// A named condition, such as `condition "veteran" { when = ... }`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionDef {
     /// The text of `when` on one line, without comments.
     pub text: String,
-    /// What it is for each trigger or timer that it is used on, as it was lowered there: its slots and
-    /// ranges differ. `None` when nothing uses it and it reads no field.
+    /// The lowered expression for each trigger or timer that uses the condition, since slots and ranges
+    /// differ. The key is `None` if the condition is unused and reads no field.
     pub uses: Vec<(Option<On>, Expr)>,
-    /// It has more uses than are kept.
+    /// Whether `uses` was truncated.
     pub more: bool,
 }
 
-/// Uses of a condition that are kept.
+/// Maximum number of uses recorded per condition.
 const USE_COUNT_MAX: usize = 8;
 
 impl Outline {
@@ -73,11 +71,11 @@ impl Outline {
     }
 }
 
-/// An expression on one line: comments gone, blanks single.
+/// Collapses an expression to one line, without comments or repeated whitespace.
 fn one_line(text: &str) -> String {
     let mut line = String::with_capacity(text.len());
     let mut rest = text;
-    let mut blank = false;
+    let mut space = false;
     while let Some(first) = rest.chars().next() {
         let skipped = if first.is_whitespace() {
             first.len_utf8()
@@ -89,18 +87,18 @@ fn one_line(text: &str) -> String {
             0
         };
         if skipped > 0 {
-            blank = true;
+            space = true;
             rest = rest.get(skipped..).unwrap_or("");
             continue;
         }
-        // Inside brackets a blank says nothing.
-        if blank && !line.is_empty() && !line.ends_with('(') && first != ')' {
+        // Drop spaces directly inside parentheses.
+        if space && !line.is_empty() && !line.ends_with('(') && first != ')' {
             line.push(' ');
         }
-        blank = false;
+        space = false;
         let length = match first {
             '"' => string_bytes(rest),
-            // And what else means nothing in particular.
+            // Copy a whole run of ordinary characters.
             _ => rest.find(is_special).unwrap_or(rest.len()).max(first.len_utf8()),
         };
         let (token, tail) = rest.split_at_checked(length).unwrap_or((rest, ""));
@@ -110,12 +108,12 @@ fn one_line(text: &str) -> String {
     line
 }
 
-/// Whether a blank, a comment or a string may begin with it.
+/// Whether `c` can start whitespace, a comment or a string.
 fn is_special(c: char) -> bool {
     c.is_whitespace() || matches!(c, '#' | '/' | '"')
 }
 
-/// Bytes of the string literal that `text` begins with, both quotes included.
+/// Returns the length of the string literal at the start of `text`, including both quotes.
 fn string_bytes(text: &str) -> usize {
     let mut escaped = false;
     for (at, c) in text.char_indices().skip(1) {
@@ -134,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn layout_and_comments_go_and_strings_stay() {
+    fn one_line_strips_comments_but_not_strings() {
         for (text, line) in [
             ("a  &&\n\t b", "a && b"),
             ("( a # why\n  && b )", "(a && b)"),

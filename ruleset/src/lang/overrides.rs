@@ -19,26 +19,26 @@ pub(super) const OVERRIDE: Schema = Schema {
     blocks: &[],
 };
 
-/// What is known of a scope's override.
-struct Known<V> {
+/// A parsed `override` block.
+struct Override<V> {
     /// The block's first line.
     header: Span,
-    /// `None` when it is wrong and reported.
+    /// `None` after a reported error.
     value: Option<V>,
 }
 
 /// Reads the overrides of one parameter, sorted by scope.
 ///
-/// `default` is absent after a reported error. `value` reads and checks a value, and `shown` formats one.
+/// `default` is absent after a reported error. `value` reads and checks a value, and `display` formats one.
 pub(super) fn read<V: PartialEq>(
     session: &mut Session<'_>,
     scope: &mut Scope,
     param: &Block,
     default: Option<&V>,
     value: impl Fn(&mut Session<'_>, &Scope, At) -> Option<V>,
-    shown: impl Fn(&Scope, &V) -> String,
+    display: impl Fn(&Scope, &V) -> String,
 ) -> BTreeMap<place::Scope, V> {
-    let mut found: BTreeMap<place::Scope, Known<V>> = BTreeMap::new();
+    let mut overrides: BTreeMap<place::Scope, Override<V>> = BTreeMap::new();
     for (index, (_, at)) in param.blocks.iter().enumerate() {
         if index == OVERRIDE_COUNT_MAX {
             session.error(
@@ -52,57 +52,57 @@ pub(super) fn read<V: PartialEq>(
         }
         let block = shape::read(session, *at, &OVERRIDE);
         let value = block.value("value").and_then(|at| value(session, scope, at));
-        let Some(here) = scope_of(session, param, &block) else { continue };
-        if let Some(first) = found.get(&here) {
+        let Some(target) = scope_of(session, param, &block) else { continue };
+        if let Some(first) = overrides.get(&target) {
             session.report(
                 Diagnostic::error(
                     Code::DuplicateOverride,
                     block.header,
-                    format!("a second override for {here}"),
+                    format!("a second override for {target}"),
                 )
                 .label(first.header, "the first one is here")
-                .cause("only one of the values could hold there")
+                .cause("only one value can apply in a scope")
                 .help("remove one of them, or name another zone or shard"),
             );
             continue;
         }
-        if !scope.places.contains(&here) {
-            if scope.places.len() == SCOPE_COUNT_MAX {
+        if !scope.override_scopes.contains(&target) {
+            if scope.override_scopes.len() == SCOPE_COUNT_MAX {
                 session.error(
                     Code::TooMany,
                     *at,
                     format!("one scope of overrides more than the limit of {SCOPE_COUNT_MAX}"),
-                    "what a rule set makes every machine hold is bounded",
+                    "a rule set's memory use on each host is limited",
                     "override by zone instead of by shard",
                 );
                 continue;
             }
-            scope.places.insert(here.clone());
+            scope.override_scopes.insert(target.clone());
         }
-        found.insert(here, Known { header: block.header, value });
+        overrides.insert(target, Override { header: block.header, value });
     }
     if let Some(default) = default {
-        let idle = idle(param, default, &found, |value| shown(scope, value));
-        scope.idle.extend(idle);
+        let redundant = redundant(param, default, &overrides, |value| display(scope, value));
+        scope.redundant_overrides.extend(redundant);
     }
-    found.into_iter().filter_map(|(scope, known)| Some((scope, known.value?))).collect()
+    overrides.into_iter().filter_map(|(scope, entry)| Some((scope, entry.value?))).collect()
 }
 
-/// Where an override applies; `None` when that is wrong, which is reported.
+/// Reads the zone and shard of an override. Returns `None` after a reported error.
 fn scope_of(session: &mut Session<'_>, param: &Block, block: &Block) -> Option<place::Scope> {
-    let mut sound = true;
-    let mut name = |word: &'static str| {
-        let at = block.value(word)?;
-        let name = constant::text(session, at, &format!("`{word}`"));
-        let checked = name.filter(|name| is_name(session, at, word, name));
-        sound &= checked.is_some();
+    let mut valid = true;
+    let mut name = |attribute: &'static str| {
+        let at = block.value(attribute)?;
+        let name = constant::text(session, at, &format!("`{attribute}`"));
+        let checked = name.filter(|name| is_name(session, at, attribute, name));
+        valid &= checked.is_some();
         checked
     };
-    let here = place::Scope { zone: name("zone"), shard: name("shard") };
-    if !sound || (here.is_nowhere() && block.damaged) {
+    let target = place::Scope { zone: name("zone"), shard: name("shard") };
+    if !valid || (target.is_nowhere() && block.incomplete) {
         return None;
     }
-    if here.is_nowhere() {
+    if target.is_nowhere() {
         session.report(
             Diagnostic::error(
                 Code::OverrideWithoutScope,
@@ -110,51 +110,56 @@ fn scope_of(session: &mut Session<'_>, param: &Block, block: &Block) -> Option<p
                 "this override names neither a zone nor a shard",
             )
             .label(param.header, "the parameter that it would change everywhere")
-            .cause("the value that holds everywhere is the parameter's `default`")
+            .cause("the value that applies everywhere is the parameter's `default`")
             .help("add `zone = \"…\"` or `shard = \"…\"`, or change the default"),
         );
         return None;
     }
-    Some(here)
+    Some(target)
 }
 
-/// Whether a text may name a zone or a shard; reported when not.
-pub(super) fn is_name(session: &mut Session<'_>, at: At, word: &'static str, name: &str) -> bool {
-    let Err(error) = place::check_name(word, name) else { return true };
+/// Checks that `name` is a valid zone or shard name, and reports an error otherwise.
+pub(super) fn is_name(
+    session: &mut Session<'_>,
+    at: At,
+    attribute: &'static str,
+    name: &str,
+) -> bool {
+    let Err(error) = place::check_name(attribute, name) else { return true };
     let help = match error {
         ScopeError::Empty { .. } => {
-            format!("name one, for example `{word} = \"eu-west\"`, or leave `{word}` out")
+            format!("name one, for example `{attribute} = \"eu-west\"`, or leave `{attribute}` out")
         }
         ScopeError::TooLong { .. } => format!("write at most {SCOPE_NAME_BYTES_MAX} bytes"),
         ScopeError::Unprintable { .. } => {
-            "write visible characters, with no blank at an end".to_owned()
+            "write visible characters, without surrounding spaces".to_owned()
         }
     };
     session.error(
         Code::ScopeName,
         at,
         error.to_string(),
-        "it is compared byte by byte with what agents and games are started with",
+        "it is compared byte by byte with the setting of agents and games",
         help,
     );
     false
 }
 
-/// Overrides that nobody would miss: wherever games run, without it they get the same value.
-fn idle<V: PartialEq>(
+/// Returns a warning for each override whose removal would not change the value in any scope.
+fn redundant<V: PartialEq>(
     param: &Block,
     default: &V,
-    found: &BTreeMap<place::Scope, Known<V>>,
-    shown: impl Fn(&V) -> String,
+    overrides: &BTreeMap<place::Scope, Override<V>>,
+    display: impl Fn(&V) -> String,
 ) -> Vec<Diagnostic> {
     let value = |zone: Option<&str>, shard: Option<&str>| {
         let names = |name: Option<&str>| name.map(str::to_owned);
-        found.get(&place::Scope { zone: names(zone), shard: names(shard) })?.value.as_ref()
+        overrides.get(&place::Scope { zone: names(zone), shard: names(shard) })?.value.as_ref()
     };
     let mut warnings = Vec::new();
-    for (here, known) in found {
-        let Some(own) = &known.value else { continue };
-        let (instead, why) = match here.names() {
+    for (target, entry) in overrides {
+        let Some(own) = &entry.value else { continue };
+        let (fallback, reason) = match target.names() {
             (Some(zone), Some(shard)) => {
                 match (value(None, Some(shard)), value(Some(zone), None)) {
                     (Some(value), _) => (value, format!("shard {shard} has it already")),
@@ -163,33 +168,31 @@ fn idle<V: PartialEq>(
                 }
             }
             (None, Some(shard)) => {
-                // In a zone with an override of its own, that one would come to light.
-                let covers = found.iter().any(|(other, zone)| {
+                // Removing a shard override would expose a zone override with a different value.
+                let shadows = overrides.iter().any(|(other, zone)| {
                     other.shard.is_none()
                         && zone.value.as_ref() != Some(own)
                         && value(other.zone.as_deref(), Some(shard)).is_none()
                 });
-                if covers {
+                if shadows {
                     continue;
                 }
                 (default, "it is the default".to_owned())
             }
             _ => (default, "it is the default".to_owned()),
         };
-        if instead != own {
+        if fallback != own {
             continue;
         }
-        let text = shown(own);
+        let text = display(own);
         warnings.push(
             Diagnostic::warning(
                 Code::IdleOverride,
-                known.header,
-                format!(
-                    "the override for {here} changes nothing: {text} is what holds there anyway"
-                ),
+                entry.header,
+                format!("the override for {target} changes nothing: {text} already applies there"),
             )
-            .label(param.header, why)
-            .cause("whoever changes the value elsewhere would not expect this one to stay")
+            .label(param.header, reason)
+            .cause("it would silently keep this value if the inherited value changed")
             .help("remove it, or give it another value"),
         );
     }

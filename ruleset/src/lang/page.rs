@@ -13,7 +13,7 @@ pub fn page(code: Code) -> Option<&'static str> {
     PAGES.get(index).map(|(_, text)| *text)
 }
 
-/// Names of all pages, for finding those that no code asks for.
+/// Returns the names of all pages, so that tests can detect orphaned ones.
 pub fn page_names() -> impl Iterator<Item = &'static str> {
     PAGES.iter().map(|(stem, _)| *stem)
 }

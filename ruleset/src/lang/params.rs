@@ -1,4 +1,4 @@
-//! Parameters: values that change without a new fragment, each within its range.
+//! `param` blocks: values that can change within their range without recompiling a fragment.
 
 use super::constant;
 use super::declare::{label, schema};
@@ -18,8 +18,8 @@ pub(super) const PARAM: Schema = schema(
 );
 
 /// Reads all parameters; their types may name enums.
-pub(super) fn params(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
-    let (content, others): (Vec<At>, Vec<At>) = found.iter().partition(|at| {
+pub(super) fn params(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
+    let (content, others): (Vec<At>, Vec<At>) = blocks.iter().partition(|at| {
         let ty = uses::attribute(session, **at, "type");
         ty.is_some_and(|ty| value_type::is_text_or_list(session, scope, ty))
     });
@@ -49,19 +49,19 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
             Some(at) => param_range(session, scope, at, ty),
             None => known,
         };
-        let own = block.value("type").filter(|at| session.kind(*at) == NodeKind::Call);
-        if let (Some(own), Some(range)) = (own, block.value("range")) {
-            range_given_twice(session, own, range);
+        let ranged_type = block.value("type").filter(|at| session.kind(*at) == NodeKind::Call);
+        if let (Some(ranged_type), Some(range)) = (ranged_type, block.value("range")) {
+            range_given_twice(session, ranged_type, range);
             slot = None;
         }
-        if slot.is_none() && block.value("range").is_none() && !block.damaged {
+        if slot.is_none() && block.value("range").is_none() && !block.incomplete {
             session.report(
                 Diagnostic::error(
                     Code::MissingAttribute,
                     block.header,
                     format!("this `param` is {} without a range", scope.type_name(ty)),
                 )
-                .cause("ranges are what proves that no rule can overflow, whatever a value is changed to")
+                .cause("ranges prove that no rule can overflow, whatever a value is changed to")
                 .help("add `range = [smallest, largest]`"),
             );
         }
@@ -87,8 +87,8 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         if external {
             scope.external.insert(name.clone());
         }
-        // What is broken keeps its name with some value; no program comes out anyway.
-        let slot = slot.filter(|_| !session.is_damaged(at));
+        // An invalid parameter gets a placeholder, so that its name resolves. Compilation fails anyway.
+        let slot = slot.filter(|_| !session.in_error_region(at));
         let known = slot.is_some();
         let slot = slot.unwrap_or(Slot { ty: Type::Symbol, min: 0, max: 0 });
         let value = value.filter(|_| known).unwrap_or(slot.min);
@@ -103,7 +103,7 @@ pub(super) fn range_given_twice(session: &mut Session<'_>, ty: At, range: At) {
     session.report(
         Diagnostic::error(Code::DuplicateAttribute, span, "the range is given twice")
             .label(ty, "the type has one here")
-            .cause("only one of the two could hold")
+            .cause("only one range can apply")
             .help("remove one of them"),
     );
 }
@@ -117,7 +117,7 @@ fn override_value(
     ty: Type,
     slot: Option<Slot>,
 ) -> Option<i64> {
-    let before = session.found_count();
+    let before = session.diagnostic_count();
     let value = constant::value(session, scope, at, ty);
     if let Some(declared) = param.value("type").map(|at| session.span(at)) {
         session.label_after(before, declared, "the type is given here");
@@ -126,13 +126,13 @@ fn override_value(
     in_range(session, scope, param, at, "override", &slot, value).then_some(value)
 }
 
-/// Whether a value of a parameter lies in its range; reported when not.
+/// Checks that `value` is in the parameter's range, and reports an error otherwise.
 pub(super) fn in_range(
     session: &mut Session<'_>,
     scope: &Scope,
     block: &Block,
     at: At,
-    what: &str,
+    subject: &str,
     slot: &Slot,
     value: i64,
 ) -> bool {
@@ -145,10 +145,10 @@ pub(super) fn in_range(
     let mut diagnostic = Diagnostic::error(
         Code::OutOfRange,
         session.span(at),
-        format!("the {what} {value} is outside {min} to {max}"),
+        format!("the {subject} {value} is outside {min} to {max}"),
     )
     .cause("a parameter's value always lies in its range")
-    .help(format!("change the {what} or widen the range"));
+    .help(format!("change the {subject} or widen the range"));
     if let Some(range) = range {
         diagnostic = diagnostic.label(range, "the range is given here");
     }
@@ -162,10 +162,10 @@ pub(super) fn param_range(
     at: At,
     ty: Type,
 ) -> Option<Slot> {
-    if session.is_flawed(at) {
+    if session.is_malformed(at) {
         return None;
     }
-    let ends = session.children(at);
+    let bounds = session.children(at);
     if !matches!(ty, Type::Int | Type::Decimal | Type::Duration | Type::Instant) {
         session.error(
             Code::WrongShape,
@@ -176,7 +176,7 @@ pub(super) fn param_range(
         );
         return None;
     }
-    match (session.kind(at), &ends[..]) {
+    match (session.kind(at), &bounds[..]) {
         (NodeKind::List, [low, high]) => constant::range(session, scope, at, ty, *low, *high),
         _ => {
             session.error(

@@ -1,21 +1,20 @@
-//! Tokens to a tree: statements. Expressions are in `expressions`, error recovery in `recovery`.
+//! The statement parser. Expressions are in `expressions`, and error recovery in `recovery`.
 
-use super::damage::Damage;
-use super::flaws;
+use super::error_regions::ErrorRegions;
 use super::foreign;
+use super::lex_errors;
 use super::lexer::{Lexer, Token, TokenKind};
 use super::limits::{ERROR_COUNT_MAX, NESTING_MAX, TREE_BYTES_MAX};
 use super::tree::{NodeId, NodeKind, Tree};
 use super::{Code, Diagnostic, Span, repair};
 
-/// A mistake that has been reported; the statement is given up.
+/// An error was reported, and the statement is abandoned.
 #[derive(Debug)]
 pub(super) struct Failed;
 
 pub(super) type Parsed<T> = Result<T, Failed>;
 
-/// Blocks that stand at the top of a file; seen inside another block at the start of a line they
-/// mean that a brace is missing.
+/// Top-level block kinds. Inside another block, one of these in the first column implies a missing brace.
 pub(super) const TOP_BLOCKS: [&str; 13] = [
     "ruleset",
     "enum",
@@ -32,7 +31,7 @@ pub(super) const TOP_BLOCKS: [&str; 13] = [
     "files",
 ];
 
-/// Blocks that stand inside others.
+/// Nested block kinds.
 pub(super) const INNER_BLOCKS: [&str; 7] =
     ["entry", "pity", "emit", "broadcast", "budget", "override", "column"];
 
@@ -43,53 +42,52 @@ pub(super) struct Parser<'a> {
     pub(super) token: Token,
     /// End of the token before `token`.
     pub(super) previous_end: u32,
-    /// Inside parentheses or brackets, where line breaks mean nothing.
-    pub(super) quiet: bool,
+    /// Whether the parser is inside parentheses or square brackets, where newlines are skipped.
+    pub(super) in_brackets: bool,
     pub(super) nesting: u32,
-    /// Braces of objects open in the current statement.
+    /// Number of open objects in the current statement.
     pub(super) objects: u32,
-    /// Start of the line before which a bracket was to be closed: the next statement.
+    /// Offset of the statement at which to resume after an unclosed bracket.
     pub(super) resume: Option<u32>,
-    /// The name of the attribute whose value is read.
+    /// Byte range of the current attribute's name.
     pub(super) attribute: (u32, u32),
-    /// Binary operators of the expression at hand.
+    /// Binary operator count of the current expression.
     pub(super) operators: OperatorCount,
     pub(super) tree: Tree,
     pub(super) errors: Vec<Diagnostic>,
-    /// Errors before the current statement: one mistake in a statement is reported, what follows
-    /// from it is not.
+    /// Error count before the current statement. Only the first error of a statement is reported.
     errors_before: usize,
-    /// Labels of blocks that were given up.
-    pub(super) lost: Vec<String>,
-    /// Statements at the top that were given up in part or whole.
-    pub(super) damage: Damage,
-    /// Something in the current statement at the top was given up.
-    hurt: bool,
-    /// Start of the last block of a known kind at the top.
+    /// Labels of blocks that failed to parse.
+    pub(super) failed_names: Vec<String>,
+    /// Top-level statements that failed to parse, partly or completely.
+    pub(super) error_regions: ErrorRegions,
+    /// Whether part of the current top-level statement failed to parse.
+    top_failed: bool,
+    /// Start of the last top-level block of a known kind.
     top_start: u32,
-    /// Start of the current statement at the top.
+    /// Start of the current top-level statement.
     pub(super) statement_start: u32,
-    /// What indentation may decide, see `is_sibling`.
+    /// The use of indentation in error recovery; see `is_sibling`.
     pub(super) layout: Layout,
-    /// Start of a declaration before which a block was not closed, which is reported.
+    /// Start of the declaration that follows a block already reported as unclosed.
     unclosed_before: Option<u32>,
-    /// A block that ends left of where it began, in the current statement at the top.
-    pub(super) suspect: Option<(u32, u32)>,
-    /// A block since the last declaration began whose brace stands further right than it begins, and
-    /// that brace.
-    pub(super) early: Option<((u32, u32), (u32, u32))>,
-    /// Nothing more is read: the tree is full or the errors are too many.
+    /// Header of a block in the current top-level statement whose `}` is indented less than the header.
+    pub(super) dedented_close: Option<(u32, u32)>,
+    /// Header and `}` of a block, since the last declaration began, whose `}` is indented more than the
+    /// header.
+    pub(super) early_close: Option<((u32, u32), (u32, u32))>,
+    /// Whether parsing stopped at the tree size limit or the error limit.
     pub(super) stopped: bool,
-    /// Tests at the top that end where they should.
+    /// Byte ranges of the properly terminated top-level `test` blocks.
     tests: Vec<(u32, u32)>,
 }
 
-/// Binary operators on a way through an expression, as HCL tools bound them.
+/// The number of binary operators on a path through an expression, counted as other HCL tools do.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OperatorCount {
-    /// Those chained without brackets so far.
+    /// Operators in the current unparenthesized chain.
     pub(super) chain: u32,
-    /// The most on a way inside one of the operands.
+    /// The maximum count within any operand.
     pub(super) operand: u32,
 }
 
@@ -99,41 +97,39 @@ impl OperatorCount {
     }
 }
 
-/// What came of one file.
+/// The result of parsing one file.
 pub(super) struct Parse {
     pub(super) tree: Tree,
     pub(super) errors: Vec<Diagnostic>,
-    /// Names of blocks that could not be read.
-    pub(super) lost: Vec<String>,
-    /// Where it could not be read.
-    pub(super) damage: Damage,
-    /// Tests whose mistakes, if any, end with them: bytes, in order.
+    /// Labels of blocks that failed to parse.
+    pub(super) failed_names: Vec<String>,
+    pub(super) error_regions: ErrorRegions,
+    /// Sorted byte ranges of the properly terminated tests. Their errors affect nothing outside them.
     pub(super) tests: Vec<(u32, u32)>,
 }
 
-/// What indentation may decide.
+/// The extent to which error recovery uses indentation to locate a missing brace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// Nothing.
+    /// Ignores indentation.
     Nothing,
-    /// Which of two blocks was not closed.
+    /// Decides which of two blocks is unclosed.
     Blocks,
-    /// And which of an object and the block around it.
+    /// Also decides between an object and its enclosing block.
     Objects,
 }
 
-/// Parses one file of at most [`super::limits::SOURCE_BYTES_MAX`] bytes. Linear in its length; lines on
-/// which an object may have been meant to end are read again, at most `NESTING_MAX` times.
+/// Parses one file of at most [`super::limits::SOURCE_BYTES_MAX`] bytes, in linear time. Lines after a
+/// possibly unclosed object are reparsed at most `NESTING_MAX` times.
 pub(super) fn parse(text: &str, file: u32) -> Parse {
     let parse = parse_once(text, file, Layout::Nothing);
-    // Only where a brace is missing anyway does layout say which: what is accepted depends on it
-    // nowhere.
-    if parse.errors.iter().all(|found| found.code != Code::UnclosedBlock) {
+    // Indentation is used only after a brace is known to be missing, so it never affects validity.
+    if parse.errors.iter().all(|error| error.code != Code::UnclosedBlock) {
         return parse;
     }
     let blocks = parse_once(text, file, Layout::Blocks);
     let objects = parse_once(text, file, Layout::Objects);
-    // An object that only looks odd costs errors of its own.
+    // A valid but oddly indented object causes extra errors with `Layout::Objects`.
     if objects.errors.len() <= blocks.errors.len() { objects } else { blocks }
 }
 
@@ -142,9 +138,9 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
         text,
         file,
         lexer: Lexer::new(text),
-        token: Token { kind: TokenKind::Newline, start: 0, end: 0, flaw: None },
+        token: Token { kind: TokenKind::Newline, start: 0, end: 0, error: None },
         previous_end: 0,
-        quiet: false,
+        in_brackets: false,
         nesting: 0,
         objects: 0,
         resume: None,
@@ -153,15 +149,15 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
         tree: Tree::new(text.len() as u32),
         errors: Vec::new(),
         errors_before: 0,
-        lost: Vec::new(),
-        damage: Damage::default(),
-        hurt: false,
+        failed_names: Vec::new(),
+        error_regions: ErrorRegions::default(),
+        top_failed: false,
         top_start: 0,
         statement_start: 0,
         layout,
         unclosed_before: None,
-        suspect: None,
-        early: None,
+        dedented_close: None,
+        early_close: None,
         stopped: false,
         tests: Vec::new(),
     };
@@ -170,10 +166,10 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
     parser.body(None, &mut statements);
     parser.tree.adopt(Tree::ROOT, &statements);
     if parser.stopped {
-        parser.damage.cut(parser.statement_start);
+        parser.error_regions.truncate(parser.statement_start);
     }
-    let Parser { tree, errors, lost, damage, tests, .. } = parser;
-    Parse { tree, errors, lost, damage, tests }
+    let Parser { tree, errors, failed_names, error_regions, tests, .. } = parser;
+    Parse { tree, errors, failed_names, error_regions, tests }
 }
 
 impl<'a> Parser<'a> {
@@ -181,12 +177,11 @@ impl<'a> Parser<'a> {
         self.text.get(start as usize..end as usize).unwrap_or("")
     }
 
-    /// The name of the attribute at hand.
     pub(super) fn attribute_name(&self) -> &'a str {
         self.slice(self.attribute.0, self.attribute.1)
     }
 
-    pub(super) fn word(&self, token: Token) -> &'a str {
+    pub(super) fn lexeme(&self, token: Token) -> &'a str {
         self.slice(token.start, token.end)
     }
 
@@ -215,17 +210,17 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Whether the current statement has a reported mistake: what is odd after it follows from it.
-    pub(super) fn is_spoiled(&self) -> bool {
+    /// Whether the current statement already has an error, so that follow-on errors are suppressed.
+    pub(super) fn has_error(&self) -> bool {
         self.errors.len() > self.errors_before
     }
 
-    /// The mistake reported last was read as what it means: the next one of its statement is told as well.
-    pub(super) fn read_as_meant(&mut self) {
+    /// Marks the last error as fully recovered, so that the statement's next error is reported too.
+    pub(super) fn mark_recovered(&mut self) {
         self.errors_before += 1;
     }
 
-    /// Reports one mistake, unless the statement has one already, and gives up on the statement.
+    /// Abandons the statement, and reports an error unless the statement already has one.
     pub(super) fn fail<T>(
         &mut self,
         code: Code,
@@ -234,26 +229,26 @@ impl<'a> Parser<'a> {
         cause: &str,
         help: impl Into<String>,
     ) -> Parsed<T> {
-        if !self.is_spoiled() {
+        if !self.has_error() {
             let span = self.span(start, end);
             self.report(Diagnostic::error(code, span, message).cause(cause).help(help));
         }
         Err(Failed)
     }
 
-    /// A new statement begins at the current token, whose own flaw is its first mistake.
-    pub(super) fn begin(&mut self) {
+    /// Starts a statement at the current token. A lexer error in that token counts as its first error.
+    pub(super) fn begin_statement(&mut self) {
         self.errors_before =
-            self.errors.len().saturating_sub(usize::from(self.token.flaw.is_some()));
+            self.errors.len().saturating_sub(usize::from(self.token.error.is_some()));
     }
 
-    /// The end of the file.
+    /// Returns the end-of-file token.
     pub(super) fn end(&self) -> Token {
         let end = self.text.len() as u32;
-        Token { kind: TokenKind::End, start: end, end, flaw: None }
+        Token { kind: TokenKind::End, start: end, end, error: None }
     }
 
-    /// Goes to the next token, reporting what is wrong with it.
+    /// Advances to the next token, and reports any lexer errors.
     pub(super) fn advance(&mut self) {
         self.previous_end = self.token.end;
         let before = self.token.kind;
@@ -263,26 +258,26 @@ impl<'a> Parser<'a> {
                 return;
             }
             self.token = self.lexer.next();
-            if self.token.flaw.is_some() && self.is_in_param_value() {
+            if self.token.error.is_some() && self.is_in_param_value() {
                 self.token = self.lexer.prose(self.token);
             }
-            if let Some(flaw) = self.token.flaw {
-                let (start, end) = (flaw.start, flaw.end);
+            if let Some(lex_error) = self.token.error {
+                let (start, end) = (lex_error.start, lex_error.end);
                 let (span, text) = (self.span(start, end), self.slice(start, end));
-                if foreign::conflict(text) {
-                    // Neither side of it was read.
-                    self.damage.cut(self.statement_start);
+                if foreign::is_conflict_marker(text) {
+                    // Neither side of the merge conflict was parsed.
+                    self.error_regions.truncate(self.statement_start);
                 }
                 self.report(match text.starts_with(';') {
                     true => self.semicolon(end, span),
-                    false => flaws::describe(flaw.code, span, text, self.slice(0, start)),
+                    false => lex_errors::describe(lex_error.code, span, text, self.slice(0, start)),
                 });
                 if foreign::comment(text).is_some() && before.ends_value() {
-                    self.read_as_meant();
+                    self.mark_recovered();
                 }
             }
             let skip = self.token.kind == TokenKind::Bad
-                || (self.quiet && self.token.kind == TokenKind::Newline);
+                || (self.in_brackets && self.token.kind == TokenKind::Newline);
             if !skip {
                 return;
             }
@@ -295,18 +290,18 @@ impl<'a> Parser<'a> {
             && self.slice(self.statement_start, self.attribute.0).starts_with("param")
     }
 
-    /// Whether a block that was not closed, which is reported, ends before the current token.
+    /// Whether the current token follows a block that was reported as unclosed.
     pub(super) fn ends_unclosed(&self) -> bool {
         self.unclosed_before == Some(self.token.start)
     }
 
-    /// The token after the current one, unreported.
+    /// Returns the next token without reporting its errors.
     pub(super) fn peek(&self) -> Token {
         let mut lexer = self.lexer;
         loop {
             let token = lexer.next();
-            let skip =
-                token.kind == TokenKind::Bad || (self.quiet && token.kind == TokenKind::Newline);
+            let skip = token.kind == TokenKind::Bad
+                || (self.in_brackets && token.kind == TokenKind::Newline);
             if !skip {
                 return token;
             }
@@ -317,10 +312,10 @@ impl<'a> Parser<'a> {
         self.token.kind == kind
     }
 
-    /// Sets whether line breaks are skipped; returns what it was. Set it before the token that it
-    /// concerns is read.
-    pub(super) fn set_quiet(&mut self, quiet: bool) -> bool {
-        std::mem::replace(&mut self.quiet, quiet)
+    /// Sets whether newlines are skipped, and returns the previous setting. Call this before advancing to the
+    /// first affected token.
+    pub(super) fn set_in_brackets(&mut self, in_brackets: bool) -> bool {
+        std::mem::replace(&mut self.in_brackets, in_brackets)
     }
 
     pub(super) fn skip_newlines(&mut self) {
@@ -329,7 +324,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// One node more, or the statement is given up because the tree is full.
+    /// Adds a node. Stops the parser if the tree is full.
     pub(super) fn add(&mut self, kind: NodeKind, start: u32, end: u32) -> Parsed<NodeId> {
         if let Some(id) = self.tree.add(kind, start, end) {
             return Ok(id);
@@ -351,7 +346,7 @@ impl<'a> Parser<'a> {
         Err(Failed)
     }
 
-    /// One level deeper; every successful call is undone by `self.nesting -= 1`.
+    /// Increments the nesting depth. Pair each successful call with `self.nesting -= 1`.
     pub(super) fn enter(&mut self) -> Parsed<()> {
         if self.nesting >= NESTING_MAX {
             let token = self.token;
@@ -359,7 +354,7 @@ impl<'a> Parser<'a> {
                 Code::NestingTooDeep,
                 (token.start, token.end),
                 format!("this is nested deeper than {NESTING_MAX} levels"),
-                "blocks, brackets, `!`, `-` and `?:` may stand inside one another up to a limit",
+                "blocks, brackets, `!`, `-` and `?:` can only be nested up to a limit",
                 "name an inner part as a condition and refer to it",
             );
         }
@@ -367,8 +362,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Statements up to the end of the file, or up to the brace that closes the block opened at
-    /// `open`.
+    /// Parses statements up to the end of the file, or up to the `}` of the block whose header is `open`.
     pub(super) fn body(&mut self, open: Option<(u32, u32)>, statements: &mut Vec<NodeId>) {
         loop {
             self.skip_newlines();
@@ -377,90 +371,90 @@ impl<'a> Parser<'a> {
                 (TokenKind::End, None) => return,
                 (TokenKind::End, Some(open)) => {
                     self.unclosed(open, None);
-                    self.damaged(statements);
+                    self.push_error_node(statements);
                     return;
                 }
                 (TokenKind::BraceClose, Some(open)) => {
-                    if self.closes_further_left(open) {
-                        self.suspect.get_or_insert(open);
+                    if self.is_close_dedented(open) {
+                        self.dedented_close.get_or_insert(open);
                     }
                     if self.closes_early(open) {
-                        self.early.get_or_insert((open, (token.start, token.end)));
+                        self.early_close.get_or_insert((open, (token.start, token.end)));
                     }
                     self.advance();
                     return;
                 }
                 (TokenKind::BraceClose, None) => {
-                    self.begin();
-                    // Left over from a block that was given up, it is no mistake of its own.
-                    if !self.damage.ends_at(self.previous_end) {
-                        self.closes_nothing(token);
+                    self.begin_statement();
+                    // The closing brace of an abandoned block is not a separate error.
+                    if !self.error_regions.ends_at(self.previous_end) {
+                        self.report_unmatched_close(token);
                     }
                     self.advance();
-                    // What the block above has lost, and what stands here instead, is not known.
-                    self.damage.add(self.top_start, token.end);
+                    // The previous block may have been closed early, so treat it as incomplete.
+                    self.error_regions.add(self.top_start, token.end);
                 }
                 (_, Some(open)) if self.is_top_block_at_line_start() || self.is_sibling(open) => {
                     self.unclosed(open, Some(token));
                     self.unclosed_before = Some(token.start);
-                    self.damaged(statements);
+                    self.push_error_node(statements);
                     return;
                 }
                 _ => {
                     let (nesting, objects) = (self.nesting, self.objects);
                     let start = token.start;
-                    // What follows on a statement that was given up may be a part of it.
-                    let adrift = open.is_none() && {
+                    // Text after an abandoned statement may be part of that statement.
+                    let orphaned = open.is_none() && {
                         let known = self.is_top_block();
                         if known {
                             self.top_start = start;
                         }
-                        (self.hurt, self.suspect) = (false, None);
+                        (self.top_failed, self.dedented_close) = (false, None);
                         if known {
-                            self.early = None;
+                            self.early_close = None;
                         }
                         self.statement_start = start;
-                        !known && self.damage.ends_at(self.previous_end)
+                        !known && self.error_regions.ends_at(self.previous_end)
                     };
-                    let is_test = open.is_none() && self.word(token) == "test";
+                    let is_test = open.is_none() && self.lexeme(token) == "test";
                     let before = self.errors.len();
-                    self.begin();
+                    self.begin_statement();
                     match self.statement(false).and_then(|id| self.finish_line().map(|()| id)) {
                         Ok(id) => {
                             statements.push(id);
-                            if is_test && self.is_whole(before) {
+                            if is_test && self.is_terminated(before) {
                                 self.tests.push((start, self.previous_end));
                             }
                         }
                         Err(Failed) => {
-                            self.damaged(statements);
+                            self.push_error_node(statements);
                             self.nesting = nesting;
                             self.recover();
                             self.objects = objects;
                         }
                     }
-                    if open.is_none() && (self.hurt || adrift) {
-                        self.damage.add(start, self.previous_end);
+                    if open.is_none() && (self.top_failed || orphaned) {
+                        self.error_regions.add(start, self.previous_end);
                     }
                 }
             }
         }
     }
 
-    /// Whether the block that was just read ends where it should, so far as the errors since tell.
-    fn is_whole(&self, before: usize) -> bool {
+    /// Whether the block just parsed was properly terminated, based on the errors from index `before`.
+    fn is_terminated(&self, before: usize) -> bool {
         let errors = self.errors.get(before..).unwrap_or_default();
-        let beyond = [Code::UnclosedBlock, Code::UnterminatedComment, Code::Heredoc];
-        !self.stopped && errors.iter().all(|found| !beyond.contains(&found.code))
+        let unterminated = [Code::UnclosedBlock, Code::UnterminatedComment, Code::Heredoc];
+        !self.stopped && errors.iter().all(|error| !unterminated.contains(&error.code))
     }
 
-    pub(super) fn damaged(&mut self, statements: &mut Vec<NodeId>) {
-        self.hurt = true;
+    pub(super) fn push_error_node(&mut self, statements: &mut Vec<NodeId>) {
+        self.top_failed = true;
         let at = self.previous_end;
         statements.extend(self.tree.add(NodeKind::Damaged, at, at));
     }
 
-    /// An attribute or a block.
+    /// Parses an attribute or a block.
     pub(super) fn statement(&mut self, one_line: bool) -> Parsed<NodeId> {
         let name = self.token;
         if name.kind != TokenKind::Name {
@@ -468,23 +462,25 @@ impl<'a> Parser<'a> {
         }
         let next = self.peek();
         if next.kind != TokenKind::Assign
-            && let Some(help) = repair::control(self.word(name))
+            && let Some(help) = repair::keyword_help(self.lexeme(name))
         {
             return self.fail(
                 Code::ExpectedStatement,
                 (name.start, name.end),
-                format!("`{}` begins no declaration", self.word(name)),
-                "rules have no statements: each says with `when` whether it fires",
+                format!("`{}` does not begin a declaration", self.lexeme(name)),
+                "rules have no statements: `when` decides whether a rule fires",
                 help,
             );
         }
         match next.kind {
             TokenKind::Assign => self.attribute(true),
-            _ if matches!(self.word(name), "and" | "or" | "AND" | "OR") => self.operator_first(),
-            _ if self.lacks_assign(name, next) => {
-                let word = self.word(name);
+            _ if matches!(self.lexeme(name), "and" | "or" | "AND" | "OR") => {
+                self.leading_operator()
+            }
+            _ if self.is_missing_assign(name, next) => {
+                let word = self.lexeme(name);
                 let message = format!("`=` is missing after `{word}`");
-                if !self.is_spoiled() {
+                if !self.has_error() {
                     self.report(
                         Diagnostic::error(
                             Code::ExpectedToken,
@@ -502,7 +498,7 @@ impl<'a> Parser<'a> {
                     return self.fail(
                         Code::OneLineBlock,
                         (name.start, next.end),
-                        "a block cannot stand inside a one-line block",
+                        "a one-line block cannot contain another block",
                         "as in HCL, a block on one line holds at most one attribute",
                         "start a new line after the outer `{`",
                     );
@@ -510,45 +506,45 @@ impl<'a> Parser<'a> {
                 self.block()
             }
             TokenKind::Colon => {
-                self.colon(name, next);
+                self.report_colon(name, next);
                 self.attribute(true)
             }
             TokenKind::Equal => {
-                self.compared(name, next);
+                self.report_double_equals(name, next);
                 self.attribute(true)
             }
-            TokenKind::Dot if matches!(self.word(name), "trigger" | "param" | "condition") => {
-                self.expression_alone(name)
+            TokenKind::Dot if matches!(self.lexeme(name), "trigger" | "param" | "condition") => {
+                self.bare_expression(name)
             }
             _ => self.fail(
                 Code::ExpectedStatement,
                 (name.start, name.end),
-                format!("`{}` is neither an attribute nor a block", self.word(name)),
+                format!("`{}` is neither an attribute nor a block", self.lexeme(name)),
                 "a line begins with `name = value` or with `kind \"name\" {`",
-                format!("write `{} = value`, or remove it", self.word(name)),
+                format!("write `{} = value`, or remove it", self.lexeme(name)),
             ),
         }
     }
 
-    /// `name = value`; the sign is missing when not `assigned`.
-    fn attribute(&mut self, assigned: bool) -> Parsed<NodeId> {
+    /// Parses `name = value`, or `name value` if `has_assign` is false.
+    fn attribute(&mut self, has_assign: bool) -> Parsed<NodeId> {
         let name = self.token;
         let name_id = self.add(NodeKind::Name, name.start, name.end)?;
         self.attribute = (name.start, name.end);
         self.advance();
-        if assigned {
+        if has_assign {
             self.advance();
         }
         let value = self.expression()?;
-        let value = self.separated(value)?;
+        let value = self.reject_comma_number(value)?;
         let end = self.previous_end;
         let id = self.add(NodeKind::Attribute, name.start, end)?;
         self.tree.adopt(id, &[name_id, value]);
         Ok(id)
     }
 
-    /// Whether the next line goes on with the expression that this one ends in the middle of.
-    pub(super) fn goes_on(&self) -> bool {
+    /// Whether the next line continues the current, incomplete expression.
+    pub(super) fn expression_continues(&self) -> bool {
         use TokenKind::*;
         let mut lexer = self.lexer;
         let mut token = lexer.next();

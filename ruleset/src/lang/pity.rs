@@ -28,25 +28,25 @@ pub(super) fn pities(
 ) -> Vec<PityDef> {
     let blocks: Vec<At> =
         block.blocks.iter().filter(|(kind, _)| *kind == "pity").map(|(_, at)| *at).collect();
-    if let Some(over) = blocks.get(PITY_COUNT_MAX) {
+    if let Some(excess) = blocks.get(PITY_COUNT_MAX) {
         session.error(
             Code::TooMany,
-            *over,
+            *excess,
             format!("pity {} of this loot table, limit {PITY_COUNT_MAX}", PITY_COUNT_MAX + 1),
-            "every draw looks at every pity, and every player carries a count for each",
+            "every draw checks every pity, and every player has a count for each",
             "keep those of the rarest entries",
         );
     }
-    // Of two that are due together one waits: with fewer misses than pities it might wait forever.
-    let least = blocks.len().clamp(1, PITY_COUNT_MAX) as u32;
+    // Only one pity can apply per draw, so a threshold below the number of pities could starve another.
+    let min = blocks.len().clamp(1, PITY_COUNT_MAX) as u32;
     let mut found: Vec<(PityDef, Span)> = Vec::new();
     for at in blocks.into_iter().take(PITY_COUNT_MAX) {
         let inner = shape::read(session, at, &PITY);
         let label = inner.labels.first().copied();
         let entry = label.and_then(|label| entry(session, table, label, entries, &found));
-        let after = inner.value("after").and_then(|at| after(session, at, least));
-        let own = entry.and_then(|(index, _)| entries.get(usize::from(index)));
-        if own.is_some_and(|own| own.chance.is_some())
+        let after = inner.value("after").and_then(|at| after(session, at, min));
+        let target = entry.and_then(|(index, _)| entries.get(usize::from(index)));
+        if target.is_some_and(|target| target.chance.is_some())
             && let Some((name, at)) =
                 PITY.optional.iter().find_map(|name| Some((name, inner.value(name)?)))
         {
@@ -67,15 +67,16 @@ pub(super) fn pities(
             (entry, after, soft)
         {
             let or_better = inner.value("or_better");
-            let or_better = or_better.map_or(0, |at| better(session, table, at, entries, entry));
+            let or_better =
+                or_better.map_or(0, |at| or_better_mask(session, table, at, entries, entry));
             found.push((PityDef { entry, after, soft_from, soft_step, or_better }, span));
         }
     }
-    weights(session, block, entries, &found);
+    check_weight_sum(session, block, entries, &found);
     found.into_iter().map(|(pity, _)| pity).collect()
 }
 
-/// The entry that a label names.
+/// Resolves the entry that a `pity` label names.
 fn entry(
     session: &mut Session<'_>,
     table: usize,
@@ -84,13 +85,13 @@ fn entry(
     found: &[(PityDef, Span)],
 ) -> Option<(u16, Span)> {
     let (name, span) = (session.string(label), session.span(label));
-    let index = named(session, table, (label, &name), entries)?;
+    let index = find_entry(session, table, (label, &name), entries)?;
     if entries.get(index).is_some_and(|entry| entry.guaranteed) {
         session.error(
             Code::PityGuaranteed,
             label,
             format!("a pity for the guaranteed entry {name}"),
-            "it is given with every request: nobody ever waits for it",
+            "it is given with every request, so it never misses",
             "remove the `pity`",
         );
         return None;
@@ -126,81 +127,87 @@ fn check_count(session: &mut Session<'_>, at: At, entry: &Entry) {
     }
 }
 
-/// `or_better = ["five_star"]`: the other entries that end the wait, bit by entry.
-fn better(session: &mut Session<'_>, table: usize, at: At, entries: &[Entry], own: u16) -> u64 {
-    let written = session.children(at);
-    if session.kind(at) != NodeKind::List || written.is_empty() {
-        let shown = constant::shorten(session.text(at));
+/// Reads `or_better = ["five_star"]` as a bit mask of the other entries that reset the miss count.
+fn or_better_mask(
+    session: &mut Session<'_>,
+    table: usize,
+    at: At,
+    entries: &[Entry],
+    own: u16,
+) -> u64 {
+    let items = session.children(at);
+    if session.kind(at) != NodeKind::List || items.is_empty() {
+        let snippet = constant::shorten(session.text(at));
         session.error(
             Code::WrongShape,
             at,
-            format!("`or_better` is `{shown}`, not a list of entries"),
-            "it names the other entries of this loot table that end the wait",
+            format!("`or_better` is `{snippet}`, not a list of entries"),
+            "it names the other entries of this loot table that reset the miss count",
             "write for example `or_better = [\"five_star\"]`",
         );
         return 0;
     }
-    let mut found = 0;
-    for at in written {
+    let mut mask = 0;
+    for at in items {
         let Some(name) = constant::text(session, at, "an entry") else { continue };
-        let Some(index) = named(session, table, (at, &name), entries) else { continue };
+        let Some(index) = find_entry(session, table, (at, &name), entries) else { continue };
         let Some(entry) = entries.get(index) else { continue };
         if !entry.is_weighted() || index == usize::from(own) {
             let (message, cause) = match entry.guaranteed {
                 _ if entry.chance.is_some() => {
                     ("has a `chance`", "it takes no part in the draws that this pity counts")
                 }
-                true => ("is guaranteed", "it is given with every request, so it ends no wait"),
-                false => ("is the entry of this pity", "its own fall ends the wait anyway"),
+                true => ("is guaranteed", "it always drops, so it cannot reset the miss count"),
+                false => ("is the entry of this pity", "its drop already resets the miss count"),
             };
             let help = "name entries with a weight that are better than this one";
             session.error(Code::PityGuaranteed, at, format!("{name} {message}"), cause, help);
             continue;
         }
         check_count(session, at, entry);
-        found |= 1u64.checked_shl(index as u32).unwrap_or(0);
+        mask |= 1u64.checked_shl(index as u32).unwrap_or(0);
     }
-    found
+    mask
 }
 
-/// The position of the entry that is named at `at`; reported when there is none.
-fn named(
+/// Returns the index of the entry named at `at`, or reports an unknown name.
+fn find_entry(
     session: &mut Session<'_>,
     table: usize,
     (at, name): (At, &str),
     entries: &[Entry],
 ) -> Option<usize> {
     if let Some(index) = entries.iter().position(|entry| entry.name == name) {
-        session.refers(at, Symbol::Entry(table, index));
+        session.record_use(at, Symbol::Entry(table, index));
         return Some(index);
     }
-    let meant = session.similar(name, entries.iter().map(|entry| entry.name.as_str()));
+    let suggestion = session.similar(name, entries.iter().map(|entry| entry.name.as_str()));
     let name = constant::shorten(name);
     session.error(
         Code::UnknownName,
         at,
         format!("this loot table has no entry `{name}`"),
-        "a `pity` belongs to one of the entries beside it",
-        match meant {
-            Some(meant) => format!("did you mean `{meant}`?"),
+        "a `pity` names an entry of its own loot table",
+        match suggestion {
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None => format!("add `entry \"{name}\"`, or name another entry"),
         },
     );
     None
 }
 
-fn after(session: &mut Session<'_>, at: At, least: u32) -> Option<u32> {
+fn after(session: &mut Session<'_>, at: At, min: u32) -> Option<u32> {
     let value = constant::integer(session, at, "`after`")?;
-    let fits = u32::try_from(value).ok().filter(|n| (least..=PITY_AFTER_MAX).contains(n));
+    let fits = u32::try_from(value).ok().filter(|n| (min..=PITY_AFTER_MAX).contains(n));
     if fits.is_none() {
         session.error(
             Code::PityAfter,
             at,
-            format!("a pity after {value} misses, allowed are {least} to {PITY_AFTER_MAX} here"),
-            match least {
-                1 => "after so many draws without the entry, the next one gives it".to_owned(),
+            format!("a pity after {value} misses, expected {min} to {PITY_AFTER_MAX} here"),
+            match min {
+                1 => "after this many draws without the entry, the next one gives it".to_owned(),
                 _ => format!(
-                    "of {least} pities one may wait for all others, so none can be shorter than that"
+                    "only one of the {min} pities can apply per draw, so `after` cannot be lower"
                 ),
             },
             "change `after`",
@@ -209,18 +216,18 @@ fn after(session: &mut Session<'_>, at: At, least: u32) -> Option<u32> {
     fits
 }
 
-/// `soft_from` and `soft_step`, or zeros where there is neither.
+/// Reads `soft_from` and `soft_step`. Returns zeros if both are absent.
 fn soft(session: &mut Session<'_>, block: &Block, after: u32) -> Option<(u32, u32)> {
     let (from_at, step_at) = match (block.value("soft_from"), block.value("soft_step")) {
         (None, None) => return Some((0, 0)),
         (Some(from), Some(step)) => (from, step),
-        (Some(alone), None) | (None, Some(alone)) => {
-            if !block.damaged {
+        (Some(only), None) | (None, Some(only)) => {
+            if !block.incomplete {
                 session.error(
                     Code::SoftPity,
-                    alone,
+                    only,
                     "only one of `soft_from` and `soft_step`",
-                    "from so many misses on, each adds one step to the entry's weight",
+                    "from `soft_from` misses on, each miss adds `soft_step` to the entry's weight",
                     "give both, for example `soft_from = 40` and `soft_step = 10`",
                 );
             }
@@ -234,7 +241,7 @@ fn soft(session: &mut Session<'_>, block: &Block, after: u32) -> Option<(u32, u3
         session.error(
             Code::SoftPity,
             from_at,
-            format!("`soft_from` is {from}, allowed are 0 to {}", after - 1),
+            format!("`soft_from` is {from}, expected 0 to {}", after - 1),
             format!("after {after} misses the entry is given anyway"),
             "choose a smaller `soft_from`, or a larger `after`",
         );
@@ -244,18 +251,23 @@ fn soft(session: &mut Session<'_>, block: &Block, after: u32) -> Option<(u32, u3
         session.error(
             Code::SoftPity,
             step_at,
-            format!("`soft_step` is {step}, allowed are 1 to {WEIGHT_SUM_MAX}"),
-            "each miss adds so much to the entry's weight",
+            format!("`soft_step` is {step}, expected 1 to {WEIGHT_SUM_MAX}"),
+            "each miss adds this amount to the entry's weight",
             "choose a value between them",
         );
     }
     Some((from_fits?, step_fits?))
 }
 
-/// The sum of weights, with what the pities add at most, is one number of 32 bits.
-fn weights(session: &mut Session<'_>, block: &Block, entries: &[Entry], found: &[(PityDef, Span)]) {
+/// Checks that the weights, plus the maximum soft pity bonuses, fit in a 32-bit draw.
+fn check_weight_sum(
+    session: &mut Session<'_>,
+    block: &Block,
+    entries: &[Entry],
+    found: &[(PityDef, Span)],
+) {
     let weights: u64 = entries.iter().map(|entry| u64::from(entry.weight)).sum();
-    if weights > WEIGHT_SUM_MAX || block.damaged {
+    if weights > WEIGHT_SUM_MAX || block.incomplete {
         return;
     }
     let mut sum = weights;
@@ -267,10 +279,10 @@ fn weights(session: &mut Session<'_>, block: &Block, entries: &[Entry], found: &
                     Code::WeightTooLarge,
                     *span,
                     format!(
-                        "with what this pity adds the weights grow to {sum}, limit {WEIGHT_SUM_MAX}"
+                        "this pity raises the sum of the weights to {sum}, limit {WEIGHT_SUM_MAX}"
                     ),
                 )
-                .cause("a roll is one number of 32 bits")
+                .cause("a roll uses one 32-bit random number")
                 .help("choose a smaller `soft_step`, or divide all weights by the same number"),
             );
             return;

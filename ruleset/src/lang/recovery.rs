@@ -7,18 +7,18 @@ use super::lexer::TokenKind;
 use super::parser::Parser;
 
 impl Parser<'_> {
-    /// Skips to the start of what looks like the next statement, or to the brace that closes the
-    /// block. Tokens passed over are not reported: their statement is given up already.
+    /// Skips to the likely start of the next statement, or to the block's closing brace. Errors in skipped
+    /// tokens are not reported, because their statement has already failed.
     pub(super) fn recover(&mut self) {
         use TokenKind::*;
-        self.quiet = false;
+        self.in_brackets = false;
         let mut depth = std::mem::take(&mut self.objects);
         if self.resume.take() == Some(self.token.start) {
             return;
         }
-        // A name on a fresh line may be where an unclosed bracket was noticed.
-        let fresh = self.slice(self.previous_end, self.token.start).contains('\n');
-        if fresh && depth == 0 && self.begins_statement() {
+        // An unclosed bracket is often detected at the first token of the next statement.
+        let line_start = self.slice(self.previous_end, self.token.start).contains('\n');
+        if line_start && depth == 0 && self.begins_statement() {
             return;
         }
         loop {

@@ -15,7 +15,7 @@ use super::{Code, Diagnostic, shape};
 use crate::ir::{EnumDef, Expr, On, Type};
 use crate::rng;
 
-/// Fields of a trigger that an error lists.
+/// Maximum number of trigger fields listed in an error.
 const FIELDS_SHOWN_MAX: usize = 12;
 
 impl Checker<'_, '_> {
@@ -23,7 +23,7 @@ impl Checker<'_, '_> {
         let text = self.session.text(at);
         if !text.is_ascii() || text.contains(['-', '$', '@']) {
             // The lexer has reported the name.
-            return self.broken(at);
+            return self.error_val(at);
         }
         let mut parts = text.split('.');
         match (parts.next(), parts.next(), parts.next()) {
@@ -32,28 +32,28 @@ impl Checker<'_, '_> {
             (Some("condition"), Some(name), None) => self.condition(at, name),
             (Some(kind @ ("timer" | "counter")), Some(name), None) => {
                 let scope = self.scope;
-                if self.session.is_lost_as(kind, name) {
-                    return self.broken(at);
+                if self.session.may_have_failed(kind, name) {
+                    return self.error_val(at);
                 }
-                let timed = matches!(self.on, Some(On::Timer(_)));
+                let in_timer = matches!(self.on, Some(On::Timer(_)));
                 let known = if scope.timer_names.find(name).is_some() {
                     Some(("timer", "active", "a timer is either running or not"))
-                } else if scope.counter_names.find(name).is_some() && !timed {
-                    Some(("counter", "rate", "what it counts is a player's hits in its window"))
+                } else if scope.counter_names.find(name).is_some() && !in_timer {
+                    Some(("counter", "rate", "it counts a player's hits in its window"))
                 } else {
                     None
                 };
                 match known {
-                    Some((is, function, cause)) => self.error(
+                    Some((actual, function, cause)) => self.error(
                         Code::WrongShape,
                         at,
-                        format!("the {is} {} is not a value", shorten(name)),
+                        format!("the {actual} {} is not a value", shorten(name)),
                         cause,
                         format!("write `{function}({})`", shorten(name)),
                     ),
-                    None => self.nothing(at, kind),
+                    None => self.unresolved_path(at, kind),
                 }
-                self.broken(at)
+                self.error_val(at)
             }
             (Some("data"), Some(table), column) if !self.scope.content.tables.is_empty() => {
                 let column = column.unwrap_or("COLUMN");
@@ -64,9 +64,9 @@ impl Checker<'_, '_> {
                     "a rule reads one cell of a data table, by its row's key",
                     format!("write `lookup(data.{table}.{column}, key)`"),
                 );
-                self.broken(at)
+                self.error_val(at)
             }
-            (Some(name), None, _) => self.bare(at, name),
+            (Some(name), None, _) => self.bare_name(at, name),
             (Some(first), ..) => {
                 let scope = self.scope;
                 if let Some(value) = (scope.enum_names.find(first))
@@ -77,28 +77,30 @@ impl Checker<'_, '_> {
                         Code::UnknownName,
                         at,
                         format!("`{}` refers to nothing", shorten(text)),
-                        "a value of an enum is a string, whose type follows from what it meets",
+                        "a value of an enum is a string, whose type is inferred from its context",
                         format!("write \"{value}\""),
                     );
-                    return self.broken(at);
+                    return self.error_val(at);
                 }
-                self.nothing(at, first);
-                self.broken(at)
+                self.unresolved_path(at, first);
+                self.error_val(at)
             }
-            (None, ..) => self.broken(at),
+            (None, ..) => self.error_val(at),
         }
     }
 
-    /// A dotted reference, beginning with `first`, to nothing that there is.
-    fn nothing(&mut self, at: At, first: &str) {
-        let meant = self.session.similar(first, ["trigger", "param", "condition"].into_iter());
+    /// Reports an unresolved path whose first segment is `first`.
+    fn unresolved_path(&mut self, at: At, first: &str) {
+        let suggestion = self.session.similar(first, ["trigger", "param", "condition"].into_iter());
         self.error(
             Code::UnknownName,
             at,
             format!("`{}` refers to nothing", shorten(self.session.text(at))),
             "references are `trigger.field`, `param.name` and `condition.name`",
-            match meant {
-                Some(meant) if meant != first => format!("did you mean `{meant}.…`?"),
+            match suggestion {
+                Some(suggestion) if suggestion != first => {
+                    format!("did you mean `{suggestion}.…`?")
+                }
                 _ => "use one of these forms".to_owned(),
             },
         );
@@ -112,20 +114,22 @@ impl Checker<'_, '_> {
             self.error(
                 Code::NotInTimer,
                 at,
-                format!("`trigger.{}` when a timer fires", shorten(name)),
-                "a timer happens to nobody: it has no fields, no player and no counters",
+                format!("`trigger.{}` is not available when a timer fires", shorten(name)),
+                "a timer has no fields, player or counters",
                 "use parameters, or put the rule on a trigger",
             );
-            return self.broken(at);
+            return self.error_val(at);
         };
         let scope = self.scope;
-        let Some(trigger) = scope.triggers.get(usize::from(index)) else { return self.broken(at) };
+        let Some(trigger) = scope.triggers.get(usize::from(index)) else {
+            return self.error_val(at);
+        };
         let Some(field) = trigger.names.find(name) else {
-            if trigger.broken {
-                return self.broken(at);
+            if trigger.invalid {
+                return self.error_val(at);
             }
             if !scope.may_have_field(name) {
-                // A slip of the pen, whichever trigger it was meant for.
+                // No trigger has this field, so it is probably a typo.
                 return self.unknown_field(at, name);
             }
             if let Some(first) = self.uses.first().copied() {
@@ -151,30 +155,30 @@ impl Checker<'_, '_> {
                             trigger.name
                         )),
                 );
-                return self.broken(at);
+                return self.error_val(at);
             }
-            let meant = self.session.similar(name, trigger.names.iter());
+            let suggestion = self.session.similar(name, trigger.names.iter());
             self.error(
                 Code::UnknownField,
                 at,
                 format!("the trigger {} has no field `{}`", trigger.name, shorten(name)),
                 "a rule reads the fields of its own trigger",
-                match &meant {
-                    Some(meant) => format!("did you mean `trigger.{meant}`?"),
+                match &suggestion {
+                    Some(suggestion) => format!("did you mean `trigger.{suggestion}`?"),
                     None if name == "now" => super::builtins::NOW_HELP.to_owned(),
                     None => field_help(trigger),
                 },
             );
-            self.session.fix(at, meant.map(|meant| format!("trigger.{meant}")));
-            return self.broken(at);
+            self.session.fix(at, suggestion.map(|suggestion| format!("trigger.{suggestion}")));
+            return self.error_val(at);
         };
-        self.session.refers(at, Symbol::Field(index.into(), field));
+        self.session.record_use(at, Symbol::Field(index.into(), field));
         match (trigger.fields.get(field).and_then(|(_, slot)| *slot), u16::try_from(field)) {
             (Some(slot), Ok(field)) => {
                 let range = Interval::new(slot.min, slot.max);
-                self.known(at, slot.ty, range, Expr::Field(field), 1)
+                self.typed_val(at, slot.ty, range, Expr::Field(field), 1)
             }
-            _ => self.broken(at),
+            _ => self.error_val(at),
         }
     }
 
@@ -182,11 +186,11 @@ impl Checker<'_, '_> {
         let scope = self.scope;
         if !scope.may_have_field(name) {
             let fields = scope.fields.keys().map(String::as_str);
-            let meant = self.declared(at, name).or_else(|| {
+            let suggestion = self.qualify(at, name).or_else(|| {
                 let field = self.session.similar(name, fields)?;
                 Some(format!("trigger.{field}"))
             });
-            // What no rule uses is meant for none of the triggers that fit.
+            // An unused condition is not tied to the trigger that it happens to be checked with.
             let on = self.on.filter(|_| self.keep == Keep::All);
             self.error(
                 Code::UnknownField,
@@ -196,8 +200,8 @@ impl Checker<'_, '_> {
                     true => "a rule reads the fields of its own trigger",
                     false => "a condition reads the fields of the trigger that it is used for",
                 },
-                match (&meant, on) {
-                    (Some(meant), _) => format!("did you mean `{meant}`?"),
+                match (&suggestion, on) {
+                    (Some(suggestion), _) => format!("did you mean `{suggestion}`?"),
                     (None, _) if name == "now" => super::builtins::NOW_HELP.to_owned(),
                     (None, Some(On::Trigger(index))) => {
                         let trigger = scope.triggers.get(usize::from(index));
@@ -206,9 +210,9 @@ impl Checker<'_, '_> {
                     (None, _) => "correct the name, or add the field to a trigger".to_owned(),
                 },
             );
-            self.session.fix(at, meant);
+            self.session.fix(at, suggestion);
         }
-        self.broken(at)
+        self.error_val(at)
     }
 
     fn param(&mut self, at: At, name: &str) -> Val {
@@ -216,19 +220,19 @@ impl Checker<'_, '_> {
         let Some(index) = scope.param_names.find(name) else {
             return self.unknown(at, "param", name, &scope.param_names);
         };
-        self.session.refers(at, Symbol::Param(index));
+        self.session.record_use(at, Symbol::Param(index));
         if let Some(param) = scope.content_param(index) {
             param.report_use(self.session, scope, at);
         }
         match (scope.params.get(index), u16::try_from(index)) {
-            // The placeholder of a parameter whose type is wrong.
-            (Some(param), _) if param.slot.ty == Type::Symbol => self.broken(at),
+            // Placeholder for a parameter with an invalid type.
+            (Some(param), _) if param.slot.ty == Type::Symbol => self.error_val(at),
             (Some(param), Ok(index)) => {
-                // The value may change without a new fragment: the range counts, not the value.
+                // Use the range, because the value can change without recompiling the fragment.
                 let range = Interval::new(param.slot.min, param.slot.max);
-                self.known(at, param.slot.ty, range, Expr::Param(index), 1)
+                self.typed_val(at, param.slot.ty, range, Expr::Param(index), 1)
             }
-            _ => self.broken(at),
+            _ => self.error_val(at),
         }
     }
 
@@ -237,30 +241,30 @@ impl Checker<'_, '_> {
         let Some(index) = scope.condition_names.find(name) else {
             return self.unknown(at, "condition", name, &scope.condition_names);
         };
-        self.session.refers(at, Symbol::Condition(index));
-        let Some(condition) = scope.conditions.get(index) else { return self.broken(at) };
+        self.session.record_use(at, Symbol::Condition(index));
+        let Some(condition) = scope.conditions.get(index) else { return self.error_val(at) };
         let Some(when) = condition.when.filter(|_| !condition.cyclic) else {
-            return self.broken(at);
+            return self.error_val(at);
         };
         let salt = std::mem::replace(&mut self.salt, rng::name_hash(&condition.name));
-        let outer = std::mem::take(&mut self.leans);
+        let outer = std::mem::take(&mut self.constant_deps);
         self.uses.push(at);
-        let value = self.judged(when);
+        let value = self.check_when(when);
         self.uses.pop();
         self.salt = salt;
-        let inner = std::mem::replace(&mut self.leans, outer);
+        let inner = std::mem::replace(&mut self.constant_deps, outer);
         if value.ty == Ty::Error {
             if self.keep == Keep::All {
-                // Used, and wrong somewhere: whether it is constant is not known.
+                // The condition has an error, so do not report it as constant.
                 self.shared.truths.insert(index, Truth::default());
             }
         } else {
-            let here = self.truth(index, &value, inner);
-            if here.is_constant() {
-                self.leans.insert(index);
+            let truth = self.truth(index, &value, inner);
+            if truth.is_constant() {
+                self.constant_deps.insert(index);
             }
             if self.keep == Keep::All {
-                here.note(index, &mut self.shared.truths);
+                truth.merge_into(index, &mut self.shared.truths);
             }
             if self.keep != Keep::Nothing {
                 let text = self.session.text(when);
@@ -270,47 +274,52 @@ impl Checker<'_, '_> {
         Val { at, ..value }
     }
 
-    /// Whether a condition is constant in this use, which leans on others; once it is known not to be so
-    /// everywhere, that may be answered with no.
-    pub(super) fn truth(&mut self, index: usize, value: &Val, leans: BTreeSet<usize>) -> Truth {
+    /// Determines whether condition `index` is constant in this use. Skips the search, and may report it as
+    /// variable, if another use is already known to vary.
+    pub(super) fn truth(
+        &mut self,
+        index: usize,
+        value: &Val,
+        constant_deps: BTreeSet<usize>,
+    ) -> Truth {
         let single = value.range.single();
-        let open = self.shared.truths.get(&index).is_none_or(Truth::is_constant);
-        let constant = match open && single.is_none() && !self.reads_data {
+        let undecided = self.shared.truths.get(&index).is_none_or(Truth::is_constant);
+        let constant = match undecided && single.is_none() && !self.reads_data {
             true => {
-                // Ranges are the trigger's own only where a rule uses it.
-                let known = (self.keep == Keep::All).then_some((index, self.on));
-                self.shared.constant_condition(self.scope, self.on, known, value)
+                // Cache only uses by rules, where the inputs have the trigger's declared ranges.
+                let key = (self.keep == Keep::All).then_some((index, self.on));
+                self.shared.constant_condition(self.scope, self.on, key, value)
             }
             false => None,
         };
-        Truth { leans, ..self.held(value, constant) }
+        Truth { constant_deps, ..self.build_truth(value, constant) }
     }
 
-    /// Whether the condition of an entry, which was just judged, is constant here.
-    pub(super) fn truth_of(&mut self, value: &Val) -> Truth {
+    /// Determines whether the entry condition that was just checked is constant in this use.
+    pub(super) fn entry_truth(&mut self, value: &Val) -> Truth {
         let known = value.ty != Ty::Error;
-        let open = known && value.range.single().is_none() && !self.reads_data;
+        let undecided = known && value.range.single().is_none() && !self.reads_data;
         let constant =
-            open.then(|| constant_conditions::find(self.scope, self.on, &value.ir)).flatten();
-        let leans = std::mem::take(&mut self.leans);
+            undecided.then(|| constant_conditions::find(self.scope, self.on, &value.ir)).flatten();
+        let constant_deps = std::mem::take(&mut self.constant_deps);
         match known {
-            true => Truth { leans, ..self.held(value, constant) },
-            false => Truth { leans, ..Truth::default() },
+            true => Truth { constant_deps, ..self.build_truth(value, constant) },
+            false => Truth { constant_deps, ..Truth::default() },
         }
     }
 
-    fn held(&self, value: &Val, constant: Option<ConstantCondition>) -> Truth {
+    fn build_truth(&self, value: &Val, constant: Option<ConstantCondition>) -> Truth {
         let single = value.range.single();
         Truth {
             always: single == Some(1) || constant.is_some_and(|constant| constant.always),
             never: single == Some(0) || constant.is_some_and(|constant| !constant.always),
             contradicted: constant.and_then(|it| it.contradicted(self.scope, self.on)),
-            reach: single.and_then(|single| self.decisive(value.at, single == 1).1),
+            input_range: single.and_then(|single| self.deciding_clause(value.at, single == 1).1),
             ..Truth::default()
         }
     }
 
-    /// Where what a reference names is declared, and as what.
+    /// Returns a diagnostic label for the declaration of the reference at `at`.
     pub(super) fn declaration(&self, at: At) -> Option<(super::Span, String)> {
         let scope = self.scope;
         match self.session.text(at).split_once('.')? {
@@ -334,18 +343,18 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// How the value at `at` may refer to the declaration of this name.
-    fn declared(&self, at: At, name: &str) -> Option<String> {
+    /// Suggests the correct syntax for referring to `name` from the expression at `at`.
+    fn qualify(&self, at: At, name: &str) -> Option<String> {
         let scope = self.scope;
         let from = self.session.span(at);
-        let around = |when: At| {
+        let encloses = |when: At| {
             let span = self.session.span(when);
             span.file == from.file && span.start <= from.start && from.end <= span.end
         };
-        // No condition is a part of itself.
+        // Never suggest that a condition refer to itself.
         let condition = scope.condition_names.find(name).and_then(|at| scope.conditions.get(at));
-        let condition = condition.filter(|condition| !condition.when.is_some_and(around));
-        // What no rule uses is meant for none of the triggers that fit.
+        let condition = condition.filter(|condition| !condition.when.is_some_and(encloses));
+        // An unused condition is not tied to the trigger that it happens to be checked with.
         let field = match self.on.filter(|_| self.keep == Keep::All) {
             Some(On::Trigger(index)) => (scope.triggers.get(usize::from(index)))
                 .is_some_and(|trigger| trigger.names.find(name).is_some()),
@@ -366,20 +375,20 @@ impl Checker<'_, '_> {
         }
     }
 
-    fn bare(&mut self, at: At, name: &str) -> Val {
+    fn bare_name(&mut self, at: At, name: &str) -> Val {
         let scope = self.scope;
-        let full = self.declared(at, name).or_else(|| {
+        let qualified = self.qualify(at, name).or_else(|| {
             let value = |def: &EnumDef| def.values.iter().any(|value| value == name);
             match scope.enums.iter().any(value) {
                 true => Some(format!("\"{name}\"")),
-                false => names::meant_bool(name).map(str::to_owned),
+                false => names::suggest_bool(name).map(str::to_owned),
             }
         });
-        if full.is_none() && self.session.is_lost(name) {
-            return self.broken(at);
+        if qualified.is_none() && self.session.has_failed(name) {
+            return self.error_val(at);
         }
-        let table = full.is_none() && scope.table_names.find(name).is_some();
-        match full {
+        let table = qualified.is_none() && scope.table_names.find(name).is_some();
+        match qualified {
             _ if table => self.error(
                 Code::UnknownName,
                 at,
@@ -387,15 +396,15 @@ impl Checker<'_, '_> {
                 "an outcome rolls on a table that its attribute `table` names",
                 format!("write `table = {name}`"),
             ),
-            Some(full) => {
+            Some(qualified) => {
                 self.error(
                     Code::MissingPrefix,
                     at,
                     format!("`{name}` alone is not a value"),
-                    "a reference says what it refers to",
-                    format!("write `{full}`"),
+                    "a reference starts with its kind",
+                    format!("write `{qualified}`"),
                 );
-                self.session.fix(at, Some(full));
+                self.session.fix(at, Some(qualified));
             }
             None => self.error(
                 Code::UnknownName,
@@ -404,14 +413,14 @@ impl Checker<'_, '_> {
                 "references are `trigger.field`, `param.name` and `condition.name`; texts have quotes",
                 match name {
                     "null" | "nil" | "None" | "undefined" => {
-                        "every value is there: compare with one of its values instead"
+                        "values are never null: compare with an actual value instead"
                     }
                     "now" | "today" | "time" => super::builtins::NOW_HELP,
                     _ => "correct the name, or write quotes around a text",
                 },
             ),
         }
-        self.broken(at)
+        self.error_val(at)
     }
 
     pub(super) fn unknown(
@@ -421,29 +430,29 @@ impl Checker<'_, '_> {
         name: &str,
         names: &super::names::Names,
     ) -> Val {
-        if self.session.is_lost_as(kind, name) {
-            return self.broken(at);
+        if self.session.may_have_failed(kind, name) {
+            return self.error_val(at);
         }
         let scope = self.scope;
-        // `rate(counter.kills)` is a guess that lies near.
+        // Ignore a prefix, as in `rate(counter.kills)`.
         let bare = name.rsplit('.').next().unwrap_or(name);
         let other = match kind {
             "counter" if scope.timer_names.find(bare).is_some() => Some(("timer", "active")),
             "timer" if scope.counter_names.find(bare).is_some() => Some(("counter", "rate")),
             _ => None,
         };
-        if let Some((is, function)) = other {
+        if let Some((actual, function)) = other {
             self.error(
                 Code::UnknownName,
                 at,
-                format!("`{bare}` is a {is}, not a {kind}"),
-                "`rate` reads a counter, `active` asks a timer",
+                format!("`{bare}` is a {actual}, not a {kind}"),
+                "`rate` reads a counter, `active` reads a timer",
                 format!("write `{function}({bare})`"),
             );
-            return self.broken(at);
+            return self.error_val(at);
         }
-        let full = self.declared(at, bare).filter(|_| names.find(bare).is_none());
-        if let Some(full) = full {
+        let qualified = self.qualify(at, bare).filter(|_| names.find(bare).is_none());
+        if let Some(qualified) = qualified {
             let call = match kind {
                 "counter" => "rate",
                 "timer" => "active",
@@ -455,39 +464,39 @@ impl Checker<'_, '_> {
                 format!("there is no `{kind}` called `{bare}`"),
                 "something else has this name, and each kind is referred to in its own way",
                 match call {
-                    "" => format!("write `{full}`"),
-                    _ => format!("write `{full}` in place of `{call}(…)`"),
+                    "" => format!("write `{qualified}`"),
+                    _ => format!("write `{qualified}` in place of `{call}(…)`"),
                 },
             );
-            self.session.fix(at, call.is_empty().then_some(full));
-            return self.broken(at);
+            self.session.fix(at, call.is_empty().then_some(qualified));
+            return self.error_val(at);
         }
-        let meant = self.session.similar(name, names.iter());
+        let suggestion = self.session.similar(name, names.iter());
         let prefix = self.session.text(at).strip_suffix(name).unwrap_or("");
         self.error(
             Code::UnknownName,
             at,
             format!("there is no `{kind}` called `{}`", shorten(name)),
             "no file of the rule set declares it",
-            match &meant {
-                Some(meant) => format!("did you mean `{prefix}{meant}`?"),
+            match &suggestion {
+                Some(suggestion) => format!("did you mean `{prefix}{suggestion}`?"),
                 None if name.contains('.') => format!("write the bare name of a `{kind}`"),
                 None => format!("declare `{kind} \"{}\"`, or correct the name", shorten(name)),
             },
         );
-        self.session.fix(at, meant.map(|meant| format!("{prefix}{meant}")));
-        self.broken(at)
+        self.session.fix(at, suggestion.map(|suggestion| format!("{prefix}{suggestion}")));
+        self.error_val(at)
     }
 }
 
-/// What to do about a field that a trigger does not have.
+/// Returns help for an unknown field of `trigger`.
 fn field_help(trigger: &Trigger) -> String {
     let names: Vec<&str> = trigger.fields.iter().map(|(name, _)| name.as_str()).collect();
-    let (shown, more) = names.split_at(names.len().min(FIELDS_SHOWN_MAX));
+    let (listed, more) = names.split_at(names.len().min(FIELDS_SHOWN_MAX));
     let more = if more.is_empty() { "" } else { " and more" };
     let name = &trigger.name;
-    match shown {
+    match listed {
         [] => format!("add the field to `trigger \"{name}\"`"),
-        _ => format!("{name} has {}{more}: use one of them, or add the field", shape::list(shown)),
+        _ => format!("{name} has {}{more}: use one of them, or add the field", shape::list(listed)),
     }
 }

@@ -6,33 +6,33 @@ use super::lexer::{Token, TokenKind};
 use super::literal::Number;
 use super::parser::{Failed, INNER_BLOCKS, Parsed, Parser, TOP_BLOCKS};
 use super::tree::{NodeId, NodeKind};
-use super::{Code, Diagnostic, Span, leftover, literal};
+use super::{Code, Diagnostic, Span, literal, trailing};
 
-/// Longest range in the wrong brackets that is looked at.
+/// Maximum number of bytes scanned for a matching bracket.
 const RANGE_BYTES_MAX: usize = 64;
 
-/// Longest tail of a number with separators that is looked at.
+/// Maximum number of bytes scanned in a number with separators.
 const SEPARATED_BYTES_MAX: usize = 32;
 
 impl Parser<'_> {
-    /// Reports `name: value`; it is read as `name = value`.
-    pub(super) fn colon(&mut self, name: Token, colon: Token) {
-        if !self.is_spoiled() {
-            let (span, word) = (self.span(colon.start, colon.end), self.word(name));
+    /// Reports `name: value`, which is then parsed as `name = value`.
+    pub(super) fn report_colon(&mut self, name: Token, colon: Token) {
+        if !self.has_error() {
+            let (span, word) = (self.span(colon.start, colon.end), self.lexeme(name));
             let after = self.slice(colon.end, self.text.len() as u32);
             let value = after.trim_start();
             // A list as in YAML, with a line for each element.
-            let lines = value.starts_with("- ")
+            let yaml_list = value.starts_with("- ")
                 && after.get(..after.len() - value.len()).is_some_and(|gap| gap.contains('\n'));
-            let help = match lines {
-                true => format!("write `{word} = [a, b]`: a list stands between brackets"),
+            let help = match yaml_list {
+                true => format!("write `{word} = [a, b]`: a list needs square brackets"),
                 false => format!("write `{word} = …`"),
             };
             self.report(
                 Diagnostic::error(
                     Code::ExpectedToken,
                     span,
-                    format!("`:` after `{word}`, where `=` belongs"),
+                    format!("expected `=` after `{word}`, found `:`"),
                 )
                 .cause("attributes are written `name = value`")
                 .help(help),
@@ -40,36 +40,36 @@ impl Parser<'_> {
         }
     }
 
-    /// What to say about a run of `;`, which ends at `end`.
+    /// Builds the diagnostic for a run of `;` that ends at `end`.
     pub(super) fn semicolon(&self, end: u32, span: Span) -> Diagnostic {
         let rest = self.text.get(end as usize..).unwrap_or("").trim_start_matches([' ', '\t']);
         let ends = ["\n", "\r", "}", "#", "//", "/*"];
         let last = rest.is_empty() || ends.iter().any(|end| rest.starts_with(end));
-        let message = format!("`{}` means nothing here", self.slice(span.start, span.end));
-        let found = Diagnostic::error(Code::UnknownCharacter, span, message);
-        match (self.quiet, last) {
-            (true, true) => found
+        let message = format!("`{}` is not valid here", self.slice(span.start, span.end));
+        let diagnostic = Diagnostic::error(Code::UnknownCharacter, span, message);
+        match (self.in_brackets, last) {
+            (true, true) => diagnostic
                 .cause("the end of the line ends a statement when no bracket is open")
                 .help("remove it; a bracket before it is still open"),
-            (true, false) if self.separates(span.start) => found
+            (true, false) if self.in_list_or_call(span.start) => diagnostic
                 .cause("elements between brackets are separated by commas")
                 .help("write `,`")
                 .edit(span, ","),
-            (true, false) => found
+            (true, false) => diagnostic
                 .cause("brackets around a value hold one value")
                 .help("join the two parts with an operator"),
-            (false, true) => {
-                found.cause("the end of the line ends a statement").help("remove it").edit(span, "")
-            }
-            (false, false) => found.cause("the end of the line ends a statement").help(
+            (false, true) => diagnostic
+                .cause("the end of the line ends a statement")
+                .help("remove it")
+                .edit(span, ""),
+            (false, false) => diagnostic.cause("the end of the line ends a statement").help(
                 "start a new line in its place, and put a `}` that follows on a line of its own",
             ),
         }
     }
 
-    /// Whether the innermost bracket that is open at `at`, not far before it, holds elements: of a list,
-    /// or of a call.
-    fn separates(&self, at: u32) -> bool {
+    /// Whether the innermost open bracket shortly before `at` belongs to a list or call.
+    fn in_list_or_call(&self, at: u32) -> bool {
         let before = self.slice(self.attribute.1, at).as_bytes();
         let mut closed = 0_u32;
         for (index, byte) in before.iter().enumerate().rev().take(RANGE_BYTES_MAX) {
@@ -87,43 +87,43 @@ impl Parser<'_> {
         false
     }
 
-    /// Reports `name == value`; it is read as `name = value`.
-    pub(super) fn compared(&mut self, name: Token, sign: Token) {
-        if !self.is_spoiled() {
+    /// Reports `name == value`, which is then parsed as `name = value`.
+    pub(super) fn report_double_equals(&mut self, name: Token, sign: Token) {
+        if !self.has_error() {
             let span = self.span(sign.start, sign.end);
             self.report(
-                Diagnostic::error(Code::ExpectedToken, span, "`==` where `=` belongs")
+                Diagnostic::error(Code::ExpectedToken, span, "expected `=`, found `==`")
                     .cause("`==` compares two values; `=` gives an attribute its value")
-                    .help(format!("write `{} = …`", self.word(name)))
+                    .help(format!("write `{} = …`", self.lexeme(name)))
                     .edit(span, "="),
             );
         }
     }
 
     /// Reports a line that begins with a reference.
-    pub(super) fn expression_alone<T>(&mut self, name: Token) -> Parsed<T> {
+    pub(super) fn bare_expression<T>(&mut self, name: Token) -> Parsed<T> {
         self.fail(
             Code::ExpectedStatement,
             (name.start, name.end),
-            "an expression stands where an attribute begins",
+            "expected an attribute, found an expression",
             "a line begins with `name = value` or with `kind \"name\" {`",
-            self.given_field(name)
+            self.test_input_help(name)
                 .unwrap_or_else(|| "write `when = ` before it, if it is a condition".to_owned()),
         )
     }
 
-    /// How `trigger.level = 3` is written in a test.
-    fn given_field(&self, name: Token) -> Option<String> {
+    /// Returns help for `trigger.level = 3` in a test, where an object is required.
+    fn test_input_help(&self, name: Token) -> Option<String> {
         let mut lexer = self.lexer;
         let (_, field, next) = (lexer.next(), lexer.next(), lexer.next());
-        let attribute = match self.word(name) {
+        let attribute = match self.lexeme(name) {
             "trigger" => "trigger",
             "param" => "params",
             _ => return None,
         };
         let test = self.slice(self.statement_start, name.start).starts_with("test");
-        let given = test && field.kind == TokenKind::Name && next.kind == TokenKind::Assign;
-        given.then(|| format!("write `{attribute} = {{ {} = value }}`", self.word(field)))
+        let is_input = test && field.kind == TokenKind::Name && next.kind == TokenKind::Assign;
+        is_input.then(|| format!("write `{attribute} = {{ {} = value }}`", self.lexeme(field)))
     }
 
     /// Reports `5%`, whose number is `left`.
@@ -131,30 +131,30 @@ impl Parser<'_> {
         let (start, end) = self.tree.bytes(left);
         let start = start - self.decimal_comma(start);
         let number = &*self.slice(start, end).replace(',', ".");
-        let share = literal::percent(number);
+        let fraction = literal::percent(number);
         let weight = self.attribute_name() == "weight";
         let span = self.span(sign.start, sign.end);
-        let found = Diagnostic::error(Code::ExpectedToken, span, "`%` without a second value");
-        let found = match share {
-            _ if weight && number.contains('.') => found
-                .cause("a weight is a whole number; what counts is its part of the sum of all")
-                .help(whole_weight(number)),
-            _ if weight => found
-                .cause("a weight is a whole number; what counts is its part of the sum of all")
+        let diagnostic = Diagnostic::error(Code::ExpectedToken, span, "`%` without a second value");
+        let diagnostic = match fraction {
+            _ if weight && number.contains('.') => diagnostic
+                .cause("a weight is a whole number, relative to the sum of all weights")
+                .help(scaled_weight_help(number)),
+            _ if weight => diagnostic
+                .cause("a weight is a whole number, relative to the sum of all weights")
                 .help(format!(
                     "write `weight = {number}`, and let the weights of all entries of the table add up to 100"
                 ))
                 .edit(self.span(end, sign.end), ""),
-            Some(share) => found
+            Some(fraction) => diagnostic
                 .cause("`%` is the remainder of a division; there is no percent sign")
-                .help(format!("{number} % is {share}: write {share}"))
-                .edit(self.span(start, sign.end), share),
-            None => found
+                .help(format!("{number} % is {fraction}: write {fraction}"))
+                .edit(self.span(start, sign.end), fraction),
+            None => diagnostic
                 .cause("`%` is the remainder of a division; there is no percent sign")
-                .help("write a share as a decimal: 5 % is 0.05"),
+                .help("write a fraction as a decimal: 5 % is 0.05"),
         };
-        if !self.is_spoiled() {
-            self.report(found);
+        if !self.has_error() {
+            self.report(diagnostic);
         }
         Err(Failed)
     }
@@ -166,32 +166,32 @@ impl Parser<'_> {
         let ty = ["int", "decimal", "duration"].into_iter().find(|ty| before.ends_with(ty));
         let inside = self.text.get(token.end as usize..).unwrap_or("");
         let length = inside.bytes().take(RANGE_BYTES_MAX).position(|b| b == b']');
-        let ends = length
+        let bounds = length
             .and_then(|length| inside.get(..length))
-            .filter(|ends| ends.contains(',') && !ends.contains(['\n', '[', '(', '{']));
+            .filter(|bounds| bounds.contains(',') && !bounds.contains(['\n', '[', '(', '{']));
         let span = self.span(token.start, token.end);
-        let found = match (ty, ends) {
-            (Some(ty), Some(ends)) => {
-                let end = token.end + ends.len() as u32 + 1;
+        let diagnostic = match (ty, bounds) {
+            (Some(ty), Some(bounds)) => {
+                let end = token.end + bounds.len() as u32 + 1;
                 Diagnostic::error(Code::Indexing, span, format!("`[` after `{ty}`"))
-                    .cause("a type takes its range in round brackets")
-                    .help(format!("write `{ty}({ends})`"))
-                    .edit(self.span(token.start, end), format!("({ends})"))
+                    .cause("a type takes its range in parentheses")
+                    .help(format!("write `{ty}({bounds})`"))
+                    .edit(self.span(token.start, end), format!("({bounds})"))
             }
             _ => Diagnostic::error(Code::Indexing, span, "indexing with `[`")
                 .cause("there are no lists to take an element from")
                 .help("name the value: a parameter, a field, or a condition"),
         };
-        if !self.is_spoiled() {
-            self.report(found);
+        if !self.has_error() {
+            self.report(diagnostic);
         }
         Err(Failed)
     }
 
-    /// Whether `name next …` reads as an attribute whose `=` was forgotten.
-    pub(super) fn lacks_assign(&self, name: Token, next: Token) -> bool {
+    /// Whether `name next …` looks like an attribute without its `=`.
+    pub(super) fn is_missing_assign(&self, name: Token, next: Token) -> bool {
         use TokenKind::*;
-        if is_block_word(self.word(name)) {
+        if is_block_keyword(self.lexeme(name)) {
             return false;
         }
         match next.kind {
@@ -205,12 +205,12 @@ impl Parser<'_> {
         }
     }
 
-    /// Reports a line that goes on with the expression of the one before.
-    pub(super) fn operator_first<T>(&mut self) -> Parsed<T> {
+    /// Reports a line that starts with a binary operator.
+    pub(super) fn leading_operator<T>(&mut self) -> Parsed<T> {
         self.fail(
             Code::LineBreak,
             (self.token.start, self.token.end),
-            format!("a line begins with `{}`", self.word(self.token)),
+            format!("a line begins with `{}`", self.lexeme(self.token)),
             "as in HCL, the end of a line ends an expression unless a bracket is open",
             "put the whole expression in parentheses: `when = (a\\n && b)`",
         )
@@ -219,7 +219,7 @@ impl Parser<'_> {
     pub(super) fn not_a_statement<T>(&mut self) -> Parsed<T> {
         use TokenKind::*;
         let token = self.token;
-        let text = self.word(token);
+        let text = self.lexeme(token);
         let operator = matches!(
             token.kind,
             And | Or
@@ -237,25 +237,27 @@ impl Parser<'_> {
                 | GreaterEqual
         );
         if operator {
-            return self.operator_first();
+            return self.leading_operator();
         }
-        if matches!(token.kind, ParenClose | BracketClose) && !self.is_spoiled() {
-            let found = Diagnostic::error(
+        if matches!(token.kind, ParenClose | BracketClose) && !self.has_error() {
+            let diagnostic = Diagnostic::error(
                 Code::ExpectedStatement,
                 self.span(token.start, token.end),
                 format!("this `{text}` closes nothing"),
             );
             let before = self.slice(0, token.start).trim_end();
             let last = before.len() as u32;
-            // What ends so may be a comment.
+            // The preceding bracket may be part of a comment.
             let line = before.rsplit('\n').next().unwrap_or("");
             let comment = ["#", "//", "*/"].iter().any(|sign| line.contains(sign));
-            let found = match before.ends_with(text) && !comment {
-                true => found.label(self.span(last - 1, last), "every bracket is closed here"),
-                false => found,
+            let diagnostic = match before.ends_with(text) && !comment {
+                true => diagnostic.label(self.span(last - 1, last), "every bracket is closed here"),
+                false => diagnostic,
             };
             self.report(
-                found.cause("every bracket before it is closed already").help(leftover::UNOPENED),
+                diagnostic
+                    .cause("every bracket before it is closed already")
+                    .help(trailing::UNOPENED),
             );
             return Err(Failed);
         }
@@ -265,7 +267,7 @@ impl Parser<'_> {
             format!("`{text}` does not begin a declaration"),
             "a line begins with `name = value` or with `kind \"name\" {`",
             match (token.kind, self.peek().kind) {
-                (Text, Colon | Assign) => "names have no quotes, and `=` stands before the value",
+                (Text, Colon | Assign) => "write `name = value`, without quotes around the name",
                 (BraceOpen, Text) => {
                     "rules are not JSON: write `kind \"name\" {` with `name = value` inside"
                 }
@@ -274,7 +276,7 @@ impl Parser<'_> {
         )
     }
 
-    /// `{ name = value }`. More of them on the line are one mistake, and are read all the same.
+    /// Parses `{ name = value }`. Further attributes on the line cause one error, but are still parsed.
     pub(super) fn one_line_body(
         &mut self,
         header: (u32, u32),
@@ -286,9 +288,9 @@ impl Parser<'_> {
         loop {
             let attribute = self.statement(true);
             let Ok(id) = attribute else {
-                self.damaged(children);
+                self.push_error_node(children);
                 self.nesting = nesting;
-                self.quiet = false;
+                self.in_brackets = false;
                 break;
             };
             children.push(id);
@@ -296,13 +298,13 @@ impl Parser<'_> {
                 self.advance();
                 return Ok(());
             }
-            if !self.is_spoiled() {
+            if !self.has_error() {
                 let token = self.token;
-                let rest = self.meant_by_rest();
+                let rest = self.trailing_help();
                 let (span, help) = match token.kind {
                     Newline | End => (
                         self.span(header.0, header.1),
-                        match self.goes_on_below(header) {
+                        match self.block_continues(header) {
                             true => "start a new line after the `{`",
                             false => {
                                 closed = true;
@@ -339,12 +341,12 @@ impl Parser<'_> {
             }
             if !(self.at(Name) && self.peek().kind == Assign) {
                 if !self.at(Newline) {
-                    self.damaged(children);
+                    self.push_error_node(children);
                 }
                 break;
             }
         }
-        // Read on as if the line breaks were there.
+        // Continue as if this were a multi-line block.
         let inside = self.objects > objects;
         if inside || !(self.at(BraceClose) || self.at(Newline)) {
             self.recover();
@@ -354,31 +356,31 @@ impl Parser<'_> {
             self.advance();
             return Ok(());
         }
-        let found = self.errors.len();
+        let errors_before = self.errors.len();
         self.body(Some(header), children);
-        // The brace may be part of what could not be read on the first line.
+        // The closing brace may have been skipped with the rest of the first line.
         let span = self.span(header.0, header.1);
         let unclosed = |next: &Diagnostic| next.code == Code::UnclosedBlock && next.span == span;
-        if let Some(index) = self.errors.iter().skip(found).position(unclosed) {
-            self.errors.remove(found + index);
+        if let Some(index) = self.errors.iter().skip(errors_before).position(unclosed) {
+            self.errors.remove(errors_before + index);
         }
-        self.begin();
+        self.begin_statement();
         Ok(())
     }
 
-    /// Whether the block that begins at `header` has its end, or more of its inside, on later lines.
-    fn goes_on_below(&self, header: (u32, u32)) -> bool {
+    /// Whether the block at `header` continues or ends on a later line.
+    fn block_continues(&self, header: (u32, u32)) -> bool {
         let next = self.after_newlines();
         match (self.indentation(header.0), self.indentation(next.start)) {
             (Some(own), Some(inner)) if next.kind == TokenKind::BraceClose => inner >= own,
             (Some(own), Some(inner)) if next.kind == TokenKind::Name => {
-                inner > own || (own == 0 && !TOP_BLOCKS.contains(&self.word(next)))
+                inner > own || (own == 0 && !TOP_BLOCKS.contains(&self.lexeme(next)))
             }
             _ => false,
         }
     }
 
-    /// Bytes of the digits and the comma right before the number at `start`: of `1,5` the `1,`.
+    /// Returns the length of the digits and comma before the number at `start`: `1,` in `1,5`.
     fn decimal_comma(&self, start: u32) -> u32 {
         let from = start.saturating_sub(SEPARATED_BYTES_MAX as u32);
         let before = self.text.as_bytes().get(from as usize..start as usize).unwrap_or_default();
@@ -391,9 +393,9 @@ impl Parser<'_> {
         }
     }
 
-    /// The number around the comma at hand when it is written as `1,000,000` or `0,15`: where, and what
-    /// is meant by it. Of `1,250` that may be either.
-    fn commas(&self) -> Option<(u32, u32, Vec<String>)> {
+    /// Detects a number such as `1,000,000` or `0,15` around the current comma. Returns its byte range and
+    /// possible corrections; `1,250` has two.
+    fn comma_number(&self) -> Option<(u32, u32, Vec<String>)> {
         let attribute = self.attribute_name();
         if matches!(attribute, "range" | "cron") {
             // The comma separates two numbers.
@@ -404,7 +406,7 @@ impl Parser<'_> {
         let first = digits_at_end(before);
         let inside = |b: &u8| *b == b',' || b.is_ascii_digit();
         let length = rest.bytes().take(SEPARATED_BYTES_MAX).take_while(inside).count();
-        // What ends with a comma goes on with something else.
+        // A trailing comma is not part of the number.
         let groups = rest.get(1..length)?.trim_end_matches(',');
         // `1,250.50`
         let point = rest.get(1 + groups.len()..)?.strip_prefix('.').map_or(0, |decimals| {
@@ -413,38 +415,45 @@ impl Parser<'_> {
         });
         let length = 1 + groups.len() + point;
         let number = self.text.get(comma - first..comma + length)?;
-        let mut meant = Vec::new();
+        let mut suggestions = Vec::new();
         let thousands = (1..=3).contains(&first) && !number.starts_with('0');
         if thousands && groups.split(',').all(|group| group.len() == 3) {
-            meant.push(number.replace(',', ""));
+            suggestions.push(number.replace(',', ""));
         }
         let decimal = number.replace(',', ".");
-        let whole = point > 0
+        let is_grouping = point > 0
             || (groups == "000" && thousands)
             || matches!(attribute, "count" | "rolls" | "weight");
-        if first > 0 && !whole && matches!(literal::number(&decimal), Some(Number::Decimal(_))) {
-            meant.push(decimal);
+        if first > 0
+            && !is_grouping
+            && matches!(literal::number(&decimal), Some(Number::Decimal(_)))
+        {
+            suggestions.push(decimal);
         }
         let end = self.token.start + length as u32;
-        (!meant.is_empty()).then(|| (end - number.len() as u32, end, meant))
+        (!suggestions.is_empty()).then(|| (end - number.len() as u32, end, suggestions))
     }
 
-    /// Reports `1,000` and `0,15`, whose value is then not known; `value` is what was read of it.
-    pub(super) fn separated(&mut self, value: NodeId) -> Parsed<NodeId> {
-        let Some((start, end, meant)) = self.commas().filter(|_| self.at(TokenKind::Comma)) else {
+    /// Reports a number such as `1,000` or `0,15`, and returns an error node. Otherwise returns `value`.
+    pub(super) fn reject_comma_number(&mut self, value: NodeId) -> Parsed<NodeId> {
+        let Some((start, end, suggestions)) =
+            self.comma_number().filter(|_| self.at(TokenKind::Comma))
+        else {
             return Ok(value);
         };
-        if !self.is_spoiled() {
-            let (span, shown) = (self.span(start, end), self.slice(start, end));
+        if !self.has_error() {
+            let (span, snippet) = (self.span(start, end), self.slice(start, end));
             let comma = self.span(self.token.start, self.token.end);
-            let message = format!("a comma inside the number `{shown}`");
-            let found = Diagnostic::error(Code::SeveralOnLine, comma, message)
+            let message = format!("a comma inside the number `{snippet}`");
+            let diagnostic = Diagnostic::error(Code::SeveralOnLine, comma, message)
                 .cause("numbers have no separators, and a decimal has a point");
-            self.report(match &meant[..] {
-                [whole, decimal] => found.help(format!(
-                    "write {whole}, or {decimal} if the comma stands before its decimals"
+            self.report(match &suggestions[..] {
+                [whole, decimal] => diagnostic.help(format!(
+                    "write {whole}, or {decimal} if the comma is a decimal separator"
                 )),
-                _ => found.help(format!("write {}", meant.concat())).edit(span, meant.concat()),
+                _ => diagnostic
+                    .help(format!("write {}", suggestions.concat()))
+                    .edit(span, suggestions.concat()),
             });
         }
         while self.token.start < end {
@@ -454,7 +463,7 @@ impl Parser<'_> {
     }
 }
 
-/// Digits that a text ends with, when they are a whole number.
+/// Returns the length of the standalone integer at the end of `text`, or 0.
 fn digits_at_end(text: &[u8]) -> usize {
     let mut bytes = text.iter().rev().take(SEPARATED_BYTES_MAX);
     let digits = bytes.by_ref().take_while(|byte| byte.is_ascii_digit()).count();
@@ -463,8 +472,8 @@ fn digits_at_end(text: &[u8]) -> usize {
     if before.is_some_and(part) { 0 } else { digits }
 }
 
-/// How an entry gets so many percent, which is no whole number.
-fn whole_weight(percent: &str) -> String {
+/// Returns help for expressing a fractional percentage as an integer weight.
+fn scaled_weight_help(percent: &str) -> String {
     let (whole, part) = percent.split_once('.').unwrap_or((percent, ""));
     let weight = format!("{whole}{part}");
     let weight = match weight.trim_start_matches('0') {
@@ -475,13 +484,13 @@ fn whole_weight(percent: &str) -> String {
     format!("write {weight}, and let the weights of all entries of the table add up to {sum}")
 }
 
-/// Kinds of blocks: what follows them on the line is a label.
-pub(super) fn is_block_word(word: &str) -> bool {
+/// Whether `word` is a block kind, so that a label follows it.
+pub(super) fn is_block_keyword(word: &str) -> bool {
     TOP_BLOCKS.contains(&word) || INNER_BLOCKS.contains(&word)
 }
 
-/// What to write instead of a statement of another language.
-pub(super) fn control(word: &str) -> Option<&'static str> {
+/// Returns help for a statement keyword from another language.
+pub(super) fn keyword_help(word: &str) -> Option<&'static str> {
     Some(match word {
         "if" | "unless" | "elseif" | "elsif" | "elif" | "else" => {
             "write `when = …`, or choose a value with `condition ? value : other value`"
@@ -491,8 +500,8 @@ pub(super) fn control(word: &str) -> Option<&'static str> {
         "let" | "var" | "const" | "local" | "def" | "function" | "func" | "fn" => {
             "declare a `param` or a `condition`"
         }
-        "then" => "remove it: what happens stands in `emit \"name\" { … }`, a condition in `when`",
-        "return" => "write `emit \"name\" { … }` for what happens",
+        "then" => "remove it: an outcome goes in `emit \"name\" { … }`, a condition in `when`",
+        "return" => "write `emit \"name\" { … }` to return an outcome",
         _ => return None,
     })
 }

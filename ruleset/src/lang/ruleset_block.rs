@@ -12,16 +12,16 @@ use super::{Code, Diagnostic, Span, budget};
 
 pub(super) const RULESET: Schema = schema("ruleset", &["dialect", "context"], &[], &["budget"]);
 
-/// Puts a block to the others of its kind.
-pub(super) fn sort(session: &mut Session<'_>, at: At, found: &mut [Vec<At>]) {
+/// Adds a top-level block to the list for its kind, or reports it as unknown or misplaced.
+pub(super) fn classify(session: &mut Session<'_>, at: At, by_kind: &mut [Vec<At>]) {
     let Some(name_at) = session.child(at, 0) else { return };
     let name = session.text(name_at);
     if session.kind(at) == NodeKind::Attribute {
         session.error(
             Code::UnknownAttribute,
             name_at,
-            format!("the attribute `{}` stands outside every block", shorten(name)),
-            "at the top of a file stand blocks alone",
+            format!("the attribute `{}` is outside any block", shorten(name)),
+            "only blocks are allowed at the top level",
             "move it into the block that it belongs to",
         );
         return;
@@ -29,11 +29,11 @@ pub(super) fn sort(session: &mut Session<'_>, at: At, found: &mut [Vec<At>]) {
     let top = super::parser::TOP_BLOCKS;
     if let Some(index) = top.iter().position(|known| *known == name) {
         if name != "test" && super::cases::is_test_file(session, at) {
-            super::cases::not_a_test(session, name_at);
-            lose(session, at);
+            super::cases::report_non_test(session, name_at);
+            discard(session, at);
             return;
         }
-        found[index].push(at);
+        by_kind[index].push(at);
         return;
     }
     let inner = match name {
@@ -49,46 +49,48 @@ pub(super) fn sort(session: &mut Session<'_>, at: At, found: &mut [Vec<At>]) {
         session.error(
             Code::MisplacedBlock,
             name_at,
-            format!("`{name}` stands outside every `{outer}`"),
+            format!("`{name}` is outside any `{outer}`"),
             format!("`{name}` is a part of `{outer}`"),
             format!("move it into a `{outer}`; was a block above closed too early?"),
         );
         return;
     }
-    let meant = session.similar(name, top.into_iter()).or_else(|| foreign(name));
+    let suggestion = session.similar(name, top.into_iter()).or_else(|| block_synonym(name));
     session.error(
         Code::UnknownBlock,
         name_at,
         format!("there is no block `{}`", shorten(name)),
-        format!("at the top of a file may stand {}", shape::list(&top)),
-        meant.as_ref().map_or("remove it".to_owned(), |meant| format!("did you mean `{meant}`?")),
+        format!("the top-level blocks are {}", shape::list(&top)),
+        suggestion
+            .as_ref()
+            .map_or("remove it".to_owned(), |suggestion| format!("did you mean `{suggestion}`?")),
     );
-    session.fix(name_at, meant.clone());
-    // Read as what was meant, it is one mistake and not one per use.
-    match meant.and_then(|meant| top.iter().position(|known| *known == meant)) {
+    session.fix(name_at, suggestion.clone());
+    // Treat the block as the suggested kind, to avoid an error at every use.
+    match suggestion.and_then(|suggestion| top.iter().position(|known| *known == suggestion)) {
         Some(index) if top[index] == "test" || !super::cases::is_test_file(session, at) => {
-            found[index].push(at);
+            by_kind[index].push(at);
         }
-        _ => lose(session, at),
+        _ => discard(session, at),
     }
 }
 
-/// Remembers the names that a block declares and that nothing will have.
-fn lose(session: &mut Session<'_>, at: At) {
+/// Records the labels of a rejected block, to suppress errors about references to them.
+fn discard(session: &mut Session<'_>, at: At) {
     if super::cases::is_test_file(session, at) {
-        session.misplace();
+        session.mark_misplaced();
     }
     for label in session.children(at) {
         if session.kind(label) == NodeKind::Text {
             let label = session.string(label);
-            session.lose(&label);
+            session.mark_failed(&label);
         }
     }
 }
 
-/// The block that another language calls so.
-fn foreign(name: &str) -> Option<String> {
-    let meant = match name {
+/// Maps a common synonym to its block kind.
+fn block_synonym(name: &str) -> Option<String> {
+    let suggestion = match name {
         "parameter" | "parameters" | "variable" | "const" | "constant" | "setting" => "param",
         "event" | "hook" => "trigger",
         "predicate" | "check" => "condition",
@@ -98,11 +100,11 @@ fn foreign(name: &str) -> Option<String> {
         "folder" | "directory" => "files",
         _ => return None,
     };
-    Some(meant.to_owned())
+    Some(suggestion.to_owned())
 }
 
-/// Whether a text is a name, `@` and a version.
-fn names_context(text: &str) -> bool {
+/// Whether `text` has the form `name@version`.
+fn is_context_name(text: &str) -> bool {
     text.len() <= NAME_BYTES_MAX
         && text.split_once('@').is_some_and(|(name, version)| {
             names::is_name(name)
@@ -110,15 +112,15 @@ fn names_context(text: &str) -> bool {
         })
 }
 
-/// The one `ruleset` block.
-pub(super) fn ruleset(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
-    let Some((&first, rest)) = found.split_first() else {
-        // It may be what could not be read.
-        let damaged = session.files.iter().any(|file| {
+/// Reads the `ruleset` block, which must occur exactly once.
+pub(super) fn ruleset(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
+    let Some((&first, rest)) = blocks.split_first() else {
+        // The block may be in a region that failed to parse.
+        let unparsed = session.files.iter().any(|file| {
             let part = |(start, end): (u32, u32)| file.text.get(start as usize..end as usize);
-            file.damage.parts().filter_map(part).any(|text| text.contains("ruleset"))
+            file.error_regions.ranges().filter_map(part).any(|text| text.contains("ruleset"))
         });
-        if damaged {
+        if unparsed {
             return;
         }
         let span = Span { file: 0, start: 0, end: 0 };
@@ -153,7 +155,7 @@ pub(super) fn ruleset(session: &mut Session<'_>, found: &[At], scope: &mut Scope
             Code::DuplicateAttribute,
             second,
             "`budget` is given twice",
-            "only one of them could hold",
+            "only one budget can apply",
             "put their settings into one block",
         );
     }
@@ -172,13 +174,14 @@ pub(super) fn ruleset(session: &mut Session<'_>, found: &[At], scope: &mut Scope
     if let Some(at) = block.value("context")
         && let Some(context) = constant::text(session, at, "`context`")
     {
-        if !names_context(&context) {
+        if !is_context_name(&context) {
             let lower = context.to_ascii_lowercase();
-            let meant = Some(lower).filter(|lower| names_context(lower));
-            let (cause, help) = match &meant {
-                Some(meant) => {
-                    ("a name has no capitals: a to z, 0 to 9 and `_`", format!("write \"{meant}\""))
-                }
+            let suggestion = Some(lower).filter(|lower| is_context_name(lower));
+            let (cause, help) = match &suggestion {
+                Some(suggestion) => (
+                    "a name has no capitals: a to z, 0 to 9 and `_`",
+                    format!("write \"{suggestion}\""),
+                ),
                 None => (
                     "a context is a name, `@` and a version from 1",
                     "write for example \"hunt@3\"".to_owned(),
@@ -186,7 +189,7 @@ pub(super) fn ruleset(session: &mut Session<'_>, found: &[At], scope: &mut Scope
             };
             let message = format!("\"{}\" does not name a context", shorten(&context));
             session.error(Code::ContextName, at, message, cause, help);
-            session.fix(at, meant.map(|meant| format!("\"{meant}\"")));
+            session.fix(at, suggestion.map(|suggestion| format!("\"{suggestion}\"")));
         }
         scope.context = context;
     }

@@ -1,4 +1,4 @@
-//! Everything that is declared, by kind, as the checker sees it before lowering.
+//! The symbol tables: all declarations by kind, before lowering.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,25 +11,24 @@ use super::session::At;
 use crate::ir::{CounterDef, EnumDef, On, ParamDef, PityDef, Slot, TimerDef, Type};
 use crate::loot::{Chance, Draws};
 
-/// A trigger with its fields.
 pub(super) struct Trigger {
     pub(super) name: String,
-    /// `None` when the type is wrong and reported.
+    /// Name and slot of each field. The slot is `None` after a reported type error.
     pub(super) fields: Vec<(String, Option<Slot>)>,
     pub(super) names: Names,
-    /// Its name or its fields could not all be read: it may have any.
-    pub(super) broken: bool,
+    /// Whether the name or fields have an error. The trigger is then assumed to have any field.
+    pub(super) invalid: bool,
 }
 
-/// A condition; its expression is checked once for each place that uses it.
+/// A named condition. Its expression is checked at each use.
 pub(super) struct Condition {
     pub(super) name: String,
     pub(super) when: Option<At>,
-    /// Part of a cycle, or leads into one: already reported.
+    /// Whether the condition is in, or depends on, a reported cycle.
     pub(super) cyclic: bool,
 }
 
-/// What a table's entry gives, before table names are resolved to indices.
+/// A loot table entry before lowering.
 pub(super) struct Entry {
     pub(super) name: String,
     pub(super) item: Option<String>,
@@ -38,10 +37,10 @@ pub(super) struct Entry {
     pub(super) count: (u32, u32),
     pub(super) when: Option<At>,
     pub(super) guaranteed: bool,
-    /// Set if it drops independently; its weight is 0 then.
+    /// Set if the entry drops independently, in which case its weight is 0.
     pub(super) chance: Option<Chance>,
-    /// Something about it is wrong and reported.
-    pub(super) broken: bool,
+    /// Whether the entry has a reported error.
+    pub(super) invalid: bool,
 }
 
 impl Entry {
@@ -56,26 +55,29 @@ pub(super) struct Table {
     pub(super) entries: Vec<Entry>,
     pub(super) draws: Draws,
     pub(super) pities: Vec<PityDef>,
-    /// What the game calls it.
+    /// The game's identifier for the table.
     pub(super) id: Option<String>,
-    /// The trigger whose fields its conditions may read when the game rolls it, with its place.
+    /// The trigger whose fields are available when the game rolls the table directly, and its `on` node.
     pub(super) on: Option<(On, At)>,
-    pub(super) worst: Worst,
+    pub(super) max_draws: MaxDraws,
 }
 
-/// Entries given or tried by rolls of a table in the worst case, nested tables included.
+/// Worst-case number of entries that rolling a table processes, including nested tables.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Worst {
-    /// By a request, however many rolls it asks for: the guaranteed entries.
-    pub(super) request: u64,
-    /// By each roll that is asked for.
-    pub(super) roll: u64,
+pub(super) struct MaxDraws {
+    /// Fixed cost per request: the guaranteed entries.
+    pub(super) per_request: u64,
+    pub(super) per_roll: u64,
 }
 
-impl Worst {
-    /// By a request for so many rolls.
-    pub(super) fn of(self, rolls: u64) -> u64 {
-        if rolls == 0 { 0 } else { self.request.saturating_add(self.roll.saturating_mul(rolls)) }
+impl MaxDraws {
+    /// Returns the worst case for a request of `rolls` rolls.
+    pub(super) fn total(self, rolls: u64) -> u64 {
+        if rolls == 0 {
+            0
+        } else {
+            self.per_request.saturating_add(self.per_roll.saturating_mul(rolls))
+        }
     }
 }
 
@@ -85,20 +87,20 @@ pub(super) struct Rule {
     pub(super) at: At,
 }
 
-/// What has a name that cannot be taken, which is reported: no part of the program, and read all the
-/// same, for what it says and for what it uses.
+/// Declarations whose names were rejected. They are omitted from the program, but still checked for errors
+/// and uses.
 #[derive(Default)]
-pub(super) struct Nameless {
+pub(super) struct Unnamed {
     pub(super) rules: Vec<At>,
     /// `when` of conditions.
     pub(super) conditions: Vec<At>,
     /// `when` of the entries of loot tables.
     pub(super) entries: Vec<At>,
-    /// How many loot tables.
+    /// Number of loot tables.
     pub(super) tables: usize,
 }
 
-/// All declarations of the rule set. Names that could not be taken are absent.
+/// All declarations of the rule set. Those with rejected names are only in `unnamed`.
 #[derive(Default)]
 pub(super) struct Scope {
     pub(super) ruleset: String,
@@ -108,18 +110,18 @@ pub(super) struct Scope {
     pub(super) enum_names: Names,
     pub(super) triggers: Vec<Trigger>,
     pub(super) trigger_names: Names,
-    /// The triggers that have a field, by its name, in order.
+    /// For each field name, the sorted indices of the triggers that have it.
     pub(super) fields: BTreeMap<String, Vec<usize>>,
-    /// Triggers whose fields could not be read, and that may have any.
-    pub(super) broken_triggers: Vec<usize>,
+    /// Triggers with errors, which are assumed to have any field.
+    pub(super) invalid_triggers: Vec<usize>,
     pub(super) params: Vec<ParamDef>,
     pub(super) param_names: Names,
     /// Parameters that games read, whether or not a rule does.
     pub(super) external: BTreeSet<String>,
-    /// Where overrides apply, over all parameters.
-    pub(super) places: BTreeSet<crate::scope::Scope>,
-    /// Overrides without an effect: warnings, for a rule set without errors.
-    pub(super) idle: Vec<Diagnostic>,
+    /// The scopes of all overrides of all parameters.
+    pub(super) override_scopes: BTreeSet<crate::scope::Scope>,
+    /// Warnings about redundant overrides, reported only if there are no errors.
+    pub(super) redundant_overrides: Vec<Diagnostic>,
     pub(super) counters: Vec<CounterDef>,
     pub(super) counter_names: Names,
     pub(super) conditions: Vec<Condition>,
@@ -130,16 +132,16 @@ pub(super) struct Scope {
     pub(super) table_names: Names,
     pub(super) rules: Vec<Rule>,
     pub(super) rule_names: Names,
-    pub(super) nameless: Nameless,
+    pub(super) unnamed: Unnamed,
     pub(super) content: Content,
 }
 
 impl Scope {
-    /// Sorts the fields of all triggers by their names. Linear but for the sorting.
+    /// Indexes the fields of all triggers by name, in O(n log n).
     pub(super) fn index_fields(&mut self) {
         for (index, trigger) in self.triggers.iter().enumerate() {
-            if trigger.broken {
-                self.broken_triggers.push(index);
+            if trigger.invalid {
+                self.invalid_triggers.push(index);
                 continue;
             }
             for (field, _) in &trigger.fields {
@@ -148,15 +150,16 @@ impl Scope {
         }
     }
 
-    /// Whether some trigger has a field of this name. Linear in the triggers with a mistake.
+    /// Whether any trigger has the field `name`. Linear in the number of invalid triggers.
     pub(super) fn has_field(&self, name: &str) -> bool {
-        let mut broken = self.broken_triggers.iter().filter_map(|index| self.triggers.get(*index));
-        self.fields.contains_key(name) || broken.any(|trigger| trigger.names.find(name).is_some())
+        let mut invalid =
+            self.invalid_triggers.iter().filter_map(|index| self.triggers.get(*index));
+        self.fields.contains_key(name) || invalid.any(|trigger| trigger.names.find(name).is_some())
     }
 
-    /// Whether some trigger has a field of this name, or may have it.
+    /// Whether any trigger has the field `name`, or is invalid and so might have it.
     pub(super) fn may_have_field(&self, name: &str) -> bool {
-        !self.broken_triggers.is_empty() || self.fields.contains_key(name)
+        !self.invalid_triggers.is_empty() || self.fields.contains_key(name)
     }
 
     /// The text or list parameter with this index in `param_names`.
@@ -164,8 +167,8 @@ impl Scope {
         self.content.params.get(index.checked_sub(self.params.len())?)
     }
 
-    /// The name of a type as it is written.
-    pub(super) fn type_word(&self, ty: Type) -> &str {
+    /// Returns the name of a type in source syntax.
+    pub(super) fn type_keyword(&self, ty: Type) -> &str {
         match ty {
             Type::Bool => "bool",
             Type::Int => "int",
@@ -177,7 +180,7 @@ impl Scope {
         }
     }
 
-    /// A type in the words of the language.
+    /// Describes a type for a diagnostic, such as "an int".
     pub(super) fn type_name(&self, ty: Type) -> String {
         match ty {
             Type::Bool => "a bool".to_owned(),
@@ -193,7 +196,7 @@ impl Scope {
         }
     }
 
-    /// A value in the words of the language.
+    /// Formats a raw value as a literal.
     pub(super) fn value_text(&self, ty: Type, value: i128) -> String {
         match ty {
             Type::Bool => (value != 0).to_string(),

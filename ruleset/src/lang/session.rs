@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use super::damage::Damage;
+use super::error_regions::ErrorRegions;
 use super::index::{Index, Symbol};
 use super::limits::ERROR_COUNT_MAX;
 use super::outline::Outline;
@@ -17,10 +17,10 @@ use super::{
 };
 use crate::data::Problem;
 
-/// Warnings reported for one run; the rest comes up once these are mended.
+/// Maximum number of warnings per compilation. The rest appear once these are fixed.
 const WARNING_COUNT_MAX: usize = 200;
 
-/// Places that one diagnostic names beside its own, where uses add to them.
+/// Maximum number of labels that repeated uses can add to one diagnostic.
 const LABEL_COUNT_MAX: usize = 8;
 
 /// One parsed file.
@@ -28,41 +28,40 @@ pub(super) struct File<'a> {
     pub(super) name: &'a str,
     pub(super) text: &'a str,
     pub(super) tree: Tree,
-    /// Names of blocks that could not be read.
-    pub(super) lost: Vec<String>,
-    /// What could not be read of it.
-    pub(super) damage: Damage,
-    /// Tests whose mistakes, if any, end with them: bytes, in order.
+    /// Labels of blocks that failed to parse.
+    pub(super) failed_names: Vec<String>,
+    pub(super) error_regions: ErrorRegions,
+    /// Sorted byte ranges of the properly terminated tests. Their errors affect nothing outside them.
     tests: Vec<(u32, u32)>,
 }
 
 impl<'a> File<'a> {
     pub(super) fn new(source: &'a Source, parse: Parse) -> File<'a> {
-        let Parse { tree, errors: _, lost, damage, tests } = parse;
-        File { name: &source.name, text: &source.text, tree, lost, damage, tests }
+        let Parse { tree, errors: _, failed_names, error_regions, tests } = parse;
+        File { name: &source.name, text: &source.text, tree, failed_names, error_regions, tests }
     }
 
-    /// A file that is over a limit: nothing of it is known.
-    pub(super) fn refused(source: &'a Source) -> File<'a> {
-        let mut damage = Damage::default();
-        damage.cut(0);
-        let (tree, lost, tests) = (Tree::new(0), Vec::new(), Vec::new());
-        File { name: &source.name, text: "", tree, lost, damage, tests }
+    /// Returns an empty placeholder for a file that exceeds a limit.
+    pub(super) fn rejected(source: &'a Source) -> File<'a> {
+        let mut error_regions = ErrorRegions::default();
+        error_regions.truncate(0);
+        let (tree, failed_names, tests) = (Tree::new(0), Vec::new(), Vec::new());
+        File { name: &source.name, text: "", tree, failed_names, error_regions, tests }
     }
 
-    /// Whether it holds tests alone, so that the rules lack nothing of what it lacks.
+    /// Whether this is a test file, whose parse errors cannot affect the rules.
     pub(super) fn is_test(&self) -> bool {
         self.name.ends_with(TEST_SUFFIX)
     }
 
-    /// Whether a byte lies in a test that ends where it should.
+    /// Whether the offset `at` is inside a properly terminated test.
     fn is_in_test(&self, at: u32) -> bool {
         let index = self.tests.partition_point(|test| test.1 < at);
         self.tests.get(index).is_some_and(|test| test.0 <= at)
     }
 }
 
-/// A node of one file.
+/// A reference to a syntax node in one of the session's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct At {
     pub(super) file: u32,
@@ -74,39 +73,39 @@ pub(super) struct Session<'a> {
     pub(super) files: Vec<File<'a>>,
     /// Grows while declarations are lowered.
     pub(super) outline: Outline,
-    found: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
     /// The real locations of the diagnostics about files that are not rule sources.
     pub(super) problems: Problems,
-    /// Spelling searches left; they are the one thing whose cost is not linear.
+    /// Remaining budget of spelling searches, the only operation with superlinear cost.
     searches: u32,
-    /// Names of declarations that could not be read: what refers to them is no mistake of its own.
-    lost: BTreeSet<String>,
-    /// Kinds of which a declaration has no name, which is reported.
+    /// Names of invalid declarations. References to them are not reported.
+    failed_names: BTreeSet<String>,
+    /// Block kinds for which a missing label was reported.
     unnamed: BTreeSet<String>,
-    /// A file of tests declares something beside tests, which rules may use.
+    /// Whether a test file has a declaration other than `test`, which rules might reference.
     misplaced: bool,
-    /// Searches for an input that breaks an expression left.
+    /// Remaining budget of counterexample searches.
     witnesses: u32,
-    /// Whether each part of `&&` and `||` was constant wherever it was read.
+    /// Whether each operand of `&&` and `||` was constant in all of its uses.
     pub(super) clauses: BTreeMap<At, Truth>,
-    /// What names stand for, for tools that ask.
+    /// The symbol index, if requested for an editor.
     pub(super) index: Option<Index>,
-    /// Expressions with their places, for tools that explain.
+    /// The trace recorder, if requested for explanations.
     pub(super) recorder: Option<Recorder>,
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(mut files: Vec<File<'a>>, found: Vec<Diagnostic>) -> Session<'a> {
-        // A file of tests declares nothing that could be missed.
+    pub(super) fn new(mut files: Vec<File<'a>>, diagnostics: Vec<Diagnostic>) -> Session<'a> {
+        // Rules cannot reference anything in a test file.
         let rules = files.iter_mut().filter(|file| !file.is_test());
-        let lost = rules.flat_map(|file| std::mem::take(&mut file.lost)).collect();
+        let failed_names = rules.flat_map(|file| std::mem::take(&mut file.failed_names)).collect();
         Session {
             files,
             outline: Outline::default(),
-            found,
+            diagnostics,
             problems: Problems::default(),
             searches: 64,
-            lost,
+            failed_names,
             unnamed: BTreeSet::new(),
             misplaced: false,
             witnesses: 256,
@@ -117,7 +116,7 @@ impl<'a> Session<'a> {
     }
 
     fn file(&self, at: At) -> &File<'a> {
-        // An `At` is made from the files of this session alone.
+        // Every `At` is created from this session's files.
         &self.files[at.file as usize]
     }
 
@@ -136,7 +135,7 @@ impl<'a> Session<'a> {
         file.text.get(start as usize..end as usize).unwrap_or("")
     }
 
-    /// The meaning of a string literal.
+    /// Returns the decoded value of a string literal.
     pub(super) fn string(&self, at: At) -> String {
         literal::string(self.text(at))
     }
@@ -150,7 +149,7 @@ impl<'a> Session<'a> {
         self.file(at).tree.child(at.node, index).map(|node| At { file: at.file, node })
     }
 
-    /// Where the name in a node stands: a path's last part, a text without its quotes.
+    /// Returns the span of the name in a node: a path's last segment, or a string without its quotes.
     fn name_span(&self, at: At) -> Span {
         let (mut span, text) = (self.span(at), self.text(at));
         match self.kind(at) {
@@ -166,24 +165,24 @@ impl<'a> Session<'a> {
         span
     }
 
-    /// Notes that the name in a node declares a symbol.
-    pub(super) fn declares(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
+    /// Records that the name at `at` declares `symbol`.
+    pub(super) fn record_def(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
         let span = self.name_span(at);
         if let (Some(index), Some(symbol)) = (&mut self.index, symbol.into()) {
             index.declare(symbol, span);
         }
     }
 
-    /// Notes that the name in a node refers to a symbol.
-    pub(super) fn refers(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
+    /// Records that the name at `at` refers to `symbol`.
+    pub(super) fn record_use(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
         let span = self.name_span(at);
         if let (Some(index), Some(symbol)) = (&mut self.index, symbol.into()) {
             index.refer(symbol, span);
         }
     }
 
-    /// Notes that a part of a path, counted from 0, refers to a symbol.
-    pub(super) fn refers_part(&mut self, at: At, part: usize, symbol: Symbol) {
+    /// Records that the 0-based segment `part` of a path refers to `symbol`.
+    pub(super) fn record_segment_use(&mut self, at: At, part: usize, symbol: Symbol) {
         let span = self.span(at);
         let mut lengths = self.text(at).split('.').map(|part| part.len() as u32);
         let start = span.start + lengths.by_ref().take(part).map(|length| length + 1).sum::<u32>();
@@ -192,102 +191,100 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Takes back what was reported since `found` things were.
-    pub(super) fn forget_after(&mut self, found: usize) {
-        self.found.truncate(found);
+    /// Discards all diagnostics after the first `count`.
+    pub(super) fn truncate_diagnostics(&mut self, count: usize) {
+        self.diagnostics.truncate(count);
     }
 
-    /// Adds a place that takes part to what was reported since `found` things were.
-    pub(super) fn label_after(&mut self, found: usize, span: Span, note: &str) {
-        for diagnostic in self.found.iter_mut().skip(found) {
+    /// Adds a label to all diagnostics after the first `count`.
+    pub(super) fn label_after(&mut self, count: usize, span: Span, note: &str) {
+        for diagnostic in self.diagnostics.iter_mut().skip(count) {
             diagnostic.labels.push((span, note.to_owned()));
         }
     }
 
-    /// How many things were reported.
-    pub(super) fn found_count(&self) -> usize {
-        self.found.len()
+    pub(super) fn diagnostic_count(&self) -> usize {
+        self.diagnostics.len()
     }
 
-    /// A literal that the lexer has reported: what it means is not known.
-    pub(super) fn is_flawed(&self, at: At) -> bool {
+    /// Whether the node is a malformed literal, which has been reported and has no usable value.
+    pub(super) fn is_malformed(&self, at: At) -> bool {
         let text = self.text(at);
         match self.kind(at) {
             NodeKind::Number => literal::number(text).is_none(),
             NodeKind::Damaged => true,
             NodeKind::Text => {
-                // A word is meant as such whatever its quotes.
+                // A plain name is usable even with wrong or missing quotes.
                 let word = || names::is_dotted(&literal::string(text));
                 let closed = text.len() >= 2 && text.starts_with('"') && text.ends_with('"');
                 !(closed || word()) || literal::has_template(text)
             }
-            NodeKind::Unary(_) => self
-                .child(at, 0)
-                .is_some_and(|inner| self.kind(inner) == NodeKind::Number && self.is_flawed(inner)),
+            NodeKind::Unary(_) => self.child(at, 0).is_some_and(|inner| {
+                self.kind(inner) == NodeKind::Number && self.is_malformed(inner)
+            }),
             _ => false,
         }
     }
 
-    /// Whether the declaration around a node could not be read whole, which is reported.
-    pub(super) fn is_damaged(&self, at: At) -> bool {
+    /// Whether the enclosing declaration has a reported syntax error.
+    pub(super) fn in_error_region(&self, at: At) -> bool {
         let file = self.file(at);
-        file.damage.holds(file.tree.bytes(at.node).0)
+        file.error_regions.contains(file.tree.bytes(at.node).0)
     }
 
-    /// Whether some file of rules was not read to its end: what seems not to be declared may stand
-    /// there.
-    pub(super) fn is_cut(&self) -> bool {
-        self.files.iter().any(|file| file.damage.is_cut() && !file.is_test())
+    /// Whether a rule file was only partly parsed, so that declarations may be missing.
+    pub(super) fn is_truncated(&self) -> bool {
+        self.files.iter().any(|file| file.error_regions.is_truncated() && !file.is_test())
     }
 
-    /// Whether a mistake in the syntax explains this.
-    fn follows(&self, diagnostic: &Diagnostic) -> bool {
+    /// Whether an earlier syntax error may have caused `diagnostic`.
+    fn is_follow_on(&self, diagnostic: &Diagnostic) -> bool {
         use Code::*;
         let file = self.files.get(diagnostic.span.file as usize);
-        let damaged = file.is_some_and(|file| file.damage.holds(diagnostic.span.start));
+        let unparsed = file.is_some_and(|file| file.error_regions.contains(diagnostic.span.start));
         let undeclared = matches!(
             diagnostic.code,
             NoRuleset | UnknownName | UnknownField | FieldNotInTrigger | ImportMissing
         );
-        damaged || (undeclared && self.is_cut())
+        unparsed || (undeclared && self.is_truncated())
     }
 
     pub(super) fn report(&mut self, diagnostic: Diagnostic) {
-        if self.follows(&diagnostic) {
+        if self.is_follow_on(&diagnostic) {
             return;
         }
-        // Conditions are checked once per use: their mistakes come up as often.
-        let room = self.has_room(diagnostic.severity);
-        // Many fragments may be over one budget, which stands in one place.
+        // Conditions are checked once per use, so their errors need deduplication.
+        let below_limit = self.has_capacity(diagnostic.severity);
+        // Several fragments can exceed one budget, and their errors share its span.
         let differs = |known: &Diagnostic| {
             known.code == Code::OverBudget && known.message != diagnostic.message
         };
-        let repeated = self.found.iter_mut().find(|known| {
+        let repeated = self.diagnostics.iter_mut().find(|known| {
             known.code == diagnostic.code && known.span == diagnostic.span && !differs(known)
         });
         match repeated {
-            // One more field that the trigger of this use lacks is no second mistake.
+            // Further missing fields at the same use become labels of the first error.
             Some(known) if known.code == Code::FieldNotInTrigger => {
                 let first = diagnostic.labels.into_iter().next();
                 let more = first.filter(|(span, _)| known.labels.iter().all(|(at, _)| at != span));
                 known.labels.extend(more.filter(|_| known.labels.len() < LABEL_COUNT_MAX));
             }
             Some(_) => {}
-            None if room => self.found.push(diagnostic),
+            None if below_limit => self.diagnostics.push(diagnostic),
             None => {}
         }
     }
 
     /// Reports a problem in another file. Unlike other diagnostics, many may share a code and a span.
     pub(super) fn report_problem(&mut self, diagnostic: Diagnostic, problem: Problem) {
-        if self.has_room(diagnostic.severity) {
+        if self.has_capacity(diagnostic.severity) {
             self.problems.0.push((diagnostic.span, diagnostic.message.clone(), problem));
-            self.found.push(diagnostic);
+            self.diagnostics.push(diagnostic);
         }
     }
 
-    /// Warnings never push the run over its limit of errors.
-    fn has_room(&self, severity: Severity) -> bool {
+    /// Whether another diagnostic can be stored. Warnings do not count toward the error limit.
+    fn has_capacity(&self, severity: Severity) -> bool {
         let limit = match severity {
             Severity::Error => 2 * ERROR_COUNT_MAX,
             Severity::Warning => WARNING_COUNT_MAX,
@@ -296,40 +293,39 @@ impl<'a> Session<'a> {
     }
 
     fn count(&self, severity: Severity) -> usize {
-        self.found.iter().filter(|found| found.severity == severity).count()
+        self.diagnostics.iter().filter(|found| found.severity == severity).count()
     }
 
-    /// How many errors were found so far.
     pub(super) fn error_count(&self) -> usize {
         self.count(Severity::Error)
     }
 
-    /// Whether no error was found so far that says something against the rules.
-    pub(super) fn is_sound(&self) -> bool {
-        let mut errors = self.found.iter().filter(|found| found.severity == Severity::Error);
-        // Where there are many, some were not kept.
-        let kept = self.error_count() < ERROR_COUNT_MAX;
-        kept && !self.misplaced && errors.all(|error| self.is_aside(error))
+    /// Whether no error so far affects the rules.
+    pub(super) fn rules_are_valid(&self) -> bool {
+        let mut errors = self.diagnostics.iter().filter(|found| found.severity == Severity::Error);
+        // At the error limit, some errors may have been dropped.
+        let complete = self.error_count() < ERROR_COUNT_MAX;
+        complete && !self.misplaced && errors.all(|error| self.is_test_only(error))
     }
 
-    /// Whether a mistake is one of the tests, and leaves the rules as they are.
-    fn is_aside(&self, error: &Diagnostic) -> bool {
+    /// Whether `error` affects only tests.
+    fn is_test_only(&self, error: &Diagnostic) -> bool {
         let Some(file) = self.files.get(error.span.file as usize) else { return false };
-        // These are about more than the place that they name.
-        let wide = matches!(
+        // These errors concern the whole rule set, wherever their span is.
+        let global = matches!(
             error.code,
             Code::NoRuleset | Code::FileName | Code::TooManyFiles | Code::RulesetTooLarge
         );
-        let unread = file.is_test() && error.code.is_syntax();
-        // What declares something there is misplaced.
+        let in_test_file = file.is_test() && error.code.is_syntax();
+        // Stray declarations that rules could use are tracked by `misplaced`.
         let stray = matches!(
             error.code,
             Code::UnknownBlock | Code::UnknownAttribute | Code::MisplacedBlock
         );
-        let unread = unread || (file.is_test() && stray);
-        // A conflict that was not resolved may have swallowed more than the test that it begins in.
-        let inside = file.is_in_test(error.span.start) && !file.damage.is_cut();
-        !wide && (unread || inside)
+        let in_test_file = in_test_file || (file.is_test() && stray);
+        // A merge conflict may extend beyond the test in which it starts.
+        let inside = file.is_in_test(error.span.start) && !file.error_regions.is_truncated();
+        !global && (in_test_file || inside)
     }
 
     /// Reports one error at a node.
@@ -345,46 +341,46 @@ impl<'a> Session<'a> {
         self.report(Diagnostic::error(code, span, message).cause(cause).help(help));
     }
 
-    /// Remembers the name of a declaration that could not be read.
-    pub(super) fn lose(&mut self, name: &str) {
-        self.lost.insert(name.to_owned());
+    /// Records the name of an invalid declaration, to suppress errors about references to it.
+    pub(super) fn mark_failed(&mut self, name: &str) {
+        self.failed_names.insert(name.to_owned());
     }
 
-    /// Remembers that a file of tests declares something beside tests.
-    pub(super) fn misplace(&mut self) {
+    /// Records that a test file has a declaration other than `test`.
+    pub(super) fn mark_misplaced(&mut self) {
         self.misplaced = true;
     }
 
-    /// Whether as many errors are known as are told.
+    /// Whether the error limit has been reached.
     pub(super) fn is_full(&self) -> bool {
         self.error_count() >= 2 * ERROR_COUNT_MAX
     }
 
-    /// Remembers that a declaration of this kind has no name.
-    pub(super) fn lose_name(&mut self, kind: &str) {
+    /// Records that a declaration of this kind has no label.
+    pub(super) fn mark_unnamed(&mut self, kind: &str) {
         self.unnamed.insert(kind.to_owned());
     }
 
-    /// Whether what is declared as a `kind` of this name may be what could not be read.
-    pub(super) fn is_lost_as(&self, kind: &str, name: &str) -> bool {
-        self.is_lost(name) || self.unnamed.contains(kind)
+    /// Whether `name` may refer to an invalid or unlabeled declaration of `kind`.
+    pub(super) fn may_have_failed(&self, kind: &str, name: &str) -> bool {
+        self.has_failed(name) || self.unnamed.contains(kind)
     }
 
-    /// Whether a declaration of this name could not be read, which is reported.
-    pub(super) fn is_lost(&self, name: &str) -> bool {
-        self.lost.contains(name)
+    /// Whether `name` belongs to a declaration with a reported error.
+    pub(super) fn has_failed(&self, name: &str) -> bool {
+        self.failed_names.contains(name)
     }
 
-    /// Makes the fix of what was just reported at a node an edit: `text` in its place.
+    /// Attaches a fix to the last diagnostic at `at`, which replaces the node with `text`.
     pub(super) fn fix(&mut self, at: At, text: Option<String>) {
         let (span, Some(text)) = (self.span(at), text) else { return };
-        let last = self.found.iter_mut().rfind(|found| found.span == span);
+        let last = self.diagnostics.iter_mut().rfind(|found| found.span == span);
         if let Some(found) = last.filter(|found| found.fix.is_none()) {
             found.fix = Some(Edit { span, text });
         }
     }
 
-    /// The candidate that `word` seems to mean.
+    /// Returns a spelling suggestion for `word`, unless the search budget is exhausted.
     pub(super) fn similar<'n>(
         &mut self,
         word: &str,
@@ -394,19 +390,20 @@ impl<'a> Session<'a> {
         names::similar(word, candidates.take(4_096))
     }
 
-    /// Whether one more search for a witness may be made; errors are many only in files that
-    /// nobody meant.
+    /// Consumes one unit of the counterexample search budget, or returns false. Only pathological input
+    /// exhausts it.
     pub(super) fn may_search(&mut self) -> bool {
         let left = self.witnesses > 0;
         self.witnesses = self.witnesses.saturating_sub(1);
         left
     }
 
-    /// All that was found; when it was cut short, the last one says so.
+    /// Returns all diagnostics, followed by `TooManyErrors` if the limit was reached.
     pub(super) fn finish(&mut self) -> Vec<Diagnostic> {
         if self.is_full() {
-            let span = self.found.last().map_or(Span { file: 0, start: 0, end: 0 }, |d| d.span);
-            self.found.push(
+            let span =
+                self.diagnostics.last().map_or(Span { file: 0, start: 0, end: 0 }, |d| d.span);
+            self.diagnostics.push(
                 Diagnostic::error(
                     Code::TooManyErrors,
                     span,
@@ -416,6 +413,6 @@ impl<'a> Session<'a> {
                 .help("correct those above and run the check again"),
             );
         }
-        std::mem::take(&mut self.found)
+        std::mem::take(&mut self.diagnostics)
     }
 }

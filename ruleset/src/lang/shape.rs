@@ -1,50 +1,50 @@
-//! The shape of blocks: which attributes, labels and inner blocks each may have.
+//! Validates a block's attributes, labels and nested blocks against its schema.
 
 use std::collections::BTreeSet;
 
-use super::constant::{counted, shorten};
+use super::constant::{pluralize, shorten};
 use super::session::{At, Session};
 use super::tree::NodeKind;
 use super::{Code, Diagnostic, Span, foreign, uses};
 
-/// What a kind of block may hold.
+/// The allowed contents of a kind of block.
 pub(super) struct Schema {
     pub(super) kind: &'static str,
     pub(super) labels: usize,
     pub(super) required: &'static [&'static str],
     pub(super) optional: &'static [&'static str],
-    /// Any other attribute is welcome too: the payload of an outcome.
+    /// Whether arbitrary attributes are allowed, as in an outcome's payload.
     pub(super) open: bool,
     pub(super) blocks: &'static [&'static str],
 }
 
-/// A block that was held against its schema; what did not fit is reported and left out.
+/// A validated block. Invalid parts have been reported and omitted.
 pub(super) struct Block {
-    /// Its first line, for errors about the whole.
+    /// The span of the header, for errors about the whole block.
     pub(super) header: Span,
     pub(super) labels: Vec<At>,
     /// Name and value nodes, in order.
     pub(super) attributes: Vec<(At, At)>,
     /// Kind name and block, in order.
     pub(super) blocks: Vec<(&'static str, At)>,
-    /// Part of it could not be read: what seems to be missing may stand there.
-    pub(super) damaged: bool,
+    /// Whether part of the block is invalid. Suppresses errors about missing contents.
+    pub(super) incomplete: bool,
     names: Vec<String>,
-    /// Names of its attributes, whether or not they are known.
-    written: BTreeSet<String>,
+    /// Names of all attributes in the source, including unknown ones.
+    source_names: BTreeSet<String>,
 }
 
 impl Block {
-    /// A block of which only the label matters yet.
+    /// Creates a block that has only labels.
     pub(super) fn bare(header: Span, labels: Vec<At>) -> Block {
         Block {
             header,
             labels,
             attributes: Vec::new(),
             blocks: Vec::new(),
-            damaged: false,
+            incomplete: false,
             names: Vec::new(),
-            written: BTreeSet::new(),
+            source_names: BTreeSet::new(),
         }
     }
 
@@ -62,16 +62,16 @@ pub(super) fn read(session: &mut Session<'_>, at: At, schema: &Schema) -> Block 
         labels: Vec::new(),
         attributes: Vec::new(),
         blocks: Vec::new(),
-        damaged: session.is_damaged(at),
+        incomplete: session.in_error_region(at),
         names: Vec::new(),
-        written: written(session, at),
+        source_names: attribute_names(session, at),
     };
     for child in session.children(at).into_iter().skip(1) {
         match session.kind(child) {
             NodeKind::Text => block.labels.push(child),
             NodeKind::Attribute => attribute(session, child, schema, &mut block),
-            NodeKind::Block => inner(session, child, schema, &mut block),
-            NodeKind::Damaged => block.damaged = true,
+            NodeKind::Block => nested_block(session, child, schema, &mut block),
+            NodeKind::Damaged => block.incomplete = true,
             _ => {}
         }
     }
@@ -84,23 +84,23 @@ pub(super) fn read(session: &mut Session<'_>, at: At, schema: &Schema) -> Block 
                 Code::Labels,
                 header,
                 format!(
-                    "`{kind}` with {}, where {} belongs",
-                    counted(block.labels.len(), "label"),
+                    "`{kind}` has {}, expected {}",
+                    pluralize(block.labels.len(), "label"),
                     if schema.labels == 0 { "none".to_owned() } else { schema.labels.to_string() }
                 ),
             )
             .cause(match schema.labels {
-                0 => "such a block has no name: its attributes say all",
-                _ => "the label is the name of what is declared",
+                0 => "this kind of block has only attributes, and no name",
+                _ => "the label names the declaration",
             })
             .help(format!("write `{usage}`")),
         );
-        // What seems to be missing may be what the label says.
-        block.damaged |= schema.labels == 0;
+        // The unexpected label may have been intended as a missing attribute.
+        block.incomplete |= schema.labels == 0;
     }
     let missing: Vec<&str> =
         schema.required.iter().copied().filter(|name| block.value(name).is_none()).collect();
-    if !(missing.is_empty() || block.damaged) {
+    if !(missing.is_empty() || block.incomplete) {
         let triggers = match missing == ["on"] && session.may_search() {
             true => uses::triggers(session),
             false => Vec::new(),
@@ -129,15 +129,14 @@ pub(super) fn read(session: &mut Session<'_>, at: At, schema: &Schema) -> Block 
 /// Reads the object at `at` (`{ name = value, … }`) as if it were a block without labels.
 pub(super) fn object(session: &mut Session<'_>, at: At, schema: &Schema) -> Block {
     let mut block = Block::bare(session.span(at), Vec::new());
-    block.written = written(session, at);
+    block.source_names = attribute_names(session, at);
     for child in session.children(at) {
         attribute(session, child, schema, &mut block);
     }
     block
 }
 
-/// The names of the attributes of a block or an object.
-fn written(session: &Session<'_>, at: At) -> BTreeSet<String> {
+fn attribute_names(session: &Session<'_>, at: At) -> BTreeSet<String> {
     let attributes = session.children(at).into_iter();
     let attributes = attributes.filter(|child| session.kind(*child) == NodeKind::Attribute);
     attributes.filter_map(|at| Some(session.text(session.child(at, 0)?).to_owned())).collect()
@@ -154,27 +153,29 @@ fn attribute(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Blo
             let plural = if schema.blocks.len() == 1 { "" } else { "s" };
             cause.push_str(&format!(", and the block{plural} {}", list(schema.blocks)));
         }
-        let foreign = foreign::attribute(name).filter(|(meant, _)| all.contains(meant));
-        let meant = match foreign {
-            Some((meant, _)) => Some(meant.to_owned()),
+        let foreign = foreign::attribute(name).filter(|(suggestion, _)| all.contains(suggestion));
+        let suggestion = match foreign {
+            Some((suggestion, _)) => Some(suggestion.to_owned()),
             None => session.similar(name, all.iter().copied()),
         };
         let block_of =
             schema.blocks.iter().find(|kind| name.strip_suffix('s').unwrap_or(name) == **kind);
-        let given = meant
-            .as_ref()
-            .is_some_and(|meant| block.written.contains(meant) || block.names.contains(meant));
-        let help = match (&meant, block_of) {
-            (Some(meant), _) if given => format!("`{meant}` is there already: remove this one"),
+        let present = suggestion.as_ref().is_some_and(|suggestion| {
+            block.source_names.contains(suggestion) || block.names.contains(suggestion)
+        });
+        let help = match (&suggestion, block_of) {
+            (Some(suggestion), _) if present => {
+                format!("`{suggestion}` is there already: remove this one")
+            }
             (_, Some(kind)) => format!("`{kind}` is a block: write `{kind}{} {{`", label_of(kind)),
-            (Some(meant), _) => format!("did you mean `{meant}`?"),
+            (Some(suggestion), _) => format!("did you mean `{suggestion}`?"),
             _ if matches!(name, "min" | "max") && all.contains(&"range") => {
                 "write `range = [smallest, largest]`".to_owned()
             }
             _ if all.contains(&"fields") => {
                 format!("write it inside `fields = {{ {} = … }}`", shorten(name))
             }
-            _ => "write what is meant as one of these, or remove it".to_owned(),
+            _ => "use one of these, or remove it".to_owned(),
         };
         session.error(
             Code::UnknownAttribute,
@@ -183,13 +184,14 @@ fn attribute(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Blo
             cause,
             help,
         );
-        let alike = foreign.is_none_or(|(_, alike)| alike) && block_of.is_none() && !given;
-        let meant = meant.filter(|_| alike);
-        session.fix(name_at, meant.clone());
-        // It may stand for what seems to be missing.
-        block.damaged = true;
-        if let Some(meant) = meant {
-            block.names.push(meant);
+        let same_syntax =
+            foreign.is_none_or(|(_, same_syntax)| same_syntax) && block_of.is_none() && !present;
+        let suggestion = suggestion.filter(|_| same_syntax);
+        session.fix(name_at, suggestion.clone());
+        // The unknown attribute may be a misspelling of a required one.
+        block.incomplete = true;
+        if let Some(suggestion) = suggestion {
+            block.names.push(suggestion);
             block.attributes.push((name_at, value));
         }
         return;
@@ -199,7 +201,7 @@ fn attribute(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Blo
         let span = session.span(name_at);
         let mut diagnostic =
             Diagnostic::error(Code::DuplicateAttribute, span, format!("`{name}` is given twice"))
-                .cause("only one of the values could hold")
+                .cause("only one of the values can apply")
                 .help("remove one of them");
         if let Some(first) = first {
             diagnostic = diagnostic.label(first, "given here first");
@@ -211,7 +213,7 @@ fn attribute(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Blo
     block.attributes.push((name_at, value));
 }
 
-/// The label of a block inside another one, as it is written.
+/// Returns the label placeholder for a nested block, for help texts.
 fn label_of(kind: &str) -> &'static str {
     match kind {
         "override" | "budget" => "",
@@ -219,28 +221,28 @@ fn label_of(kind: &str) -> &'static str {
     }
 }
 
-fn inner(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Block) {
+fn nested_block(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Block) {
     let Some(name_at) = session.child(at, 0) else { return };
     let name = session.text(name_at);
     if let Some(kind) = schema.blocks.iter().find(|kind| **kind == name) {
         block.blocks.push((kind, at));
         return;
     }
-    block.damaged = true;
+    block.incomplete = true;
     let known =
         super::parser::TOP_BLOCKS.contains(&name) || super::parser::INNER_BLOCKS.contains(&name);
     let (code, message) = if known {
-        (Code::MisplacedBlock, format!("`{name}` cannot stand inside `{}`", schema.kind))
+        (Code::MisplacedBlock, format!("`{name}` is not allowed inside `{}`", schema.kind))
     } else {
         (Code::UnknownBlock, format!("there is no block `{name}` in `{}`", schema.kind))
     };
     let cause = if schema.blocks.is_empty() {
-        format!("`{}` holds attributes alone", schema.kind)
+        format!("`{}` contains only attributes", schema.kind)
     } else {
-        format!("`{}` may hold {}", schema.kind, list(schema.blocks))
+        format!("`{}` may contain {}", schema.kind, list(schema.blocks))
     };
-    let meant = session.similar(name, schema.blocks.iter().copied());
-    if let Some(kind) = schema.blocks.iter().find(|kind| meant.as_deref() == Some(**kind)) {
+    let suggestion = session.similar(name, schema.blocks.iter().copied());
+    if let Some(kind) = schema.blocks.iter().find(|kind| suggestion.as_deref() == Some(**kind)) {
         block.blocks.push((kind, at));
     }
     let header = session.span(at);
@@ -259,16 +261,16 @@ fn inner(session: &mut Session<'_>, at: At, schema: &Schema, block: &mut Block) 
         );
         return;
     }
-    let help = match &meant {
-        Some(meant) => format!("did you mean `{meant}`?"),
+    let help = match &suggestion {
+        Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None if known => "move it out; is a `}` missing above?".to_owned(),
         None => "remove it".to_owned(),
     };
     session.error(code, name_at, message, cause, help);
-    session.fix(name_at, meant);
+    session.fix(name_at, suggestion);
 }
 
-/// "`a`, `b` and `c`".
+/// Formats names as "`a`, `b` and `c`".
 pub(super) fn list(names: &[&str]) -> String {
     let quoted: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
     match quoted.split_last() {

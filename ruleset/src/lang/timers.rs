@@ -1,7 +1,7 @@
-//! Timers: their schedule is checked by the code that will run it.
+//! `timer` blocks. Schedules are validated by the same code that runs them.
 
 use super::constant::{self, shorten};
-use super::cron::{self, Wrong};
+use super::cron::{self, CronError};
 use super::declare::label;
 use super::except;
 use super::limits::{ACTIVE_MS_MAX, JITTER_MS_MAX, PERIOD_MS_MAX, PERIOD_MS_MIN, TIMER_COUNT_MAX};
@@ -31,13 +31,13 @@ pub(super) const TIMER: Schema = Schema {
     blocks: &[],
 };
 
-/// Timers whose pattern is walked over to see whether they overlap.
+/// Maximum number of cron schedule scans per rule set, for the overlap and DST checks.
 const WALK_COUNT_MAX: u32 = 64;
 
 /// Reads all timers.
-pub(super) fn timers(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
+pub(super) fn timers(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
     let (mut zones, mut walks) = (Zones::default(), WALK_COUNT_MAX);
-    for at in found {
+    for at in blocks {
         timer(session, *at, scope, &mut zones, &mut walks);
     }
 }
@@ -55,7 +55,7 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
         if let Some(at) = block.value("cron")
             && let Ok(changes) = plan.changes(&except, zones)
         {
-            warn(session, at, schedule, changes);
+            warn_dst(session, at, schedule, changes);
         }
         except.until_ms = until::read(session, &block, schedule);
     }
@@ -70,7 +70,14 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
         (block.value("duration"), duration_ms, &schedule, except.until_ms)
     {
         let schedule = (zone.as_str(), plan);
-        until::shifted(session, at, duration.unsigned_abs(), schedule, &except, (zones, walks));
+        until::warn_shifted_end(
+            session,
+            at,
+            duration.unsigned_abs(),
+            schedule,
+            &except,
+            (zones, walks),
+        );
     }
     if let (Some(at), Some(duration), Some((schedule, plan))) =
         (block.value("duration"), duration_ms, &schedule)
@@ -88,7 +95,7 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
                     Code::UnknownValue,
                     at,
                     format!("`missed` is \"{other}\""),
-                    "an instant that passed while nobody could fire it is fired late or skipped",
+                    "an occurrence missed during an outage is either fired late or skipped",
                     "write \"fire\" or \"skip\"",
                 );
                 Missed::Skip
@@ -98,9 +105,9 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
     if let Some(name) = name {
         let schedule =
             schedule.map_or(Schedule::Every { period_ms: 1_000 }, |(schedule, _)| schedule);
-        // A malformed duration is one all the same: `active` on it is not a second mistake.
-        let lasts = ["duration", "until"].iter().any(|name| block.value(name).is_some());
-        let fallback = i64::from(lasts || session.is_damaged(at));
+        // A malformed duration still counts as present, so that `active` does not cause a second error.
+        let has_duration = ["duration", "until"].iter().any(|name| block.value(name).is_some());
+        let fallback = i64::from(has_duration || session.in_error_region(at));
         let duration_ms = duration_ms.unwrap_or(fallback).unsigned_abs();
         scope.timers.push(TimerDef { name, schedule, duration_ms, missed, jitter_ms, except });
     }
@@ -111,7 +118,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
         (Some(cron_at), None) => {
             let expression = constant::text(session, cron_at, "`cron`")?;
             let Some(zone_at) = block.value("zone") else {
-                if block.damaged {
+                if block.incomplete {
                     return None;
                 }
                 session.report(
@@ -120,24 +127,24 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                         block.header,
                         "this `timer` has `cron` without `zone`",
                     )
-                    .cause("a time of day means an instant only in a time zone")
+                    .cause("a time of day is ambiguous without a time zone")
                     .help("add `zone = \"Europe/Paris\"`, or another IANA name"),
                 );
                 return None;
             };
             let zone = constant::text(session, zone_at, "`zone`")?;
-            if let Err(Wrong { message, meant }) = cron::check(&expression) {
+            if let Err(CronError { message, suggestion }) = cron::check(&expression) {
                 session.error(
                     Code::BadCron,
                     cron_at,
                     message,
                     "five fields: minute, hour, day of the month, month, day of the week",
-                    match &meant {
-                        Some(meant) => format!("write \"{meant}\""),
-                        // An example that is copied would move what is right in it.
+                    match &suggestion {
+                        Some(suggestion) => format!("write \"{suggestion}\""),
+                        // No example here: copying it would also change the valid fields.
                         None if expression.split_whitespace().count() == 5 => {
                             cron::nth_weekday(&expression).unwrap_or_else(|| {
-                                "correct this one and leave the others as they are".to_owned()
+                                "correct this field and leave the others unchanged".to_owned()
                             })
                         }
                         None => {
@@ -145,7 +152,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                         }
                     },
                 );
-                session.fix(cron_at, meant.map(|meant| format!("\"{meant}\"")));
+                session.fix(cron_at, suggestion.map(|suggestion| format!("\"{suggestion}\"")));
                 return None;
             }
             let schedule = Schedule::Cron { expression, zone };
@@ -156,7 +163,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                     Code::BadCron,
                     cron_at,
                     error.to_string(),
-                    "no month that it asks for has that day",
+                    "none of the selected months has that day",
                     "change the day or the month; the last days are 28 or 29 in FEB, 30 in APR, JUN, SEP, NOV",
                 ),
                 Err(error) => session.error(
@@ -177,7 +184,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                 session.error(
                     Code::ScheduleChoice,
                     zone,
-                    "`zone` beside `every`",
+                    "`zone` has no effect with `every`",
                     "a period is the same in every time zone; only `except` and `until` need one",
                     "remove `zone`",
                 );
@@ -189,7 +196,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
             let plan = Plan::new(&schedule).ok()?;
             Some((schedule, plan))
         }
-        (None, None) if block.damaged => None,
+        (None, None) if block.incomplete => None,
         (cron, _) => {
             let message = if cron.is_some() {
                 "this `timer` has both `cron` and `every`"
@@ -206,33 +213,33 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
     }
 }
 
-/// Reports a zone that is none.
+/// Reports an unknown time zone.
 pub(super) fn bad_zone(session: &mut Session<'_>, at: At, error: &ScheduleError) {
-    let written = session.string(at);
-    let meant = match schedule::zone_of(&written) {
+    let zone = session.string(at);
+    let suggestion = match schedule::zone_of(&zone) {
         Some(name) => Some(name.to_owned()),
-        // Zones that are spelt like it are hours away.
-        None if schedule::is_short_zone(&written) => None,
-        None => session.similar(&written, schedule::zone_names()),
+        // A similarly spelled abbreviation can be hours apart.
+        None if schedule::is_short_zone(&zone) => None,
+        None => session.similar(&zone, schedule::zone_names()),
     };
     session.error(
         Code::BadZone,
         at,
         error.to_string(),
         "time zones are those of the IANA database in this build",
-        match &meant {
-            Some(meant) => format!("did you mean \"{meant}\"?"),
-            None => "name a city of the zone, for example \"Europe/Paris\", or \"UTC\": an offset says nothing of summer time".to_owned(),
+        match &suggestion {
+            Some(suggestion) => format!("did you mean \"{suggestion}\"?"),
+            None => "name a city of the zone, for example \"Europe/Paris\", or \"UTC\": an offset ignores daylight saving time".to_owned(),
         },
     );
-    session.fix(at, meant.map(|meant| format!("\"{meant}\"")));
+    session.fix(at, suggestion.map(|suggestion| format!("\"{suggestion}\"")));
 }
 
-/// `jitter = "5m"` in milliseconds; 0 when it is wrong and reported.
+/// Returns the jitter in milliseconds, or reports an error and returns 0.
 fn jitter(session: &mut Session<'_>, at: At, plan: &Plan) -> u64 {
     let Some(jitter) = constant::duration(session, at, "`jitter`") else { return 0 };
-    let what = "the jitter";
-    if bounded(session, at, Code::JitterRange, what, jitter, 1, JITTER_MS_MAX).is_none() {
+    let subject = "the jitter";
+    if bounded(session, at, Code::JitterRange, subject, jitter, 1, JITTER_MS_MAX).is_none() {
         return 0;
     }
     let (jitter_ms, max) = (jitter.unsigned_abs(), plan.jitter_ms_max());
@@ -242,11 +249,11 @@ fn jitter(session: &mut Session<'_>, at: At, plan: &Plan) -> u64 {
             Code::JitterRange,
             at,
             format!(
-                "the jitter is {}, but instants of this timer come {} after one another",
+                "the jitter is {}, but this timer's occurrences are only {} apart",
                 text(jitter_ms),
                 text(max + 1)
             ),
-            "a longer jitter could bring two instants out of their order",
+            "a longer jitter could reorder two occurrences",
             format!("choose less than \"{}\"", text(max + 1)),
         );
         return 0;
@@ -262,8 +269,7 @@ fn overlaps(
     (schedule, plan): (&Schedule, &Plan),
     walks: &mut u32,
 ) {
-    // Most durations need no walk over the days of a pattern, which costs something; a rule set with more
-    // timers than people write is not worth it.
+    // Scanning a cron schedule is expensive. Most durations need no scan, and the number of scans is capped.
     if duration_ms <= plan.gap_ms_least() {
         return;
     }
@@ -276,7 +282,7 @@ fn overlaps(
         return;
     }
     let text = |ms: u64| literal::duration_text(ms.into());
-    // With `*` as the minute, 0 is what is meant, if that is enough.
+    // Suggest 0 instead of `*` as the minute if that removes the overlap.
     let minutes = match schedule {
         Schedule::Cron { expression, zone } => {
             expression.trim_start().strip_prefix("* ").is_some_and(|rest| {
@@ -298,22 +304,20 @@ fn overlaps(
             span,
             format!("active for {}, and fires again after {}", text(duration_ms), text(gap_ms)),
         )
-        .cause(
-            "instants that follow one another so closely are one long time in which it is active",
-        )
+        .cause("overlapping occurrences merge into one long active period")
         .help(help),
     );
 }
 
-/// Warns of local times that a zone's changes skip or double.
-fn warn(session: &mut Session<'_>, at: At, schedule: &Schedule, changes: [Option<Change>; 2]) {
+/// Warns about local times that DST transitions skip or repeat.
+fn warn_dst(session: &mut Session<'_>, at: At, schedule: &Schedule, changes: [Option<Change>; 2]) {
     let Schedule::Cron { zone, .. } = schedule else { return };
     let span = session.span(at);
     let years = |change: &Change| match change.years {
         1 => format!("in one year from {} to {}", YEARS.0, YEARS.1),
         count => format!("in {count} of the years {} to {}", YEARS.0, YEARS.1),
     };
-    // The compiler has no clock: of several days the last lies ahead.
+    // The compiler has no clock, so it prints the whole date range, which includes future dates.
     let days = |change: &Change| match change.years {
         1 => change.first.date().to_string(),
         _ => format!("days from {} to {}", change.first.date(), change.last.date()),
@@ -328,11 +332,11 @@ fn warn(session: &mut Session<'_>, at: At, schedule: &Schedule, changes: [Option
                 format!("there is no {time} on {date} in {zone}"),
             )
             .cause(format!(
-                "clocks go forward over this time {}; the timer fires after the change, as late as \
-                 the time lies in the gap",
+                "clocks go forward over this time {}; the timer fires after the change, delayed by \
+                 the time's offset into the skipped interval",
                 years(&change)
             ))
-            .help("choose a time of day that every day has, or a zone without summer time"),
+            .help("choose a time of day that exists every day, or a zone without daylight saving"),
         );
     }
     if let Some(change) = doubled {
@@ -344,20 +348,20 @@ fn warn(session: &mut Session<'_>, at: At, schedule: &Schedule, changes: [Option
                 format!("{time} comes twice on {date} in {zone}"),
             )
             .cause(format!(
-                "clocks go back over this time {}; the timer fires at the first of the two alone",
+                "clocks go back over this time {}; the timer fires only the first time",
                 years(&change)
             ))
-            .help("choose a time of day that comes once, or a zone without summer time"),
+            .help("choose a time of day that occurs once, or a zone without daylight saving"),
         );
     }
 }
 
-/// A duration within its limits; reported when not.
+/// Returns the duration `value` if it is within `min..=max`. Otherwise reports an error.
 pub(super) fn bounded(
     session: &mut Session<'_>,
     at: At,
     code: Code,
-    what: &str,
+    subject: &str,
     value: i64,
     min: i64,
     max: i64,
@@ -369,9 +373,9 @@ pub(super) fn bounded(
     session.error(
         code,
         at,
-        format!("{what} is {}, allowed are {} to {}", text(value), text(min), text(max)),
-        "shorter ones cost more than they give, longer ones cannot be kept",
-        "choose a value between them",
+        format!("{subject} is {}, allowed are {} to {}", text(value), text(min), text(max)),
+        "shorter durations are too costly, and longer ones are not supported",
+        "choose a value in this range",
     );
     None
 }

@@ -12,11 +12,11 @@ use super::tree::{BinOp, NodeKind, Tree, UnaryOp};
 use super::{Scope, Span};
 use crate::ir::{Expr, On, Type};
 
-/// Operations of all expressions that are kept, each counted once for every expression that it is a
-/// part of. More, and the table is given up: [`Trace::complete`] says so.
+/// Maximum number of recorded operations, each counted once per enclosing expression. Beyond this limit
+/// recording stops and [`Trace::complete`] is false.
 pub const TRACE_SIZE_MAX: u64 = 1 << 21;
 
-/// What a part of an expression does with its own parts.
+/// The operator that combines a subexpression's operands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// `a && b`.
@@ -27,44 +27,44 @@ pub enum Shape {
     Not,
     /// `a ? b : c`.
     Choice,
-    /// `condition.name`; its part is what the condition says.
+    /// `condition.name`. The only operand is the condition's expression.
     Condition,
     /// Anything else.
     Other,
 }
 
-/// A part of an expression.
+/// A subexpression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Where it stands.
+    /// The source span.
     pub span: Span,
-    /// What it does.
+    /// The operator.
     pub shape: Shape,
-    /// The type of its value.
+    /// The result type.
     pub ty: Type,
-    /// What it became.
+    /// The lowered form.
     pub ir: Expr,
-    /// Its parts, in order.
+    /// The operands, in order.
     pub parts: Vec<Part>,
 }
 
-/// Whose expression it is.
+/// The declaration that contains an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// A rule's.
+    /// A rule, by name.
     Rule(String),
-    /// An entry's `when`: table and entry.
+    /// A loot entry's `when`, by table name and entry name.
     Entry(String, String),
 }
 
-/// One whole expression.
+/// A top-level expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {
-    /// Whose it is.
+    /// The enclosing declaration.
     pub owner: Owner,
     /// `when`, or the outcome and the value, for example `credit.coins`.
     pub what: String,
-    /// What it is evaluated for.
+    /// The trigger or timer that the expression is evaluated for.
     pub on: On,
     /// The expression.
     pub root: Part,
@@ -73,19 +73,19 @@ pub struct Clause {
 /// Every expression of a rule set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
-    /// Rules in order of their files and places, then entries of loot tables.
+    /// Expressions of rules in source order, followed by those of loot entries.
     pub clauses: Vec<Clause>,
-    /// Name and place of each condition's expression.
+    /// The name and expression span of each condition.
     pub conditions: Vec<(String, Span)>,
-    /// Whether all are there, see [`TRACE_SIZE_MAX`].
+    /// Whether every expression was recorded. See [`TRACE_SIZE_MAX`].
     pub complete: bool,
 }
 
 type Key = (At, u8, u16);
 
-/// What is recorded while expressions are checked.
+/// Records subexpressions during type checking.
 pub(super) struct Recorder {
-    /// Parts of the expressions that are being read, innermost last.
+    /// The operands of each expression being checked, innermost last.
     open: Vec<Vec<Part>>,
     roots: BTreeMap<Key, Part>,
     size_left: Option<u64>,
@@ -96,8 +96,8 @@ impl Recorder {
         Recorder { open: Vec::new(), roots: BTreeMap::new(), size_left: Some(TRACE_SIZE_MAX) }
     }
 
-    /// Whether there is room for more.
-    pub(super) fn keeps(&self) -> bool {
+    /// Returns whether the trace is still within its size limit.
+    pub(super) fn has_capacity(&self) -> bool {
         self.size_left.is_some()
     }
 
@@ -105,7 +105,7 @@ impl Recorder {
         self.open.push(Vec::new());
     }
 
-    /// Ends what the last `enter` began.
+    /// Finishes the expression opened by the last `enter`.
     pub(super) fn leave(&mut self, at: At, on: Option<On>, part: Option<Part>, size: u32) {
         let parts = self.open.pop().unwrap_or_default();
         self.size_left = self.size_left.and_then(|left| left.checked_sub(size.into()));
@@ -113,7 +113,7 @@ impl Recorder {
         part.parts = parts;
         match (self.open.last_mut(), on) {
             (Some(siblings), _) => {
-                // A text is read again once it is known what it stands for.
+                // A string literal is checked again once its expected type is known.
                 siblings.retain(|known| known.span != part.span);
                 siblings.push(part);
             }
@@ -130,7 +130,7 @@ fn key(at: At, on: On) -> Key {
     }
 }
 
-/// What a node does, in words of [`Shape`].
+/// Classifies a syntax node.
 pub(super) fn shape(session: &Session<'_>, at: At) -> Shape {
     match session.kind(at) {
         NodeKind::Binary(BinOp::And) => Shape::And,
@@ -142,7 +142,7 @@ pub(super) fn shape(session: &Session<'_>, at: At) -> Shape {
     }
 }
 
-/// The table of what was recorded.
+/// Builds the trace from the recorded expressions.
 pub(super) fn collect(session: &Session<'_>, scope: &Scope, recorder: &Recorder) -> Trace {
     let mut trace = Trace { complete: recorder.size_left.is_some(), ..Trace::default() };
     for condition in &scope.conditions {

@@ -1,7 +1,6 @@
 //! The syntax tree of one file: one arena of fixed-size nodes, so that its cap in bytes is exact.
 //!
-//! A node knows its first child and its next sibling. The text of a name or literal is read from
-//! the source through its span.
+//! Nodes link to their first child and next sibling. Names and literals are read from the source by span.
 
 use super::limits::TREE_BYTES_MAX;
 
@@ -9,12 +8,12 @@ use super::limits::TREE_BYTES_MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NodeId(u32);
 
-/// What a node is; the comment names its children.
+/// The kind of a node. Each variant's comment lists its children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeKind {
     /// Statements: `Block`, `Attribute`.
     File,
-    /// A `Name`, then a label `Text` each, then statements.
+    /// A `Name`, then one `Text` per label, then statements.
     Block,
     /// A `Name`, then the value.
     Attribute,
@@ -25,7 +24,7 @@ pub(super) enum NodeKind {
     Number,
     True,
     False,
-    /// A bare or dotted reference; its span is the whole of it.
+    /// A bare or dotted reference, as a single leaf.
     Path,
     /// A `Name`, then the arguments.
     Call,
@@ -39,7 +38,7 @@ pub(super) enum NodeKind {
     List,
     /// `Attribute`s.
     Object,
-    /// A statement that could not be read; its block may lack what stood there.
+    /// A statement that failed to parse, so its block may be incomplete.
     Damaged,
 }
 
@@ -98,7 +97,7 @@ struct Node {
 
 const NONE: u32 = u32::MAX;
 
-/// How many nodes fit under the cap.
+/// Maximum number of nodes in a tree.
 pub(super) const NODE_COUNT_MAX: usize = TREE_BYTES_MAX / size_of::<Node>();
 
 /// The arena. Node 0 is the file.
@@ -149,7 +148,7 @@ impl Tree {
     }
 
     fn node(&self, id: NodeId) -> &Node {
-        // Ids come from `add` alone and nodes are never removed.
+        // Only `add` creates ids, and nodes are never removed.
         &self.nodes[id.0 as usize]
     }
 
@@ -176,18 +175,17 @@ impl Tree {
         })
     }
 
-    /// Whether two trees say the same: the same nodes in the same places, names and literals
-    /// written alike. Where in their texts the nodes stand does not matter.
-    pub(super) fn same(&self, text: &str, other: &Tree, other_text: &str) -> bool {
-        fn word<'a>(node: &Node, text: &'a str) -> Option<&'a str> {
+    /// Returns whether two trees have the same structure, names and literals, ignoring spans.
+    pub(super) fn is_equivalent(&self, text: &str, other: &Tree, other_text: &str) -> bool {
+        fn lexeme<'a>(node: &Node, text: &'a str) -> Option<&'a str> {
             use NodeKind::*;
-            let written = matches!(node.kind, Name | Text | Number | Path);
-            written.then(|| text.get(node.start as usize..node.end as usize).unwrap_or(""))
+            let has_text = matches!(node.kind, Name | Text | Number | Path);
+            has_text.then(|| text.get(node.start as usize..node.end as usize).unwrap_or(""))
         }
         self.nodes.len() == other.nodes.len()
             && self.nodes.iter().zip(&other.nodes).all(|(a, b)| {
                 (a.kind, a.first, a.next) == (b.kind, b.first, b.next)
-                    && word(a, text) == word(b, other_text)
+                    && lexeme(a, text) == lexeme(b, other_text)
             })
     }
 

@@ -1,8 +1,8 @@
-//! Triggers and their fields: what a game supplies, and within which ranges.
+//! `trigger` blocks: the fields that a game supplies, and their ranges.
 
 use super::Code;
 use super::constant;
-use super::declare::{label, named, schema, unique};
+use super::declare::{add_unique, check_name, label, schema};
 use super::index::Symbol;
 use super::limits::{FIELD_COUNT_MAX, TRIGGER_COUNT_MAX};
 use super::names::Names;
@@ -15,8 +15,8 @@ use crate::ir::Slot;
 pub(super) const TRIGGER: Schema = schema("trigger", &["fields"], &["deprecated"], &[]);
 
 /// Reads all triggers.
-pub(super) fn triggers(session: &mut Session<'_>, found: &[At], scope: &mut Scope) {
-    for &at in found {
+pub(super) fn triggers(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
+    for &at in blocks {
         trigger(session, at, scope);
     }
     scope.index_fields();
@@ -29,11 +29,11 @@ fn trigger(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         label(session, &block, "trigger", &mut scope.trigger_names, index, TRIGGER_COUNT_MAX);
     let mut fields = Vec::new();
     let mut seen = Names::default();
-    let mut broken = block.value("fields").is_none() || session.is_damaged(at);
+    let mut invalid = block.value("fields").is_none() || session.in_error_region(at);
     if let Some(object) = block.value("fields") {
         let pairs = session.children(object);
         if session.kind(object) != NodeKind::Object {
-            broken = true;
+            invalid = true;
             session.error(
                 Code::WrongShape,
                 object,
@@ -42,13 +42,13 @@ fn trigger(session: &mut Session<'_>, at: At, scope: &mut Scope) {
                 "write `fields = { level = int(1, 100), zone = zone }`",
             );
         } else if pairs.len() > FIELD_COUNT_MAX {
-            broken = true;
+            invalid = true;
             session.error(
                 Code::TooMany,
                 object,
                 format!("{} fields, limit {FIELD_COUNT_MAX}", pairs.len()),
-                "every evaluation hands over all fields",
-                "leave out what no rule reads",
+                "every evaluation passes all fields",
+                "remove the fields that no rule reads",
             );
         } else {
             for pair in pairs {
@@ -58,46 +58,46 @@ fn trigger(session: &mut Session<'_>, at: At, scope: &mut Scope) {
                 };
                 let (field, span) = (session.text(name_at).to_owned(), session.span(name_at));
                 let slot = field_slot(session, scope, ty_at);
-                if named(session, span, &field, "field")
-                    && unique(session, span, &field, "field", &mut seen, fields.len())
+                if check_name(session, span, &field, "field")
+                    && add_unique(session, span, &field, "field", &mut seen, fields.len())
                 {
                     if index <= TRIGGER_COUNT_MAX {
-                        session.declares(name_at, Symbol::Field(index, fields.len()));
+                        session.record_def(name_at, Symbol::Field(index, fields.len()));
                     }
-                    // A field of unknown type stays in, so that uses of it are not errors too.
+                    // Keep a field of unknown type, to avoid cascading errors at its uses.
                     fields.push((field, slot));
                 } else {
-                    broken = true;
+                    invalid = true;
                 }
             }
         }
     }
-    let written = block.labels.first().map_or(String::new(), |label| session.string(*label));
+    let raw_name = block.labels.first().map_or(String::new(), |label| session.string(*label));
     if name.is_none() {
-        // Rules that seem to be on another one may be on this.
-        broken = true;
-        let first = scope.trigger_names.find(&written);
+        // Rules that resolve to an earlier trigger of the same name may be intended for this trigger.
+        invalid = true;
+        let first = scope.trigger_names.find(&raw_name);
         if let Some(first) = first.and_then(|first| scope.triggers.get_mut(first)) {
-            first.broken = true;
+            first.invalid = true;
         }
     }
-    // One that nothing can name keeps its place: what is said of all triggers has to be so for it.
+    // Keep a trigger with an invalid name, because diagnostics about all triggers must hold for it too.
     if index <= TRIGGER_COUNT_MAX {
-        let name = name.unwrap_or(written);
-        scope.triggers.push(Trigger { name, fields, names: seen, broken });
+        let name = name.unwrap_or(raw_name);
+        scope.triggers.push(Trigger { name, fields, names: seen, invalid });
     }
 }
 
 fn field_slot(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<Slot> {
     let (ty, slot) = constant::type_of(session, scope, at)?;
     if slot.is_none() {
-        let word = session.text(at);
+        let keyword = session.text(at);
         session.error(
             Code::MissingAttribute,
             at,
             format!("{} as a field has no range here", scope.type_name(ty)),
-            "ranges are what proves that no rule can overflow; the host enforces them",
-            format!("write `{word}(smallest, largest)`"),
+            "ranges prove that no rule can overflow; the host enforces them",
+            format!("write `{keyword}(smallest, largest)`"),
         );
     }
     slot

@@ -1,33 +1,32 @@
-//! Whether a condition is the same for every input, over all of its uses.
+//! Tracks whether a condition is constant across all of its uses.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Diagnostic;
 
-/// Whether a condition held in all, in none or in some of its uses.
+/// Whether a condition is always true, always false or neither.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Truth {
     pub(super) always: bool,
     pub(super) never: bool,
-    /// Conditions named in it that were the same for every input: what it leans on.
-    pub(super) leans: BTreeSet<usize>,
-    /// The input about which its parts contradict each other.
+    /// The constant conditions that this condition references.
+    pub(super) constant_deps: BTreeSet<usize>,
+    /// The input on which the clauses contradict each other.
     pub(super) contradicted: Option<String>,
-    /// What an input can be, if that is why: "`trigger.level` is 1 to 100".
-    pub(super) reach: Option<String>,
+    /// The input range that makes the condition constant, such as "`trigger.level` is 1 to 100".
+    pub(super) input_range: Option<String>,
 }
 
 impl Truth {
-    /// Whether it is the same for every input.
     pub(super) fn is_constant(&self) -> bool {
         self.always || self.never
     }
 
-    /// Takes one more use of what stands under `key` into account.
-    pub(super) fn note<K: Ord>(self, key: K, truths: &mut BTreeMap<K, Truth>) {
+    /// Merges the result for one more use into the entry for `key`.
+    pub(super) fn merge_into<K: Ord>(self, key: K, truths: &mut BTreeMap<K, Truth>) {
         match truths.entry(key) {
-            Entry::Vacant(place) => drop(place.insert(self)),
+            Entry::Vacant(vacant) => drop(vacant.insert(self)),
             Entry::Occupied(mut known) => {
                 let known = known.get_mut();
                 known.always &= self.always;
@@ -35,17 +34,17 @@ impl Truth {
                 if known.contradicted != self.contradicted {
                     known.contradicted = None;
                 }
-                if known.reach != self.reach {
-                    known.reach = None;
+                if known.input_range != self.input_range {
+                    known.input_range = None;
                 }
-                known.leans.extend(self.leans);
+                known.constant_deps.extend(self.constant_deps);
             }
         }
     }
 }
 
-/// A `when` that is the same for every input, unless that comes of a condition that it names.
+/// The diagnostic for a constant `when`. It is suppressed if a referenced condition is the cause.
 pub(super) struct Constant {
-    pub(super) found: Diagnostic,
-    pub(super) leans: BTreeSet<usize>,
+    pub(super) diagnostic: Diagnostic,
+    pub(super) constant_deps: BTreeSet<usize>,
 }

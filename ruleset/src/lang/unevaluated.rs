@@ -23,20 +23,20 @@ use super::{Code, Diagnostic};
 use crate::ir::{On, Slot};
 use crate::rng;
 
-/// What no rule evaluates.
+/// An expression that no rule evaluates.
 #[derive(Clone, Copy)]
 enum Unevaluated {
     /// A condition that nothing uses.
     Condition(usize),
     /// An entry of a table that no rule rolls.
     Entry(usize, usize),
-    /// A condition whose name cannot be taken.
+    /// A condition with an invalid or duplicate name.
     NamelessCondition,
-    /// An entry of a table whose name cannot be taken.
+    /// An entry of a table with an invalid or duplicate name.
     NamelessEntry,
 }
 
-/// Checks what no rule evaluates. The scope is left as it was.
+/// Checks all unevaluated expressions. `scope` is restored before returning.
 pub(super) fn unused(
     session: &mut Session<'_>,
     scope: &mut Scope,
@@ -44,10 +44,8 @@ pub(super) fn unused(
     truths: &mut EntryTruths,
 ) {
     let mut all = Vec::new();
-    all.extend(
-        scope.nameless.conditions.iter().map(|when| (Unevaluated::NamelessCondition, *when)),
-    );
-    all.extend(scope.nameless.entries.iter().map(|when| (Unevaluated::NamelessEntry, *when)));
+    all.extend(scope.unnamed.conditions.iter().map(|when| (Unevaluated::NamelessCondition, *when)));
+    all.extend(scope.unnamed.entries.iter().map(|when| (Unevaluated::NamelessEntry, *when)));
     for (index, condition) in scope.conditions.iter().enumerate() {
         let used = condition.cyclic || shared.truths.contains_key(&index);
         all.extend(
@@ -59,40 +57,42 @@ pub(super) fn unused(
         let when = def.and_then(|entry| entry.when);
         all.extend(when.map(|when| (Unevaluated::Entry(table, entry), when)));
     }
-    // What is alike in all that read the same fields.
-    let mut fits: BTreeMap<BTreeSet<String>, Rc<Fit>> = BTreeMap::new();
+    // Expressions that read the same fields match the same triggers.
+    let mut cache: BTreeMap<BTreeSet<String>, Rc<Candidates>> = BTreeMap::new();
     for (unevaluated, at) in all {
-        // That the run may visit no more is reported.
-        if shared.is_spent() {
+        // The exhausted budget is reported elsewhere.
+        if shared.is_exhausted() {
             return;
         }
         let (before, references) = (shared.visits(), References::of(session, scope, at));
         let mut fields = references.fields;
-        let named = fields.len();
+        let referenced = fields.len();
         fields.retain(|field| scope.may_have_field(field));
-        let fit = match fits.get(&fields) {
+        let candidates = match cache.get(&fields) {
             Some(known) => Rc::clone(known),
-            None => Rc::new(Fit::of(scope, &fields)),
+            None => Rc::new(Candidates::of(scope, &fields)),
         };
-        if matches!(*fit, Fit::None) && !fields.is_empty() && fields.len() == named {
+        if matches!(*candidates, Candidates::None)
+            && !fields.is_empty()
+            && fields.len() == referenced
+        {
             no_trigger(session, at, &fields);
         }
-        let few = fields.len() <= FIELD_COUNT_MAX && fits.len() < FIT_COUNT_MAX;
-        if few && matches!(*fit, Fit::Some { .. }) {
-            fits.entry(fields).or_insert_with(|| Rc::clone(&fit));
+        let cacheable = fields.len() <= FIELD_COUNT_MAX && cache.len() < CACHED_COUNT_MAX;
+        if cacheable && matches!(*candidates, Candidates::Some { .. }) {
+            cache.entry(fields).or_insert_with(|| Rc::clone(&candidates));
         }
-        alone(session, scope, shared, truths, (unevaluated, at), &fit);
-        shared.read(before, references.parts);
+        check_both_passes(session, scope, shared, truths, (unevaluated, at), &candidates);
+        shared.charge_scan(before, references.nodes);
     }
 }
 
 /// The triggers that have all fields of an expression.
-enum Fit {
+enum Candidates {
     None,
-    /// So many that they are not compared.
+    /// Too many triggers to compare.
     Many,
-    /// Some, of which `first` is one, with the slots of these fields: for every value that one of the
-    /// triggers allows, and for every value that all of them do.
+    /// The first matching trigger, with the hull (`any`) and intersection (`common`) of the field ranges.
     Some {
         first: usize,
         any: Slots,
@@ -100,76 +100,76 @@ enum Fit {
     },
 }
 
-impl Fit {
-    fn of(scope: &Scope, fields: &BTreeSet<String>) -> Fit {
-        let Some(fitting) = fitting(scope, fields) else { return Fit::Many };
-        let Some(&first) = fitting.first() else { return Fit::None };
-        let slots = |join| slots(scope, first, &fitting, fields, join);
-        Fit::Some { first, any: slots(any), common: slots(common) }
+impl Candidates {
+    fn of(scope: &Scope, fields: &BTreeSet<String>) -> Candidates {
+        let Some(matching) = matching_triggers(scope, fields) else { return Candidates::Many };
+        let Some(&first) = matching.first() else { return Candidates::None };
+        let slots = |join| slots(scope, first, &matching, fields, join);
+        Candidates::Some { first, any: slots(hull), common: slots(intersection) }
     }
 }
 
-/// Sets of fields of which it is remembered which triggers fit.
-const FIT_COUNT_MAX: usize = 1 << 10;
-/// Most fields of fitting triggers that are compared for one expression.
+/// Maximum number of field sets whose matching triggers are cached.
+const CACHED_COUNT_MAX: usize = 1 << 10;
+/// Maximum number of trigger fields compared for one expression.
 const COMPARED_COUNT_MAX: usize = 1 << 12;
 
-/// The triggers that have all these fields, those that only may last; `None` where there are too many
-/// to compare.
-fn fitting(scope: &Scope, fields: &BTreeSet<String>) -> Option<Vec<usize>> {
+/// Returns the triggers that have all `fields`, then the malformed triggers, which might have them. Returns
+/// `None` if there are too many to compare.
+fn matching_triggers(scope: &Scope, fields: &BTreeSet<String>) -> Option<Vec<usize>> {
     let none = Vec::new();
     let each: Vec<&Vec<usize>> =
         fields.iter().map(|field| scope.fields.get(field).unwrap_or(&none)).collect();
     let Some(fewest) = each.iter().min_by_key(|triggers| triggers.len()) else {
         return Some(Vec::new());
     };
-    let most = fewest.len() + scope.broken_triggers.len();
-    if most.saturating_mul(fields.len()) > COMPARED_COUNT_MAX {
+    let upper_bound = fewest.len() + scope.invalid_triggers.len();
+    if upper_bound.saturating_mul(fields.len()) > COMPARED_COUNT_MAX {
         return None;
     }
     let has = |trigger: &&usize| each.iter().all(|known| known.binary_search(trigger).is_ok());
-    Some(fewest.iter().filter(has).chain(&scope.broken_triggers).copied().collect())
+    Some(fewest.iter().filter(has).chain(&scope.invalid_triggers).copied().collect())
 }
 
-/// Checks one expression.
-fn alone(
+/// Checks one expression against the hull and, if that fails, against the intersection.
+fn check_both_passes(
     session: &mut Session<'_>,
     scope: &mut Scope,
     shared: &mut Shared,
     truths: &mut EntryTruths,
     (unevaluated, at): (Unevaluated, At),
-    fit: &Fit,
+    candidates: &Candidates,
 ) {
-    let Fit::Some { first, any, common } = fit else {
+    let Candidates::Some { first, any, common } = candidates else {
         check(session, scope, shared, truths, (unevaluated, None, at), Keep::Own);
         return;
     };
-    let (found, visits) = (session.found_count(), shared.visits());
+    let (found, visits) = (session.diagnostic_count(), shared.visits());
     let on = u16::try_from(*first).ok().map(On::Trigger);
-    let own = exchange(scope, *first, any.clone());
+    let original = swap_slots(scope, *first, any.clone());
     check(session, scope, shared, truths, (unevaluated, on, at), Keep::Own);
-    if session.found_count() > found && any != common && !shared.is_spent() {
-        session.forget_after(found);
-        exchange(scope, *first, common.clone());
-        // An editor is told of the wider ranges.
+    if session.diagnostic_count() > found && any != common && !shared.is_exhausted() {
+        session.truncate_diagnostics(found);
+        swap_slots(scope, *first, common.clone());
+        // The editor index keeps the wider ranges of the first pass.
         let (index, recorder) = (session.index.take(), session.recorder.take());
-        shared.again(visits, |shared| {
+        shared.charge_max(visits, |shared| {
             check(session, scope, shared, truths, (unevaluated, on, at), Keep::Nothing);
         });
         (session.index, session.recorder) = (index, recorder);
     }
-    exchange(scope, *first, own);
+    swap_slots(scope, *first, original);
 }
 
 /// Slots of fields of one trigger, by index.
 type Slots = Vec<(usize, Option<Slot>)>;
 
-/// The slots of `fields` as `join` makes them of those of all `fitting` triggers, by their index in
-/// `trigger`: `None` where the types differ, where one is not known, and where `join` makes none.
+/// Folds each field's slots over the `matching` triggers with `join`, keyed by its index in `trigger`. A slot
+/// is `None` if the types differ, a type is unknown or `join` fails.
 fn slots(
     scope: &Scope,
     trigger: usize,
-    fitting: &[usize],
+    matching: &[usize],
     fields: &BTreeSet<String>,
     join: fn(Slot, Slot) -> Option<Slot>,
 ) -> Slots {
@@ -178,38 +178,37 @@ fn slots(
         trigger.fields.get(trigger.names.find(field)?)?.1
     };
     let joined = |field: &String| {
-        let mut all = fitting.iter().map(|at| slot(*at, field));
+        let mut all = matching.iter().map(|at| slot(*at, field));
         let first = all.next()??;
         all.try_fold(first, |known, slot| {
             slot.filter(|slot| slot.ty == known.ty).and_then(|slot| join(known, slot))
         })
     };
-    let place = |field: &String| scope.triggers.get(trigger)?.names.find(field);
-    fields.iter().filter_map(|field| Some((place(field)?, joined(field)))).collect()
+    let position = |field: &String| scope.triggers.get(trigger)?.names.find(field);
+    fields.iter().filter_map(|field| Some((position(field)?, joined(field)))).collect()
 }
 
-/// A slot for every value that one of two allows.
-fn any(a: Slot, b: Slot) -> Option<Slot> {
+/// Returns the smallest range that contains both ranges.
+fn hull(a: Slot, b: Slot) -> Option<Slot> {
     Some(Slot { ty: a.ty, min: a.min.min(b.min), max: a.max.max(b.max) })
 }
 
-/// A slot for every value that both allow.
-fn common(a: Slot, b: Slot) -> Option<Slot> {
+fn intersection(a: Slot, b: Slot) -> Option<Slot> {
     let (min, max) = (a.min.max(b.min), a.max.min(b.max));
     (min <= max).then_some(Slot { ty: a.ty, min, max })
 }
 
-/// Gives fields of a trigger other slots. Returns those that they had.
-fn exchange(scope: &mut Scope, trigger: usize, slots: Slots) -> Slots {
+/// Replaces slots of a trigger's fields and returns the previous slots.
+fn swap_slots(scope: &mut Scope, trigger: usize, slots: Slots) -> Slots {
     let Some(trigger) = scope.triggers.get_mut(trigger) else { return Slots::new() };
     let change = |(field, slot)| {
-        let place: &mut (String, Option<Slot>) = trigger.fields.get_mut(field)?;
-        Some((field, std::mem::replace(&mut place.1, slot)))
+        let entry: &mut (String, Option<Slot>) = trigger.fields.get_mut(field)?;
+        Some((field, std::mem::replace(&mut entry.1, slot)))
     };
     slots.into_iter().filter_map(change).collect()
 }
 
-/// Looks at an expression for one trigger, once.
+/// Runs one pass over an expression, for one trigger.
 fn check(
     session: &mut Session<'_>,
     scope: &Scope,
@@ -218,7 +217,7 @@ fn check(
     (unevaluated, on, at): (Unevaluated, Option<On>, At),
     keep: Keep,
 ) {
-    let found = session.found_count();
+    let found = session.diagnostic_count();
     let (rule_hash, salt) = match unevaluated {
         Unevaluated::Condition(index) => {
             let name = scope.conditions.get(index).map_or("", |condition| &condition.name);
@@ -234,29 +233,29 @@ fn check(
     };
     let mut checker = Checker::new(session, scope, shared, on, rule_hash, salt);
     checker.keep = keep;
-    let value = checker.judged(at);
-    let sound = value.ty != Ty::Error && checker.session.found_count() == found;
-    let sound = sound && !checker.shared.is_spent();
+    let value = checker.check_when(at);
+    let valid = value.ty != Ty::Error && checker.session.diagnostic_count() == found;
+    let valid = valid && !checker.shared.is_exhausted();
     match unevaluated {
-        Unevaluated::Condition(index) if sound && keep == Keep::Own => {
-            let leans = std::mem::take(&mut checker.leans);
-            let here = checker.truth(index, &value, leans);
-            here.note(index, &mut checker.shared.truths);
+        Unevaluated::Condition(index) if valid && keep == Keep::Own => {
+            let constant_deps = std::mem::take(&mut checker.constant_deps);
+            let truth = checker.truth(index, &value, constant_deps);
+            truth.merge_into(index, &mut checker.shared.truths);
             let name = scope.conditions.get(index).map_or("", |condition| &condition.name);
             session.outline.condition(name, session.text(at), on, &value.ir);
         }
-        Unevaluated::Entry(table, entry) if sound && keep == Keep::Own => {
-            let here = checker.truth_of(&value);
-            here.note((table, entry), truths);
+        Unevaluated::Entry(table, entry) if valid && keep == Keep::Own => {
+            let truth = checker.entry_truth(&value);
+            truth.merge_into((table, entry), truths);
         }
-        // Whether it is constant is not known.
+        // The expression is not known to be constant.
         Unevaluated::Condition(index) => drop(shared.truths.entry(index).or_default()),
         Unevaluated::Entry(table, entry) => drop(truths.entry((table, entry)).or_default()),
         Unevaluated::NamelessCondition | Unevaluated::NamelessEntry => {}
     }
 }
 
-/// Reports that no trigger has all of `fields`, though each is one's.
+/// Reports that each of `fields` exists in some trigger, but no trigger has them all.
 fn no_trigger(session: &mut Session<'_>, at: At, fields: &BTreeSet<String>) {
     let fields: Vec<&str> = fields.iter().map(String::as_str).take(8).collect();
     let span = session.span(at);

@@ -1,4 +1,4 @@
-//! `until = "2026-11-08 20:00"`: when a timer ends, in its local time.
+//! The `until` attribute: a timer's end in its local time, such as `"2026-11-08 20:00"`.
 
 use chrono::NaiveDateTime;
 
@@ -11,10 +11,10 @@ use crate::ir::{Except, INSTANT_MAX, Missed, Schedule, TimerDef};
 use crate::schedule::{self, Clockwork, Plan, Zones};
 
 const DAY_MS: u64 = 86_400_000;
-/// Instants further apart than this belong to different years.
+/// Minimum gap between occurrences for a schedule to count as yearly.
 const YEARLY_MS: u64 = 360 * DAY_MS;
 
-/// The end of a timer; what is wrong is reported and left out.
+/// Returns the timer's end in Unix milliseconds. An invalid value is reported and ignored.
 pub(super) fn read(session: &mut Session<'_>, block: &Block, schedule: &Schedule) -> Option<i64> {
     let at = block.value("until")?;
     let text = constant::text(session, at, "`until`")?;
@@ -23,23 +23,25 @@ pub(super) fn read(session: &mut Session<'_>, block: &Block, schedule: &Schedule
         (Schedule::Every { .. }, None) => "UTC".to_owned(),
         (Schedule::Every { .. }, Some(at)) => constant::text(session, at, "`zone`")?,
     };
-    // An instant says by itself which time it is.
+    // A full timestamp needs no time zone.
     if let Some(instant) = literal::instant(&text) {
         return Some(instant);
     }
     let Some(local) = local(&text) else {
-        let meant = literal::date(&text).map(|_| format!("{text} 00:00"));
+        let suggestion = literal::date(&text).map(|_| format!("{text} 00:00"));
         session.error(
             Code::BadInstant,
             at,
-            format!("\"{}\" is no time at which a timer ends", shorten(&text)),
-            "it is a date and a time of day in the timer's zone",
-            match &meant {
-                Some(meant) => format!("write \"{meant}\" for the first moment of that day"),
+            format!("\"{}\" is not a valid end time", shorten(&text)),
+            "`until` takes a date and a time of day in the timer's zone",
+            match &suggestion {
+                Some(suggestion) => {
+                    format!("write \"{suggestion}\" for the first moment of that day")
+                }
                 None => "write for example \"2026-11-08 20:00\"".to_owned(),
             },
         );
-        session.fix(at, meant.map(|meant| format!("\"{meant}\"")));
+        session.fix(at, suggestion.map(|suggestion| format!("\"{suggestion}\"")));
         return None;
     };
     match schedule::local_instant(&zone, local) {
@@ -51,11 +53,11 @@ pub(super) fn read(session: &mut Session<'_>, block: &Block, schedule: &Schedule
     }
 }
 
-/// `2026-11-08 20:00`, with seconds or without.
+/// Parses `2026-11-08 20:00`, with optional seconds.
 fn local(text: &str) -> Option<NaiveDateTime> {
     let (date, time) = text.split_once([' ', 'T'])?;
     literal::date(date)?;
-    // The parser alone would take `8:5`.
+    // chrono would also accept `8:5`.
     let digits =
         |byte: (usize, u8)| if byte.0 % 3 == 2 { byte.1 == b':' } else { byte.1.is_ascii_digit() };
     if !matches!(time.len(), 5 | 8) || !time.bytes().enumerate().all(digits) {
@@ -65,7 +67,7 @@ fn local(text: &str) -> Option<NaiveDateTime> {
     NaiveDateTime::parse_from_str(&format!("{date} {time}{seconds}"), "%Y-%m-%d %H:%M:%S").ok()
 }
 
-/// How long a timer without a `duration` lasts: from its last instant to its end.
+/// Derives a missing `duration` as the time from the last occurrence to `until`.
 pub(super) fn duration(
     session: &mut Session<'_>,
     block: &Block,
@@ -87,18 +89,18 @@ pub(super) fn duration(
             Code::WindowRange,
             at,
             "the timer ends before it ever fires",
-            "nothing begins before this time",
+            "the schedule has no occurrence before this time",
             "choose a later time",
         );
         return None;
     };
-    let (code, what) = (Code::WindowRange, "the time from its last instant until then");
-    timers::bounded(session, at, code, what, until_ms - last, 1, ACTIVE_MS_MAX)
+    let (code, subject) = (Code::WindowRange, "the time from the last occurrence to `until`");
+    timers::bounded(session, at, code, subject, until_ms - last, 1, ACTIVE_MS_MAX)
 }
 
-/// Warns of an event of whole days that ends at another time of day than it began. Of those that come
-/// more than once a year nobody expects that.
-pub(super) fn shifted(
+/// Warns if DST makes a duration of whole days end at a different time of day than it started. Only yearly
+/// events are expected to keep the time of day.
+pub(super) fn warn_shifted_end(
     session: &mut Session<'_>,
     at: At,
     duration_ms: u64,
@@ -114,17 +116,17 @@ pub(super) fn shifted(
         return;
     }
     let Ok(Some(shift)) = plan.shift(duration_ms, except, zones) else { return };
-    let (is, meant) = (shift.is.format("%H:%M"), shift.meant.format("%H:%M"));
+    let (actual, intended) = (shift.is.format("%H:%M"), shift.meant.format("%H:%M"));
     let span = session.span(at);
     session.report(
         Diagnostic::warning(
             Code::ShiftedEnd,
             span,
-            format!("this ends at {is} on {}, not at {meant}", shift.is.date()),
+            format!("this ends at {actual} on {}, not at {intended}", shift.is.date()),
         )
         .cause(format!("a day is 24 hours here, and clocks change in {zone} within this time"))
         .help(format!(
-            "write the time at which it ends instead: `until = \"{}\"`, of the year that is meant",
+            "write the end time instead: `until = \"{}\"`, with the intended year",
             shift.meant.format("%Y-%m-%d %H:%M")
         )),
     );
@@ -146,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn an_event_ends_by_the_clocks_of_its_zone() {
+    fn until_follows_local_time_across_dst() {
         let weeks = "  cron = \"0 10 18 OCT *\"\n  until = \"2027-11-01 10:00\"\n";
         let nights =
             "  cron = \"0 20 * * *\"\n  duration = \"20h\"\n  until = \"2027-11-01 10:00\"\n";
-        for (attributes, lasts) in [(weeks, 14 * 24 + 1), (nights, 20)] {
+        for (attributes, hours) in [(weeks, 14 * 24 + 1), (nights, 20)] {
             let program = checked(attributes).program.unwrap();
             let timer = &program.timers[0];
-            assert_eq!(timer.duration_ms, (lasts * HOUR).unsigned_abs());
+            assert_eq!(timer.duration_ms, (hours * HOUR).unsigned_abs());
             let clock = Clockwork::new("t", timer).unwrap();
             let active = |at: i64| clock.active_at(timer.duration_ms, at);
             assert_eq!((active(END - 1), active(END), active(END + HOUR)), (true, false, false));
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_of_day_is_refused() {
+    fn invalid_end_times_are_rejected() {
         for until in ["2027-11-01", "2027-11-01 8:00", "2027-11-31 10:00", "soon"] {
             let found = checked(&format!("  cron = \"0 10 18 OCT *\"\n  until = \"{until}\"\n"));
             let codes: Vec<Code> = found.errors().map(|error| error.code).collect();

@@ -4,7 +4,7 @@ use super::names;
 use super::session::{At, Session};
 use super::tree::{NodeKind, Tree};
 
-/// What may be declared and used by name.
+/// The kinds of declaration that can be referenced by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Enum,
@@ -17,9 +17,9 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// The kind that a block of this name declares.
-    pub(super) fn of_block(word: &str) -> Option<Kind> {
-        Some(match word {
+    /// Returns the kind that a block keyword declares.
+    pub(super) fn of_block(keyword: &str) -> Option<Kind> {
+        Some(match keyword {
             "enum" => Kind::Enum,
             "trigger" => Kind::Trigger,
             "param" => Kind::Param,
@@ -31,8 +31,7 @@ impl Kind {
         })
     }
 
-    /// The block that declares it.
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn keyword(self) -> &'static str {
         match self {
             Kind::Enum => "enum",
             Kind::Trigger => "trigger",
@@ -45,45 +44,51 @@ impl Kind {
     }
 }
 
-/// One place that names a declaration.
+/// A reference to a declaration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Use<'a> {
     pub(super) kind: Kind,
     pub(super) name: &'a str,
     pub(super) at: At,
-    /// The block at the top of a file that it stands in.
+    /// The enclosing top-level block.
     pub(super) top: At,
 }
 
-/// Blocks that one question looks through: answers beyond them are worth less than their time.
+/// Maximum number of blocks that one search scans, which bounds the cost of a hint.
 const SEARCHED_MAX: usize = 4_096;
 
-/// Every block at the top of a file but tests, with its kind.
-pub(super) fn tops<'s, 'a>(session: &'s Session<'a>) -> impl Iterator<Item = (&'a str, At)> + 's {
+/// Iterates over all top-level blocks except tests, with their keywords.
+pub(super) fn top_level<'s, 'a>(
+    session: &'s Session<'a>,
+) -> impl Iterator<Item = (&'a str, At)> + 's {
     let files = 0..session.files.len() as u32;
     let blocks = files.flat_map(|file| session.children(At { file, node: Tree::ROOT }));
     blocks.filter(|at| session.kind(*at) == NodeKind::Block).filter_map(|at| {
-        let word = session.child(at, 0).map_or("", |name| session.text(name));
-        (word != "test").then_some((word, at))
+        let keyword = session.child(at, 0).map_or("", |name| session.text(name));
+        (keyword != "test").then_some((keyword, at))
     })
 }
 
-/// The block at the top of a file that declares `name`, with its kind; not the one around `from`.
-pub(super) fn declares<'a>(session: &Session<'a>, name: &str, from: At) -> Option<(&'a str, At)> {
+/// Finds the top-level block that declares `name`, other than the block that contains `from`.
+pub(super) fn find_declaration<'a>(
+    session: &Session<'a>,
+    name: &str,
+    from: At,
+) -> Option<(&'a str, At)> {
     let begins = |at: At| session.span(at).start;
     let before = |at: &At| at.file == from.file && begins(*at) <= begins(from);
-    let tops = || tops(session).take(SEARCHED_MAX);
-    let around = tops().map(|(_, top)| top).filter(before).last();
-    tops().filter(|(_, top)| Some(*top) != around).find(|(_, top)| {
+    let blocks = || top_level(session).take(SEARCHED_MAX);
+    let enclosing = blocks().map(|(_, top)| top).filter(before).last();
+    blocks().filter(|(_, top)| Some(*top) != enclosing).find(|(_, top)| {
         let label = session.child(*top, 1).filter(|label| session.kind(*label) == NodeKind::Text);
         label.is_some_and(|label| session.string(label) == name)
     })
 }
 
-/// The first names of triggers.
+/// Returns the names of the first two triggers.
 pub(super) fn triggers<'a>(session: &Session<'a>) -> Vec<&'a str> {
-    let tops = tops(session).take(SEARCHED_MAX).filter(|(word, _)| *word == "trigger");
-    let labels = tops.filter_map(|(_, top)| session.child(top, 1));
+    let blocks = top_level(session).take(SEARCHED_MAX).filter(|(keyword, _)| *keyword == "trigger");
+    let labels = blocks.filter_map(|(_, top)| session.child(top, 1));
     let names = labels.map(|label| session.text(label).trim_matches('"'));
     names.filter(|name| names::is_name(name)).take(2).collect()
 }
@@ -91,17 +96,17 @@ pub(super) fn triggers<'a>(session: &Session<'a>) -> Vec<&'a str> {
 /// The value of an attribute of a block.
 pub(super) fn attribute(session: &Session<'_>, block: At, name: &str) -> Option<At> {
     session.children(block).into_iter().find_map(|child| {
-        let is = session.kind(child) == NodeKind::Attribute
+        let is_match = session.kind(child) == NodeKind::Attribute
             && session.child(child, 0).is_some_and(|key| session.text(key) == name);
-        if is { session.child(child, 1) } else { None }
+        if is_match { session.child(child, 1) } else { None }
     })
 }
 
 /// Every use in every file, in order. Linear in the sizes of the trees.
 pub(super) fn all<'a>(session: &Session<'a>) -> Vec<Use<'a>> {
     let mut walk = Walk { session, found: Vec::new() };
-    for (word, top) in tops(session) {
-        walk.block(word, top, top);
+    for (keyword, top) in top_level(session) {
+        walk.block(keyword, top, top);
     }
     walk.found
 }
@@ -113,19 +118,19 @@ struct Walk<'s, 'a> {
 
 impl<'a> Walk<'_, 'a> {
     /// Recursion is bounded by the nesting of blocks and the height of expressions.
-    fn block(&mut self, word: &str, at: At, top: At) {
+    fn block(&mut self, keyword: &str, at: At, top: At) {
         for child in self.session.children(at) {
             let name = self.session.child(child, 0).map_or("", |name| self.session.text(name));
             match (self.session.kind(child), self.session.child(child, 1)) {
                 (NodeKind::Block, _) => self.block(name, child, top),
-                (NodeKind::Attribute, Some(value)) => self.attribute(word, name, value, top),
+                (NodeKind::Attribute, Some(value)) => self.attribute(keyword, name, value, top),
                 _ => {}
             }
         }
     }
 
-    fn attribute(&mut self, word: &str, name: &str, value: At, top: At) {
-        match (word, name) {
+    fn attribute(&mut self, keyword: &str, name: &str, value: At, top: At) {
+        match (keyword, name) {
             ("rule" | "counter" | "loot_table", "on") => {
                 match self.session.text(value).strip_prefix("timer.") {
                     Some(timer) => self.add(Kind::Timer, timer, value, top),
@@ -185,11 +190,12 @@ impl<'a> Walk<'_, 'a> {
         }
     }
 
-    /// A name where only one of this kind can stand: `rate(counter.hits)` is let pass.
+    /// Records a name in a position that implies its kind. A redundant prefix, as in `rate(counter.hits)`, is
+    /// allowed.
     fn bare(&mut self, kind: Kind, at: At, top: At) {
         if self.session.kind(at) == NodeKind::Path {
             let text = self.session.text(at);
-            let name = text.strip_prefix(kind.word()).and_then(|rest| rest.strip_prefix('.'));
+            let name = text.strip_prefix(kind.keyword()).and_then(|rest| rest.strip_prefix('.'));
             self.add(kind, name.unwrap_or(text), at, top);
         }
     }

@@ -1,6 +1,6 @@
 //! The types of columns and of text and list parameters: the language's types, text, symbols, and lists.
 
-use super::constant::{self, counted};
+use super::constant::{self, pluralize};
 use super::limits::ENUM_COPY_COUNT_MAX;
 use super::scope::Scope;
 use super::session::{At, Session};
@@ -96,7 +96,7 @@ fn item_of(session: &mut Session<'_>, list: At) -> Option<At> {
         _ => session.error(
             Code::WrongArguments,
             list,
-            format!("`list` with {}, where one belongs", counted(parts.len() - 1, "argument")),
+            format!("`list` with {}, where one belongs", pluralize(parts.len() - 1, "argument")),
             "a list has items of one type",
             "write for example `list(text)` or `list(int(1, 100))`",
         ),
@@ -148,7 +148,7 @@ impl ValueType {
         let item = match self.item {
             Item::Text => "text",
             Item::Symbol => "symbol",
-            Item::Raw(ty, _) => scope.type_word(ty),
+            Item::Raw(ty, _) => scope.type_keyword(ty),
         };
         if self.is_list { format!("list({item})") } else { item.to_owned() }
     }

@@ -9,41 +9,41 @@ use super::scope::Scope;
 use super::session::{At, Session};
 use super::tree::NodeKind;
 use super::uses::{self, Kind, Use};
-use super::{Code, Diagnostic, Span, clauses, cron, misnomer};
+use super::{Code, Diagnostic, Span, clauses, cron, payload_typos};
 
-/// Best share of an entry below which its weight rounds to nothing: one in this many rolls.
-const SHARE_MIN: u64 = 1_000_000;
+/// An entry gets a warning if it drops in fewer than one in this many rolls.
+const RARITY_MAX: u64 = 1_000_000;
 
-/// A declaration on its way out.
+/// A deprecation message.
 struct Deprecated {
     text: String,
-    /// Where that is said.
+    /// The span of the `deprecated` value.
     span: Span,
 }
 
-/// Which declarations are on their way out, by kind and name; their blocks beside them.
+/// The deprecated declarations, indexed by kind and name and by block.
 #[derive(Default)]
-struct Leaving {
+struct Deprecations {
     by_name: BTreeMap<(Kind, String), Deprecated>,
     blocks: BTreeSet<At>,
 }
 
-/// Reads what is deprecated, and once there is no error reports everything worth a look.
+/// Validates `deprecated` attributes and, if there are no errors, reports all warnings.
 pub(super) fn report(session: &mut Session<'_>, scope: &Scope) {
-    let leaving = leaving(session);
-    if !session.is_sound() {
+    let deprecations = read_deprecations(session);
+    if !session.rules_are_valid() {
         return;
     }
     let uses = uses::all(session);
-    deprecated(session, &leaving, &uses);
-    for warning in &scope.idle {
+    deprecated(session, &deprecations, &uses);
+    for warning in &scope.redundant_overrides {
         session.report(warning.clone());
     }
-    let mut lacks_table = false;
-    for (word, at) in uses::tops(session).collect::<Vec<_>>() {
-        match word {
+    let mut missing_table = false;
+    for (keyword, at) in uses::top_level(session).collect::<Vec<_>>() {
+        match keyword {
             "loot_table" => table(session, at),
-            "rule" => lacks_table |= misnomer::report(session, at),
+            "rule" => missing_table |= payload_typos::report(session, at),
             "timer" => {
                 days(session, at);
                 zone(session, at);
@@ -51,25 +51,27 @@ pub(super) fn report(session: &mut Session<'_>, scope: &Scope) {
             _ => {}
         }
     }
-    unused(session, scope, &leaving, &uses, lacks_table);
+    unused(session, scope, &deprecations, &uses, missing_table);
     clauses::report(session, scope);
 }
 
-/// A day of the month and a day of the week, which most readers take for both at once.
+/// Warns if a cron expression sets both day fields. It matches either day, but most authors expect both.
 fn days(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "cron") else { return };
     let expression = session.string(value);
-    let Some((date, day)) = cron::either(&expression) else { return };
+    let Some((date, day)) = cron::both_day_fields(&expression) else { return };
     let span = session.span(value);
     let message = format!("this fires on {date} of the month, and on every {day} as well");
     session.report(
         Diagnostic::warning(Code::EitherDay, span, message)
-            .cause("as in every cron, a day of the month beside a day of the week means either of them")
-            .help("for both at once keep one here, and ask for the other with `active` of a second timer"),
+            .cause("in cron, a day of the month combined with a day of the week matches either one")
+            .help(
+                "to require both, keep one here and test the other with `active` on a second timer",
+            ),
     );
 }
 
-/// An abbreviation that is a zone of its own. Its name does not show whether it has daylight saving time.
+/// Warns about an abbreviation that is a valid zone, because the name does not show whether it observes DST.
 fn zone(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "zone") else { return };
     let short = session.string(value);
@@ -93,18 +95,18 @@ fn zone(session: &mut Session<'_>, at: At) {
     );
 }
 
-fn leaving(session: &mut Session<'_>) -> Leaving {
-    let mut leaving = Leaving::default();
-    for (word, at) in uses::tops(session).collect::<Vec<_>>() {
-        let Some(kind) = Kind::of_block(word) else { continue };
+fn read_deprecations(session: &mut Session<'_>) -> Deprecations {
+    let mut deprecations = Deprecations::default();
+    for (keyword, at) in uses::top_level(session).collect::<Vec<_>>() {
+        let Some(kind) = Kind::of_block(keyword) else { continue };
         let Some(value) = uses::attribute(session, at, "deprecated") else { continue };
         let Some(text) = constant::text(session, value, "`deprecated`") else { continue };
         if text.trim().is_empty() {
             session.error(
                 Code::WrongShape,
                 value,
-                "`deprecated` says nothing",
-                "whoever still uses it is told this text",
+                "`deprecated` is empty",
+                "this text is shown wherever the declaration is still used",
                 "write what to use instead: deprecated = \"use drop_bonus\"",
             );
             continue;
@@ -112,20 +114,20 @@ fn leaving(session: &mut Session<'_>) -> Leaving {
         let label = session.child(at, 1).filter(|label| session.kind(*label) == NodeKind::Text);
         let name = label.map(|label| session.string(label)).unwrap_or_default();
         let span = session.span(value);
-        session.outline.deprecated.insert((kind.word(), name.clone()), text.clone());
-        leaving.by_name.insert((kind, name), Deprecated { text, span });
-        leaving.blocks.insert(at);
+        session.outline.deprecated.insert((kind.keyword(), name.clone()), text.clone());
+        deprecations.by_name.insert((kind, name), Deprecated { text, span });
+        deprecations.blocks.insert(at);
     }
-    leaving
+    deprecations
 }
 
-fn deprecated(session: &mut Session<'_>, leaving: &Leaving, uses: &[Use<'_>]) {
+fn deprecated(session: &mut Session<'_>, deprecations: &Deprecations, uses: &[Use<'_>]) {
     for found in uses {
-        // What leaves itself may lean on what leaves.
-        if leaving.blocks.contains(&found.top) {
+        // A deprecated declaration may use other deprecated declarations.
+        if deprecations.blocks.contains(&found.top) {
             continue;
         }
-        let Some(known) = leaving.by_name.get(&(found.kind, found.name.to_owned())) else {
+        let Some(known) = deprecations.by_name.get(&(found.kind, found.name.to_owned())) else {
             continue;
         };
         let span = session.span(found.at);
@@ -133,33 +135,40 @@ fn deprecated(session: &mut Session<'_>, leaving: &Leaving, uses: &[Use<'_>]) {
             Diagnostic::warning(
                 Code::Deprecated,
                 span,
-                format!("the {} {} is deprecated: {}", found.kind.word(), found.name, known.text),
+                format!(
+                    "the {} {} is deprecated: {}",
+                    found.kind.keyword(),
+                    found.name,
+                    known.text
+                ),
             )
             .label(known.span, "it is marked here")
-            .cause("its author means to remove it")
+            .cause("its author plans to remove it")
             .help(known.text.clone()),
         );
     }
 }
 
-/// What nothing uses. The only such table may be the one that an outcome lacks, which is told there.
+/// Reports unused declarations. A single unused table is skipped if an outcome was already reported for a
+/// missing `table`.
 fn unused(
     session: &mut Session<'_>,
     scope: &Scope,
-    leaving: &Leaving,
+    deprecations: &Deprecations,
     uses: &[Use<'_>],
-    lacks_table: bool,
+    missing_table: bool,
 ) {
     let mut used: BTreeSet<(Kind, &str)> =
         uses.iter().map(|found| (found.kind, found.name)).collect();
-    // The game asks for these by itself.
+    // The game can roll these tables directly.
     let rolled = scope.tables.iter().filter(|table| {
         let is_in_a_cell = scope.content.referenced_loot.contains(&table.name);
         table.id.is_some() || table.on.is_some() || is_in_a_cell
     });
     used.extend(rolled.map(|table| (Kind::Table, table.name.as_str())));
-    let idle = scope.table_names.iter().filter(|name| !used.contains(&(Kind::Table, *name)));
-    let lacks_table = lacks_table && idle.count() == 1;
+    let unused_tables =
+        scope.table_names.iter().filter(|name| !used.contains(&(Kind::Table, *name)));
+    let missing_table = missing_table && unused_tables.count() == 1;
     let kinds = [
         (Kind::Enum, &scope.enum_names),
         (Kind::Param, &scope.param_names),
@@ -170,42 +179,41 @@ fn unused(
     ];
     for (kind, names) in kinds {
         for name in names.iter() {
-            let leaves = leaving.by_name.contains_key(&(kind, name.to_owned()));
+            let is_deprecated = deprecations.by_name.contains_key(&(kind, name.to_owned()));
             let read_by_games = kind == Kind::Param && scope.external.contains(name);
-            let lacked = kind == Kind::Table && lacks_table;
-            if leaves || lacked || used.contains(&(kind, name)) || read_by_games {
+            let is_reported = kind == Kind::Table && missing_table;
+            if is_deprecated || is_reported || used.contains(&(kind, name)) || read_by_games {
                 continue;
             }
             let Some(span) = names.span(name) else { continue };
-            let (word, help) = match kind {
+            let (keyword, help) = match kind {
                 Kind::Param => (
                     "param",
-                    "use it where it was meant to be, or remove it; if games read it, say so with `external = true`".to_owned(),
+                    "use it or remove it; if games read it, set `external = true`".to_owned(),
                 ),
-                _ => (kind.word(), "use it where it was meant to be, or remove it".to_owned()),
+                _ => (kind.keyword(), "use it or remove it".to_owned()),
             };
             session.report(
                 Diagnostic::warning(
                     Code::Unused,
                     span,
-                    format!("nothing uses the {word} {}", shorten(name)),
+                    format!("nothing uses the {keyword} {}", shorten(name)),
                 )
-                .cause("what nothing uses costs every machine that holds it, and misleads readers")
+                .cause("unused declarations take up space on every host and mislead readers")
                 .help(help),
             );
         }
     }
 }
 
-/// An entry, as written.
+/// The syntactic form of a loot entry.
 struct Entry {
     label: At,
     weight: Option<(At, u64)>,
     conditional: bool,
-    /// Whether a pity bounds how long it stays away.
-    owed: bool,
-    /// What it gives and when, attribute by attribute: equal texts without blanks give the same.
-    gives: BTreeSet<String>,
+    has_pity: bool,
+    /// All attributes except `weight`, without whitespace. Entries with equal sets are duplicates.
+    signature: BTreeSet<String>,
 }
 
 fn table(session: &mut Session<'_>, at: At) {
@@ -213,46 +221,46 @@ fn table(session: &mut Session<'_>, at: At) {
     if uses::attribute(session, at, "unique").is_some_and(|at| session.kind(at) == NodeKind::True) {
         return;
     }
-    let labels = |word: &str| -> Vec<(At, At)> {
+    let labels = |keyword: &str| -> Vec<(At, At)> {
         let blocks = session.children(at).into_iter().filter(|child| {
             session.kind(*child) == NodeKind::Block
-                && session.child(*child, 0).is_some_and(|name| session.text(name) == word)
+                && session.child(*child, 0).is_some_and(|name| session.text(name) == keyword)
         });
         blocks.filter_map(|block| Some((block, session.child(block, 1)?))).collect()
     };
-    let owed: BTreeSet<String> =
+    let pity_entries: BTreeSet<String> =
         labels("pity").into_iter().map(|(_, label)| session.string(label)).collect();
     let entries: Vec<Entry> = labels("entry")
         .into_iter()
         .filter(|(block, _)| uses::attribute(session, *block, "chance").is_none())
-        .map(|(block, label)| entry(session, block, label, &owed))
+        .map(|(block, label)| entry(session, block, label, &pity_entries))
         .collect();
     let draws = draws(session, at);
-    tiny(session, &entries, draws);
+    tiny_weights(session, &entries, draws);
     repeated(session, &entries);
 }
 
-/// Most entries that one roll of a table draws.
+/// Returns the maximum number of entries that one roll draws.
 fn draws(session: &Session<'_>, at: At) -> u64 {
     let Some(value) = uses::attribute(session, at, "rolls") else { return 1 };
-    let most = match session.kind(value) {
+    let max = match session.kind(value) {
         NodeKind::List => session.children(value).last().copied(),
         _ => Some(value),
     };
-    match most.map(|most| literal::number(session.text(most))) {
+    match max.map(|max| literal::number(session.text(max))) {
         Some(Some(Number::Int(count))) => u64::try_from(count).unwrap_or(1).max(1),
         _ => 1,
     }
 }
 
-fn entry(session: &Session<'_>, at: At, label: At, owed: &BTreeSet<String>) -> Entry {
+fn entry(session: &Session<'_>, at: At, label: At, pity_entries: &BTreeSet<String>) -> Entry {
     let weight = uses::attribute(session, at, "weight").and_then(|weight| {
         match literal::number(session.text(weight)) {
             Some(Number::Int(value)) => Some((weight, u64::try_from(value).ok()?)),
             _ => None,
         }
     });
-    let (mut gives, mut conditional) = (BTreeSet::new(), false);
+    let (mut signature, mut conditional) = (BTreeSet::new(), false);
     for child in session.children(at) {
         let (Some(name), Some(value)) = (session.child(child, 0), session.child(child, 1)) else {
             continue;
@@ -261,26 +269,32 @@ fn entry(session: &Session<'_>, at: At, label: At, owed: &BTreeSet<String>) -> E
         if session.kind(child) == NodeKind::Attribute && name != "weight" {
             let text: String = session.text(value).chars().filter(|c| !c.is_whitespace()).collect();
             conditional |= name == "when";
-            gives.insert(format!("{name}={text}"));
+            signature.insert(format!("{name}={text}"));
         }
     }
     let named = ["item", "table"].iter().any(|key| uses::attribute(session, at, key).is_some());
     if !named {
-        gives.insert(format!("item={}", session.text(label)));
+        signature.insert(format!("item={}", session.text(label)));
     }
-    Entry { label, weight, conditional, owed: owed.contains(&session.string(label)), gives }
+    Entry {
+        label,
+        weight,
+        conditional,
+        has_pity: pity_entries.contains(&session.string(label)),
+        signature,
+    }
 }
 
-fn tiny(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
+fn tiny_weights(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
     let weight = |entry: &Entry| entry.weight.map_or(0, |(_, weight)| weight);
     let always: u64 = entries.iter().filter(|entry| !entry.conditional).map(weight).sum();
-    // What is owed falls however little it weighs.
-    for entry in entries.iter().filter(|entry| !entry.owed) {
+    // An entry with pity drops regardless of its weight.
+    for entry in entries.iter().filter(|entry| !entry.has_pity) {
         let Some((at, own)) = entry.weight else { continue };
-        // At best only those without a condition stand beside it.
+        // In the best case, only unconditional entries compete with this entry.
         let total = if entry.conditional { always.saturating_add(own) } else { always };
-        let shown = own.saturating_mul(draws);
-        if shown.saturating_mul(SHARE_MIN) >= total {
+        let per_roll = own.saturating_mul(draws);
+        if per_roll.saturating_mul(RARITY_MAX) >= total {
             continue;
         }
         let span = session.span(at);
@@ -289,9 +303,9 @@ fn tiny(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
             Diagnostic::warning(
                 Code::TinyWeight,
                 span,
-                format!("{name} falls in at most one of {} rolls", total / shown.max(1)),
+                format!("{name} drops in at most one of {} rolls", total / per_roll.max(1)),
             )
-            .cause("a share under one in a million rounds to nothing in every report and forecast")
+            .cause("a share under one in a million rounds to zero in every report and forecast")
             .help("raise its weight, lower the others, or remove the entry"),
         );
     }
@@ -299,10 +313,10 @@ fn tiny(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
 
 fn repeated(session: &mut Session<'_>, entries: &[Entry]) {
     let mut first: BTreeMap<&BTreeSet<String>, &Entry> = BTreeMap::new();
-    // What is owed is counted by itself: to add it up with another would change what it is owed for.
-    for entry in entries.iter().filter(|entry| !entry.owed) {
-        let Some(earlier) = first.get(&entry.gives) else {
-            first.insert(&entry.gives, entry);
+    // Merging an entry that has pity would change which drops its counter tracks.
+    for entry in entries.iter().filter(|entry| !entry.has_pity) {
+        let Some(earlier) = first.get(&entry.signature) else {
+            first.insert(&entry.signature, entry);
             continue;
         };
         let (span, before) = (session.span(entry.label), session.span(earlier.label));
@@ -312,10 +326,10 @@ fn repeated(session: &mut Session<'_>, entries: &[Entry]) {
             Diagnostic::warning(
                 Code::RepeatedEntry,
                 span,
-                format!("{name} gives what {other} gives, under the same condition"),
+                format!("{name} gives the same loot as {other}, under the same condition"),
             )
             .label(before, "the first one is here")
-            .cause("two entries of one effect hide the chance that they add up to")
+            .cause("duplicate entries hide their combined chance")
             .help("keep one of them with the sum of both weights"),
         );
     }

@@ -1,4 +1,4 @@
-//! Which input breaks an expression: the example in an error of the interval analysis.
+//! Searches for counterexample inputs to show in errors from interval analysis.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::interval::{self, Interval};
 use super::scope::Scope;
 use crate::ir::{DECIMAL_ONE, Expr, INSTANT_MAX, On, Type};
 
-/// Something that a game or an operator supplies.
+/// A value that a game or an operator supplies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Input {
     Field(u16),
@@ -17,7 +17,7 @@ pub(super) enum Input {
 }
 
 impl Input {
-    /// The input that an expression is, if it is one.
+    /// Returns the input if `expr` reads one directly.
     pub(super) fn of(expr: &Expr) -> Option<Input> {
         Some(match expr {
             Expr::Field(index) => Input::Field(*index),
@@ -29,7 +29,7 @@ impl Input {
         })
     }
 
-    /// Its type and range.
+    /// Returns the input's type and range.
     pub(super) fn range(self, scope: &Scope, on: Option<On>) -> (Type, Interval) {
         let slot = match self {
             Input::Field(index) => match on {
@@ -73,13 +73,13 @@ impl Input {
     }
 }
 
-/// Operations spent on trying combinations of inputs.
+/// Maximum number of operations for one search.
 const WORK_MAX: usize = 1 << 16;
-/// Values tried for one input.
+/// Maximum number of values tried per input.
 const CANDIDATE_COUNT_MAX: usize = 8;
 
-/// Inputs for which `breaks` holds of the values of `exprs`, in words: "trigger.level is 100". An
-/// empty string when the few combinations tried hold none.
+/// Describes inputs for which the values of `exprs` satisfy `breaks`, such as "trigger.level is 100". Returns
+/// an empty string if the bounded search finds none.
 pub(super) fn find(
     scope: &Scope,
     on: Option<On>,
@@ -104,9 +104,9 @@ pub(super) fn find(
     }
     // Odometer over the candidates; the first positions turn fastest.
     let chosen: Vec<(Input, Vec<i64>)> = inputs.into_iter().collect();
-    let mut turn = vec![0_usize; chosen.len()];
+    let mut digits = vec![0_usize; chosen.len()];
     for _ in 0..WORK_MAX / size {
-        let values: BTreeMap<Input, i64> = (chosen.iter().zip(&turn))
+        let values: BTreeMap<Input, i64> = (chosen.iter().zip(&digits))
             .map(|((input, candidates), at)| (*input, candidates.get(*at).copied().unwrap_or(0)))
             .collect();
         let results: Option<Vec<i128>> = exprs.iter().map(|expr| eval(expr, &values)).collect();
@@ -122,7 +122,7 @@ pub(super) fn find(
         }
         let mut at = 0;
         loop {
-            let Some(digit) = turn.get_mut(at) else { return String::new() };
+            let Some(digit) = digits.get_mut(at) else { return String::new() };
             *digit += 1;
             if *digit < chosen[at].1.len() {
                 break;
@@ -164,7 +164,7 @@ fn collect(
     }
 }
 
-/// The value of `expr`; a draw takes its highest outcome.
+/// Evaluates `expr`. `pick` and `bucket` yield their maximum, and `chance` is true only if it is certain.
 pub(super) fn eval(expr: &Expr, inputs: &BTreeMap<Input, i64>) -> Option<i128> {
     if let Some(input) = Input::of(expr) {
         return inputs.get(&input).map(|value| i128::from(*value));

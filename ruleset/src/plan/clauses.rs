@@ -1,9 +1,9 @@
-//! Named conditions and the conditions of loot entries, where both versions have their sources.
+//! Compares named conditions and the conditions of loot entries, when both versions have sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::canonical::Canonicalizer;
 use super::guided::{self, Goal, Search, Subject};
-use super::meaning::Meaning;
 use super::space::{Side, Space, frame};
 use super::witness::{Decision, Witness};
 use super::work::{Work, constants};
@@ -14,67 +14,67 @@ use crate::ir::{Expr, On, Type};
 use crate::lang::ConditionDef;
 use crate::rng;
 
-/// A condition, or the `when` of an entry, of one side.
+/// One version of a named condition, or of an entry's `when`.
 struct Clause<'a> {
     contents: &'a Contents,
     on: Option<On>,
-    /// Renumbered, so that its draws depend on its own name alone.
+    /// The expression, with its draws renumbered to depend only on the clause's name.
     expr: Expr,
 }
 
-fn meaning(contents: &Contents, on: Option<On>, expr: &Expr) -> String {
-    Meaning::new(contents, on).of(expr, Some(Type::Bool))
+fn canonical(contents: &Contents, on: Option<On>, expr: &Expr) -> String {
+    Canonicalizer::new(contents, on).render(expr, Some(Type::Bool))
 }
 
-/// Uses of one thing on triggers and timers.
+/// A clause's compiled expression for each trigger or timer that uses it.
 type Uses<'a> = Vec<(Option<On>, &'a Expr)>;
 
 fn uses(def: &ConditionDef) -> Uses<'_> {
     def.uses.iter().map(|(on, expr)| (*on, expr)).collect()
 }
 
-/// Compares uses on what has one name in both versions: `None` if they mean the same, and else what was
-/// found out. `same` says whether the words are equal, `whole` whether all uses are at hand.
-fn compared(
-    (old, was): (&Contents, &Uses<'_>),
-    (new, is): (&Contents, &Uses<'_>),
-    (same, whole): (bool, bool),
+/// Compares a clause on the triggers that use it in both versions. Returns `None` if it is unchanged.
+/// `same_text` is whether the source text is equal, and `complete` whether the lists include every use.
+fn compare_uses(
+    (old, prev): (&Contents, &Uses<'_>),
+    (new, curr): (&Contents, &Uses<'_>),
+    (same_text, complete): (bool, bool),
     hash: u64,
     work: &mut Work,
 ) -> Option<Decision> {
     let name = |contents: &Contents, on: Option<On>| on.map(|on| contents.on_name(on));
     let clause = |contents, on, expr| Clause { contents, on, expr: renumbered(expr, hash) };
-    let mut met = false;
+    let mut matched = false;
     let mut decision = None;
-    for (on_old, before) in was {
-        let of = name(old, *on_old);
-        let Some((on_new, after)) = is.iter().find(|(on, _)| name(new, *on) == of) else {
+    for (on_old, before) in prev {
+        let trigger = name(old, *on_old);
+        let Some((on_new, after)) = curr.iter().find(|(on, _)| name(new, *on) == trigger) else {
             continue;
         };
-        met = true;
-        if meaning(old, *on_old, before) == meaning(new, *on_new, after) {
+        matched = true;
+        if canonical(old, *on_old, before) == canonical(new, *on_new, after) {
             continue;
         }
         let (a, b) = (clause(old, *on_old, before), clause(new, *on_new, after));
-        let found = clauses(&a, &b, work);
+        let found = find_witness(&a, &b, work);
         if matches!(found, Decision::Differs(_)) {
             return Some(found);
         }
         decision = Some(match decision {
             None => found,
-            Some(before) => both(before, found),
+            Some(before) => merge(before, found),
         });
     }
-    let all = whole || same;
-    if decision.is_some() && all || same || (met && whole) {
+    let all = complete || same_text;
+    if decision.is_some() && all || same_text || (matched && complete) {
         return decision;
     }
-    match (was.first(), is.first()) {
-        (Some((on_old, before)), Some((on_new, after))) if !met => {
-            Some(clauses(&clause(old, *on_old, before), &clause(new, *on_new, after), work))
+    match (prev.first(), curr.first()) {
+        (Some((on_old, before)), Some((on_new, after))) if !matched => {
+            Some(find_witness(&clause(old, *on_old, before), &clause(new, *on_new, after), work))
         }
         (Some(_), Some(_)) => {
-            let reason = "it is used on more than is compared".to_owned();
+            let reason = "it has more uses than were compared".to_owned();
             Some(Decision::NotCompared { reason })
         }
         _ => {
@@ -84,8 +84,8 @@ fn compared(
     }
 }
 
-/// What came of two searches that found no difference: what was not compared is the answer of both.
-fn both(first: Decision, second: Decision) -> Decision {
+/// Merges two results that have no witness. `NotCompared` takes precedence.
+fn merge(first: Decision, second: Decision) -> Decision {
     match (first, second) {
         (Decision::NoDifferenceFound { inputs: a }, Decision::NoDifferenceFound { inputs: b }) => {
             Decision::NoDifferenceFound { inputs: a + b }
@@ -95,7 +95,7 @@ fn both(first: Decision, second: Decision) -> Decision {
     }
 }
 
-/// Conditions by name: added, removed, or meaning something else.
+/// Returns the added, removed and changed named conditions.
 pub(super) fn conditions(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
@@ -107,20 +107,20 @@ pub(super) fn conditions(
     let mut changed = BTreeMap::new();
     for name in names {
         match (before.get(name), after.get(name)) {
-            (None, Some(is)) => {
-                let details = vec![Detail::added("when", &is.text)];
+            (None, Some(curr)) => {
+                let details = vec![Detail::added("when", &curr.text)];
                 found.push(Change::new(Kind::Condition, name, Action::Added, details));
             }
-            (Some(was), None) => {
-                let details = vec![Detail::removed("when", &was.text)];
+            (Some(prev), None) => {
+                let details = vec![Detail::removed("when", &prev.text)];
                 found.push(Change::new(Kind::Condition, name, Action::Removed, details));
             }
-            (Some(was), Some(is)) => {
-                let (same, whole) = (was.text == is.text, !was.more && !is.more);
+            (Some(prev), Some(curr)) => {
+                let (same_text, complete) = (prev.text == curr.text, !prev.more && !curr.more);
                 let (old, new, hash) = (old.0, new.0, rng::name_hash(name));
-                let (a, b) = ((old, &uses(was)), (new, &uses(is)));
-                if let Some(decision) = compared(a, b, (same, whole), hash, work) {
-                    changed.insert(name, (was, is, decision));
+                let (a, b) = ((old, &uses(prev)), (new, &uses(curr)));
+                if let Some(decision) = compare_uses(a, b, (same_text, complete), hash, work) {
+                    changed.insert(name, (prev, curr, decision));
                 }
             }
             (None, None) => {}
@@ -129,8 +129,8 @@ pub(super) fn conditions(
     let all = changed.keys().copied().chain(found.iter().map(|change| &change.name));
     let all: BTreeSet<String> = all.cloned().collect();
     let all: BTreeSet<&String> = all.iter().chain(&work.lookups.columns).collect();
-    for (name, (was, is, decision)) in changed {
-        let details = vec![reworded("when", (&was.text, &is.text), &all)];
+    for (name, (prev, curr, decision)) in changed {
+        let details = vec![describe_change("when", (&prev.text, &curr.text), &all)];
         let mut change = Change::new(Kind::Condition, name, Action::Changed, details);
         change.decision = Some(decision);
         found.push(change);
@@ -138,23 +138,27 @@ pub(super) fn conditions(
     found
 }
 
-/// How a `when` or a value changed: its own words, or what stands behind them. `changed` are the
-/// conditions and the columns (`data.TABLE.COLUMN`) that changed.
-pub(super) fn reworded(what: &str, (was, is): (&str, &str), changed: &BTreeSet<&String>) -> Detail {
-    if was != is {
-        return Detail::changed(what, was, is);
+/// Describes a changed `when` or value by its new text, or else by its changed dependencies. `changed` lists
+/// the changed conditions and columns (`data.TABLE.COLUMN`).
+pub(super) fn describe_change(
+    what: &str,
+    (prev, curr): (&str, &str),
+    changed: &BTreeSet<&String>,
+) -> Detail {
+    if prev != curr {
+        return Detail::changed(what, prev, curr);
     }
     let is_changed = |word: &&str| {
         let name = word.strip_prefix("condition.").or(word.starts_with("data.").then_some(word));
         changed.iter().any(|known| Some(known.as_str()) == name)
     };
-    let through: Vec<&str> = words(is).filter(is_changed).collect();
-    let why = if through.is_empty() {
-        "the same words, other types or ranges of what it reads".to_owned()
+    let through: Vec<&str> = words(curr).filter(is_changed).collect();
+    let cause = if through.is_empty() {
+        "same text, but the types or ranges of its inputs changed".to_owned()
     } else {
         format!("through {}", through.join(", "))
     };
-    let what = if what == "when" { why } else { format!("{what}, {why}") };
+    let what = if what == "when" { cause } else { format!("{what}, {cause}") };
     Detail { what, old: None, new: None }
 }
 
@@ -162,23 +166,23 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '.'))
 }
 
-/// Conditions that entries of loot tables have in both versions, seen in the fragments that roll
-/// them. `changed` are the conditions and columns that changed.
+/// Compares the conditions that loot entries have in both versions, as compiled into the fragments that roll
+/// them. `changed` lists the changed conditions and columns.
 pub(super) fn entries(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
     changed: &BTreeSet<&String>,
     work: &mut Work,
 ) -> Vec<Change> {
-    type Known<'a> = BTreeMap<(&'a str, &'a str), Uses<'a>>;
-    fn known<'a>(contents: &'a Contents, source: &'a Written) -> Known<'a> {
-        let mut known = Known::new();
+    type ByEntry<'a> = BTreeMap<(&'a str, &'a str), Uses<'a>>;
+    fn entry_uses<'a>(contents: &'a Contents, source: &'a Written) -> ByEntry<'a> {
+        let mut known = ByEntry::new();
         for fragment in &source.program.fragments {
             for mask in &fragment.masks {
                 let Some(table) = contents.tables.get(usize::from(mask.table)) else { continue };
                 for (entry, expr) in table.entries.iter().zip(&mask.entries) {
                     let uses = known.entry((table.name.as_str(), entry.name.as_str())).or_default();
-                    // Fragments of several files on one trigger see it alike.
+                    // All fragments of one trigger compile the condition identically.
                     if entry.conditional && uses.iter().all(|(on, _)| *on != Some(fragment.on)) {
                         uses.push((Some(fragment.on), expr));
                     }
@@ -187,22 +191,23 @@ pub(super) fn entries(
         }
         known
     }
-    let (before, after) = (known(old.0, old.1), known(new.0, new.1));
+    let (before, after) = (entry_uses(old.0, old.1), entry_uses(new.0, new.1));
     let none = Uses::new();
     let mut found = Vec::new();
-    for (key, was_text) in &old.1.outline.entries {
-        let Some(is_text) = new.1.outline.entries.get(key) else { continue };
+    for (key, old_text) in &old.1.outline.entries {
+        let Some(new_text) = new.1.outline.entries.get(key) else { continue };
         let (table, entry) = (key.0.as_str(), key.1.as_str());
-        let used = |known: &'_ Known<'_>| known.get(&(table, entry)).is_some_and(|u| !u.is_empty());
+        let used =
+            |known: &'_ ByEntry<'_>| known.get(&(table, entry)).is_some_and(|u| !u.is_empty());
         let both = used(&before) && used(&after);
-        let was = before.get(&(table, entry)).filter(|_| both).unwrap_or(&none);
-        let is = after.get(&(table, entry)).filter(|_| both).unwrap_or(&none);
-        let words = (was_text == is_text, true);
+        let prev = before.get(&(table, entry)).filter(|_| both).unwrap_or(&none);
+        let curr = after.get(&(table, entry)).filter(|_| both).unwrap_or(&none);
+        let flags = (old_text == new_text, true);
         let hash = rng::name_hash(table);
-        let Some(decision) = compared((old.0, was), (new.0, is), words, hash, work) else {
+        let Some(decision) = compare_uses((old.0, prev), (new.0, curr), flags, hash, work) else {
             continue;
         };
-        let details = vec![reworded("when", (was_text, is_text), changed)];
+        let details = vec![describe_change("when", (old_text, new_text), changed)];
         let name = format!("{table}.{entry}");
         let mut change = Change::new(Kind::Entry, &name, Action::Changed, details);
         change.decision = Some(decision);
@@ -211,22 +216,22 @@ pub(super) fn entries(
     found
 }
 
-/// Searches an input on which two clauses differ.
-fn clauses(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
+/// Searches for an input on which two clauses differ.
+fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
     let names =
         (old.on.map(|on| old.contents.on_name(on)), new.on.map(|on| new.contents.on_name(on)));
-    // What reads no field is at home on every trigger.
+    // A clause that reads no field is valid on every trigger.
     let (on_old, on_new) = match &names {
         (Some(a), Some(b)) if a != b => {
             let reason = format!("it was first used on {a}, and is on {b}");
-            match (same(old.contents, b), same(new.contents, a)) {
-                (Some(on), _) if reads(&old.expr, old, b) => (Some(on), new.on),
-                (_, Some(on)) if reads(&new.expr, new, a) => (old.on, Some(on)),
+            match (find_on(old.contents, b), find_on(new.contents, a)) {
+                (Some(on), _) if reads_same_slots(&old.expr, old, b) => (Some(on), new.on),
+                (_, Some(on)) if reads_same_slots(&new.expr, new, a) => (old.on, Some(on)),
                 _ => return Decision::NotCompared { reason },
             }
         }
-        (Some(a), None) => (old.on, same(new.contents, a)),
-        (None, Some(b)) => (same(old.contents, b), new.on),
+        (Some(a), None) => (old.on, find_on(new.contents, a)),
+        (None, Some(b)) => (find_on(old.contents, b), new.on),
         _ => (old.on, new.on),
     };
     let (frame_old, frame_new) = (frame(old.contents, on_old), frame(new.contents, on_new));
@@ -236,11 +241,11 @@ fn clauses(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
     let subject = |clause: &'_ Clause<'_>| clause.contents.params.values.clone();
     let (params_old, params_new) = (subject(old), subject(new));
     let search = |tries| {
-        let was =
+        let prev =
             Subject { when: &old.expr, values: Vec::new(), frame: &frame_old, params: &params_old };
-        let is =
+        let curr =
             Subject { when: &new.expr, values: Vec::new(), frame: &frame_new, params: &params_new };
-        Search::new(&space, was, is, Goal::Decides, tries).run()
+        Search::new(&space, prev, curr, Goal::Condition, tries).run()
     };
     let point = match work.search(&space, &[&old.expr, &new.expr], search) {
         Ok(point) => point,
@@ -252,13 +257,13 @@ fn clauses(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
         let view = space.view(&bytes, side)?;
         interp::value(&clause.expr, frame, &view, params).ok().map(|value| (value != 0).to_string())
     };
-    let was = value(Side::Old, old, &frame_old, &params_old);
-    let is = value(Side::New, new, &frame_new, &params_new);
+    let prev = value(Side::Old, old, &frame_old, &params_old);
+    let curr = value(Side::New, new, &frame_new, &params_new);
     let on = names.1.or(names.0).unwrap_or_else(|| "any trigger".to_owned());
-    match (was, is) {
-        (Some(was), Some(is)) if was != is => {
+    match (prev, curr) {
+        (Some(prev), Some(curr)) if prev != curr => {
             let contents = (old.contents, new.contents);
-            let mut witness = Witness::new(&space, &point, contents, on, (was, is));
+            let mut witness = Witness::new(&space, &point, contents, on, (prev, curr));
             witness.timed = [&old.expr, &new.expr].into_iter().any(guided::reads_now);
             Decision::Differs(Box::new(witness))
         }
@@ -268,8 +273,8 @@ fn clauses(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
     }
 }
 
-/// The trigger or timer of that name.
-fn same(contents: &Contents, name: &str) -> Option<On> {
+/// Looks up a trigger or timer by name.
+fn find_on(contents: &Contents, name: &str) -> Option<On> {
     let at = |position: Option<usize>| position.and_then(|at| u16::try_from(at).ok());
     match name.strip_prefix("timer.") {
         Some(timer) => {
@@ -280,8 +285,8 @@ fn same(contents: &Contents, name: &str) -> Option<On> {
     }
 }
 
-/// Whether the slots that a clause reads are the same ones on another trigger.
-fn reads(expr: &Expr, clause: &Clause<'_>, name: &str) -> bool {
+/// Whether the trigger `name` has the same fields in every slot that the clause reads.
+fn reads_same_slots(expr: &Expr, clause: &Clause<'_>, name: &str) -> bool {
     let fields = |on: Option<On>| match on {
         Some(On::Trigger(index)) => {
             let trigger = clause.contents.schema.triggers.get(usize::from(index));
@@ -289,7 +294,7 @@ fn reads(expr: &Expr, clause: &Clause<'_>, name: &str) -> bool {
         }
         _ => &[],
     };
-    let (here, there) = (fields(clause.on), fields(same(clause.contents, name)));
+    let (here, there) = (fields(clause.on), fields(find_on(clause.contents, name)));
     let mut equal = true;
     guided::walk(expr, &mut |part| {
         if let Expr::Field(index) = part {
@@ -300,8 +305,7 @@ fn reads(expr: &Expr, clause: &Clause<'_>, name: &str) -> bool {
     equal
 }
 
-/// The same expression with draws that follow one name, numbered from the left; one that is used twice
-/// stays one.
+/// Rekeys an expression's draws to `hash`, and numbers them from left to right. Shared draws stay shared.
 fn renumbered(expr: &Expr, hash: u64) -> Expr {
     fn go(expr: &Expr, hash: u64, known: &mut BTreeMap<u32, u32>) -> Expr {
         let mut inner = |expr: &Expr| Box::new(go(expr, hash, known));

@@ -37,7 +37,7 @@ struct Entry {
 }
 
 impl<'a> Comparison<'a> {
-    /// Compares two versions, each given with the means to run it. `at_ms` is as in [`super::plan`].
+    /// Compares two versions, each with its evaluator. `at_ms` is as in [`super::plan`].
     ///
     /// # Errors
     /// If a [`Contents::image`] is invalid, which its constructors rule out.
@@ -71,13 +71,13 @@ impl<'a> Comparison<'a> {
         budget: Budget,
     ) -> Result<Comparison<'a>, ImageError> {
         let images = (Image::open(&old.0.image[..])?, Image::open(&new.0.image[..])?);
-        let (was, is) = (images.0.content(), images.1.content());
+        let (prev, curr) = (images.0.content(), images.1.content());
         let mut lookups = Lookups::default();
-        let mut entries = tables(was, is, &mut lookups);
-        entries.extend(files(was, is));
+        let mut entries = tables(prev, curr, &mut lookups);
+        entries.extend(files(prev, curr));
 
         let (mut findings, mut breaks) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        for finding in breaking::with_content((old.0, was), (new.0, is)) {
+        for finding in breaking::with_content((old.0, prev), (new.0, curr)) {
             match finding.kind {
                 AnyKind::Rules(kind) => findings.push(finding.with_kind(kind)),
                 kind => breaks.entry((kind, finding.name)).or_default().push(finding.what),
@@ -87,7 +87,8 @@ impl<'a> Comparison<'a> {
             entry.breaks = breaks.remove(&(entry.kind, entry.name.clone())).unwrap_or_default();
         }
 
-        let params = params::changes(&params::of(old.0, Some(was)), &params::of(new.0, Some(is)));
+        let params =
+            params::changes(&params::of(old.0, Some(prev)), &params::of(new.0, Some(curr)));
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
         let plan = super::assemble(before, after, at_ms, params, findings, &lookups, budget);
@@ -102,13 +103,13 @@ impl<'a> Comparison<'a> {
 
     /// The changed data tables by name, and then the changed files by path.
     pub fn content(&self, extent: Extent) -> impl ExactSizeIterator<Item = ContentChange<'_>> {
-        let (was, is) = (self.old.content(), self.new.content());
+        let (prev, curr) = (self.old.content(), self.new.content());
         self.entries.iter().map(move |entry| {
             let (name, edits) = (entry.name.as_str(), entry.edits.as_slice());
             let (mut tables, mut unified) = (Tables::default(), Unified::default());
             if entry.kind == AnyKind::DataTable {
-                tables = Tables { old: was.table(name), new: is.table(name) };
-            } else if let Some((old, new)) = file::texts(bytes(was, name), bytes(is, name)) {
+                tables = Tables { old: prev.table(name), new: curr.table(name) };
+            } else if let Some((old, new)) = file::texts(bytes(prev, name), bytes(curr, name)) {
                 unified = Unified { old, new, edits };
             }
             let Entry { kind, action, totals, detail_count, ref breaks, .. } = *entry;
@@ -163,10 +164,11 @@ impl Entry {
     }
 }
 
-fn tables(was: Content<'_>, is: Content<'_>, lookups: &mut Lookups) -> Vec<Entry> {
-    let names: BTreeSet<&str> = was.tables().chain(is.tables()).map(|t| &*t.def().name).collect();
+fn tables(prev: Content<'_>, curr: Content<'_>, lookups: &mut Lookups) -> Vec<Entry> {
+    let names: BTreeSet<&str> =
+        prev.tables().chain(curr.tables()).map(|t| &*t.def().name).collect();
     let entries = names.into_iter().filter_map(|name| {
-        let (old, new) = (was.table(name), is.table(name));
+        let (old, new) = (prev.table(name), curr.table(name));
         let (totals, count) = Tables { old, new }.compare(lookups)?;
         let detail_count = if new.is_some() { count } else { 0 };
         Some(Entry { detail_count, ..Entry::new(AnyKind::DataTable, name, (old, new), totals) })
@@ -174,10 +176,10 @@ fn tables(was: Content<'_>, is: Content<'_>, lookups: &mut Lookups) -> Vec<Entry
     entries.collect()
 }
 
-fn files(was: Content<'_>, is: Content<'_>) -> Vec<Entry> {
-    let paths: BTreeSet<&str> = was.files().chain(is.files()).map(|file| file.path).collect();
+fn files(prev: Content<'_>, curr: Content<'_>) -> Vec<Entry> {
+    let paths: BTreeSet<&str> = prev.files().chain(curr.files()).map(|file| file.path).collect();
     let entries = paths.into_iter().filter_map(|path| {
-        let (old, new) = (bytes(was, path), bytes(is, path));
+        let (old, new) = (bytes(prev, path), bytes(curr, path));
         let (totals, edits) = (old != new).then(|| file::compare(old, new))?;
         Some(Entry { edits, ..Entry::new(AnyKind::File, path, (old, new), totals) })
     });

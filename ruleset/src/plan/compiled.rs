@@ -23,19 +23,19 @@ use crate::meta::{FragmentMeta, OutcomeMeta, RuleMeta};
 use crate::rng;
 use crate::value::Value;
 
-/// Inputs on which a rule fires that are kept to vary.
+/// Maximum number of firing inputs that are kept per rule as starting points for variation.
 const NEAR_COUNT_MAX: usize = 4;
-/// Numbers taken from a module.
+/// Maximum number of constants extracted from a module.
 const CONSTANTS_MAX: usize = 256;
 
 /// The limits of the searches of one plan.
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
-    /// Inputs for each fragment.
+    /// Maximum number of inputs per fragment.
     tries: u64,
-    /// Bytes of modules that all searches may run together.
+    /// Maximum total size of the modules executed, summed over all runs.
     bytes: u64,
-    /// Steps for the exact odds of all tables together.
+    /// Maximum total number of steps for computing exact odds.
     pub(super) odds_steps: u64,
 }
 
@@ -43,7 +43,8 @@ impl Budget {
     pub(super) const FULL: Budget =
         Budget { tries: TRIES_MAX, bytes: 2_000_000_000, odds_steps: STEPS_MAX };
 
-    /// About a fiftieth of that. Larger versions get fewer inputs, so that every fragment has its turn.
+    /// About a fiftieth of [`Budget::FULL`]. Larger versions get fewer inputs per fragment, so that all
+    /// fragments are covered.
     pub(super) fn quick(old: &Contents, new: &Contents) -> Budget {
         let fragments = old.fragments.iter().chain(&new.fragments);
         let bytes: u64 = fragments.map(|code| code.wasm.len() as u64).sum();
@@ -60,7 +61,7 @@ pub(super) fn changes<'v>(
     new: &mut Version<'v>,
     at_ms: i64,
     lookups: &Lookups,
-    mut left: Budget,
+    mut budget: Budget,
 ) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
     let (rules_old, rules_new) = (before.rules(), after.rules());
@@ -73,54 +74,56 @@ pub(super) fn changes<'v>(
     for name in names {
         match (rules_old.get(name), rules_new.get(name)) {
             (None, Some(&at)) => {
-                found.push(Change::new(Kind::Rule, name, Action::Added, place(after, at)));
+                found.push(Change::new(Kind::Rule, name, Action::Added, describe_rule(after, at)));
             }
             (Some(&at), None) => {
-                let details = place(before, at).into_iter();
+                let details = describe_rule(before, at).into_iter();
                 let details = details.map(|d| Detail { what: d.what, old: d.new, new: None });
                 found.push(Change::new(Kind::Rule, name, Action::Removed, details.collect()));
             }
-            (Some(&was), Some(&is)) => {
-                let (Some(a), Some(b)) = (rule(before, was), rule(after, is)) else { continue };
-                let details = aspects((before, was, &a), (after, is, &b));
+            (Some(&prev), Some(&curr)) => {
+                let (Some(a), Some(b)) = (rule(before, prev), rule(after, curr)) else { continue };
+                let details = compare_meta((before, prev, &a), (after, curr, &b));
                 if !details.is_empty() {
                     found.push(Change::new(Kind::Rule, name, Action::Changed, details));
                 }
-                let pending = Pending { name, old: was.1, new: is.1, seen: None, near: Vec::new() };
-                shared.entry((was.0, is.0)).or_default().push(pending);
+                let pending =
+                    Pending { name, old: prev.1, new: curr.1, witness: None, near: Vec::new() };
+                shared.entry((prev.0, curr.0)).or_default().push(pending);
             }
             (None, None) => {}
         }
     }
-    for ((was, is), mut pending) in shared {
-        let (Some(a), Some(b)) = (before.fragments.get(was), after.fragments.get(is)) else {
+    for ((prev, curr), mut pending) in shared {
+        let (Some(a), Some(b)) = (before.fragments.get(prev), after.fragments.get(curr)) else {
             continue;
         };
-        if a.digest == b.digest && named_alike(before, after, &a.meta) {
+        if a.digest == b.digest && has_same_names(before, after, &a.meta) {
             continue;
         }
-        let inputs = compare((old, was, a), (new, is, b), &mut pending, at_ms, lookups, &mut left);
+        let inputs =
+            compare((old, prev, a), (new, curr, b), &mut pending, at_ms, lookups, &mut budget);
         report(&mut found, &b.meta.name, pending, inputs);
     }
     found
 }
 
-/// Whether what equal code reads and writes by index has equal names in both versions. What was
-/// added after that does not matter.
-pub(super) fn named_alike(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
-    fn alike<T, N: PartialEq>(old: &[T], new: &[T], name: impl Fn(&T) -> N) -> bool {
+/// Whether the indexes in identical code refer to the same names in both versions. Appended items are
+/// ignored.
+pub(super) fn has_same_names(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
+    fn same_prefix<T, N: PartialEq>(old: &[T], new: &[T], name: impl Fn(&T) -> N) -> bool {
         old.iter().zip(new).all(|(a, b)| name(a) == name(b))
     }
     let (a, b) = (&old.schema, &new.schema);
     let params = usize::from(meta.params).min(a.params.len());
     let values = a.enums.iter().zip(&b.enums);
-    alike(&a.params[..params], &b.params, |param| param.name.clone())
-        && alike(&a.symbols, &b.symbols, String::clone)
-        && alike(&a.enums, &b.enums, |def| def.name.clone())
-        && values.into_iter().all(|(a, b)| alike(&a.values, &b.values, String::clone))
-        && alike(&a.counters, &b.counters, |def| def.name.clone())
-        && alike(&old.timers, &new.timers, |timer| timer.name.clone())
-        && alike(&old.tables, &new.tables, |table| table.name.clone())
+    same_prefix(&a.params[..params], &b.params, |param| param.name.clone())
+        && same_prefix(&a.symbols, &b.symbols, String::clone)
+        && same_prefix(&a.enums, &b.enums, |def| def.name.clone())
+        && values.into_iter().all(|(a, b)| same_prefix(&a.values, &b.values, String::clone))
+        && same_prefix(&a.counters, &b.counters, |def| def.name.clone())
+        && same_prefix(&old.timers, &new.timers, |timer| timer.name.clone())
+        && same_prefix(&old.tables, &new.tables, |table| table.name.clone())
         && old.on_name(meta.on) == new.on_name(meta.on)
         && match meta.on {
             On::Timer(_) => true,
@@ -129,18 +132,18 @@ pub(super) fn named_alike(old: &Contents, new: &Contents, meta: &FragmentMeta) -
                     let trigger = contents.schema.triggers.get(usize::from(at));
                     trigger.map(|trigger| trigger.fields.clone()).unwrap_or_default()
                 };
-                alike(&fields(old), &fields(new), |field| field.name.clone())
+                same_prefix(&fields(old), &fields(new), |field| field.name.clone())
             }
         }
 }
 
-/// A rule that was not seen to differ so far.
+/// The search state of one rule.
 struct Pending<'a> {
     name: &'a str,
     old: usize,
     new: usize,
-    seen: Option<Witness>,
-    /// Points where it fires in either version.
+    witness: Option<Witness>,
+    /// Points at which the rule fires in either version.
     near: Vec<Vec<i64>>,
 }
 
@@ -150,14 +153,14 @@ fn report(
     pending: Vec<Pending<'_>>,
     inputs: Result<u64, String>,
 ) {
-    let mut alike = 0;
+    let mut unaffected = 0;
     let undecided = match &inputs {
         Ok(inputs) => Decision::NoDifferenceFound { inputs: *inputs },
         Err(reason) => Decision::NotCompared { reason: reason.clone() },
     };
     for rule in pending {
         let at = found.iter().position(|c| c.kind == Kind::Rule && c.name == rule.name);
-        match (rule.seen, at.and_then(|at| found.get_mut(at))) {
+        match (rule.witness, at.and_then(|at| found.get_mut(at))) {
             (Some(witness), Some(change)) => {
                 change.decision = Some(Decision::Differs(Box::new(witness)))
             }
@@ -168,13 +171,13 @@ fn report(
             }
             (None, Some(change)) => {
                 change.decision = Some(undecided.clone());
-                change.partial = change.is_beside();
+                change.partial = change.has_unsearched_details();
             }
-            (None, None) => alike += 1,
+            (None, None) => unaffected += 1,
         }
     }
-    if alike > 0 {
-        let what = match alike {
+    if unaffected > 0 {
+        let what = match unaffected {
             1 => "its code, or a name that it refers to, changed; 1 rule is not known to differ"
                 .to_owned(),
             n => format!(
@@ -188,7 +191,7 @@ fn report(
     }
 }
 
-fn place(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
+fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
     let Some(code) = contents.fragments.get(at.0) else { return Vec::new() };
     let mut details = vec![Detail::added("on", contents.on_name(code.meta.on))];
     for (label, outcome) in code.meta.rules.get(at.1).map(outcomes).unwrap_or_default() {
@@ -197,7 +200,7 @@ fn place(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
     details
 }
 
-/// Outcomes by label; a label that is used again has its number.
+/// Returns the outcomes by label. Repeated labels are numbered.
 fn outcomes(rule: &RuleMeta) -> BTreeMap<String, &OutcomeMeta> {
     let mut found = BTreeMap::new();
     for outcome in &rule.outcomes {
@@ -217,26 +220,26 @@ fn outcomes(rule: &RuleMeta) -> BTreeMap<String, &OutcomeMeta> {
 }
 
 fn shape(contents: &Contents, outcome: &OutcomeMeta) -> Vec<String> {
-    let mut shown = Vec::new();
+    let mut parts = Vec::new();
     if let Some(loot) = &outcome.loot {
         let table = contents.tables.get(usize::from(loot.table));
-        shown.push(format!("table = {}", table.map_or("?", |table| &table.name)));
+        parts.push(format!("table = {}", table.map_or("?", |table| &table.name)));
     }
     let ty = |ty| contents.type_text(ty);
-    shown.extend(outcome.payload.iter().map(|value| format!("{} = {}", value.name, ty(value.ty))));
-    shown
+    parts.extend(outcome.payload.iter().map(|value| format!("{} = {}", value.name, ty(value.ty))));
+    parts
 }
 
-/// What the descriptions alone say of a change.
-fn aspects(
-    was: (&Contents, (usize, usize), &RuleMeta),
-    is: (&Contents, (usize, usize), &RuleMeta),
+/// Returns the differences that are visible in the metadata alone.
+fn compare_meta(
+    prev: (&Contents, (usize, usize), &RuleMeta),
+    curr: (&Contents, (usize, usize), &RuleMeta),
 ) -> Vec<Detail> {
     let mut details = Vec::new();
     let on = |contents: &Contents, at: (usize, usize)| {
         contents.fragments.get(at.0).map(|code| contents.on_name(code.meta.on)).unwrap_or_default()
     };
-    let (a, b) = (on(was.0, was.1), on(is.0, is.1));
+    let (a, b) = (on(prev.0, prev.1), on(curr.0, curr.1));
     if a != b {
         details.push(Detail::changed("on", a, b));
     }
@@ -244,14 +247,14 @@ fn aspects(
         OnFault::Skip => "skip",
         OnFault::Fail => "fail",
     };
-    if fault(was.2) != fault(is.2) {
-        details.push(Detail::changed("on_fault", fault(was.2), fault(is.2)));
+    if fault(prev.2) != fault(curr.2) {
+        details.push(Detail::changed("on_fault", fault(prev.2), fault(curr.2)));
     }
     let list = |contents, rule| -> Vec<(String, String)> {
         let outcomes = outcomes(rule).into_iter();
         outcomes.map(|(label, outcome)| (label, shape(contents, outcome).join(", "))).collect()
     };
-    let (a, b) = (list(was.0, was.2), list(is.0, is.2));
+    let (a, b) = (list(prev.0, prev.2), list(curr.0, curr.2));
     for (label, a, b) in paired(&a, &b, |(label, _)| label) {
         let (a, b) = (a.map(|(_, shape)| shape.clone()), b.map(|(_, shape)| shape.clone()));
         if a != b {
@@ -261,16 +264,16 @@ fn aspects(
     details
 }
 
-/// What a rule gives, from the output of its fragment: `emit drop: count` → `2`.
-pub(super) fn given(
+/// Decodes a rule's outputs from its fragment's slots: `emit drop: count` → `2`.
+pub(super) fn outputs(
     contents: &Contents,
     meta: &FragmentMeta,
     shape: &OutShape,
     rule: usize,
     slots: &[i64],
 ) -> BTreeMap<String, String> {
-    let mut given = BTreeMap::new();
-    let Some(def) = meta.rules.get(rule) else { return given };
+    let mut values = BTreeMap::new();
+    let Some(def) = meta.rules.get(rule) else { return values };
     let labels = outcomes(def);
     let slot = |at: usize| slots.get(at).copied().unwrap_or(0);
     for record in shape.records.iter().filter(|record| usize::from(record.rule) == rule) {
@@ -279,22 +282,22 @@ pub(super) fn given(
         let Some((label, _)) = label else { continue };
         if record.loot {
             let at = record.slot as usize;
-            given.insert(format!("{label}: count"), slot(at + 2).to_string());
-            given.insert(
+            values.insert(format!("{label}: count"), slot(at + 2).to_string());
+            values.insert(
                 format!("{label}: eligible"),
                 eligible(contents, slot(at + 1), slot(at + 3)),
             );
         }
         for (index, value) in outcome.payload.iter().enumerate() {
             let raw = slot(record.payload_slot() + index);
-            let shown = Value::from_raw(value.ty, raw, contents).to_string();
-            given.insert(format!("{label}: {}", value.name), shown);
+            let text = Value::from_raw(value.ty, raw, contents).to_string();
+            values.insert(format!("{label}: {}", value.name), text);
         }
     }
-    given
+    values
 }
 
-/// The entries that a mask lets through, when the table has conditions.
+/// Lists the entries that a mask selects, or `all` if the table has no conditions.
 fn eligible(contents: &Contents, table: i64, mask: i64) -> String {
     let table = usize::try_from(table).ok().and_then(|at| contents.tables.get(at));
     let Some(table) = table.filter(|table| table.entries.iter().any(|e| e.conditional)) else {
@@ -312,37 +315,37 @@ fn compare<'v>(
     pending: &mut [Pending<'_>],
     at_ms: i64,
     lookups: &Lookups,
-    left: &mut Budget,
+    budget: &mut Budget,
 ) -> Result<u64, String> {
     let (before, after) = (old.0.contents, new.0.contents);
     let on = after.on_name(new.2.meta.on);
     if before.on_name(old.2.meta.on) != on {
-        return Err("it runs on something else".to_owned());
+        return Err("its trigger changed".to_owned());
     }
-    let mut constants = mined(&old.2.wasm, CONSTANTS_MAX);
-    constants.extend(mined(&new.2.wasm, CONSTANTS_MAX));
+    let mut constants = module_constants(&old.2.wasm, CONSTANTS_MAX);
+    constants.extend(module_constants(&new.2.wasm, CONSTANTS_MAX));
     for contents in [before, after] {
         constants.extend(contents.params.values.iter().take(CONSTANTS_MAX));
     }
     let space =
         Space::new((before, Some(old.2.meta.on)), (after, Some(new.2.meta.on)), &constants, at_ms)
             .with_lookups(lookups);
-    if let Some(input) = space.closed() {
-        return Err(format!("no value of {input} suits both versions"));
+    if let Some(input) = space.incompatible_input() {
+        return Err(format!("no value of {input} is valid in both versions"));
     }
     let bytes = (old.2.wasm.len() + new.2.wasm.len()).max(1) as u64;
-    let tries_max = left.tries.min(left.bytes / bytes);
+    let tries_max = budget.tries.min(budget.bytes / bytes);
     if tries_max == 0 {
-        return Err("the plan has spent its searches on the changes above".to_owned());
+        return Err("earlier changes used up the search budget".to_owned());
     }
     let shapes = (OutShape::of(&old.2.meta), OutShape::of(&new.2.meta));
-    let mut bench = Bench { old, new, space, shapes, on, tries: 0, buffer: Vec::new() };
-    let result = bench.search(pending, tries_max);
-    left.bytes = left.bytes.saturating_sub(bench.tries.saturating_mul(bytes));
-    result.map(|()| bench.tries)
+    let mut harness = Harness { old, new, space, shapes, on, tries: 0, buffer: Vec::new() };
+    let result = harness.search(pending, tries_max);
+    budget.bytes = budget.bytes.saturating_sub(harness.tries.saturating_mul(bytes));
+    result.map(|()| harness.tries)
 }
 
-struct Bench<'b, 'v> {
+struct Harness<'b, 'v> {
     old: (&'b mut Version<'v>, usize, &'b Code),
     new: (&'b mut Version<'v>, usize, &'b Code),
     space: Space,
@@ -352,14 +355,14 @@ struct Bench<'b, 'v> {
     buffer: Vec<u8>,
 }
 
-impl Bench<'_, '_> {
+impl Harness<'_, '_> {
     fn search(&mut self, pending: &mut [Pending<'_>], tries_max: u64) -> Result<(), String> {
         let seeds = self.seeds(pending);
-        // Half for looking around, half for varying what was found.
+        // Spend half of the budget on random sampling, and the rest on varying the inputs that fired.
         let mut round = 0;
-        while self.tries < tries_max / 2 && pending.iter().any(|rule| rule.seen.is_none()) {
-            let point = self.anywhere(round, &seeds);
-            self.look(&point, pending)?;
+        while self.tries < tries_max / 2 && pending.iter().any(|rule| rule.witness.is_none()) {
+            let point = self.random_point(round, &seeds);
+            self.probe(&point, pending)?;
             round += 1;
         }
         for index in 0..pending.len() {
@@ -371,7 +374,7 @@ impl Bench<'_, '_> {
         Ok(())
     }
 
-    /// Seeds under which a draw of a rule lands at an edge or at a number of its module.
+    /// Returns seeds that put a rule's draws at evenly spaced values, or next to a constant of its module.
     fn seeds(&self, pending: &[Pending<'_>]) -> Vec<i64> {
         const ONE: u64 = 1_000_000;
         let mut targets: Vec<u64> = (0..64).map(|part| part * (ONE / 64)).collect();
@@ -387,16 +390,16 @@ impl Bench<'_, '_> {
             for draw in 0..2 {
                 for to in &targets {
                     let low = rng::draw(*to, hash, draw) as u32;
-                    seeds.push(seed::landing(*to, ONE, low, hash, draw) as i64);
+                    seeds.push(seed::solve(*to, ONE, low, hash, draw) as i64);
                 }
             }
         }
         seeds
     }
 
-    fn anywhere(&self, round: u64, seeds: &[i64]) -> Vec<i64> {
+    fn random_point(&self, round: u64, seeds: &[i64]) -> Vec<i64> {
         if round == 0 {
-            return self.space.plain();
+            return self.space.default_point();
         }
         let mut point = Vec::with_capacity(self.space.inputs.len());
         for (index, input) in self.space.inputs.iter().enumerate() {
@@ -410,7 +413,7 @@ impl Bench<'_, '_> {
                 _ => &input.candidates,
             };
             let at = rng::scale(bits, from.len() as u64) as usize;
-            point.push(from.get(at).copied().unwrap_or_else(|| input.plain()));
+            point.push(from.get(at).copied().unwrap_or_else(|| input.default_value()));
         }
         point
     }
@@ -427,45 +430,46 @@ impl Bench<'_, '_> {
         let mut point = from.to_vec();
         for index in 0..point.len() {
             let Some(input) = self.space.inputs.get(index) else { continue };
-            let here = point[index];
+            let current = point[index];
             let mut values = [&input.candidates[..], &input.sweep].concat();
             match input.role {
                 Role::Seed => values.extend(seeds.iter().take(4_096)),
                 Role::Player => values.extend((8..256).map(|n| rng::mix(n) as i64)),
                 _ => {
                     let steps = (0..63).flat_map(|shift| {
-                        [here.saturating_add(1 << shift), here.saturating_sub(1 << shift)]
+                        [current.saturating_add(1 << shift), current.saturating_sub(1 << shift)]
                     });
                     values.extend(steps.filter(|value| input.accepts(*value)));
                 }
             }
             for value in values {
-                if self.tries >= tries_max || pending.get(rule).is_none_or(|r| r.seen.is_some()) {
+                if self.tries >= tries_max || pending.get(rule).is_none_or(|r| r.witness.is_some())
+                {
                     return Ok(());
                 }
                 point[index] = value;
-                self.look(&point, pending)?;
+                self.probe(&point, pending)?;
             }
-            point[index] = here;
+            point[index] = current;
         }
         Ok(())
     }
 
-    /// Runs both versions at a point and notes what each pending rule did there.
-    fn look(&mut self, point: &[i64], pending: &mut [Pending<'_>]) -> Result<(), String> {
+    /// Runs both versions at a point and records the result of each pending rule.
+    fn probe(&mut self, point: &[i64], pending: &mut [Pending<'_>]) -> Result<(), String> {
         let (before, after) = self.run(point)?;
         for index in 0..pending.len() {
-            let Some(rule) = pending.get_mut(index).filter(|rule| rule.seen.is_none()) else {
+            let Some(rule) = pending.get_mut(index).filter(|rule| rule.witness.is_none()) else {
                 continue;
             };
             let fired = (bit(&before, rule.old), bit(&after, rule.new));
             if (fired.0 || fired.1) && rule.near.len() < NEAR_COUNT_MAX {
                 rule.near.push(point.to_vec());
             }
-            if self.does(rule.old, rule.new, &before, &after).is_some() {
+            if self.difference(rule.old, rule.new, &before, &after).is_some() {
                 let witness = self.witness(point, rule.old, rule.new)?;
                 if let Some(rule) = pending.get_mut(index) {
-                    rule.seen = Some(witness);
+                    rule.witness = Some(witness);
                 }
             }
         }
@@ -481,8 +485,8 @@ impl Bench<'_, '_> {
         Ok((before, after))
     }
 
-    /// What a rule did before and does now, when that is not the same.
-    fn does(
+    /// Describes a rule's old and new behavior, if they differ.
+    fn difference(
         &self,
         old: usize,
         new: usize,
@@ -490,43 +494,46 @@ impl Bench<'_, '_> {
         after: &[i64],
     ) -> Option<(String, String)> {
         let fired = (bit(before, old), bit(after, new));
-        let word = |fired| if fired { "fires" } else { "does not fire" };
+        let status = |fired| if fired { "fires" } else { "does not fire" };
         if fired.0 != fired.1 {
-            return Some((word(fired.0).to_owned(), word(fired.1).to_owned()));
+            return Some((status(fired.0).to_owned(), status(fired.1).to_owned()));
         }
         if !fired.0 {
             return None;
         }
         let (a, b) = (self.old.0.contents, self.new.0.contents);
-        let was = given(a, &self.old.2.meta, &self.shapes.0, old, before);
-        let is = given(b, &self.new.2.meta, &self.shapes.1, new, after);
-        // A value that only one version gives is in the rule's description.
-        let differs = was.iter().find(|(name, value)| is.get(*name).is_some_and(|n| n != *value));
+        let prev = outputs(a, &self.old.2.meta, &self.shapes.0, old, before);
+        let curr = outputs(b, &self.new.2.meta, &self.shapes.1, new, after);
+        // A value that only one version emits is already reported from the metadata.
+        let differs =
+            prev.iter().find(|(name, value)| curr.get(*name).is_some_and(|n| n != *value));
         differs.and_then(|(name, value)| {
-            Some((format!("{name} = {value}"), format!("{name} = {}", is.get(name)?)))
+            Some((format!("{name} = {value}"), format!("{name} = {}", curr.get(name)?)))
         })
     }
 
-    /// The point, made as plain as the difference allows.
+    /// Builds a minimal witness, resetting each input to its default if the difference persists.
     fn witness(&mut self, point: &[i64], old: usize, new: usize) -> Result<Witness, String> {
         let mut point = point.to_vec();
         for index in 0..point.len() {
-            let Some(plain) = self.space.inputs.get(index).map(super::space::Input::plain) else {
+            let Some(default) =
+                self.space.inputs.get(index).map(super::space::Input::default_value)
+            else {
                 continue;
             };
-            let stood = std::mem::replace(&mut point[index], plain);
-            if stood == plain {
+            let saved = std::mem::replace(&mut point[index], default);
+            if saved == default {
                 continue;
             }
             let (before, after) = self.run(&point)?;
-            if self.does(old, new, &before, &after).is_none() {
-                point[index] = stood;
+            if self.difference(old, new, &before, &after).is_none() {
+                point[index] = saved;
             }
         }
         let (before, after) = self.run(&point)?;
-        let does = self.does(old, new, &before, &after).unwrap_or_default();
+        let behavior = self.difference(old, new, &before, &after).unwrap_or_default();
         let contents = (self.old.0.contents, self.new.0.contents);
-        Ok(Witness::new(&self.space, &point, contents, self.on.clone(), does))
+        Ok(Witness::new(&self.space, &point, contents, self.on.clone(), behavior))
     }
 }
 
@@ -534,8 +541,8 @@ pub(super) fn bit(slots: &[i64], rule: usize) -> bool {
     slots.get(rule / 64).is_some_and(|word| word >> (rule % 64) & 1 == 1)
 }
 
-/// The numbers that stand in a module: those that its rules compare with are among them.
-pub(super) fn mined(wasm: &[u8], count_max: usize) -> BTreeSet<i64> {
+/// Extracts a module's `i64` constants, which include the thresholds of its rules.
+pub(super) fn module_constants(wasm: &[u8], count_max: usize) -> BTreeSet<i64> {
     let mut found = BTreeSet::new();
     for payload in Parser::new(0).parse_all(wasm) {
         let Ok(Payload::CodeSectionEntry(body)) = payload else { continue };

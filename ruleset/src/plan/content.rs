@@ -72,7 +72,7 @@ pub enum Totals {
     Table {
         /// Rows whose key is new.
         rows_added: usize,
-        /// Rows whose key is gone.
+        /// Rows whose key was removed.
         rows_removed: usize,
         /// Rows with a changed or added cell.
         rows_changed: usize,

@@ -9,7 +9,7 @@ use super::params::{cell_type, same};
 use super::{Detail, paired};
 use crate::content::{Cell, Column, Key, Reference, Row, Table};
 
-/// Keys of one table that the witness search receives.
+/// Maximum number of changed keys per table that are passed to the witness search.
 const KEYS_MAX: usize = 8;
 
 /// The two versions of a table; at most one is missing.
@@ -32,15 +32,15 @@ impl<'a> Tables<'a> {
         let (mut rows_added, mut rows_removed, mut rows_changed) = (0, 0, 0);
         let (mut cells_changed, mut cells_added) = (0, 0);
         let (mut changed_columns, mut keys) = (BTreeSet::new(), Vec::new());
-        for (was, is) in self.rows() {
-            match (was, is) {
-                (Some(was), Some(is)) => {
+        for (prev, curr) in self.rows() {
+            match (prev, curr) {
+                (Some(prev), Some(curr)) => {
                     let before = (cells_changed, cells_added);
-                    for (column, ..) in changed_cells(&shared, was, is) {
+                    for (column, ..) in changed_cells(&shared, prev, curr) {
                         cells_changed += 1;
                         changed_columns.insert(column);
                     }
-                    cells_added += filled_cells(&added, is).count();
+                    cells_added += filled_cells(&added, curr).count();
                     rows_changed += usize::from(before != (cells_changed, cells_added));
                     if before.0 == cells_changed {
                         continue;
@@ -50,7 +50,7 @@ impl<'a> Tables<'a> {
                 _ => rows_added += 1,
             }
             if keys.len() < KEYS_MAX
-                && let Some(Key::Int(key)) = is.or(was).map(Row::key)
+                && let Some(Key::Int(key)) = curr.or(prev).map(Row::key)
             {
                 keys.push(key);
             }
@@ -74,14 +74,14 @@ impl<'a> Tables<'a> {
         let (name, (shared, added)) = (self.name(), self.columns());
         let row_name = move |row: Row<'_>| format!("{name}[{}]", row.key());
         let edits = self.rows().flat_map(move |pair| match pair {
-            (Some(was), Some(is)) => changed_cells(&shared, was, is)
-                .map(|(column, a, b)| Detail::changed(format!("{}.{column}", row_name(is)), a, b))
+            (Some(prev), Some(curr)) => changed_cells(&shared, prev, curr)
+                .map(|(column, a, b)| Detail::changed(format!("{}.{column}", row_name(curr)), a, b))
                 .collect(),
-            (Some(was), None) => vec![Detail::removed(row_name(was), row_text(was))],
-            (None, Some(is)) => vec![Detail::added(row_name(is), row_text(is))],
+            (Some(prev), None) => vec![Detail::removed(row_name(prev), row_text(prev))],
+            (None, Some(curr)) => vec![Detail::added(row_name(curr), row_text(curr))],
             (None, None) => Vec::new(),
         });
-        let kept = self.rows().filter_map(|(was, is)| was.and(is));
+        let kept = self.rows().filter_map(|(prev, curr)| prev.and(curr));
         let filled = kept.flat_map(move |row| {
             filled_cells(&added, row)
                 .map(|(column, cell)| Detail::added(format!("{}.{column}", row_name(row)), cell))
@@ -112,7 +112,7 @@ impl<'a> Tables<'a> {
         let mut new = self.new.into_iter().flat_map(Table::rows).peekable();
         std::iter::from_fn(move || {
             let order = match (old.peek(), new.peek()) {
-                (Some(was), Some(is)) => was.key().cmp(&is.key()),
+                (Some(prev), Some(curr)) => prev.key().cmp(&curr.key()),
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
                 (None, None) => return None,
@@ -133,10 +133,10 @@ impl<'a> Tables<'a> {
         compare("key".to_owned(), self.old.map(key), self.new.map(key));
         let (before, after) = (columns(self.old), columns(self.new));
         let doc = |doc: &str| Some(format!("{doc:?}"));
-        for (name, was, is) in paired(before, after, |column| &column.name) {
-            compare(format!("column {name}"), was.map(column_text), is.map(column_text));
-            if let (Some(was), Some(is)) = (was, is) {
-                compare(format!("doc of column {name}"), doc(&was.doc), doc(&is.doc));
+        for (name, prev, curr) in paired(before, after, |column| &column.name) {
+            compare(format!("column {name}"), prev.map(column_text), curr.map(column_text));
+            if let (Some(prev), Some(curr)) = (prev, curr) {
+                compare(format!("doc of column {name}"), doc(&prev.doc), doc(&curr.doc));
             }
         }
         if let (Some(old), Some(new)) = (self.old, self.new) {
@@ -165,11 +165,11 @@ fn columns(table: Option<Table<'_>>) -> &[Column] {
 
 fn changed_cells<'a>(
     shared: &[Shared<'a>],
-    was: Row<'a>,
-    is: Row<'a>,
+    prev: Row<'a>,
+    curr: Row<'a>,
 ) -> impl Iterator<Item = (&'a str, Cell<'a>, Cell<'a>)> {
     shared.iter().filter_map(move |(column, before, after)| {
-        let (a, b) = (was.cell(*before)?, is.cell(*after)?);
+        let (a, b) = (prev.cell(*before)?, curr.cell(*after)?);
         (!same(a, b)).then_some((*column, a, b))
     })
 }

@@ -1,4 +1,4 @@
-//! Expected drops without following pity counts, for comparisons that cannot afford `sim::odds`.
+//! Estimates expected drops without tracking pity counters, for comparisons that cannot afford `sim::odds`.
 //!
 //! The result is exact for tables without pity and `unique`. Each pity is taken alone, at its long-run rate.
 //! Draws without replacement use Rosén's approximation of successive sampling.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::ir::{Loot, TableDef};
 use crate::sim::ROLLS_PER_PLAYER;
 
-/// An entry that gives an item, as the indices of its table and of itself.
+/// The table index and entry index of an entry that drops an item.
 pub(super) type Row = (usize, usize);
 /// The average quantity of each row.
 pub(super) type Drops = BTreeMap<Row, f64>;
@@ -19,25 +19,25 @@ pub(super) type Masks = BTreeMap<usize, u64>;
 pub(super) struct Estimate<'a> {
     tables: &'a [TableDef],
     masks: Masks,
-    /// By table: the drops of a request, and those of each of its rolls.
-    known: BTreeMap<usize, [Drops; 2]>,
+    /// Each table's drops per request and per roll.
+    cache: BTreeMap<usize, [Drops; 2]>,
 }
 
 impl<'a> Estimate<'a> {
     pub(super) fn new(tables: &'a [TableDef], masks: Masks) -> Estimate<'a> {
-        Estimate { tables, masks, known: BTreeMap::new() }
+        Estimate { tables, masks, cache: BTreeMap::new() }
     }
 
     /// The drops of one request for a range of rolls. An entry that cannot drop has the quantity 0.
     pub(super) fn drops(&mut self, table: usize, rolls: (u32, u32)) -> Drops {
         // The placeholder ends a cycle of tables.
-        let parts = self.known.insert(table, Default::default());
+        let parts = self.cache.insert(table, Default::default());
         let parts = parts.unwrap_or_else(|| self.parts(table));
         let none = if rolls.0 == 0 { 1.0 / (f64::from(rolls.1) + 1.0) } else { 0.0 };
         let mut drops = Drops::new();
         add(&mut drops, &parts[0], 1.0 - none);
         add(&mut drops, &parts[1], mean(rolls));
-        self.known.insert(table, parts);
+        self.cache.insert(table, parts);
         drops
     }
 
@@ -61,11 +61,11 @@ fn add(sum: &mut Drops, drops: &Drops, times: f64) {
     drops.iter().for_each(|(row, quantity)| *sum.entry(*row).or_default() += quantity * times);
 }
 
-fn mean((few, many): (u32, u32)) -> f64 {
-    f64::midpoint(few.into(), many.into())
+fn mean((min, max): (u32, u32)) -> f64 {
+    f64::midpoint(min.into(), max.into())
 }
 
-/// How often a roll selects each entry.
+/// Returns the expected number of times that a roll selects each entry.
 fn frequencies(table: &TableDef, mask: u64) -> Vec<f64> {
     let bit = |mask: u64, at: usize| (mask >> (at % 64) & 1) as f64;
     let entries = || table.entries.iter().enumerate();

@@ -12,12 +12,12 @@ const NO_NEWLINE: &str = "\\ No newline at end of file";
 /// The totals and the edits of a file. Removed and binary files have no edits.
 pub(super) fn compare(old: Option<&[u8]>, new: Option<&[u8]>) -> (Totals, Vec<Edit>) {
     let (old_bytes, new_bytes) = (old.map(<[u8]>::len), new.map(<[u8]>::len));
-    let Some((was, is)) = texts(old, new) else {
+    let Some((prev, curr)) = texts(old, new) else {
         return (Totals::BinaryFile { old_bytes, new_bytes }, Vec::new());
     };
-    let edits = line_diff::edits(was, is);
-    let lines_added = edits.iter().map(|edit| line_count(&is[edit.new.clone()])).sum();
-    let lines_removed = edits.iter().map(|edit| line_count(&was[edit.old.clone()])).sum();
+    let edits = line_diff::edits(prev, curr);
+    let lines_added = edits.iter().map(|edit| line_count(&curr[edit.new.clone()])).sum();
+    let lines_removed = edits.iter().map(|edit| line_count(&prev[edit.old.clone()])).sum();
     let totals = Totals::TextFile { old_bytes, new_bytes, lines_added, lines_removed };
     (totals, if new.is_some() { edits } else { Vec::new() })
 }
@@ -56,7 +56,7 @@ impl<'a> Unified<'a> {
                     let line = line.strip_suffix('\n').unwrap_or(line);
                     format!("{sign}{}", extent.shorten(line, other))
                 });
-                shown.chain(lacks_newline(text).then(|| NO_NEWLINE.to_owned()))
+                shown.chain(is_unterminated(text).then(|| NO_NEWLINE.to_owned()))
             });
             std::iter::once(format!("@@ -{old} +{new} @@")).chain(body)
         })
@@ -64,7 +64,7 @@ impl<'a> Unified<'a> {
 
     /// The number of [`Unified::lines`].
     pub(super) fn line_count(self) -> usize {
-        let length = |(_, text, _): Run<'_>| line_count(text) + usize::from(lacks_newline(text));
+        let length = |(_, text, _): Run<'_>| line_count(text) + usize::from(is_unterminated(text));
         self.hunks()
             .map(|(edits, span)| 1 + self.runs(edits, span).map(length).sum::<usize>())
             .sum()
@@ -98,7 +98,7 @@ impl<'a> Unified<'a> {
     }
 }
 
-fn lacks_newline(text: &str) -> bool {
+fn is_unterminated(text: &str) -> bool {
     !text.is_empty() && !text.ends_with('\n')
 }
 

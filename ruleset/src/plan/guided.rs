@@ -1,11 +1,9 @@
-//! The search for an input on which two expressions decide differently, led by how far each is
-//! from deciding.
+//! Searches for an input on which two expressions differ, guided by branch distance.
 //!
-//! The distance of an expression from true or false is the branch distance of search-based testing
-//! (Korel 1990; Tracey et al. 1998): a comparison is as far as its sides are apart, `&&` adds, `||`
-//! takes the nearer side. The search is the alternating variable method: one input after the other
-//! is moved to whichever of its values brings the goal nearest, until nothing helps, then the
-//! search restarts from another point. Seeds are not searched for but solved, see [`super::seed`].
+//! Branch distance comes from search-based testing (Korel 1990; Tracey et al. 1998): a comparison contributes
+//! the gap between its operands, `&&` takes the sum, and `||` the minimum. The search uses the alternating
+//! variable method: it optimizes one input at a time until it reaches a local minimum, then restarts from
+//! another point. Seeds are computed directly; see [`super::seed`].
 
 use std::collections::BTreeSet;
 
@@ -17,35 +15,35 @@ use crate::ir::{BinaryOp, Expr};
 use crate::meta::FragmentMeta;
 use crate::rng;
 
-/// Inputs tried for one change.
+/// Maximum number of inputs tried per change.
 pub(super) const TRIES_MAX: u64 = 20_000;
 
-/// Added for a part that cannot be told how far it is off.
+/// The distance of an unsatisfied subexpression that has no gradient.
 const STEP: u64 = 1 << 10;
 
 /// One side of a comparison.
 pub(super) struct Subject<'a> {
-    /// Whether it decides for or against.
+    /// The condition.
     pub(super) when: &'a Expr,
-    /// Values that matter when it decides for.
+    /// The values that are emitted when the condition holds.
     pub(super) values: Vec<&'a Expr>,
     pub(super) frame: &'a FragmentMeta,
     pub(super) params: &'a [i64],
 }
 
-/// What is wanted.
+/// The kind of difference to search for.
 pub(super) enum Goal<'a> {
-    /// One side decides for, the other against.
-    Decides,
-    /// Both decide for, and some pair of values is not the same by this judgement.
-    Gives(&'a dyn Fn(usize, i64, i64) -> bool),
+    /// The condition holds in exactly one version.
+    Condition,
+    /// Both conditions hold, and some pair of values fails this equality test.
+    Value(&'a dyn Fn(usize, i64, i64) -> bool),
 }
 
-/// What came of a search.
+/// The result of a search.
 pub(super) enum Found {
-    /// A point that does it, made as plain as it stays, and the tries that it took.
+    /// A minimized point that meets the goal, and the number of tries used.
     Point(Vec<i64>, u64),
-    /// None within so many tries.
+    /// No such point was found in this number of tries.
     Nothing(u64),
 }
 
@@ -59,7 +57,7 @@ pub(super) struct Search<'a> {
     buffers: (Vec<u8>, Vec<u8>),
 }
 
-/// A draw whose outcome a seed can be solved for.
+/// A random draw whose result can be forced by solving for the seed.
 struct Draw<'a> {
     n: &'a Expr,
     chance: bool,
@@ -80,7 +78,7 @@ impl<'a> Search<'a> {
         Search { space, old, new, goal, tries: 0, tries_max, buffers }
     }
 
-    /// Searches, at most `tries_max` inputs long.
+    /// Runs the search on at most `tries_max` inputs.
     ///
     /// # Errors
     /// A fault of the interpreter, which the checker excludes.
@@ -97,25 +95,25 @@ impl<'a> Search<'a> {
                         if best == 0 || self.tries >= self.tries_max {
                             break;
                         }
-                        let Some(known) = point.get_mut(input) else { continue };
-                        let stood = std::mem::replace(known, value);
-                        let here = self.distance(&point)?;
-                        if here < best {
-                            best = here;
-                        } else if let Some(known) = point.get_mut(input) {
-                            *known = stood;
+                        let Some(slot) = point.get_mut(input) else { continue };
+                        let saved = std::mem::replace(slot, value);
+                        let current = self.distance(&point)?;
+                        if current < best {
+                            best = current;
+                        } else if let Some(slot) = point.get_mut(input) {
+                            *slot = saved;
                         }
                     }
                 }
                 if best == 0 {
-                    return Ok(Found::Point(self.plainer(point)?, self.tries));
+                    return Ok(Found::Point(self.minimize(point)?, self.tries));
                 }
                 if best >= before || self.tries >= self.tries_max {
                     break;
                 }
             }
             if relevant.is_empty() {
-                // Nothing that a game supplies can make a difference.
+                // Neither expression reads any input.
                 break;
             }
             round += 1;
@@ -145,28 +143,28 @@ impl<'a> Search<'a> {
         found.into_iter().collect()
     }
 
-    /// The plainest point first, then others, the same in every run.
+    /// Returns a round's starting point: the default point first, then deterministic pseudorandom ones.
     fn start(&self, round: u32, relevant: &[usize]) -> Vec<i64> {
-        let mut point = self.space.plain();
+        let mut point = self.space.default_point();
         for &index in relevant.iter().filter(|_| round > 0) {
             let Some(input) = self.space.inputs.get(index) else { continue };
             let bits = rng::draw(u64::from(round), index as u64, 0);
             let at = rng::scale(bits, input.candidates.len() as u64) as usize;
-            if let (Some(known), Some(value)) = (point.get_mut(index), input.candidates.get(at)) {
-                *known = *value;
+            if let (Some(slot), Some(value)) = (point.get_mut(index), input.candidates.get(at)) {
+                *slot = *value;
             }
         }
         point
     }
 
-    /// Where one input may go from a point: its candidates, what the comparisons at hand ask for,
-    /// steps of every size.
+    /// Returns the values to try for one input: its candidates, the values that it is compared with, and
+    /// steps by every power of two.
     fn moves(&mut self, point: &[i64], index: usize) -> Result<Vec<i64>, Fault> {
         let Some(input) = self.space.inputs.get(index) else { return Ok(Vec::new()) };
         let mut moves = input.candidates.clone();
-        let here = point.get(index).copied().unwrap_or(0);
+        let current = point.get(index).copied().unwrap_or(0);
         let drawn = matches!(input.role, Role::Seed | Role::Player);
-        self.place(point);
+        self.write_contexts(point);
         for (subject, side) in [(&self.old, Side::Old), (&self.new, Side::New)] {
             let bytes = if side == Side::Old { &self.buffers.0 } else { &self.buffers.1 };
             let Some(context) = self.space.view(bytes, side) else { continue };
@@ -175,17 +173,17 @@ impl<'a> Search<'a> {
             for expr in std::iter::once(subject.when).chain(subject.values.iter().copied()) {
                 walk(expr, &mut |part| {
                     let offered = match part {
-                        _ if drawn => draws(part)
+                        _ if drawn => as_draw(part)
                             .filter(|draw| draw.player == (input.role == Role::Player))
-                            .map(|draw| self.landings(&draw, &value))
+                            .map(|draw| self.boundary_seeds(&draw, &value))
                             .unwrap_or(Ok(Vec::new())),
-                        Expr::Binary(op, a, b) if compares(*op) => {
-                            let is = |side_of: &Expr| {
-                                self.space.input_of(side_of, side, subject.frame) == Some(index)
+                        Expr::Binary(op, a, b) if is_comparison(*op) => {
+                            let is_input = |operand: &Expr| {
+                                self.space.input_of(operand, side, subject.frame) == Some(index)
                             };
-                            let other = if is(a) {
+                            let other = if is_input(a) {
                                 Some(b)
-                            } else if is(b) {
+                            } else if is_input(b) {
                                 Some(a)
                             } else {
                                 None
@@ -209,18 +207,21 @@ impl<'a> Search<'a> {
         }
         if !drawn {
             for shift in 0..63 {
-                moves.extend([here.saturating_add(1 << shift), here.saturating_sub(1 << shift)]);
+                moves.extend([
+                    current.saturating_add(1 << shift),
+                    current.saturating_sub(1 << shift),
+                ]);
             }
         }
-        moves.retain(|value| *value != here && input.accepts(*value));
+        moves.retain(|value| *value != current && input.accepts(*value));
         moves.truncate(512);
         moves.extend(&input.sweep);
         Ok(moves)
     }
 
-    /// Seeds on both sides of where a draw is decided at this point. The low bits of a seed's draw
-    /// are free: a few choices of them give other draws a chance, too.
-    fn landings(
+    /// Returns seeds that put a draw on either side of its thresholds. The draw's low bits are unconstrained,
+    /// so several are tried to vary the other draws.
+    fn boundary_seeds(
         &self,
         draw: &Draw<'_>,
         value: &impl Fn(&Expr) -> Result<i64, Fault>,
@@ -239,33 +240,35 @@ impl<'a> Search<'a> {
             (0..6).map(move |choice| (to, low(choice)))
         });
         Ok(seeds
-            .map(|(to, low)| seed::landing(to as u64, n as u64, low, draw.hash, draw.number) as i64)
+            .map(|(to, low)| seed::solve(to as u64, n as u64, low, draw.hash, draw.number) as i64)
             .collect())
     }
 
-    /// Sets every input back to its plain value where the difference stays.
-    fn plainer(&mut self, mut point: Vec<i64>) -> Result<Vec<i64>, Fault> {
+    /// Resets each input to its default if the difference persists.
+    fn minimize(&mut self, mut point: Vec<i64>) -> Result<Vec<i64>, Fault> {
         for index in 0..point.len() {
-            let Some(plain) = self.space.inputs.get(index).map(super::space::Input::plain) else {
+            let Some(default) =
+                self.space.inputs.get(index).map(super::space::Input::default_value)
+            else {
                 continue;
             };
-            let stood = std::mem::replace(&mut point[index], plain);
-            if stood != plain && self.distance(&point)? != 0 {
-                point[index] = stood;
+            let saved = std::mem::replace(&mut point[index], default);
+            if saved != default && self.distance(&point)? != 0 {
+                point[index] = saved;
             }
         }
         Ok(point)
     }
 
-    fn place(&mut self, point: &[i64]) {
+    fn write_contexts(&mut self, point: &[i64]) {
         self.space.write(point, Side::Old, &mut self.buffers.0);
         self.space.write(point, Side::New, &mut self.buffers.1);
     }
 
-    /// How far a point is from the goal; 0 when it is there.
+    /// Returns a point's distance from the goal, or 0 if it meets the goal.
     fn distance(&mut self, point: &[i64]) -> Result<u64, Fault> {
         self.tries += 1;
-        self.place(point);
+        self.write_contexts(point);
         let (Some(before), Some(after)) = (
             self.space.view(&self.buffers.0, Side::Old),
             self.space.view(&self.buffers.1, Side::New),
@@ -275,19 +278,19 @@ impl<'a> Search<'a> {
         let old = |want| distance(self.old.when, want, &self.old, &before);
         let new = |want| distance(self.new.when, want, &self.new, &after);
         match &self.goal {
-            Goal::Decides => {
-                let gone = old(true)?.saturating_add(new(false)?);
-                let come = old(false)?.saturating_add(new(true)?);
-                Ok(gone.min(come))
+            Goal::Condition => {
+                let old_only = old(true)?.saturating_add(new(false)?);
+                let new_only = old(false)?.saturating_add(new(true)?);
+                Ok(old_only.min(new_only))
             }
-            Goal::Gives(same) => {
+            Goal::Value(same) => {
                 let both = old(true)?.saturating_add(new(true)?);
                 let mut nearest = STEP << 4;
                 let pairs = self.old.values.iter().zip(&self.new.values).enumerate();
                 for (index, (a, b)) in pairs {
-                    let was = interp::value(a, self.old.frame, &before, self.old.params)?;
-                    let is = interp::value(b, self.new.frame, &after, self.new.params)?;
-                    if !same(index, was, is) {
+                    let prev = interp::value(a, self.old.frame, &before, self.old.params)?;
+                    let curr = interp::value(b, self.new.frame, &after, self.new.params)?;
+                    if !same(index, prev, curr) {
                         return Ok(both);
                     }
                     let sides = ((&self.old, &before), (&self.new, &after));
@@ -299,21 +302,21 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Calls `see` for every part of an expression.
-pub(super) fn walk<'a>(expr: &'a Expr, see: &mut dyn FnMut(&'a Expr)) {
-    see(expr);
+/// Visits every subexpression in pre-order.
+pub(super) fn walk<'a>(expr: &'a Expr, visit: &mut dyn FnMut(&'a Expr)) {
+    visit(expr);
     match expr {
-        Expr::Not(a) | Expr::Neg(a) | Expr::Abs(a) => walk(a, see),
+        Expr::Not(a) | Expr::Neg(a) | Expr::Abs(a) => walk(a, visit),
         Expr::Binary(_, a, b) => {
-            walk(a, see);
-            walk(b, see);
+            walk(a, visit);
+            walk(b, visit);
         }
         Expr::Select(a, b, c) => {
-            walk(a, see);
-            walk(b, see);
-            walk(c, see);
+            walk(a, visit);
+            walk(b, visit);
+            walk(c, visit);
         }
-        Expr::Chance { p: n, .. } | Expr::Pick { n, .. } | Expr::Bucket { n, .. } => walk(n, see),
+        Expr::Chance { p: n, .. } | Expr::Pick { n, .. } | Expr::Bucket { n, .. } => walk(n, visit),
         Expr::Const(_)
         | Expr::Field(_)
         | Expr::Param(_)
@@ -323,14 +326,14 @@ pub(super) fn walk<'a>(expr: &'a Expr, see: &mut dyn FnMut(&'a Expr)) {
     }
 }
 
-/// Whether what comes of it follows the time itself, and not only whether a timer is active.
+/// Whether an expression reads the time directly, not just a timer's state.
 pub(super) fn reads_now(expr: &Expr) -> bool {
     let mut reads = false;
     walk(expr, &mut |part| reads |= matches!(part, Expr::Now));
     reads
 }
 
-fn draws(expr: &Expr) -> Option<Draw<'_>> {
+fn as_draw(expr: &Expr) -> Option<Draw<'_>> {
     let (chance, player) = (false, false);
     match expr {
         Expr::Chance { p, rule_hash, draw } => {
@@ -344,13 +347,13 @@ fn draws(expr: &Expr) -> Option<Draw<'_>> {
     }
 }
 
-fn compares(op: BinaryOp) -> bool {
+fn is_comparison(op: BinaryOp) -> bool {
     use BinaryOp::{Eq, Ge, Gt, Le, Lt, Ne};
     matches!(op, Eq | Ne | Lt | Le | Gt | Ge)
 }
 
-/// How far two expressions that give one value are from giving two: as far as the nearest of their
-/// choices is from being taken differently.
+/// Estimates the distance to an input on which two currently equal expressions differ: the smallest distance
+/// at which a pair of their conditionals diverges.
 fn gap(
     old: &Expr,
     new: &Expr,
@@ -361,9 +364,9 @@ fn gap(
         (Expr::Select(c, a, b), Expr::Select(d, x, y)) => {
             let old = |want| distance(c, want, before, old_context);
             let new = |want| distance(d, want, after, new_context);
-            let gone = old(true)?.saturating_add(new(false)?);
-            let come = old(false)?.saturating_add(new(true)?);
-            gone.min(come).min(gap(a, x, sides)?).min(gap(b, y, sides)?)
+            let old_only = old(true)?.saturating_add(new(false)?);
+            let new_only = old(false)?.saturating_add(new(true)?);
+            old_only.min(new_only).min(gap(a, x, sides)?).min(gap(b, y, sides)?)
         }
         (Expr::Binary(op, a, b), Expr::Binary(other, x, y)) if op == other => {
             gap(a, x, sides)?.min(gap(b, y, sides)?)
@@ -372,15 +375,15 @@ fn gap(
     })
 }
 
-/// How far a yes-or-no expression is from what is wanted; 0 exactly when it is that.
+/// Returns the branch distance of a boolean expression from `want`. It is 0 exactly if they are equal.
 fn distance(
     expr: &Expr,
     want: bool,
-    of: &Subject<'_>,
+    subject: &Subject<'_>,
     context: &ContextView<'_>,
 ) -> Result<u64, Fault> {
-    let value = |expr: &Expr| interp::value(expr, of.frame, context, of.params);
-    let part = |expr: &Expr, want| distance(expr, want, of, context);
+    let value = |expr: &Expr| interp::value(expr, subject.frame, context, subject.params);
+    let part = |expr: &Expr, want| distance(expr, want, subject, context);
     let all = |a: u64, b: u64| a.saturating_add(b);
     Ok(match expr {
         Expr::Not(inner) => part(inner, !want)?,
@@ -393,10 +396,10 @@ fn distance(
             let then = all(part(condition, true)?, part(then, want)?);
             then.min(all(part(condition, false)?, part(otherwise, want)?))
         }
-        Expr::Binary(op, a, b) if compares(*op) => {
+        Expr::Binary(op, a, b) if is_comparison(*op) => {
             let (a, b) = (value(a)?, value(b)?);
             let (lesser, greater) = if a < b { (a, b) } else { (b, a) };
-            let apart = greater.abs_diff(lesser);
+            let delta = greater.abs_diff(lesser);
             let held = match op {
                 BinaryOp::Eq => a == b,
                 BinaryOp::Ne => a != b,
@@ -405,8 +408,8 @@ fn distance(
                 BinaryOp::Gt => a > b,
                 _ => a >= b,
             };
-            // What does not hold is off by at least one, and so is equality that must go.
-            if held == want { 0 } else { scaled(apart.saturating_add(1)) }
+            // Add one, so that an unsatisfied comparison of equal operands has a nonzero distance.
+            if held == want { 0 } else { scaled(delta.saturating_add(1)) }
         }
         other => {
             if (value(other)? != 0) == want {
@@ -418,7 +421,8 @@ fn distance(
     })
 }
 
-/// Keeps the order of distances and makes them fit to be added: the exponent and ten bits more.
+/// Compresses a distance to its exponent and ten mantissa bits, which preserves order and makes distances
+/// safe to add.
 fn scaled(distance: u64) -> u64 {
     let exponent = 63 - u64::from(distance.max(1).leading_zeros());
     let mantissa = (distance << (63 - exponent)) >> 53 & 0x3FF;

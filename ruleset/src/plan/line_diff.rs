@@ -7,9 +7,10 @@
 
 use std::ops::Range;
 
-/// Most lines of one text, between its first and last difference, that are compared. More count as replaced.
+/// Maximum number of lines compared between a text's first and last difference. A longer span counts as
+/// replaced.
 const LINES_MAX: usize = 2_000_000;
-/// Most added and removed lines of one run of Myers' algorithm, whose memory grows with the square.
+/// Maximum edit distance for one run of Myers' algorithm, whose memory use is quadratic in it.
 const DISTANCE_MAX: usize = 2_048;
 /// Line comparisons that each of the two attempts may make, plus one for each byte.
 const WORK_BASE: usize = 100_000;
@@ -33,19 +34,19 @@ pub(super) fn line_count(text: &str) -> usize {
 
 /// The edits that turn `old` into `new`, as ascending byte ranges.
 pub(super) fn edits(old: &str, new: &str) -> Vec<Edit> {
-    let whole = differing(old, new);
-    let (old, new) = (&old[whole.old.clone()], &new[whole.new.clone()]);
+    let span = differing(old, new);
+    let (old, new) = (&old[span.old.clone()], &new[span.new.clone()]);
     if old.is_empty() && new.is_empty() {
         return Vec::new();
     }
     if old.is_empty() || new.is_empty() || line_count(old).max(line_count(new)) > LINES_MAX {
-        return vec![whole];
+        return vec![span];
     }
     let (a, b): (Vec<&str>, Vec<&str>) = (lines(old).collect(), lines(new).collect());
     let budget = WORK_BASE + old.len() + new.len();
     let mut found = myers(&a, &b, &mut { budget }).unwrap_or_else(|| anchored(&a, &b, budget));
-    to_bytes(found.iter_mut().map(|edit| &mut edit.old), &a, whole.old.start);
-    to_bytes(found.iter_mut().map(|edit| &mut edit.new), &b, whole.new.start);
+    to_bytes(found.iter_mut().map(|edit| &mut edit.old), &a, span.old.start);
+    to_bytes(found.iter_mut().map(|edit| &mut edit.new), &b, span.new.start);
     found
 }
 
@@ -181,7 +182,7 @@ mod tests {
 
     use super::*;
 
-    /// The added and the removed lines of a diff that is checked to produce `new`.
+    /// Checks that the diff produces `new`, and returns the numbers of added and removed lines.
     fn checked(old: &str, new: &str) -> (usize, usize) {
         let (mut patched, mut at, mut totals) = (String::new(), 0, (0, 0));
         for edit in edits(old, new) {

@@ -1,11 +1,11 @@
-//! The changed table cells, as far as they explain changes to the rules that look them up.
+//! Changed table cells, used to explain changes to the rules that look them up.
 //!
 //! A lookup compiles to a tree of comparisons, in which one changed cell affects one key among hundreds.
 //! The witness search has no gradient towards that key, so it is given the changed keys to try.
 
 use std::collections::BTreeSet;
 
-/// Most keys of all tables together; further keys are dropped.
+/// Maximum number of keys across all tables. Further keys are dropped.
 const KEYS_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]

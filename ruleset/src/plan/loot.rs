@@ -1,4 +1,4 @@
-//! Loot tables as odds: what a designer means by a weight.
+//! Compares loot tables by their odds instead of their raw weights.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
 pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
     let mut found = BTreeMap::new();
-    for (name, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
-        let (action, details) = match (was, is) {
-            (None, Some(is)) => (Action::Added, lines(new, is, Detail::added)),
-            (Some(was), None) => (Action::Removed, lines(old, was, Detail::removed)),
-            (Some(was), Some(is)) => (Action::Changed, entries(old, was, new, is)),
+    for (name, prev, curr) in paired(&old.tables, &new.tables, |table| &table.name) {
+        let (action, details) = match (prev, curr) {
+            (None, Some(curr)) => (Action::Added, lines(new, curr, Detail::added)),
+            (Some(prev), None) => (Action::Removed, lines(old, prev, Detail::removed)),
+            (Some(prev), Some(curr)) => (Action::Changed, entries(old, prev, new, curr)),
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
@@ -39,16 +39,16 @@ fn total(table: &TableDef) -> u64 {
     table.entries.iter().map(|entry| u64::from(entry.draw_weight())).sum()
 }
 
-/// A share with four significant digits, in integers: `3.5 %`, `0.0512 %`.
+/// Formats a share to four significant digits with integer arithmetic: `3.5 %`, `0.0512 %`.
 fn percent(weight: u32, total: u64) -> String {
     let total = u128::from(total.max(1));
-    // Millionths of a per cent, rounded half up.
+    // Millionths of a percent, rounded half up.
     let parts = (u128::from(weight) * 100_000_000 + total / 2) / total;
     let text = significant(parts);
     if text.contains('.') { format!("{text} %") } else { format!("{text}.0 %") }
 }
 
-/// Millionths as a decimal of four significant digits.
+/// Formats a number of millionths to four significant digits.
 pub(super) fn significant(parts: u128) -> String {
     let digits = parts.checked_ilog10().unwrap_or(0);
     let unit = 10u128.pow(digits.saturating_sub(3));
@@ -62,7 +62,7 @@ fn lines(
     detail: impl Fn(String, String) -> Detail,
 ) -> Vec<Detail> {
     let total = total(table);
-    let label = |entry: &EntryDef| label(table, entry, odds::plain(table));
+    let label = |entry: &EntryDef| label(table, entry, odds::is_simple(table));
     let mut details = Vec::new();
     if let Some(id) = &table.id {
         details.push(detail("id".to_owned(), id.clone()));
@@ -71,18 +71,18 @@ fn lines(
         details.push(detail("draws".to_owned(), draws(table)));
     }
     for entry in &table.entries {
-        details.push(detail(label(entry), whole(contents, table, entry, total)));
+        details.push(detail(label(entry), describe(contents, table, entry, total)));
     }
     details
 }
 
-/// The name of an entry, and what its share is a share of where that needs to be said.
+/// Returns an entry's name, qualified if its odds per draw can differ from its odds per roll.
 fn label(table: &TableDef, entry: &EntryDef, plain: bool) -> String {
-    let whole = if table.draws().is_unique() { "on the first draw" } else { "per draw" };
-    if plain || entry.guaranteed { entry.name.clone() } else { format!("{} {whole}", entry.name) }
+    let basis = if table.draws().is_unique() { "on the first draw" } else { "per draw" };
+    if plain || entry.guaranteed { entry.name.clone() } else { format!("{} {basis}", entry.name) }
 }
 
-/// The odds of one draw by weight, the entry's own chance, or that it is guaranteed.
+/// Formats an entry's share of the weights, its independent chance, or `guaranteed`.
 fn share(entry: &EntryDef, total: u64) -> String {
     match entry.chance() {
         Some(chance) => {
@@ -105,9 +105,12 @@ fn pity_of<'t>(table: &'t TableDef, entry: &EntryDef) -> Option<&'t PityDef> {
     })
 }
 
-/// Whether two pities mean the same: a step counts by its share of the table's weights.
-fn same_pity((was, before): (Option<&PityDef>, u64), (is, after): (Option<&PityDef>, u64)) -> bool {
-    match (was, is) {
+/// Whether two pities are equivalent. Soft steps are compared relative to the table's total weight.
+fn same_pity(
+    (prev, before): (Option<&PityDef>, u64),
+    (curr, after): (Option<&PityDef>, u64),
+) -> bool {
+    match (prev, curr) {
         (Some(a), Some(b)) => {
             let soft = |pity: &PityDef| (pity.soft_step > 0).then_some(pity.soft_from);
             let steps = u128::from(a.soft_step) * u128::from(after)
@@ -118,7 +121,7 @@ fn same_pity((was, before): (Option<&PityDef>, u64), (is, after): (Option<&PityD
     }
 }
 
-/// How long an entry stays away at most, and how its weight grows until then.
+/// Describes an entry's hard pity limit and soft pity ramp.
 fn pity(table: &TableDef, entry: &EntryDef) -> String {
     match pity_of(table, entry) {
         None => "none".to_owned(),
@@ -131,24 +134,24 @@ fn pity(table: &TableDef, entry: &EntryDef) -> String {
     }
 }
 
-/// Other entries that end the wait for one.
+/// Lists the other entries that reset a pity counter.
 fn better(table: &TableDef, pity: Option<&PityDef>) -> String {
-    let ends = |at: usize| pity.is_some_and(|pity| at < 64 && pity.or_better >> at & 1 == 1);
-    let entries = table.entries.iter().enumerate().filter(|(at, _)| ends(*at));
+    let resets = |at: usize| pity.is_some_and(|pity| at < 64 && pity.or_better >> at & 1 == 1);
+    let entries = table.entries.iter().enumerate().filter(|(at, _)| resets(*at));
     let names: Vec<&str> = entries.map(|(_, entry)| entry.name.as_str()).collect();
     if names.is_empty() { "nothing".to_owned() } else { names.join(", ") }
 }
 
-fn range((few, many): (u32, u32)) -> String {
-    if few == many { few.to_string() } else { format!("{few} to {many}") }
+fn range((min, max): (u32, u32)) -> String {
+    if min == max { min.to_string() } else { format!("{min} to {max}") }
 }
 
-/// An entry in full: odds, what it gives, on which condition.
-fn whole(contents: &Contents, table: &TableDef, entry: &EntryDef, total: u64) -> String {
+/// Describes an entry's odds, reward, pity and condition.
+fn describe(contents: &Contents, table: &TableDef, entry: &EntryDef, total: u64) -> String {
     let mut text = share(entry, total);
-    let gives = gives(contents, entry);
-    if gives != entry.name {
-        text.push_str(&format!(" {gives}"));
+    let item = reward(contents, entry);
+    if item != entry.name {
+        text.push_str(&format!(" {item}"));
     }
     if entry.count != (1, 1) {
         text.push_str(&format!(" × {}", count(entry)));
@@ -165,7 +168,7 @@ fn whole(contents: &Contents, table: &TableDef, entry: &EntryDef, total: u64) ->
     text
 }
 
-fn gives(contents: &Contents, entry: &EntryDef) -> String {
+fn reward(contents: &Contents, entry: &EntryDef) -> String {
     match &entry.loot {
         Loot::Item(item) => item.clone(),
         Loot::Table(index) => {
@@ -179,7 +182,7 @@ fn count(entry: &EntryDef) -> String {
     range(entry.count)
 }
 
-/// The condition in words, where sources have them.
+/// Returns the source text of an entry's condition, if available.
 fn when(contents: &Contents, table: &TableDef, entry: &EntryDef) -> String {
     if !entry.conditional {
         return "always".to_owned();
@@ -189,21 +192,22 @@ fn when(contents: &Contents, table: &TableDef, entry: &EntryDef) -> String {
     text.cloned().unwrap_or_else(|| "its condition holds".to_owned())
 }
 
-fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec<Detail> {
+fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> Vec<Detail> {
     let mut details = Vec::new();
-    let (before, after) = (total(was), total(is));
-    if was.id != is.id {
+    let (before, after) = (total(prev), total(curr));
+    if prev.id != curr.id {
         let id = |table: &TableDef| table.id.clone().unwrap_or("none".to_owned());
-        details.push(Detail::changed("id", id(was), id(is)));
+        details.push(Detail::changed("id", id(prev), id(curr)));
     }
-    if was.rolls != is.rolls {
-        details.push(Detail::changed("draws", draws(was), draws(is)));
+    if prev.rolls != curr.rolls {
+        details.push(Detail::changed("draws", draws(prev), draws(curr)));
     }
-    let plain = odds::plain(was) && odds::plain(is);
-    // In the order in which the new table lists them; what is gone comes last.
-    for entry in &is.entries {
-        let Some(known) = was.entries.iter().find(|known| known.name == entry.name) else {
-            details.push(Detail::added(label(is, entry, plain), whole(new, is, entry, after)));
+    let plain = odds::is_simple(prev) && odds::is_simple(curr);
+    // List entries in the new table's order, followed by removed entries.
+    for entry in &curr.entries {
+        let Some(known) = prev.entries.iter().find(|known| known.name == entry.name) else {
+            details
+                .push(Detail::added(label(curr, entry, plain), describe(new, curr, entry, after)));
             continue;
         };
         let mut compare = |what: String, a: String, b: String| {
@@ -217,23 +221,23 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
                 == u128::from(entry.draw_weight()) * u128::from(before);
         if !same_share {
             let (a, b) = (share(known, before), share(entry, after));
-            // Too small a change to show in the odds is still one.
+            // If the rounded odds are equal, show the raw weights.
             let close = a == b;
             let with = |text: String, weight: u32, total: u64| {
                 if close { format!("{text} ({weight} of {total})") } else { text }
             };
             let (a, b) = (with(a, known.weight, before), with(b, entry.weight, after));
-            compare(label(is, entry, plain || known.guaranteed), a, b);
+            compare(label(curr, entry, plain || known.guaranteed), a, b);
         }
-        compare(format!("{} gives", entry.name), gives(old, known), gives(new, entry));
+        compare(format!("{} gives", entry.name), reward(old, known), reward(new, entry));
         compare(format!("{} count", entry.name), count(known), count(entry));
-        if !same_pity((pity_of(was, known), before), (pity_of(is, entry), after)) {
-            let (a, b) = (pity(was, known), pity(is, entry));
-            // The same step beside other weights.
+        if !same_pity((pity_of(prev, known), before), (pity_of(curr, entry), after)) {
+            let (a, b) = (pity(prev, known), pity(curr, entry));
+            // The step may be unchanged while the total weight differs.
             let step = |table, total| pity_of(table, entry).map(|p| percent(p.soft_step, total));
-            let parts = (step(was, before), step(is, after));
+            let parts = (step(prev, before), step(curr, after));
             let with = |text: &String, table: &TableDef, total| match pity_of(table, entry) {
-                // Too small a change to show is still one.
+                // If the rounded shares are equal, show the raw numbers.
                 Some(pity) if a == b && parts.0 == parts.1 => {
                     format!("{text} ({} of all weights, {total})", pity.soft_step)
                 }
@@ -242,23 +246,25 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
                 }
                 _ => text.clone(),
             };
-            let (a, b) = (with(&a, was, before), with(&b, is, after));
+            let (a, b) = (with(&a, prev, before), with(&b, curr, after));
             compare(format!("{} pity", entry.name), a, b);
         }
-        if let (Some(a), Some(b)) = (pity_of(was, known), pity_of(is, entry)) {
-            let (a, b) = (better(was, Some(a)), better(is, Some(b)));
+        if let (Some(a), Some(b)) = (pity_of(prev, known), pity_of(curr, entry)) {
+            let (a, b) = (better(prev, Some(a)), better(curr, Some(b)));
             compare(format!("{} pity also ended by", entry.name), a, b);
         }
-        // What it says otherwise is told by itself, with an input on which it differs, and needs both
-        // sources.
+        // A modified condition needs both sources, and is reported separately with a witness.
         if known.conditional != entry.conditional {
-            let (a, b) = (when(old, was, known), when(new, is, entry));
+            let (a, b) = (when(old, prev, known), when(new, curr, entry));
             compare(format!("{} when", entry.name), a, b);
         }
     }
-    for entry in &was.entries {
-        if !is.entries.iter().any(|known| known.name == entry.name) {
-            details.push(Detail::removed(label(was, entry, plain), whole(old, was, entry, before)));
+    for entry in &prev.entries {
+        if !curr.entries.iter().any(|known| known.name == entry.name) {
+            details.push(Detail::removed(
+                label(prev, entry, plain),
+                describe(old, prev, entry, before),
+            ));
         }
     }
     let order = |list: &TableDef, other: &TableDef| -> Vec<String> {
@@ -274,14 +280,14 @@ fn entries(old: &Contents, was: &TableDef, new: &Contents, is: &TableDef) -> Vec
         let others = named(other);
         named(list).into_iter().filter(|name| others.contains(name)).collect()
     };
-    let (a, b) = (pities(was, is), pities(is, was));
+    let (a, b) = (pities(prev, curr), pities(curr, prev));
     if a != b {
-        // Of several that are due, the one declared first comes first.
+        // If several pities are due, the first one declared wins.
         details.push(Detail::changed("order of pities", a.join(", "), b.join(", ")));
     }
-    let (a, b) = (order(was, is), order(is, was));
+    let (a, b) = (order(prev, curr), order(curr, prev));
     if a != b {
-        // Draws go through entries in order: one seed gives another item, the odds are the same.
+        // Reordering keeps the odds, but changes the item that a given seed draws.
         details.push(Detail::changed("order of entries", a.join(", "), b.join(", ")));
     }
     details
@@ -292,7 +298,7 @@ mod tests {
     use super::percent;
 
     #[test]
-    fn shares_have_four_digits_and_no_float() {
+    fn percentages_have_four_significant_digits() {
         for (weight, total, text) in [
             (35, 1_000, "3.5 %"),
             (20, 1_000, "2.0 %"),

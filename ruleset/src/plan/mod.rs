@@ -1,15 +1,15 @@
 //! The semantic diff of two versions of a rule set, in game designers' terms.
 //!
-//! [`plan`] compares what two versions mean, not how they are written: layout, comments, the order
-//! of files and the indices behind names do not count. For a rule or condition whose logic changed
-//! it looks for a witness, an input on which the two versions decide differently, and checks it by
-//! running both. Where both sources are at hand the search is led by the expressions (`guided`);
-//! else by what the compiled fragments do (`compiled`).
+//! [`plan`] compares semantics, and ignores formatting, comments, file order and internal indexes. For a rule
+//! or condition whose logic changed, it searches for a witness, an input on which the two versions decide
+//! differently, and verifies it by running both. If both versions have sources, their expressions guide the
+//! search (`guided`). Otherwise the compiled fragments are tested as black boxes (`compiled`).
 //!
 //! A [`Comparison`] adds the versions' content: data tables, files, and text and list parameters.
 //!
-//! Pure: no clock, no files. Equal inputs give equal plans.
+//! Planning is deterministic, and reads neither the clock nor files.
 
+mod canonical;
 mod clauses;
 mod comparison;
 mod compiled;
@@ -21,7 +21,6 @@ mod guided;
 mod line_diff;
 mod lookups;
 mod loot;
-mod meaning;
 mod odds;
 mod odds_change;
 mod params;
@@ -53,42 +52,42 @@ pub use witness::{Decision, Witness};
 
 /// Runs the fragments of one version.
 pub trait Machine {
-    /// The output slots of one fragment (by its position in [`Contents::fragments`]) on a context.
+    /// Runs a fragment, given by its index in [`Contents::fragments`], and returns its output slots.
     ///
     /// # Errors
-    /// Why it did not run.
+    /// A description of the failure.
     fn run(&mut self, fragment: usize, context: &[u8]) -> Result<Vec<i64>, String>;
 }
 
-/// A version with the means to run it.
+/// A version and its evaluator.
 pub struct Version<'a> {
-    /// What it holds.
+    /// The decoded version.
     pub contents: &'a Contents,
-    /// What runs it.
+    /// The evaluator of the version's fragments.
     pub machine: &'a mut dyn Machine,
 }
 
-/// What happened to it.
+/// The type of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Only the new version has it.
+    /// The item exists only in the new version.
     Added,
-    /// Both have it, and it means something else.
+    /// The item exists in both versions, with different semantics.
     Changed,
-    /// Only the old version has it.
+    /// The item exists only in the old version.
     Removed,
 }
 
 /// One aspect of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Detail {
-    /// Which aspect; empty when the name of the change says it.
+    /// The name of the aspect. Empty for the item's own value.
     pub what: String,
-    /// How it was; absent for what is new.
+    /// The old value, or `None` for an addition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub old: Option<String>,
-    /// How it is; absent for what is gone.
+    /// The new value, or `None` for a removal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new: Option<String>,
 }
@@ -107,25 +106,25 @@ impl Detail {
     }
 }
 
-/// One thing that changed.
+/// A change to one item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Change {
-    /// What it is.
+    /// The item's kind.
     pub kind: Kind,
-    /// Its name.
+    /// The item's name.
     pub name: String,
-    /// What happened to it.
+    /// Whether the item was added, changed or removed.
     pub action: Action,
-    /// How.
+    /// The individual differences.
     pub details: Vec<Detail>,
-    /// What breaks for games or services that were built for the old version.
+    /// The breaking changes for games or services built for the old version.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub breaks: Vec<String>,
-    /// Whether it decides differently; absent where nothing is decided.
+    /// The result of the witness search, or `None` if no logic changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision: Option<Decision>,
-    /// Not all that changed is a part of what was compared for that: what only one version has, another
-    /// table or type, what happens on a fault.
+    /// Whether `decision` covers only part of the change. The search ignores added and removed values, a
+    /// different table or type, and fault handling.
     #[serde(skip)]
     pub partial: bool,
 }
@@ -146,43 +145,43 @@ impl Change {
 }
 
 impl Change {
-    /// Whether it tells something that no search for a difference looks at.
-    fn is_beside(&self) -> bool {
-        self.details.iter().any(|one| {
-            let beside = matches!(one.what.as_str(), "on_fault" | "order of outcomes");
-            beside || one.old.is_some() != one.new.is_some()
+    /// Whether any detail is outside the scope of the witness search.
+    fn has_unsearched_details(&self) -> bool {
+        self.details.iter().any(|detail| {
+            let ignored = matches!(detail.what.as_str(), "on_fault" | "order of outcomes");
+            ignored || detail.old.is_some() != detail.new.is_some()
         })
     }
 }
 
-/// Everything that changed.
+/// All changes between two versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Plan {
-    /// By kind, then by name.
+    /// The changes, sorted by kind, then by name.
     pub changes: Vec<Change>,
 }
 
 impl Plan {
-    /// How many things changed in this way.
+    /// Returns the number of changes with this action.
     #[must_use]
     pub fn count(&self, action: Action) -> usize {
         self.changes.iter().filter(|change| change.action == action).count()
     }
 
-    /// How many rules, conditions and entries decide differently, with a witness each.
+    /// Returns the number of rules, conditions and entries that have a witness.
     #[must_use]
     pub fn differing(&self) -> usize {
         let decisions = self.changes.iter().filter_map(|change| change.decision.as_ref());
         decisions.filter(|decision| matches!(decision, Decision::Differs(_))).count()
     }
 
-    /// How many things break for games or services: what `breaking` finds.
+    /// Returns the number of breaking changes.
     #[must_use]
     pub fn breaking(&self) -> usize {
         self.changes.iter().map(|change| change.breaks.len()).sum()
     }
 
-    /// The last line: what it comes to.
+    /// Returns a one-line summary.
     #[must_use]
     pub fn summary(&self) -> String {
         summary(|action| self.count(action), self.differing(), self.breaking())
@@ -206,11 +205,11 @@ fn summary(count: impl Fn(Action) -> usize, differing: usize, breaking: usize) -
     format!("Plan: {changed} changed, {added} added, {removed} removed{differing}{breaking}")
 }
 
-/// Compares two versions; `at_ms` is the time that timers are told from and witnesses are set in.
-/// It ignores the versions' content; see [`Comparison`].
+/// Compares two versions. `at_ms` is the current time for timer previews and witnesses. Content is ignored;
+/// see [`Comparison`].
 ///
-/// Cost is linear in what both hold, and for each changed rule or condition at most a fixed number
-/// of evaluations; together these are bounded, too, and what was left out says so.
+/// The cost is linear in the size of both versions, plus a bounded number of evaluations per changed rule or
+/// condition. The total is bounded too, and skipped searches are reported as [`Decision::NotCompared`].
 pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
     let params = params::changes(&params::of(old.contents, None), &params::of(new.contents, None));
     let findings = breaking::compare(old.contents, new.contents);
@@ -241,7 +240,7 @@ fn assemble<'v>(
         let known = changes.iter_mut().find(|c| (c.kind, &c.name) == (finding.kind, &finding.name));
         match known {
             Some(change) => change.breaks.push(finding.what),
-            // What breaks somebody is a change, whatever made it: an outcome is of many rules.
+            // Every finding needs a change to attach to. Outcomes span several rules, so they have none yet.
             None => {
                 let mut change =
                     Change::new(finding.kind, &finding.name, Action::Changed, Vec::new());
@@ -250,30 +249,30 @@ fn assemble<'v>(
             }
         }
     }
-    renames::note(old.contents, new.contents, &mut changes);
+    renames::annotate(old.contents, new.contents, &mut changes);
     deprecated(old.contents, new.contents, &mut changes);
     changes.sort_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
     Plan { changes }
 }
 
-/// What is newly on its way out, or no longer; told where both versions have their sources.
+/// Reports changed deprecations, if both versions have sources.
 fn deprecated(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
-    let (Some(was), Some(is)) = (&old.source, &new.source) else { return };
-    let (was, is) = (&was.outline.deprecated, &is.outline.deprecated);
-    let names: std::collections::BTreeSet<_> = was.keys().chain(is.keys()).collect();
+    let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return };
+    let (prev, curr) = (&prev.outline.deprecated, &curr.outline.deprecated);
+    let names: std::collections::BTreeSet<_> = prev.keys().chain(curr.keys()).collect();
     for key in names {
-        let (before, after) = (was.get(key), is.get(key));
+        let (before, after) = (prev.get(key), curr.get(key));
         if before == after {
             continue;
         }
-        let (word, name) = key;
-        let Some(kind) = Kind::DECLARED.into_iter().find(|kind| kind.word() == *word) else {
+        let (keyword, name) = key;
+        let Some(kind) = Kind::DECLARED.into_iter().find(|kind| kind.word() == *keyword) else {
             continue;
         };
         let detail =
             Detail { what: "deprecated".to_owned(), old: before.cloned(), new: after.cloned() };
         match changes.iter_mut().find(|change| (change.kind, &change.name) == (kind, name)) {
-            // What is added or removed whole needs no second word.
+            // An added or removed item needs no deprecation detail.
             Some(change) if change.action == Action::Changed => change.details.push(detail),
             Some(_) => {}
             None => changes.push(Change::new(kind, name, Action::Changed, vec![detail])),
@@ -281,7 +280,7 @@ fn deprecated(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
     }
 }
 
-/// Pairs by name: every name of either side, in order, with what each side has.
+/// Joins two lists by name, in name order, including items that only one list has.
 fn paired<'a, T>(
     old: &'a [T],
     new: &'a [T],

@@ -1,4 +1,4 @@
-//! What a roll gives, before and after: the odds that `cairn sim` declares.
+//! Compares the exact odds per roll, as computed for `cairn sim`.
 //!
 //! Shares of weights (`loot`) describe one draw. A roll may draw more than once, gives its
 //! guaranteed entries, rolls on the tables that entries give, and applies pity. A table that does
@@ -15,16 +15,15 @@ use crate::ir::{Loot, TableDef};
 use crate::rng;
 use crate::sim::{self, ROLLS_PER_PLAYER, odds};
 
-/// Steps that all tables of one plan may take together: about two seconds, see
-/// [`odds::STEPS_MAX`].
+/// Step budget for all tables of one plan: about two seconds. See [`odds::STEPS_MAX`].
 pub(super) const STEPS_MAX: u64 = 10_000_000;
-/// The same for a summary: a few milliseconds.
+/// Step budget for a quick comparison: a few milliseconds.
 pub(super) const QUICK_STEPS_MAX: u64 = 20_000;
-/// Rows of one table that are told.
+/// Maximum number of rows in a table whose odds are reported.
 const ROWS_MAX: usize = 512;
 
 /// Whether each entry's share of the weights, or its chance, is the probability that a roll gives its item.
-pub(super) fn plain(table: &TableDef) -> bool {
+pub(super) fn is_simple(table: &TableDef) -> bool {
     let item = |loot: &Loot| matches!(loot, Loot::Item(_));
     table.rolls == (1, 1)
         && table.pities.is_empty()
@@ -34,24 +33,25 @@ pub(super) fn plain(table: &TableDef) -> bool {
         })
 }
 
-/// The tables that a roll of this one may roll on, itself included.
-pub(super) fn reached<'a>(tables: &'a [TableDef], table: &TableDef) -> BTreeSet<&'a str> {
-    let mut open: Vec<&TableDef> = tables.iter().filter(|known| known.name == table.name).collect();
+/// Returns the tables that are reachable from `table`, including itself.
+pub(super) fn reachable<'a>(tables: &'a [TableDef], table: &TableDef) -> BTreeSet<&'a str> {
+    let mut stack: Vec<&TableDef> =
+        tables.iter().filter(|known| known.name == table.name).collect();
     let mut reached = BTreeSet::new();
-    while let Some(next) = open.pop() {
+    while let Some(next) = stack.pop() {
         if !reached.insert(next.name.as_str()) {
             continue;
         }
         for entry in &next.entries {
             if let Loot::Table(inner) = &entry.loot {
-                open.extend(tables.get(usize::from(*inner)));
+                stack.extend(tables.get(usize::from(*inner)));
             }
         }
     }
     reached
 }
 
-/// One version with what its odds may still cost.
+/// One version and its opened image.
 pub(super) struct Side<'a> {
     contents: &'a Contents,
     image: Option<Image<&'a [u8]>>,
@@ -59,14 +59,14 @@ pub(super) struct Side<'a> {
 
 impl<'a> Side<'a> {
     pub(super) fn new(contents: &'a Contents) -> Side<'a> {
-        // Contents hold no image but one that was checked.
+        // `Contents` has already validated the image.
         Side { contents, image: Image::open(contents.image.as_slice()).ok() }
     }
 
     /// [`Side::declared`] as text.
-    fn told(&self, table: &TableDef, steps: &mut u64) -> Told {
+    fn formatted(&self, table: &TableDef, steps: &mut u64) -> FormattedRows {
         let rows = self.declared(table, steps)?.into_iter();
-        let told = rows.map(|((of, entry), odds)| {
+        let lines = rows.map(|((of, entry), odds)| {
             let inner = self.contents.tables.get(of);
             let name = inner.and_then(|inner| inner.entries.get(entry));
             let name = name.map_or("?", |entry| entry.name.as_str());
@@ -76,7 +76,7 @@ impl<'a> Side<'a> {
             };
             (label, text(odds))
         });
-        Ok(told.collect())
+        Ok(lines.collect())
     }
 
     /// The exact drops of one roll, unless they take too many steps.
@@ -85,7 +85,7 @@ impl<'a> Side<'a> {
         Some(rows.map(|(row, odds)| (row, odds.items)).collect())
     }
 
-    /// Per row of the table, in its order: what a roll gives of it.
+    /// Returns the exact odds per roll of each row, in table order.
     fn declared(
         &self,
         table: &TableDef,
@@ -104,7 +104,7 @@ impl<'a> Side<'a> {
         };
         let rows = plan.rows(image).map_err(|error| error.to_string())?;
         if rows.len() > ROWS_MAX {
-            return Err(format!("{} entries can fall from it, limit {ROWS_MAX}", rows.len()));
+            return Err(format!("{} entries can drop from it, limit {ROWS_MAX}", rows.len()));
         }
         let declared = odds::declared_within(image, &plan, &rows, steps);
         let declared = declared.map_err(|error| error.to_string())?;
@@ -113,9 +113,9 @@ impl<'a> Side<'a> {
     }
 }
 
-/// A share of rolls, and how many items they give on average where that says more.
+/// Formats the probability per roll, and the average quantity if it differs.
 fn text(odds: odds::Declared) -> String {
-    // Millionths of a per cent and of an item; neither is negative, and both are far below 2^64.
+    // Millionths of a percent and of an item. Both are nonnegative and far below 2^64.
     let share = significant((odds.share * 1e8).round() as u128);
     let items = significant((odds.items * 1e6).round() as u128);
     let percent = if share.contains('.') { share } else { format!("{share}.0") };
@@ -125,9 +125,9 @@ fn text(odds: odds::Declared) -> String {
     }
 }
 
-/// Details per table: what a roll of it gives, where that changed.
+/// Returns each table's changes in odds per roll.
 ///
-/// `changed` are the tables that differ by themselves; others change through them.
+/// `changed` lists the directly edited tables. Tables that nest them are affected too.
 pub(super) fn changes(
     old: &Contents,
     new: &Contents,
@@ -136,19 +136,19 @@ pub(super) fn changes(
 ) -> BTreeMap<String, Vec<Detail>> {
     let (before, after) = (Side::new(old), Side::new(new));
     let mut found = BTreeMap::new();
-    for (name, was, is) in paired(&old.tables, &new.tables, |table| &table.name) {
-        let mut through: Vec<&str> = was
-            .map_or(BTreeSet::new(), |was| reached(&old.tables, was))
-            .union(&is.map_or(BTreeSet::new(), |is| reached(&new.tables, is)))
+    for (name, prev, curr) in paired(&old.tables, &new.tables, |table| &table.name) {
+        let mut through: Vec<&str> = prev
+            .map_or(BTreeSet::new(), |prev| reachable(&old.tables, prev))
+            .union(&curr.map_or(BTreeSet::new(), |curr| reachable(&new.tables, curr)))
             .copied()
             .filter(|table| changed.contains(*table))
             .collect();
-        if through.is_empty() || was.is_none_or(plain) && is.is_none_or(plain) {
+        if through.is_empty() || prev.is_none_or(is_simple) && curr.is_none_or(is_simple) {
             continue;
         }
         let mut details = rows(
-            was.map(|was| before.told(was, &mut steps)),
-            is.map(|is| after.told(is, &mut steps)),
+            prev.map(|prev| before.formatted(prev, &mut steps)),
+            curr.map(|curr| after.formatted(curr, &mut steps)),
         );
         if !changed.contains(&name) && !details.is_empty() {
             through.retain(|table| *table != name);
@@ -162,27 +162,27 @@ pub(super) fn changes(
     found
 }
 
-type Told = Result<Vec<(String, String)>, String>;
+type FormattedRows = Result<Vec<(String, String)>, String>;
 
-/// In the order of the new version; what is gone comes last.
-fn rows(was: Option<Told>, is: Option<Told>) -> Vec<Detail> {
-    let (was, is) = match (was.transpose(), is.transpose()) {
-        (Ok(was), Ok(is)) => (was, is),
+/// Lists the changed rows in the new version's order, followed by removed rows.
+fn rows(prev: Option<FormattedRows>, curr: Option<FormattedRows>) -> Vec<Detail> {
+    let (prev, curr) = match (prev.transpose(), curr.transpose()) {
+        (Ok(prev), Ok(curr)) => (prev, curr),
         (Err(reason), _) | (_, Err(reason)) => {
             let what = format!("odds per roll are not compared: {reason}");
             return vec![Detail { what, old: None, new: None }];
         }
     };
-    let (was, is) = (was.unwrap_or_default(), is.unwrap_or_default());
-    let of = |rows: &[(String, String)], label: &str| {
+    let (prev, curr) = (prev.unwrap_or_default(), curr.unwrap_or_default());
+    let find = |rows: &[(String, String)], label: &str| {
         rows.iter().find(|row| row.0 == label).map(|row| row.1.clone())
     };
-    let gone = was.iter().filter(|row| of(&is, &row.0).is_none());
-    let labels = is.iter().chain(gone).map(|row| &row.0);
+    let removed = prev.iter().filter(|row| find(&curr, &row.0).is_none());
+    let labels = curr.iter().chain(removed).map(|row| &row.0);
     let details = labels.map(|label| Detail {
         what: format!("{label} per roll"),
-        old: of(&was, label),
-        new: of(&is, label),
+        old: find(&prev, label),
+        new: find(&curr, label),
     });
     details.filter(|detail| detail.old != detail.new).collect()
 }

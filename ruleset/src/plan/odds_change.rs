@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::estimate::{Drops, Estimate, Masks};
-use super::odds::{QUICK_STEPS_MAX, STEPS_MAX, Side, plain};
+use super::odds::{QUICK_STEPS_MAX, STEPS_MAX, Side, is_simple};
 use super::{Kind, Plan};
 use crate::contents::Contents;
 use crate::ir::{Loot, TableDef};
@@ -26,7 +26,7 @@ pub struct OddsChange {
     /// `trigger NAME` or `rule NAME`, if the quantities are per evaluation or per firing instead of per roll.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
-    /// The later date or the active timer with which it changes, in words.
+    /// A description of the future date or active timer under which the change occurs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<String>,
     /// The average quantity in the old version.
@@ -39,7 +39,8 @@ pub struct OddsChange {
 }
 
 impl OddsChange {
-    /// How many times more or less it drops; infinite if it never drops in one version.
+    /// Returns the ratio of the larger quantity to the smaller, or infinity if the item never drops in one
+    /// version.
     #[must_use]
     pub fn factor(&self) -> f64 {
         self.old.max(self.new) / self.old.min(self.new)
@@ -58,9 +59,9 @@ impl OddsChange {
 pub struct Odds {
     /// The changes, the largest first.
     pub changes: Vec<OddsChange>,
-    /// By table, the items that it gives only in the new version.
+    /// The items that drop only in the new version, by table.
     pub added: BTreeMap<String, Vec<String>>,
-    /// By table, the items that it gives only in the old version.
+    /// The items that drop only in the old version, by table.
     pub removed: BTreeMap<String, Vec<String>>,
     /// One phrase for each part that the comparison left out.
     pub not_examined: Vec<String>,
@@ -86,30 +87,30 @@ impl Odds {
         Odds::within([old, new], plan, QUICK_STEPS_MAX)
     }
 
-    fn within(both: [&Contents; 2], plan: &Plan, mut steps: u64) -> Odds {
+    fn within(versions: [&Contents; 2], plan: &Plan, mut steps: u64) -> Odds {
         let changes = plan.changes.iter().filter(|change| change.kind == Kind::LootTable);
         let changed: BTreeSet<&str> = changes.map(|change| change.name.as_str()).collect();
-        let sides = both.map(Side::new);
-        let mut estimates = both.map(|one| Estimate::new(&one.tables, Masks::new()));
+        let sides = versions.map(Side::new);
+        let mut estimates = versions.map(|one| Estimate::new(&one.tables, Masks::new()));
         let mut odds = Odds::default();
-        for pair in pairs(both, &changed) {
-            let tables = [0, 1].map(|side| pair[side].map(|at| &both[side].tables[at]));
+        for pair in pairs(versions, &changed) {
+            let tables = [0, 1].map(|side| pair[side].map(|at| &versions[side].tables[at]));
             let Some(table) = tables[1].or(tables[0]).map(|table| &table.name) else { continue };
             let mut drops = [0, 1].map(|side| {
                 pair[side].map(|at| estimates[side].drops(at, (1, 1))).unwrap_or_default()
             });
-            if let [Some(was), Some(is)] = tables
-                && !(plain(was) && plain(is))
+            if let [Some(prev), Some(curr)] = tables
+                && !(is_simple(prev) && is_simple(curr))
             {
-                let before = sides[0].drops(was, &mut steps);
-                match before.and_then(|before| Some([before, sides[1].drops(is, &mut steps)?])) {
+                let before = sides[0].drops(prev, &mut steps);
+                match before.and_then(|before| Some([before, sides[1].drops(curr, &mut steps)?])) {
                     Some(exact) => drops.iter_mut().zip(exact).for_each(|(all, one)| all.extend(one)),
                     None => odds.not_examined.push(format!(
                         "loot_table {table}: its exact odds, which take too long; estimates were compared"
                     )),
                 }
             }
-            odds.compare(table, [0, 1].map(|side| by_item(both[side], &drops[side])));
+            odds.compare(table, [0, 1].map(|side| by_item(versions[side], &drops[side])));
         }
         odds.changes.sort_by(|a, b| b.factor().total_cmp(&a.factor()));
         odds
@@ -119,12 +120,12 @@ impl Odds {
         for item in old.keys().filter(|item| !new.contains_key(*item)) {
             self.removed.entry(table.to_owned()).or_default().push((*item).to_owned());
         }
-        for (item, is) in new {
-            let Some(was) = old.get(item) else {
+        for (item, curr) in new {
+            let Some(prev) = old.get(item) else {
                 self.added.entry(table.to_owned()).or_default().push(item.to_owned());
                 continue;
             };
-            let Some(mut change) = is.change(item, was) else { continue };
+            let Some(mut change) = curr.change(item, prev) else { continue };
             if change.table != table {
                 change.entry = format!("{}.{}", change.table, change.entry);
                 change.table = table.to_owned();
@@ -138,14 +139,14 @@ impl Odds {
 #[derive(Default)]
 pub(super) struct Yield<'a> {
     pub(super) quantity: f64,
-    /// The largest part of it, with its table and entry.
+    /// The largest contribution, with its table and entry.
     largest: (f64, &'a str, &'a str),
 }
 
 impl Yield<'_> {
-    /// The change from `was`, if there is one.
-    pub(super) fn change(&self, item: &str, was: &Yield<'_>) -> Option<OddsChange> {
-        let (old, new) = (was.quantity, self.quantity);
+    /// The change from `prev`, if there is one.
+    pub(super) fn change(&self, item: &str, prev: &Yield<'_>) -> Option<OddsChange> {
+        let (old, new) = (prev.quantity, self.quantity);
         let [table, entry, item] = [self.largest.1, self.largest.2, item].map(str::to_owned);
         let change = OddsChange { table, entry, item, on: None, when: None, old, new, error: 0.0 };
         ((new - old).abs() > old * TOLERANCE).then_some(change)
@@ -168,33 +169,39 @@ pub(super) fn by_item<'a>(contents: &'a Contents, drops: &Drops) -> BTreeMap<&'a
     items
 }
 
-/// The old and the new index of each changed table. A table with a new name is paired with the most similar of
-/// those that are gone.
-fn pairs(both: [&Contents; 2], changed: &BTreeSet<&str>) -> Vec<[Option<usize>; 2]> {
-    let [mut gone, new] = both.map(|contents| {
+/// Returns the old and new index of each changed table. An added table is paired with the most similar
+/// removed one.
+fn pairs(versions: [&Contents; 2], changed: &BTreeSet<&str>) -> Vec<[Option<usize>; 2]> {
+    let [mut removed, new] = versions.map(|contents| {
         let named = contents.tables.iter().enumerate().map(|(at, table)| (table.name.as_str(), at));
         named.filter(|(name, _)| changed.contains(name)).collect::<BTreeMap<_, _>>()
     });
-    let mut pairs: Vec<_> = new.iter().map(|(name, at)| [gone.remove(name), Some(*at)]).collect();
+    let mut pairs: Vec<_> =
+        new.iter().map(|(name, at)| [removed.remove(name), Some(*at)]).collect();
     let mut renames = Vec::new();
     for (position, pair) in pairs.iter().enumerate() {
-        let [None, Some(is)] = *pair else { continue };
-        renames.extend(gone.iter().filter_map(|(name, was)| {
-            Some((similarity(&both[0].tables[*was], &both[1].tables[is])?, position, *name))
+        let [None, Some(curr)] = *pair else { continue };
+        renames.extend(removed.iter().filter_map(|(name, prev)| {
+            Some((
+                similarity(&versions[0].tables[*prev], &versions[1].tables[curr])?,
+                position,
+                *name,
+            ))
         }));
     }
     renames.sort_by_key(|(similarity, ..)| std::cmp::Reverse(*similarity));
     for (_, position, name) in renames {
-        pairs[position][0] = pairs[position][0].or_else(|| gone.remove(name));
+        pairs[position][0] = pairs[position][0].or_else(|| removed.remove(name));
     }
-    pairs.extend(gone.into_values().map(|was| [Some(was), None]));
+    pairs.extend(removed.into_values().map(|prev| [Some(prev), None]));
     pairs
 }
 
 /// Ranks a possible rename by id, equal entries and equal entry names; `None` unless the id or most names remain.
-fn similarity(was: &TableDef, is: &TableDef) -> Option<(bool, bool, usize)> {
-    let has_id = was.id.is_some() && was.id == is.id;
-    let kept = was.entries.iter().filter(|a| is.entries.iter().any(|b| a.name == b.name)).count();
-    let is_similar = 2 * kept > was.entries.len().max(is.entries.len());
-    (has_id || is_similar).then(|| (has_id, was.entries == is.entries, kept))
+fn similarity(prev: &TableDef, curr: &TableDef) -> Option<(bool, bool, usize)> {
+    let has_id = prev.id.is_some() && prev.id == curr.id;
+    let kept =
+        prev.entries.iter().filter(|a| curr.entries.iter().any(|b| a.name == b.name)).count();
+    let is_similar = 2 * kept > prev.entries.len().max(curr.entries.len());
+    (has_id || is_similar).then(|| (has_id, prev.entries == curr.entries, kept))
 }

@@ -1,4 +1,4 @@
-//! Parameters of every type, with their overrides.
+//! Compares parameters of every type, and their overrides.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -82,11 +82,11 @@ pub(super) fn of<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Ve
         overrides: BTreeMap::new(),
     });
     let mut params: Vec<Param<'a>> = scalars.collect();
-    for one in &contents.params.overrides {
-        let at = usize::from(one.param);
-        let scope = contents.params.scopes.get(usize::from(one.scope));
+    for entry in &contents.params.overrides {
+        let at = usize::from(entry.param);
+        let scope = contents.params.scopes.get(usize::from(entry.scope));
         if let (Some(meta), Some(scope)) = (metas.get(at), scope) {
-            let value = Value::from_raw(meta.slot.ty, one.value, contents);
+            let value = Value::from_raw(meta.slot.ty, entry.value, contents);
             params[at].overrides.insert(scope, Setting::Scalar(value));
         }
     }
@@ -103,20 +103,20 @@ pub(super) fn of<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Ve
 
 pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, was, is) in paired(old, new, |param| param.name) {
-        let mut details = values(was, is);
-        let action = match (was, is) {
-            (None, Some(is)) => {
-                details.insert(1, Detail::added("type", &is.ty));
+    for (name, prev, curr) in paired(old, new, |param| param.name) {
+        let mut details = values(prev, curr);
+        let action = match (prev, curr) {
+            (None, Some(curr)) => {
+                details.insert(1, Detail::added("type", &curr.ty));
                 Action::Added
             }
-            (Some(was), Some(is)) => {
+            (Some(prev), Some(curr)) => {
                 let mut compare = |what: &str, old: &str, new: &str| {
                     details.extend((old != new).then(|| Detail::changed(what, old, new)));
                 };
-                compare("type", &was.ty, &is.ty);
-                compare("unit", was.unit.unwrap_or("none"), is.unit.unwrap_or("none"));
-                compare("doc", &format!("\"{}\"", was.doc), &format!("\"{}\"", is.doc));
+                compare("type", &prev.ty, &curr.ty);
+                compare("unit", prev.unit.unwrap_or("none"), curr.unit.unwrap_or("none"));
+                compare("doc", &format!("\"{}\"", prev.doc), &format!("\"{}\"", curr.doc));
                 Action::Changed
             }
             _ => Action::Removed,
@@ -129,23 +129,23 @@ pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
 }
 
 /// The changes to the default, and then to the overrides.
-fn values<'a>(was: Option<&Param<'a>>, is: Option<&Param<'a>>) -> Vec<Detail> {
-    let scopes = was.into_iter().chain(is).flat_map(|param| param.overrides.keys().copied());
+fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>) -> Vec<Detail> {
+    let scopes = prev.into_iter().chain(curr).flat_map(|param| param.overrides.keys().copied());
     let scopes: BTreeSet<Option<&Scope>> = scopes.map(Some).chain([None]).collect();
     let mut details = Vec::new();
     for scope in scopes {
         let what = scope.map_or_else(String::new, |scope| format!("in {scope}"));
-        let (old, new) = (was.and_then(|p| p.setting(scope)), is.and_then(|p| p.setting(scope)));
+        let (old, new) = (prev.and_then(|p| p.setting(scope)), curr.and_then(|p| p.setting(scope)));
         let with_unit = |value: &Setting<'_>, param: Option<&Param<'_>>| {
             let unit = param.and_then(|param| param.unit);
             unit.map_or_else(|| value.to_string(), |unit| format!("{value} {unit}"))
         };
         match (old, new) {
             (Some(a), Some(b)) if a != b => {
-                details.push(Detail::changed(what, a, with_unit(b, is)))
+                details.push(Detail::changed(what, a, with_unit(b, curr)))
             }
-            (Some(a), None) => details.push(Detail::removed(what, with_unit(a, was))),
-            (None, Some(b)) => details.push(Detail::added(what, with_unit(b, is))),
+            (Some(a), None) => details.push(Detail::removed(what, with_unit(a, prev))),
+            (None, Some(b)) => details.push(Detail::added(what, with_unit(b, curr))),
             _ => {}
         }
     }
@@ -153,7 +153,7 @@ fn values<'a>(was: Option<&Param<'a>>, is: Option<&Param<'a>>) -> Vec<Detail> {
 }
 
 impl<'a> Param<'a> {
-    /// The override of exactly this scope, or without a scope the default.
+    /// Returns the override for exactly this scope, or the default if `scope` is `None`.
     fn setting(&self, scope: Option<&'a Scope>) -> Option<&Setting<'a>> {
         scope.map_or(Some(&self.default), |scope| self.overrides.get(scope))
     }

@@ -5,44 +5,43 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Change, Detail, Kind};
 use crate::contents::{Contents, Written};
-use crate::drawn::drawn_by;
+use crate::draw_keys::draw_keys;
 use crate::ir::Program;
 use crate::rng;
 
-/// Aspect under which a rename is told.
+/// The detail label of a rename.
 const RENAMED: &str = "renamed";
-/// The same for what draws by its name: equal odds, and for a seed another result.
+/// The label if the name keys random draws: the odds are unchanged, but a given seed has a different result.
 const RENAMED_DRAWS: &str = "renamed, draws anew";
 
-/// Where things of one content stand among the changes.
+/// Indexes of the removed and added items that share a fingerprint.
 #[derive(Default)]
-struct Places {
+struct Candidates {
     removed: Vec<usize>,
     added: Vec<usize>,
 }
 
-/// Notes on both ends of each rename which name the other has. Where several are alike nobody can
-/// tell which became which, and nothing is noted; nor where a source is missing, since a bundle does
-/// not tell conditions. O(n log n) in what the changes tell.
-pub(super) fn note(old: &Contents, new: &Contents, changes: &mut [Change]) {
+/// Annotates both changes of each rename with the old and new name. Ambiguous matches are skipped. Requires
+/// both sources, because a bundle has no condition text. Takes O(n log n) in the size of the changes.
+pub(super) fn annotate(old: &Contents, new: &Contents, changes: &mut [Change]) {
     let (Some(old), Some(new)) = (&old.source, &new.source) else { return };
-    let mut alike: BTreeMap<(Kind, String), Places> = BTreeMap::new();
+    let mut groups: BTreeMap<(Kind, String), Candidates> = BTreeMap::new();
     for (at, change) in changes.iter().enumerate() {
         let side = match change.action {
             Action::Removed => old,
             Action::Added => new,
             Action::Changed => continue,
         };
-        let Some(content) = content(side, change) else { continue };
-        let places = alike.entry((change.kind, content)).or_default();
+        let Some(content) = fingerprint(side, change) else { continue };
+        let group = groups.entry((change.kind, content)).or_default();
         match change.action {
-            Action::Removed => places.removed.push(at),
-            _ => places.added.push(at),
+            Action::Removed => group.removed.push(at),
+            _ => group.added.push(at),
         }
     }
-    let pairs: Vec<(usize, usize)> = alike
+    let pairs: Vec<(usize, usize)> = groups
         .into_values()
-        .filter_map(|places| match (&places.removed[..], &places.added[..]) {
+        .filter_map(|group| match (&group.removed[..], &group.added[..]) {
             ([removed], [added]) => Some((*removed, *added)),
             _ => None,
         })
@@ -50,19 +49,19 @@ pub(super) fn note(old: &Contents, new: &Contents, changes: &mut [Change]) {
     if pairs.is_empty() {
         return;
     }
-    let drawn: BTreeSet<u64> = drawn_by(&old.program);
+    let drawn: BTreeSet<u64> = draw_keys(&old.program);
     for (removed, added) in pairs {
-        let [was, is] = [removed, added].map(|at| changes[at].name.clone());
-        let draws = drawn.contains(&rng::name_hash(&was));
+        let [from, to] = [removed, added].map(|at| changes[at].name.clone());
+        let draws = drawn.contains(&rng::name_hash(&from));
         let what = if draws { RENAMED_DRAWS } else { RENAMED };
         for at in [removed, added] {
-            changes[at].details.insert(0, Detail::changed(what, &was, &is));
+            changes[at].details.insert(0, Detail::changed(what, &from, &to));
         }
     }
 }
 
-/// All of a thing but its name, as a text to compare; `None` where that is not known.
-fn content(side: &Written, change: &Change) -> Option<String> {
+/// Serializes everything about an item except its name, or returns `None` if that is unavailable.
+fn fingerprint(side: &Written, change: &Change) -> Option<String> {
     let (program, name) = (&side.program, change.name.as_str());
     match change.kind {
         Kind::Parameter => {
@@ -79,22 +78,22 @@ fn content(side: &Written, change: &Change) -> Option<String> {
             let (jitter, except) = (def.jitter_ms, &def.except);
             Some(format!("{:?}", (&def.schedule, def.duration_ms, def.missed, jitter, except)))
         }
-        Kind::LootTable => Some(told(change) + &pities(program, name)?),
-        Kind::Enum | Kind::Trigger | Kind::Condition | Kind::Rule => Some(told(change)),
+        Kind::LootTable => Some(details_text(change) + &pities(program, name)?),
+        Kind::Enum | Kind::Trigger | Kind::Condition | Kind::Rule => Some(details_text(change)),
         Kind::Ruleset | Kind::Entry | Kind::Fragment | Kind::Outcome => None,
     }
 }
 
-/// What the plan tells of a thing that is added or removed whole: with its source at hand, every
-/// aspect by the names in it.
-fn told(change: &Change) -> String {
+/// Serializes the details of an added or removed item. With sources they are complete, and refer to other
+/// items by name.
+fn details_text(change: &Change) -> String {
     let details = change.details.iter();
     let aspects: Vec<_> =
         details.map(|one| (&one.what, one.old.as_ref().or(one.new.as_ref()))).collect();
     format!("{aspects:?}")
 }
 
-/// Entries with a pity, in the order of their precedence, which is not told.
+/// Lists the entries that have a pity in order of precedence, which the details omit.
 fn pities(program: &Program, name: &str) -> Option<String> {
     let table = program.tables.iter().find(|table| table.name == name)?;
     let entry = |at: u16| table.entries.get(usize::from(at)).map(|entry| entry.name.as_str());

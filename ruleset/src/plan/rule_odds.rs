@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::compiled::{bit, mined, named_alike};
+use super::compiled::{bit, has_same_names, module_constants};
 use super::estimate::{Drops, Estimate, Masks};
 use super::odds_change::{Odds, OddsChange, TOLERANCE, by_item};
 use super::scenario::{DATES_MAX, Scenario, dates};
@@ -15,19 +15,20 @@ use super::{Machine, Version, odds};
 use crate::contents::{Code, Contents};
 use crate::layout::OutShape;
 
-/// Inputs for each scenario.
+/// Number of inputs per scenario.
 const INPUTS: u64 = 1_024;
-/// The same if only tables changed. Both versions then make the same requests, so there is no noise.
+/// Number of inputs if only tables changed. Both versions then make the same requests, so there is no noise.
 const UNEDITED_INPUTS: u64 = 64;
-/// A scenario that equals the present on so many inputs is skipped.
+/// A scenario is skipped if it matches the present on this many inputs.
 const PROBES: u64 = 128;
-/// The same if only tables changed.
+/// Number of probes if only tables changed.
 const UNEDITED_PROBES: u64 = 16;
 /// A rule that fires on fewer inputs hardly shows in its trigger's average, so it is also compared per firing.
 const FIRINGS_MIN: u64 = 32;
-/// A difference of fewer standard deviations may be an accident of the inputs.
+/// A difference of fewer standard deviations is treated as sampling noise.
 const DEVIATIONS_MIN: f64 = 3.0;
-/// Bytes of modules that one comparison may run. Triggers after that are reported as not examined.
+/// Maximum total size of the modules that one comparison executes. Remaining triggers are reported as not
+/// examined.
 const BYTES_MAX: u64 = 4_000_000_000;
 
 /// An outcome's request for loot. A fragment computes it whether or not the rule fires.
@@ -40,10 +41,10 @@ struct Request {
     masks: usize,
 }
 
-/// By rule, the number of inputs with each request.
+/// The number of inputs that produce each request, by rule.
 type Sample<'a> = BTreeMap<&'a str, BTreeMap<Request, u64>>;
 
-/// By item and rule: the inputs on which it can drop, and the variance that they add to the average.
+/// By item and rule: the number of inputs on which the item can drop, and their contribution to the variance.
 type Noise<'a> = BTreeMap<&'a str, BTreeMap<&'a str, (u64, f64)>>;
 
 /// One version's fragments that roll loot on one trigger.
@@ -61,9 +62,9 @@ impl Odds {
     /// Compares the items per evaluation of each trigger: at `at_ms`, with each timer active, and at the later dates
     /// that its rules mention. The quantities are averages over generated inputs, with estimated pity.
     pub fn of_rules<'v>(mut old: Version<'v>, mut new: Version<'v>, at_ms: i64) -> Odds {
-        let both = [old.contents, new.contents];
+        let versions = [old.contents, new.contents];
         let names =
-            both.iter().flat_map(|one| one.fragments.iter().map(|f| one.on_name(f.meta.on)));
+            versions.iter().flat_map(|one| one.fragments.iter().map(|f| one.on_name(f.meta.on)));
         let (mut odds, mut spent_bytes) = (Odds::default(), 0);
         for on in names.collect::<BTreeSet<_>>() {
             let mut samplers =
@@ -75,11 +76,11 @@ impl Odds {
                 true => odds.compare_trigger(&on, &mut samplers, at_ms),
                 false => Err("the comparison has used up its budget".to_owned()),
             };
-            odds.not_examined.extend(compared.err().map(|why| format!("trigger {on}: {why}")));
+            odds.not_examined.extend(compared.err().map(|error| format!("trigger {on}: {error}")));
             spent_bytes += samplers[0].spent_bytes + samplers[1].spent_bytes;
         }
-        let [was, is] = both.map(|one| (&one.params.scopes, &one.params.overrides));
-        if was != is {
+        let [prev, curr] = versions.map(|one| (&one.params.scopes, &one.params.overrides));
+        if prev != curr {
             odds.not_examined.push("overrides of parameters in zones and shards".to_owned());
         }
         odds.changes.sort_by(|a, b| b.factor().total_cmp(&a.factor()));
@@ -212,11 +213,11 @@ impl<'a> Sampler<'a> {
                 let share = times as f64 / inputs as f64;
                 let rolls = (request.count, request.count);
                 let drops = self.estimates[request.masks].drops(request.table, rolls);
-                for (item, one) in by_item(self.contents, &drops) {
+                for (item, total) in by_item(self.contents, &drops) {
                     let (hits, variance) = noise.entry(item).or_default().entry(*name).or_default();
-                    *hits += if one.quantity > 0.0 { times } else { 0 };
+                    *hits += if total.quantity > 0.0 { times } else { 0 };
                     *variance +=
-                        one.quantity.powi(2) * share * (1.0 - share).max(0.0) / inputs as f64;
+                        total.quantity.powi(2) * share * (1.0 - share).max(0.0) / inputs as f64;
                 }
                 for (row, quantity) in drops {
                     *average.entry(row).or_default() += quantity * share;
@@ -239,12 +240,12 @@ fn changes<'a>(
     let [old, new] = [0, 1].map(|at| by_item(samplers[at].contents, &averages[at].0));
     let on = rule.map_or_else(|| format!("trigger {on}"), |rule| format!("rule {rule}"));
     let (before, after) = (&averages[0].1, &averages[1].1);
-    let found = new.iter().filter_map(|(item, is)| {
-        let change = is.change(item, old.get(item)?)?;
-        let (was, is) = (deviation(before, after, item), deviation(after, before, item));
-        let is_significant = (change.new - change.old).abs() > DEVIATIONS_MIN * was.hypot(is);
+    let found = new.iter().filter_map(|(item, curr)| {
+        let change = curr.change(item, old.get(item)?)?;
+        let (prev, curr) = (deviation(before, after, item), deviation(after, before, item));
+        let is_significant = (change.new - change.old).abs() > DEVIATIONS_MIN * prev.hypot(curr);
         let relative = |deviation: f64, of: f64| if of > 0.0 { deviation / of } else { 0.0 };
-        let error = f64::hypot(relative(was, change.old), relative(is, change.new));
+        let error = f64::hypot(relative(prev, change.old), relative(curr, change.new));
         is_significant.then(|| OddsChange { on: Some(on.clone()), error, ..change })
     });
     found.collect()
@@ -267,18 +268,20 @@ fn firings(sample: &Sample<'_>, rule: &str) -> u64 {
 fn space(samplers: &[Sampler<'_>; 2], at_ms: i64) -> Result<Space, String> {
     let [old, new] = samplers
         .each_ref()
-        .map(|one| (one.contents, one.fragments.first().map(|(_, code, _)| code.meta.on)));
+        .map(|side| (side.contents, side.fragments.first().map(|(_, code, _)| code.meta.on)));
     if old.1.is_none() || new.1.is_none() {
         return Err("it gives loot in only one version".to_owned());
     }
     let mut numbers = BTreeSet::<i64>::new();
-    for one in samplers {
-        numbers.extend(&one.contents.params.values);
-        numbers.extend(one.fragments.iter().flat_map(|(_, code, _)| mined(&code.wasm, usize::MAX)));
+    for side in samplers {
+        numbers.extend(&side.contents.params.values);
+        numbers.extend(
+            side.fragments.iter().flat_map(|(_, code, _)| module_constants(&code.wasm, usize::MAX)),
+        );
     }
     let space = Space::new(old, new, &numbers, at_ms);
-    match space.closed() {
-        Some(input) => Err(format!("no value of {input} suits both versions")),
+    match space.incompatible_input() {
+        Some(input) => Err(format!("no value of {input} is valid in both versions")),
         None => Ok(space),
     }
 }
@@ -288,7 +291,7 @@ fn has_same_rules([old, new]: &[Sampler<'_>; 2]) -> bool {
         && old.fragments.iter().zip(&new.fragments).all(|((_, a, _), (_, b, _))| {
             let read = ..usize::from(a.meta.params);
             a.digest == b.digest
-                && named_alike(old.contents, new.contents, &a.meta)
+                && has_same_names(old.contents, new.contents, &a.meta)
                 && old.contents.params.values.get(read) == new.contents.params.values.get(read)
         })
 }
@@ -297,9 +300,9 @@ fn has_same_rules([old, new]: &[Sampler<'_>; 2]) -> bool {
 fn has_same_tables([old, new]: &[Sampler<'_>; 2]) -> bool {
     let rules = new.fragments.iter().flat_map(|(_, code, _)| &code.meta.rules);
     let loot = rules.flat_map(|rule| &rule.outcomes).filter_map(|outcome| outcome.loot.as_ref());
-    let (was, is) = (&old.contents.tables, &new.contents.tables);
-    let rolled = loot.filter_map(|loot| is.get(usize::from(loot.table)));
-    let reached: BTreeSet<&str> = rolled.flat_map(|table| odds::reached(is, table)).collect();
-    let mut tables = is.iter().enumerate().filter(|(_, table)| reached.contains(&*table.name));
-    tables.all(|(at, table)| was.get(at) == Some(table))
+    let (prev, curr) = (&old.contents.tables, &new.contents.tables);
+    let rolled = loot.filter_map(|loot| curr.get(usize::from(loot.table)));
+    let reached: BTreeSet<&str> = rolled.flat_map(|table| odds::reachable(curr, table)).collect();
+    let mut tables = curr.iter().enumerate().filter(|(_, table)| reached.contains(&*table.name));
+    tables.all(|(at, table)| prev.get(at) == Some(table))
 }

@@ -1,10 +1,10 @@
-//! Rules, where both versions have their sources.
+//! Compares rules when both versions have sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::canonical::{Canonicalizer, draws};
 use super::guided::{self, Goal, Search, Subject};
 use super::lookups::Lookups;
-use super::meaning::{Meaning, draws};
 use super::space::{Side, Space, frame};
 use super::witness::{Decision, Witness};
 use super::work::{Work, constants};
@@ -18,7 +18,7 @@ use crate::value::Value;
 
 /// Runs a version's fragments with the reference interpreter.
 pub struct Interpreted<'a>(
-    /// The version. Without sources nothing runs.
+    /// The version, which must have its sources.
     pub &'a Contents,
 );
 
@@ -27,8 +27,10 @@ impl Machine for Interpreted<'_> {
         let code = self.0.fragments.get(fragment).ok_or("there is no such fragment")?;
         let source = self.0.source.as_ref().ok_or("there are no sources")?;
         let mut defs = source.program.fragments.iter();
-        let def = defs.find(|def| def.name == code.meta.name).ok_or("the sources lack it")?;
-        let view = ContextView::new(context, code.meta.slots()).ok_or("the context is short")?;
+        let def =
+            defs.find(|def| def.name == code.meta.name).ok_or("the fragment has no source")?;
+        let view =
+            ContextView::new(context, code.meta.slots()).ok_or("the context is too short")?;
         interp::run(def, &code.meta, &view, &self.0.params.values)
             .map_err(|fault| fault.to_string())
     }
@@ -42,40 +44,40 @@ pub(super) fn changes<'v>(
     budget: compiled::Budget,
 ) -> Vec<Change> {
     let (before, after) = (old.contents, new.contents);
-    let (Some(was), Some(is)) = (&before.source, &after.source) else {
+    let (Some(prev), Some(curr)) = (&before.source, &after.source) else {
         return compiled::changes(old, new, at_ms, lookups, budget);
     };
     let mut work = Work::new(at_ms, lookups.clone());
-    let mut found = clauses::conditions((before, was), (after, is), &mut work);
+    let mut found = clauses::conditions((before, prev), (after, curr), &mut work);
     let names: Vec<String> = found.iter().map(|change| change.name.clone()).collect();
     let changed = names.iter().chain(&lookups.columns).collect();
-    found.extend(clauses::entries((before, was), (after, is), &changed, &mut work));
-    found.extend(rules(old, was, new, is, &changed, &mut work));
+    found.extend(clauses::entries((before, prev), (after, curr), &changed, &mut work));
+    found.extend(rules(old, prev, new, curr, &changed, &mut work));
     found
 }
 
-/// A rule of one side with its place.
-struct Placed<'a> {
+/// One version of a rule, with its position and source text.
+struct RuleView<'a> {
     contents: &'a Contents,
     on: On,
     fragment: usize,
     index: usize,
     rule: &'a RuleDef,
-    /// Its `when` in the source's words.
+    /// The source text of `when`.
     text: &'a str,
-    /// What its outcomes give in the source's words, where that is computed.
+    /// The source text of each outcome's computed values.
     values: &'a [BTreeMap<String, String>],
 }
 
-fn placed<'a>(contents: &'a Contents, source: &'a contents::Written) -> Vec<Placed<'a>> {
-    let places = contents.rules();
+fn views<'a>(contents: &'a Contents, source: &'a contents::Written) -> Vec<RuleView<'a>> {
+    let positions = contents.rules();
     let mut found = Vec::new();
     for def in &source.program.fragments {
         for rule in &def.rules {
-            let Some(&(fragment, index)) = places.get(rule.name.as_str()) else { continue };
+            let Some(&(fragment, index)) = positions.get(rule.name.as_str()) else { continue };
             let text = source.outline.rules.get(&rule.name).map_or("always", String::as_str);
             let values = source.outline.values.get(&rule.name).map_or(&[][..], Vec::as_slice);
-            found.push(Placed { contents, on: def.on, fragment, index, rule, text, values });
+            found.push(RuleView { contents, on: def.on, fragment, index, rule, text, values });
         }
     }
     found
@@ -83,24 +85,24 @@ fn placed<'a>(contents: &'a Contents, source: &'a contents::Written) -> Vec<Plac
 
 fn rules(
     old: &mut Version<'_>,
-    was: &contents::Written,
+    prev: &contents::Written,
     new: &mut Version<'_>,
-    is: &contents::Written,
+    curr: &contents::Written,
     conditions: &BTreeSet<&String>,
     work: &mut Work,
 ) -> Vec<Change> {
-    let (before, after) = (placed(old.contents, was), placed(new.contents, is));
+    let (before, after) = (views(old.contents, prev), views(new.contents, curr));
     let mut found = Vec::new();
-    for (name, was, is) in paired(&before, &after, |placed| &placed.rule.name) {
-        let change = match (was, is) {
-            (None, Some(is)) => {
-                Change::new(Kind::Rule, &name, Action::Added, whole(is, Detail::added))
+    for (name, prev, curr) in paired(&before, &after, |view| &view.rule.name) {
+        let change = match (prev, curr) {
+            (None, Some(curr)) => {
+                Change::new(Kind::Rule, &name, Action::Added, describe(curr, Detail::added))
             }
-            (Some(was), None) => {
-                Change::new(Kind::Rule, &name, Action::Removed, whole(was, Detail::removed))
+            (Some(prev), None) => {
+                Change::new(Kind::Rule, &name, Action::Removed, describe(prev, Detail::removed))
             }
-            (Some(was), Some(is)) => {
-                let Some(change) = changed(was, is, conditions, (old, new), work) else {
+            (Some(prev), Some(curr)) => {
+                let Some(change) = changed(prev, curr, conditions, (old, new), work) else {
                     continue;
                 };
                 change
@@ -112,21 +114,21 @@ fn rules(
     found
 }
 
-fn whole(placed: &Placed<'_>, detail: impl Fn(String, String) -> Detail) -> Vec<Detail> {
+fn describe(view: &RuleView<'_>, detail: impl Fn(String, String) -> Detail) -> Vec<Detail> {
     let mut details = vec![
-        detail("on".to_owned(), placed.contents.on_name(placed.on)),
-        detail("when".to_owned(), placed.text.to_owned()),
+        detail("on".to_owned(), view.contents.on_name(view.on)),
+        detail("when".to_owned(), view.text.to_owned()),
     ];
-    if placed.rule.on_fault == OnFault::Fail {
+    if view.rule.on_fault == OnFault::Fail {
         details.push(detail("on_fault".to_owned(), "fail".to_owned()));
     }
-    for (label, (_, values)) in &written(placed).given {
+    for (label, (_, values)) in &terms(view).outcomes {
         details.push(detail(label.clone(), listed(values)));
     }
     details
 }
 
-/// The label of each outcome, in order; one that is used again has its number.
+/// Returns each outcome's label, in order. Repeated labels are numbered.
 fn labels(rule: &RuleDef) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for outcome in &rule.outcomes {
@@ -145,46 +147,46 @@ fn labels(rule: &RuleDef) -> Vec<String> {
     found
 }
 
-/// Outcomes by label, with how many stand before each.
+/// Returns each outcome and its index, by label.
 fn outcomes(rule: &RuleDef) -> BTreeMap<String, (usize, &OutcomeDef)> {
     labels(rule).into_iter().zip(rule.outcomes.iter().enumerate()).collect()
 }
 
-/// What an outcome gives under one name.
-struct Given {
-    /// In the source's words; a constant as what it is.
-    shown: String,
-    /// In the words of the language.
+/// A rule's condition, or one value of an outcome.
+struct Term {
+    /// The source text, or a constant's formatted value.
+    display: String,
+    /// The type's name.
     ty: &'static str,
-    /// See [`Meaning::of`].
-    means: String,
+    /// See [`Canonicalizer::render`].
+    canonical: String,
 }
 
-impl Given {
-    /// How it changed, if it did; `relinked` is whether draws of it are shared with other values than
-    /// before. `changed` are the conditions and columns that changed.
-    fn against(
+impl Term {
+    /// Describes the change to `curr`, if any. `relinked` is whether the term now shares draws with different
+    /// terms. `changed` lists the changed conditions and columns.
+    fn diff(
         &self,
-        is: &Given,
+        curr: &Term,
         what: &str,
         relinked: bool,
         changed: &BTreeSet<&String>,
     ) -> Option<Detail> {
-        if self.ty != is.ty {
-            let shown = |given: &Given| format!("{} ({})", given.shown, given.ty);
-            return Some(Detail::changed(what, shown(self), shown(is)));
+        if self.ty != curr.ty {
+            let typed = |term: &Term| format!("{} ({})", term.display, term.ty);
+            return Some(Detail::changed(what, typed(self), typed(curr)));
         }
-        if self.means == is.means && relinked && self.shown == is.shown {
+        if self.canonical == curr.canonical && relinked && self.display == curr.display {
             let what = format!("{what}, its draws are shared with other values than before");
             return Some(Detail { what, old: None, new: None });
         }
-        let same = self.means == is.means && !relinked;
-        (!same).then(|| clauses::reworded(what, (&self.shown, &is.shown), changed))
+        let same = self.canonical == curr.canonical && !relinked;
+        (!same).then(|| clauses::describe_change(what, (&self.display, &curr.display), changed))
     }
 }
 
-/// The name of a type, whatever its ranges and values are.
-fn word(ty: Type) -> &'static str {
+/// Returns a type's name, without its range or values.
+fn type_name(ty: Type) -> &'static str {
     match ty {
         Type::Bool => "bool",
         Type::Int => "int",
@@ -196,81 +198,82 @@ fn word(ty: Type) -> &'static str {
     }
 }
 
-/// What a rule decides and gives.
-struct Written<'a> {
-    when: Given,
-    /// By the label of the outcome.
-    given: BTreeMap<String, (&'a OutcomeDef, BTreeMap<String, Given>)>,
-    /// What each expression means and its draws, by its place, see [`draws`].
+/// The condition and outcomes of a rule, in comparable form.
+struct RuleTerms<'a> {
+    when: Term,
+    /// Each outcome's values, by label.
+    outcomes: BTreeMap<String, (&'a OutcomeDef, BTreeMap<String, Term>)>,
+    /// Each expression's canonical text and [`draws`], keyed by `when` or `LABEL: NAME`.
     drawn: BTreeMap<String, (String, Vec<u32>)>,
 }
 
-impl Written<'_> {
-    /// Which draws of the expression at `place` are draws of others, by position in each: of those that
-    /// mean the same in `other`. What changed is told by itself, and its positions say nothing.
-    fn links(&self, place: &str, other: &Written<'_>) -> BTreeSet<(usize, &str, usize)> {
-        let own = self.drawn.get(place).map_or(&[][..], |(_, draws)| draws);
+impl RuleTerms<'_> {
+    /// Returns the draws that the expression at `key` shares with others, as (own position, other key, other
+    /// position). Expressions that differ in `other` are skipped: they are reported separately, and their
+    /// positions are not comparable.
+    fn links(&self, key: &str, other: &RuleTerms<'_>) -> BTreeSet<(usize, &str, usize)> {
+        let own = self.drawn.get(key).map_or(&[][..], |(_, draws)| draws);
         let mut links = BTreeSet::new();
-        for (name, (means, theirs)) in &self.drawn {
-            if name == place || other.drawn.get(name).is_none_or(|(known, _)| known != means) {
+        for (name, (canonical, theirs)) in &self.drawn {
+            if name == key || other.drawn.get(name).is_none_or(|(known, _)| known != canonical) {
                 continue;
             }
             for (at, draw) in own.iter().enumerate() {
-                let there = theirs.iter().position(|known| known == draw);
-                links.extend(there.map(|there| (at, name.as_str(), there)));
+                let position = theirs.iter().position(|known| known == draw);
+                links.extend(position.map(|position| (at, name.as_str(), position)));
             }
         }
         links
     }
 
-    fn is_relinked(&self, place: &str, is: &Written<'_>) -> bool {
-        self.links(place, is) != is.links(place, self)
+    fn is_relinked(&self, key: &str, curr: &RuleTerms<'_>) -> bool {
+        self.links(key, curr) != curr.links(key, self)
     }
 }
 
-fn written<'a>(placed: &Placed<'a>) -> Written<'a> {
-    let outcomes = outcomes(placed.rule);
+fn terms<'a>(view: &RuleView<'a>) -> RuleTerms<'a> {
+    let outcomes = outcomes(view.rule);
     let mut drawn = BTreeMap::new();
-    let meaning = Meaning::new(placed.contents, Some(placed.on));
-    let given = |shown: String, expr: &Expr, ty| Given {
-        shown,
-        ty: word(ty),
-        means: meaning.of(expr, Some(ty)),
+    let renderer = Canonicalizer::new(view.contents, Some(view.on));
+    let term = |display: String, expr: &Expr, ty| Term {
+        display,
+        ty: type_name(ty),
+        canonical: renderer.render(expr, Some(ty)),
     };
-    let when = given(placed.text.to_owned(), &placed.rule.when, Type::Bool);
-    drawn.insert("when".to_owned(), (when.means.clone(), draws(&placed.rule.when)));
+    let when = term(view.text.to_owned(), &view.rule.when, Type::Bool);
+    drawn.insert("when".to_owned(), (when.canonical.clone(), draws(&view.rule.when)));
     let mut found = BTreeMap::new();
     for (label, (number, outcome)) in outcomes {
-        let mut valued = |name: &str, expr: &Expr, ty| {
-            let text = || placed.values.get(number)?.get(name).cloned();
-            let shown = match expr {
-                Expr::Const(raw) => Value::from_raw(ty, *raw, placed.contents).to_string(),
+        let mut value_term = |name: &str, expr: &Expr, ty| {
+            let text = || view.values.get(number)?.get(name).cloned();
+            let display = match expr {
+                Expr::Const(raw) => Value::from_raw(ty, *raw, view.contents).to_string(),
                 _ => text().unwrap_or_else(|| "computed".to_owned()),
             };
-            let given = given(shown, expr, ty);
-            drawn.insert(format!("{label}: {name}"), (given.means.clone(), draws(expr)));
-            given
+            let term = term(display, expr, ty);
+            drawn.insert(format!("{label}: {name}"), (term.canonical.clone(), draws(expr)));
+            term
         };
         let mut values = BTreeMap::new();
         if let Some(loot) = &outcome.loot {
-            let table = placed.contents.tables.get(usize::from(loot.table));
-            let shown = table.map_or("?".to_owned(), |table| table.name.clone());
-            let means = shown.clone();
-            values.insert("table".to_owned(), Given { shown, ty: "table", means });
-            values.insert("count".to_owned(), valued("count", &loot.count, Type::Int));
+            let table = view.contents.tables.get(usize::from(loot.table));
+            let display = table.map_or("?".to_owned(), |table| table.name.clone());
+            let canonical = display.clone();
+            values.insert("table".to_owned(), Term { display, ty: "table", canonical });
+            values.insert("count".to_owned(), value_term("count", &loot.count, Type::Int));
         }
         for value in &outcome.payload {
-            values.insert(value.name.clone(), valued(&value.name, &value.value, value.ty));
+            values.insert(value.name.clone(), value_term(&value.name, &value.value, value.ty));
         }
         found.insert(label, (outcome, values));
     }
-    Written { when, given: found, drawn }
+    RuleTerms { when, outcomes: found, drawn }
 }
 
-/// Triggers and timers whose rules changed places, those left out that only one version has: of several
-/// that roll one table, a pity that is due goes to the first. Files go by their names.
+/// Reports the triggers and timers whose common rules were reordered. Order matters because a due pity goes
+/// to the first rule that rolls the table. Files are ordered by name.
 pub(super) fn orders(old: &Contents, new: &Contents) -> Vec<Change> {
-    let (Some(was), Some(is)) = (&old.source, &new.source) else { return Vec::new() };
+    let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return Vec::new() };
     fn rules<'a>(
         contents: &Contents,
         source: &'a contents::Written,
@@ -282,7 +285,7 @@ pub(super) fn orders(old: &Contents, new: &Contents) -> Vec<Change> {
         }
         rules
     }
-    let (before, after) = (rules(old, was), rules(new, is));
+    let (before, after) = (rules(old, prev), rules(new, curr));
     let mut found = Vec::new();
     for (on, a) in &before {
         let Some(b) = after.get(on) else { continue };
@@ -291,54 +294,54 @@ pub(super) fn orders(old: &Contents, new: &Contents) -> Vec<Change> {
             let kept = list.iter().filter(|name| other.contains(name));
             kept.copied().collect::<Vec<_>>().join(", ")
         };
-        let (was, is) = (kept(a, b), kept(b, a));
-        if was != is {
+        let (prev, curr) = (kept(a, b), kept(b, a));
+        if prev != curr {
             let (kind, name) = match on.strip_prefix("timer.") {
                 Some(timer) => (Kind::Timer, timer),
                 None => (Kind::Trigger, on.as_str()),
             };
-            let details = vec![Detail::changed("order of rules", was, is)];
+            let details = vec![Detail::changed("order of rules", prev, curr)];
             found.push(Change::new(kind, name, Action::Changed, details));
         }
     }
     found
 }
 
-fn listed(values: &BTreeMap<String, Given>) -> String {
-    let shown = values.iter().map(|(name, given)| format!("{name} = {}", given.shown));
-    let shown: Vec<String> = shown.collect();
-    if shown.is_empty() { "nothing more".to_owned() } else { shown.join(", ") }
+fn listed(values: &BTreeMap<String, Term>) -> String {
+    let parts = values.iter().map(|(name, term)| format!("{name} = {}", term.display));
+    let parts: Vec<String> = parts.collect();
+    if parts.is_empty() { "nothing more".to_owned() } else { parts.join(", ") }
 }
 
 fn changed(
-    was: &Placed<'_>,
-    is: &Placed<'_>,
+    prev: &RuleView<'_>,
+    curr: &RuleView<'_>,
     conditions: &BTreeSet<&String>,
     versions: (&mut Version<'_>, &mut Version<'_>),
     work: &mut Work,
 ) -> Option<Change> {
     let mut details = Vec::new();
-    let on = (was.contents.on_name(was.on), is.contents.on_name(is.on));
+    let on = (prev.contents.on_name(prev.on), curr.contents.on_name(curr.on));
     let moved = on.0 != on.1;
     if moved {
         details.push(Detail::changed("on", &on.0, &on.1));
     }
-    let (before, after) = (written(was), written(is));
+    let (before, after) = (terms(prev), terms(curr));
     let relinked = before.is_relinked("when", &after);
-    details.extend(before.when.against(&after.when, "when", relinked, conditions));
-    let decides = before.when.means != after.when.means;
-    // Whether all that changed is searched for a difference.
-    let mut whole = !relinked;
+    details.extend(before.when.diff(&after.when, "when", relinked, conditions));
+    let when_changed = before.when.canonical != after.when.canonical;
+    // Whether the witness search covers the entire change.
+    let mut complete = !relinked;
     let fault = |rule: &RuleDef| match rule.on_fault {
         OnFault::Skip => "skip",
         OnFault::Fail => "fail",
     };
-    if fault(was.rule) != fault(is.rule) {
-        details.push(Detail::changed("on_fault", fault(was.rule), fault(is.rule)));
+    if fault(prev.rule) != fault(curr.rule) {
+        details.push(Detail::changed("on_fault", fault(prev.rule), fault(curr.rule)));
     }
     let mut pairs = Vec::new();
-    for (label, (outcome, b)) in &after.given {
-        let Some((known, a)) = before.given.get(label) else {
+    for (label, (outcome, b)) in &after.outcomes {
+        let Some((known, a)) = before.outcomes.get(label) else {
             details.push(Detail::added(label.clone(), listed(b)));
             continue;
         };
@@ -349,48 +352,50 @@ fn changed(
             match (a.get(name), b.get(name)) {
                 (Some(a), Some(b)) => {
                     let relinked = before.is_relinked(&what, &after);
-                    details.extend(a.against(b, &what, relinked, conditions));
-                    whole &= a.ty == b.ty && (a.ty != "table" || a.means == b.means) && !relinked;
-                    if a.ty == b.ty && a.means != b.means {
+                    details.extend(a.diff(b, &what, relinked, conditions));
+                    complete &= a.ty == b.ty
+                        && (a.ty != "table" || a.canonical == b.canonical)
+                        && !relinked;
+                    if a.ty == b.ty && a.canonical != b.canonical {
                         changed.insert(what);
                     }
                 }
                 (None, None) => {}
-                (Some(a), None) => details.push(Detail::removed(what, &a.shown)),
-                (None, Some(b)) => details.push(Detail::added(what, &b.shown)),
+                (Some(a), None) => details.push(Detail::removed(what, &a.display)),
+                (None, Some(b)) => details.push(Detail::added(what, &b.display)),
             }
         }
         pairs.extend(pair(label, known, outcome).into_iter().filter(|p| changed.contains(&p.name)));
     }
-    for (label, (_, values)) in &before.given {
-        if !after.given.contains_key(label) {
+    for (label, (_, values)) in &before.outcomes {
+        if !after.outcomes.contains_key(label) {
             details.push(Detail::removed(label.clone(), listed(values)));
         }
     }
-    let order = |rule: &RuleDef, others: &Written<'_>| {
-        let labels = labels(rule).into_iter().filter(|label| others.given.contains_key(label));
+    let order = |rule: &RuleDef, others: &RuleTerms<'_>| {
+        let labels = labels(rule).into_iter().filter(|label| others.outcomes.contains_key(label));
         labels.collect::<Vec<_>>().join(", ")
     };
-    let (a, b) = (order(was.rule, &after), order(is.rule, &before));
+    let (a, b) = (order(prev.rule, &after), order(curr.rule, &before));
     if a != b {
         details.push(Detail::changed("order of outcomes", a, b));
     }
     if details.is_empty() {
         return None;
     }
-    let mut change = Change::new(Kind::Rule, &is.rule.name, Action::Changed, details);
-    change.partial = !whole || change.is_beside();
+    let mut change = Change::new(Kind::Rule, &curr.rule.name, Action::Changed, details);
+    change.partial = !complete || change.has_unsearched_details();
     change.decision = if moved {
-        Some(Decision::NotCompared { reason: "it runs on something else".to_owned() })
-    } else if decides || !pairs.is_empty() {
-        Some(decision(was, is, decides, &pairs, versions, work))
+        Some(Decision::NotCompared { reason: "its trigger changed".to_owned() })
+    } else if when_changed || !pairs.is_empty() {
+        Some(decision(prev, curr, when_changed, &pairs, versions, work))
     } else {
         None
     };
     Some(change)
 }
 
-/// A value that both versions of an outcome give.
+/// A value that both versions of an outcome emit.
 struct Pair<'a> {
     name: String,
     old: &'a Expr,
@@ -399,15 +404,15 @@ struct Pair<'a> {
     ty_new: Type,
 }
 
-fn pair<'a>(label: &str, was: &'a OutcomeDef, is: &'a OutcomeDef) -> Vec<Pair<'a>> {
+fn pair<'a>(label: &str, prev: &'a OutcomeDef, curr: &'a OutcomeDef) -> Vec<Pair<'a>> {
     let mut pairs = Vec::new();
-    if let (Some(old), Some(new)) = (&was.loot, &is.loot) {
+    if let (Some(old), Some(new)) = (&prev.loot, &curr.loot) {
         let (ty_old, ty_new) = (Type::Int, Type::Int);
         let name = format!("{label}: count");
         pairs.push(Pair { name, old: &old.count, new: &new.count, ty_old, ty_new });
     }
-    for new in &is.payload {
-        if let Some(old) = was.payload.iter().find(|old| old.name == new.name) {
+    for new in &curr.payload {
+        if let Some(old) = prev.payload.iter().find(|old| old.name == new.name) {
             pairs.push(Pair {
                 name: format!("{label}: {}", new.name),
                 old: &old.value,
@@ -421,57 +426,57 @@ fn pair<'a>(label: &str, was: &'a OutcomeDef, is: &'a OutcomeDef) -> Vec<Pair<'a
 }
 
 fn decision(
-    was: &Placed<'_>,
-    is: &Placed<'_>,
-    decides: bool,
+    prev: &RuleView<'_>,
+    curr: &RuleView<'_>,
+    when_changed: bool,
     pairs: &[Pair<'_>],
     versions: (&mut Version<'_>, &mut Version<'_>),
     work: &mut Work,
 ) -> Decision {
-    let (old, new) = (was.contents, is.contents);
-    let (frame_old, frame_new) = (frame(old, Some(was.on)), frame(new, Some(is.on)));
-    let mut exprs = vec![&was.rule.when, &is.rule.when];
+    let (old, new) = (prev.contents, curr.contents);
+    let (frame_old, frame_new) = (frame(old, Some(prev.on)), frame(new, Some(curr.on)));
+    let mut exprs = vec![&prev.rule.when, &curr.rule.when];
     exprs.extend(pairs.iter().flat_map(|pair| [pair.old, pair.new]));
     let constants = constants(&exprs, old, new);
-    let space = Space::new((old, Some(was.on)), (new, Some(is.on)), &constants, work.at_ms)
+    let space = Space::new((old, Some(prev.on)), (new, Some(curr.on)), &constants, work.at_ms)
         .with_lookups(&work.lookups);
-    let shown = |pair: &Pair<'_>, old_raw: i64, new_raw: i64| {
+    let render = |pair: &Pair<'_>, old_raw: i64, new_raw: i64| {
         let a = Value::from_raw(pair.ty_old, old_raw, old).to_string();
         (a, Value::from_raw(pair.ty_new, new_raw, new).to_string())
     };
     let same = |index: usize, a: i64, b: i64| {
         pairs.get(index).is_none_or(|pair| {
-            let (a, b) = shown(pair, a, b);
+            let (a, b) = render(pair, a, b);
             a == b
         })
     };
     let mut last = Decision::NoDifferenceFound { inputs: 0 };
-    let goals = [(decides, false), (!pairs.is_empty(), true)];
-    for (_, gives) in goals.into_iter().filter(|(wanted, _)| *wanted) {
+    let goals = [(when_changed, false), (!pairs.is_empty(), true)];
+    for (_, by_value) in goals.into_iter().filter(|(enabled, _)| *enabled) {
         let search = |tries| {
-            let (goal, values): (Goal<'_>, (Vec<&Expr>, Vec<&Expr>)) = if gives {
+            let (goal, values): (Goal<'_>, (Vec<&Expr>, Vec<&Expr>)) = if by_value {
                 let old = pairs.iter().map(|pair| pair.old).collect();
-                (Goal::Gives(&same), (old, pairs.iter().map(|pair| pair.new).collect()))
+                (Goal::Value(&same), (old, pairs.iter().map(|pair| pair.new).collect()))
             } else {
-                (Goal::Decides, Default::default())
+                (Goal::Condition, Default::default())
             };
-            let (when, params) = (&was.rule.when, &old.params.values);
+            let (when, params) = (&prev.rule.when, &old.params.values);
             let before = Subject { when, values: values.0, frame: &frame_old, params };
-            let (when, params) = (&is.rule.when, &new.params.values);
+            let (when, params) = (&curr.rule.when, &new.params.values);
             let after = Subject { when, values: values.1, frame: &frame_new, params };
             Search::new(&space, before, after, goal, tries).run()
         };
         match work.search(&space, &exprs, search) {
             Ok(point) => {
-                return verified(was, is, &space, &point, gives.then_some(pairs), versions);
+                return verify(prev, curr, &space, &point, by_value.then_some(pairs), versions);
             }
-            Err(decision) => last = added(last, decision),
+            Err(decision) => last = merge(last, decision),
         }
     }
     last
 }
 
-fn added(first: Decision, second: Decision) -> Decision {
+fn merge(first: Decision, second: Decision) -> Decision {
     match (first, second) {
         (Decision::NoDifferenceFound { inputs: a }, Decision::NoDifferenceFound { inputs: b }) => {
             Decision::NoDifferenceFound { inputs: a + b }
@@ -480,58 +485,58 @@ fn added(first: Decision, second: Decision) -> Decision {
     }
 }
 
-/// Runs both versions whole, by other code than the search, and says what each did.
-fn verified(
-    was: &Placed<'_>,
-    is: &Placed<'_>,
+/// Confirms a witness by running both complete fragments, independently of the search.
+fn verify(
+    prev: &RuleView<'_>,
+    curr: &RuleView<'_>,
     space: &Space,
     point: &[i64],
     pairs: Option<&[Pair<'_>]>,
     versions: (&mut Version<'_>, &mut Version<'_>),
 ) -> Decision {
-    let run = |version: &mut Version<'_>, placed: &Placed<'_>, side| -> Result<_, String> {
+    let run = |version: &mut Version<'_>, view: &RuleView<'_>, side| -> Result<_, String> {
         let mut bytes = Vec::new();
         space.write(point, side, &mut bytes);
-        let slots = version.machine.run(placed.fragment, &bytes)?;
-        let word = slots.get(placed.index / 64).copied().unwrap_or(0);
-        let fired = word >> (placed.index % 64) & 1 == 1;
-        let meta = placed.contents.fragments.get(placed.fragment).map(|code| &code.meta);
-        let names = (placed.contents, placed.on);
-        let given = meta
-            .map(|meta| compiled::given(names.0, meta, &OutShape::of(meta), placed.index, &slots));
-        Ok((fired, given.unwrap_or_default()))
+        let slots = version.machine.run(view.fragment, &bytes)?;
+        let word = slots.get(view.index / 64).copied().unwrap_or(0);
+        let fired = word >> (view.index % 64) & 1 == 1;
+        let meta = view.contents.fragments.get(view.fragment).map(|code| &code.meta);
+        let names = (view.contents, view.on);
+        let outputs = meta
+            .map(|meta| compiled::outputs(names.0, meta, &OutShape::of(meta), view.index, &slots));
+        Ok((fired, outputs.unwrap_or_default()))
     };
-    let ran = run(versions.0, was, Side::Old)
-        .and_then(|before| run(versions.1, is, Side::New).map(|after| (before, after)));
-    let ((fired_old, given_old), (fired_new, given_new)) = match ran {
+    let ran = run(versions.0, prev, Side::Old)
+        .and_then(|before| run(versions.1, curr, Side::New).map(|after| (before, after)));
+    let ((fired_old, out_old), (fired_new, out_new)) = match ran {
         Ok(ran) => ran,
         Err(reason) => return Decision::NotCompared { reason },
     };
-    let does = match pairs {
+    let behavior = match pairs {
         None => {
             let word = |fired| if fired { "fires" } else { "does not fire" };
             (word(fired_old).to_owned(), word(fired_new).to_owned())
         }
         Some(pairs) => {
-            let shown = |given: &BTreeMap<String, String>, name: &str| {
-                let value = given.get(name).map_or("nothing", String::as_str);
+            let render = |outputs: &BTreeMap<String, String>, name: &str| {
+                let value = outputs.get(name).map_or("nothing", String::as_str);
                 format!("{name} = {value}")
             };
-            let differs = pairs.iter().find(|p| given_old.get(&p.name) != given_new.get(&p.name));
+            let differs = pairs.iter().find(|p| out_old.get(&p.name) != out_new.get(&p.name));
             match differs.filter(|_| fired_old && fired_new) {
-                Some(pair) => (shown(&given_old, &pair.name), shown(&given_new, &pair.name)),
+                Some(pair) => (render(&out_old, &pair.name), render(&out_new, &pair.name)),
                 None => (String::new(), String::new()),
             }
         }
     };
-    if does.0 == does.1 {
+    if behavior.0 == behavior.1 {
         let reason = "running both does not confirm what the search found".to_owned();
         return Decision::NotCompared { reason };
     }
-    let on = is.contents.on_name(is.on);
-    let mut witness = Witness::new(space, point, (was.contents, is.contents), on, does);
+    let on = curr.contents.on_name(curr.on);
+    let mut witness = Witness::new(space, point, (prev.contents, curr.contents), on, behavior);
     let values = pairs.unwrap_or_default().iter().flat_map(|pair| [pair.old, pair.new]);
-    let mut read = [&was.rule.when, &is.rule.when].into_iter().chain(values);
+    let mut read = [&prev.rule.when, &curr.rule.when].into_iter().chain(values);
     witness.timed = read.any(guided::reads_now);
     Decision::Differs(Box::new(witness))
 }

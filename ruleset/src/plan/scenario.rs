@@ -9,7 +9,7 @@ use crate::value::instant_text;
 const HOUR_MS: i64 = 3_600_000;
 /// A constant within ten years of the present counts as a date.
 const HORIZON_MS: i64 = 10 * 365 * 24 * HOUR_MS;
-/// Most dates of one trigger. The others are reported as not examined.
+/// Maximum number of dates per trigger. The rest are reported as not examined.
 pub(super) const DATES_MAX: usize = 64;
 
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ impl Scenario<'_> {
             let bits = rng::draw(number, index, 0);
             match (input.role, self) {
                 (Role::Now, Scenario::Date(at)) => at + 1,
-                (Role::Now, _) => input.plain(),
+                (Role::Now, _) => input.default_value(),
                 (Role::Timer, Scenario::Timer(name)) => i64::from(input.name == name),
                 (Role::Timer, _) => 0,
                 (Role::Seed | Role::Player, _) => bits as i64,
@@ -39,7 +39,7 @@ impl Scenario<'_> {
         space.inputs.iter().zip(0..).map(value).collect()
     }
 
-    /// The scenario in words, unless it is the present.
+    /// Describes the scenario, unless it is the present.
     pub(super) fn text(self) -> Option<String> {
         match self {
             Scenario::Present => None,

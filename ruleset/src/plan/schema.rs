@@ -1,4 +1,4 @@
-//! Enums, triggers, counters and the rule set itself.
+//! Compares enums, triggers, counters and the `ruleset` block.
 
 use super::{Action, Change, Detail, Kind, paired};
 use crate::contents::Contents;
@@ -31,23 +31,25 @@ fn ruleset(old: &Contents, new: &Contents) -> Vec<Change> {
 
 fn enums(old: &Contents, new: &Contents) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, was, is) in paired(&old.schema.enums, &new.schema.enums, |def| &def.name) {
+    for (name, prev, curr) in paired(&old.schema.enums, &new.schema.enums, |def| &def.name) {
         let list = |values: &[String]| values.join(", ");
-        let (action, details) = match (was, is) {
-            (None, Some(is)) => (Action::Added, vec![Detail::added("values", list(&is.values))]),
-            (Some(was), None) => {
-                (Action::Removed, vec![Detail::removed("values", list(&was.values))])
+        let (action, details) = match (prev, curr) {
+            (None, Some(curr)) => {
+                (Action::Added, vec![Detail::added("values", list(&curr.values))])
             }
-            (Some(was), Some(is)) if was.values != is.values => {
+            (Some(prev), None) => {
+                (Action::Removed, vec![Detail::removed("values", list(&prev.values))])
+            }
+            (Some(prev), Some(curr)) if prev.values != curr.values => {
                 let mut details = Vec::new();
-                let gone = was.values.iter().filter(|value| !is.values.contains(value));
-                details.extend(gone.map(|value| Detail::removed("value", value)));
-                let come = is.values.iter().filter(|value| !was.values.contains(value));
-                details.extend(come.map(|value| Detail::added("value", value)));
+                let removed = prev.values.iter().filter(|value| !curr.values.contains(value));
+                details.extend(removed.map(|value| Detail::removed("value", value)));
+                let added = curr.values.iter().filter(|value| !prev.values.contains(value));
+                details.extend(added.map(|value| Detail::added("value", value)));
                 let kept = |a: &[String], b: &[String]| -> Vec<String> {
                     a.iter().filter(|value| b.contains(value)).cloned().collect()
                 };
-                let (a, b) = (kept(&was.values, &is.values), kept(&is.values, &was.values));
+                let (a, b) = (kept(&prev.values, &curr.values), kept(&curr.values, &prev.values));
                 if a != b {
                     details.push(Detail::changed("order", a.join(", "), b.join(", ")));
                 }
@@ -62,20 +64,22 @@ fn enums(old: &Contents, new: &Contents) -> Vec<Change> {
 
 fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, was, is) in paired(&old.schema.triggers, &new.schema.triggers, |def| &def.name) {
+    for (name, prev, curr) in paired(&old.schema.triggers, &new.schema.triggers, |def| &def.name) {
         let list = |contents: &Contents, fields: &[FieldDef]| {
-            let shown =
+            let parts =
                 fields.iter().map(|f| format!("{} = {}", f.name, contents.slot_text(&f.slot)));
-            shown.collect::<Vec<_>>().join(", ")
+            parts.collect::<Vec<_>>().join(", ")
         };
-        let (action, details) = match (was, is) {
-            (None, Some(is)) => {
-                (Action::Added, vec![Detail::added("fields", list(new, &is.fields))])
+        let (action, details) = match (prev, curr) {
+            (None, Some(curr)) => {
+                (Action::Added, vec![Detail::added("fields", list(new, &curr.fields))])
             }
-            (Some(was), None) => {
-                (Action::Removed, vec![Detail::removed("fields", list(old, &was.fields))])
+            (Some(prev), None) => {
+                (Action::Removed, vec![Detail::removed("fields", list(old, &prev.fields))])
             }
-            (Some(was), Some(is)) => (Action::Changed, fields(old, &was.fields, new, &is.fields)),
+            (Some(prev), Some(curr)) => {
+                (Action::Changed, fields(old, &prev.fields, new, &curr.fields))
+            }
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
@@ -85,9 +89,9 @@ fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
     found
 }
 
-fn fields(old: &Contents, was: &[FieldDef], new: &Contents, is: &[FieldDef]) -> Vec<Detail> {
+fn fields(old: &Contents, prev: &[FieldDef], new: &Contents, curr: &[FieldDef]) -> Vec<Detail> {
     let mut details = Vec::new();
-    for (name, a, b) in paired(was, is, |field| &field.name) {
+    for (name, a, b) in paired(prev, curr, |field| &field.name) {
         let what = format!("field {name}");
         match (a.map(|f| old.slot_text(&f.slot)), b.map(|f| new.slot_text(&f.slot))) {
             (None, Some(b)) => details.push(Detail::added(what, b)),
@@ -100,7 +104,7 @@ fn fields(old: &Contents, was: &[FieldDef], new: &Contents, is: &[FieldDef]) -> 
         let kept = list.iter().filter(|f| other.iter().any(|o| o.name == f.name));
         kept.map(|field| field.name.clone()).collect()
     };
-    let (a, b) = (order(was, is), order(is, was));
+    let (a, b) = (order(prev, curr), order(curr, prev));
     if a != b {
         details.push(Detail::changed("order of fields", a.join(", "), b.join(", ")));
     }
@@ -114,23 +118,25 @@ fn counters(old: &Contents, new: &Contents) -> Vec<Change> {
         trigger.map_or_else(|| "?".to_owned(), |trigger| trigger.name.clone())
     };
     let window = |def: &CounterDef| duration_text(i64::try_from(def.window_ms).unwrap_or(i64::MAX));
-    for (name, was, is) in paired(&old.schema.counters, &new.schema.counters, |def| &def.name) {
-        let whole = |contents, def| format!("{} in {}", on(contents, def), window(def));
-        let (action, details) = match (was, is) {
-            (None, Some(is)) => (Action::Added, vec![Detail::added("counts", whole(new, is))]),
-            (Some(was), None) => {
-                (Action::Removed, vec![Detail::removed("counts", whole(old, was))])
+    for (name, prev, curr) in paired(&old.schema.counters, &new.schema.counters, |def| &def.name) {
+        let describe = |contents, def| format!("{} in {}", on(contents, def), window(def));
+        let (action, details) = match (prev, curr) {
+            (None, Some(curr)) => {
+                (Action::Added, vec![Detail::added("counts", describe(new, curr))])
             }
-            (Some(was), Some(is)) => {
+            (Some(prev), None) => {
+                (Action::Removed, vec![Detail::removed("counts", describe(old, prev))])
+            }
+            (Some(prev), Some(curr)) => {
                 let mut details = Vec::new();
                 let mut compare = |what: &str, a: String, b: String| {
                     if a != b {
                         details.push(Detail::changed(what, a, b));
                     }
                 };
-                compare("on", on(old, was), on(new, is));
-                compare("window", window(was), window(is));
-                compare("limit", was.max.to_string(), is.max.to_string());
+                compare("on", on(old, prev), on(new, curr));
+                compare("window", window(prev), window(curr));
+                compare("limit", prev.max.to_string(), curr.max.to_string());
                 (Action::Changed, details)
             }
             (None, None) => continue,

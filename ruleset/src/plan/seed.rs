@@ -3,7 +3,8 @@
 
 use crate::rng::{GAMMA, MIX_1, MIX_2, draw_step};
 
-/// The multiplier's inverse modulo 2⁶⁴, by Newton's iteration: each round doubles the right bits.
+/// Returns the multiplicative inverse modulo 2⁶⁴ by Newton's iteration. Each round doubles the number of
+/// correct bits.
 const fn inverse(odd: u64) -> u64 {
     let mut x = odd;
     let mut round = 0;
@@ -30,9 +31,9 @@ const fn seed_for(bits: u64, rule_hash: u64, draw: u32) -> u64 {
     unmix(unmix(state) ^ rule_hash).wrapping_sub(GAMMA)
 }
 
-/// A seed under which a draw scaled to `0..n` gives `value`; `low` chooses among the many.
-/// `n ≤ 2³²`, `value < n`.
-pub(super) fn landing(value: u64, n: u64, low: u32, rule_hash: u64, draw: u32) -> u64 {
+/// Returns a seed for which a draw scaled to `0..n` yields `value`. `low` selects one of the many solutions.
+/// Requires `n ≤ 2³²` and `value < n`.
+pub(super) fn solve(value: u64, n: u64, low: u32, rule_hash: u64, draw: u32) -> u64 {
     let high = (value << 32).div_ceil(n.max(1));
     seed_for(high << 32 | u64::from(low), rule_hash, draw)
 }
@@ -45,11 +46,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_draw_lands_where_it_is_wanted(
+        fn solved_seed_yields_the_requested_draw(
             n in 1u64..=1 << 31, part: u64, low: u32, hash: u64, number: u32, bits: u64,
         ) {
             let value = part % n;
-            let seed = landing(value, n, low, hash, number);
+            let seed = solve(value, n, low, hash, number);
             prop_assert_eq!(rng::scale(rng::draw(seed, hash, number), n), value);
             prop_assert_eq!(rng::draw(seed_for(bits, hash, number), hash, number), bits);
         }

@@ -1,4 +1,4 @@
-//! The inputs on which two versions are compared: what a game supplies, by name.
+//! The input space on which two versions are compared. Inputs are matched by name.
 //!
 //! A point has one value per input, in the new version's representation; each side gets it in its
 //! own slots. Only values that both versions accept are in the space, so a difference found is one
@@ -14,14 +14,14 @@ use crate::meta::FragmentMeta;
 use crate::rng;
 use crate::value::{Names as _, Value};
 
-/// Most values of one input that a sweep tries, before those that depend on where it stands.
+/// Maximum number of fixed candidates per input. The search adds values that depend on the current point.
 const CANDIDATE_COUNT_MAX: usize = 64;
-/// Most changed keys that become candidates of one input.
+/// Maximum number of changed table keys added to an input's candidates.
 const KEY_COUNT_MAX: usize = 32;
 /// Widest range of an input whose values are all tried when table cells changed.
 const SWEEP_COUNT_MAX: u64 = 1_024;
 
-/// What an input is.
+/// The kind of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Field,
@@ -40,16 +40,16 @@ pub(super) struct Input {
     pub(super) ty: Type,
     pub(super) min: i64,
     pub(super) max: i64,
-    /// Its slot in the old and in the new context.
+    /// The input's slot in the old and in the new context.
     slots: (Option<usize>, Option<usize>),
-    /// For an enum, the old index of each new one; `None` where only the new version has it.
+    /// For an enum, maps new indexes to old ones. Added values map to `None`.
     old_index: Option<Vec<Option<i64>>>,
     pub(super) candidates: Vec<i64>,
     /// Further values that are tried in turn; see [`Space::with_lookups`].
     pub(super) sweep: Vec<i64>,
 }
 
-/// Which of the two versions.
+/// One of the two compared versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Old,
@@ -59,13 +59,13 @@ pub(super) enum Side {
 /// All inputs of one trigger or timer.
 pub(super) struct Space {
     pub(super) inputs: Vec<Input>,
-    /// Numbers that either version compares with.
+    /// The constants in either version's expressions.
     pub(super) constants: BTreeSet<i64>,
     triggers: (u32, u32),
     counts: (usize, usize),
 }
 
-/// Slots of one side, as a fragment's description counts them.
+/// Returns fragment metadata that describes only the input slots of `on`.
 pub(super) fn frame(contents: &Contents, on: Option<On>) -> FragmentMeta {
     let fields = match on {
         Some(On::Trigger(index)) => {
@@ -86,8 +86,8 @@ pub(super) fn frame(contents: &Contents, on: Option<On>) -> FragmentMeta {
 }
 
 impl Space {
-    /// The inputs that `on` has in both versions, with `at` for the time at hand. `constants` are
-    /// the numbers that either version compares with; their neighbourhoods are tried first.
+    /// Builds the space for a trigger or timer, with `at` as the current time. Values near `constants`, which
+    /// come from both versions' expressions, are tried first.
     pub(super) fn new(
         old: (&Contents, Option<On>),
         new: (&Contents, Option<On>),
@@ -98,68 +98,69 @@ impl Space {
         let (new, on_new) = new;
         let (before, after) = (frame(old, on_old), frame(new, on_new));
         let mut inputs = Vec::new();
-        let mut add = |role, name: &str, slots, was: Option<Slot>, is: Option<Slot>| {
-            let Some(known) = is.or(was) else { return };
-            let (was, is) = (was.unwrap_or(known), is.unwrap_or(known));
+        let mut add = |role, name: &str, slots, prev: Option<Slot>, curr: Option<Slot>| {
+            let Some(known) = curr.or(prev) else { return };
+            let (prev, curr) = (prev.unwrap_or(known), curr.unwrap_or(known));
             let mut input = Input {
                 role,
                 name: name.to_owned(),
                 ty: known.ty,
-                min: was.min.max(is.min),
-                max: was.max.min(is.max),
+                min: prev.min.max(curr.min),
+                max: prev.max.min(curr.max),
                 slots,
                 old_index: None,
                 candidates: Vec::new(),
                 sweep: Vec::new(),
             };
-            if let (Type::Enum(before), Type::Enum(after)) = (was.ty, is.ty) {
+            if let (Type::Enum(before), Type::Enum(after)) = (prev.ty, curr.ty) {
                 let values =
                     new.schema.enums.get(usize::from(after)).map_or(&[][..], |e| &e.values);
                 let index = |name: &String| old.enum_index(before, name).map(i64::from);
                 (input.min, input.max) = (0, values.len() as i64 - 1);
                 input.old_index = Some(values.iter().map(index).collect());
             }
-            if std::mem::discriminant(&was.ty) != std::mem::discriminant(&is.ty) {
-                // One number would mean two things: no value suits both.
+            if std::mem::discriminant(&prev.ty) != std::mem::discriminant(&curr.ty) {
+                // The type changed, so no raw value means the same in both versions.
                 (input.min, input.max) = (1, 0);
             }
             inputs.push(input);
         };
         let (fields_old, fields_new) = (fields(old, on_old), fields(new, on_new));
-        for (slot, (name, is)) in fields_new.iter().enumerate() {
-            let was = fields_old.iter().position(|(known, _)| known == name);
+        for (slot, (name, curr)) in fields_new.iter().enumerate() {
+            let prev = fields_old.iter().position(|(known, _)| known == name);
             add(
                 Role::Field,
                 name,
-                (was, Some(slot)),
-                was.and_then(|at| fields_old.get(at)).map(|field| field.1),
-                Some(*is),
+                (prev, Some(slot)),
+                prev.and_then(|at| fields_old.get(at)).map(|field| field.1),
+                Some(*curr),
             );
         }
-        for (slot, (name, was)) in fields_old.iter().enumerate() {
+        for (slot, (name, prev)) in fields_old.iter().enumerate() {
             if !fields_new.iter().any(|(known, _)| known == name) {
-                add(Role::Field, name, (Some(slot), None), Some(*was), None);
+                add(Role::Field, name, (Some(slot), None), Some(*prev), None);
             }
         }
         let count = |max| Slot { ty: Type::Int, min: 0, max };
         for (index, counter) in new.schema.counters.iter().enumerate() {
-            let was = old.schema.counters.iter().position(|known| known.name == counter.name);
+            let prev = old.schema.counters.iter().position(|known| known.name == counter.name);
             let slots =
-                (was.map(|at| before.counter_slot(at as u16)), after.counter_slot(index as u16));
-            let was = was.and_then(|at| old.schema.counters.get(at)).map(|known| count(known.max));
+                (prev.map(|at| before.counter_slot(at as u16)), after.counter_slot(index as u16));
+            let prev =
+                prev.and_then(|at| old.schema.counters.get(at)).map(|known| count(known.max));
             add(
                 Role::Counter,
                 &counter.name,
                 (slots.0, Some(slots.1)),
-                was,
+                prev,
                 Some(count(counter.max)),
             );
         }
         let flag = Slot { ty: Type::Bool, min: 0, max: 1 };
         for (index, timer) in new.timers.iter().enumerate() {
-            let was = old.timers.iter().position(|known| known.name == timer.name);
+            let prev = old.timers.iter().position(|known| known.name == timer.name);
             let slots =
-                (was.map(|at| before.timer_slot(at as u16)), after.timer_slot(index as u16));
+                (prev.map(|at| before.timer_slot(at as u16)), after.timer_slot(index as u16));
             add(Role::Timer, &timer.name, (slots.0, Some(slots.1)), Some(flag), Some(flag));
         }
         let instant = Slot { ty: Type::Instant, min: 0, max: INSTANT_MAX };
@@ -168,7 +169,7 @@ impl Space {
         add(Role::Seed, "seed", (None, None), None, Some(any));
         add(Role::Player, "player", (None, None), None, Some(any));
         for (number, input) in inputs.iter_mut().enumerate() {
-            input.choose(constants, at, number as u64);
+            input.choose_candidates(constants, at, number as u64);
         }
         let trigger = |on| match on {
             Some(On::Trigger(index) | On::Timer(index)) => u32::from(index),
@@ -195,24 +196,24 @@ impl Space {
             if input.max.abs_diff(input.min) < SWEEP_COUNT_MAX {
                 input.sweep = (input.min..=input.max).filter(is_new).collect();
             }
-            // The first candidate stays the plain value.
+            // The first candidate remains the default.
             input.candidates.splice(1..1, keys);
         }
         self
     }
 
-    /// The first input for which no value suits both versions.
-    pub(super) fn closed(&self) -> Option<&str> {
-        let closed = self.inputs.iter().find(|input| input.candidates.is_empty());
-        closed.map(|input| input.name.as_str())
+    /// Returns the first input that has no value valid in both versions.
+    pub(super) fn incompatible_input(&self) -> Option<&str> {
+        let found = self.inputs.iter().find(|input| input.candidates.is_empty());
+        found.map(|input| input.name.as_str())
     }
 
-    /// The plainest point: every input at its first candidate.
-    pub(super) fn plain(&self) -> Vec<i64> {
-        self.inputs.iter().map(Input::plain).collect()
+    /// Returns the point at which every input has its first candidate.
+    pub(super) fn default_point(&self) -> Vec<i64> {
+        self.inputs.iter().map(Input::default_value).collect()
     }
 
-    /// The context of one side.
+    /// Encodes a point as one version's context.
     pub(super) fn write(&self, point: &[i64], side: Side, into: &mut Vec<u8>) {
         let count = if side == Side::Old { self.counts.0 } else { self.counts.1 };
         let mut slots = vec![0; count];
@@ -234,13 +235,13 @@ impl Space {
         context::write(into, trigger, now, seed, player, &slots);
     }
 
-    /// Whether `bytes` are a context of that side.
+    /// Interprets `bytes` as one version's context.
     pub(super) fn view<'b>(&self, bytes: &'b [u8], side: Side) -> Option<ContextView<'b>> {
         let count = if side == Side::Old { self.counts.0 } else { self.counts.1 };
         ContextView::new(bytes, count)
     }
 
-    /// The input that an expression of one side is, if it is one.
+    /// Returns the index of the input that `expr` directly reads, if any.
     pub(super) fn input_of(&self, expr: &Expr, side: Side, frame: &FragmentMeta) -> Option<usize> {
         let slot = match expr {
             Expr::Field(index) => usize::from(*index),
@@ -255,7 +256,7 @@ impl Space {
         })
     }
 
-    /// Where the seed and the player stand in a point.
+    /// Returns the index of the first input with this role.
     pub(super) fn position(&self, role: Role) -> usize {
         self.inputs.iter().position(|input| input.role == role).unwrap_or(0)
     }
@@ -278,7 +279,7 @@ impl Input {
         (self.min..=self.max).contains(&value) && known()
     }
 
-    /// The value as one side stores it.
+    /// Converts a value to one version's representation.
     fn raw(&self, value: i64, side: Side) -> i64 {
         match (&self.old_index, side) {
             (Some(old), Side::Old) => {
@@ -288,12 +289,12 @@ impl Input {
         }
     }
 
-    /// The value that a witness shows for what does not matter.
-    pub(super) fn plain(&self) -> i64 {
+    /// Returns the value that a witness uses when this input is irrelevant.
+    pub(super) fn default_value(&self) -> i64 {
         self.candidates.first().copied().unwrap_or(self.min)
     }
 
-    fn choose(&mut self, constants: &BTreeSet<i64>, at: i64, number: u64) {
+    fn choose_candidates(&mut self, constants: &BTreeSet<i64>, at: i64, number: u64) {
         let mut chosen: Vec<i64> = Vec::new();
         let known = self.old_index.clone();
         let offer = |chosen: &mut Vec<i64>, value: i64, input: &Input| {
@@ -332,7 +333,7 @@ impl Input {
                 }
             }
         }
-        // A few values from nowhere, the same in every run.
+        // Add a few deterministic pseudorandom values.
         for draw in 0..8 {
             let width = (self.max as i128 - self.min as i128 + 1).max(1);
             let bits = i128::from(rng::draw(7, number, draw));
@@ -342,18 +343,18 @@ impl Input {
         self.candidates = chosen;
     }
 
-    /// A value as people write it: `"crypt"`, `40`, `"1h30m"`.
+    /// Formats a value in rule language syntax: `"crypt"`, `40`, `"1h30m"`.
     pub(super) fn text(&self, value: i64, new: &Contents, old: &Contents) -> String {
         if self.role == Role::Seed || self.role == Role::Player {
             return (value as u64).to_string();
         }
         let names = if self.slots.1.is_some() { new } else { old };
-        let shown = Value::from_raw(self.ty, value, names);
+        let typed = Value::from_raw(self.ty, value, names);
         match self.ty {
             Type::Enum(_) | Type::Duration | Type::Instant | Type::Symbol => {
-                format!("\"{shown}\"")
+                format!("\"{typed}\"")
             }
-            _ => shown.to_string(),
+            _ => typed.to_string(),
         }
     }
 }

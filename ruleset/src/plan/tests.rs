@@ -1,10 +1,10 @@
-//! Plans of small edits to one rule set, with each witness run again on both versions.
+//! Tests plans for small edits to one rule set. Each witness is verified on both versions.
 
 mod content;
+mod equivalence;
 mod loot;
 mod odds;
 mod renames;
-mod sameness;
 mod witnesses;
 
 use super::*;
@@ -83,11 +83,11 @@ pub(crate) fn contents(text: &str, sources: bool) -> Contents {
     }
 }
 
-/// Stands in for the SDK's evaluator, which this crate cannot see: bundles are opened without their
-/// sources, and run by the interpreter of a program that was compiled again.
-struct Hidden(Contents);
+/// Replaces the SDK's evaluator, which this crate cannot depend on. It interprets its own copy of the
+/// program, so that the planner can be tested on bundles without sources.
+struct FakeMachine(Contents);
 
-impl Machine for Hidden {
+impl Machine for FakeMachine {
     fn run(&mut self, fragment: usize, context: &[u8]) -> Result<Vec<i64>, String> {
         Interpreted(&self.0).run(fragment, context)
     }
@@ -95,7 +95,7 @@ impl Machine for Hidden {
 
 fn between(old: &str, new: &str, sources: bool) -> Plan {
     let (before, after) = (contents(old, sources), contents(new, sources));
-    let (mut a, mut b) = (Hidden(contents(old, true)), Hidden(contents(new, true)));
+    let (mut a, mut b) = (FakeMachine(contents(old, true)), FakeMachine(contents(new, true)));
     plan(
         Version { contents: &before, machine: &mut a },
         Version { contents: &after, machine: &mut b },
@@ -107,7 +107,7 @@ fn between(old: &str, new: &str, sources: bool) -> Plan {
 fn a_quick_comparison_tries_few_inputs_and_finds_a_common_difference() {
     let new = edited("bucket(100) < 20", "bucket(100) < 60");
     let (before, after) = (contents(BASE, false), contents(&new, false));
-    let (mut a, mut b) = (Hidden(contents(BASE, true)), Hidden(contents(&new, true)));
+    let (mut a, mut b) = (FakeMachine(contents(BASE, true)), FakeMachine(contents(&new, true)));
     let quick = Comparison::quick((&before, &mut a), (&after, &mut b), AT).unwrap();
     assert_eq!(quick.plan().differing(), 1);
     // The unchanged rule of the same fragment uses up the budget.
@@ -123,7 +123,7 @@ fn edited(from: &str, to: &str) -> String {
     BASE.replace(from, to)
 }
 
-/// One line per detail, as the command line shows it without its layout.
+/// Formats a plan as one line per detail.
 fn lines(plan: &Plan) -> Vec<String> {
     let mut lines = Vec::new();
     for change in &plan.changes {
@@ -138,7 +138,7 @@ fn lines(plan: &Plan) -> Vec<String> {
 }
 
 #[track_caller]
-fn says(from: &str, to: &str, expected: &[&str]) -> Plan {
+fn assert_reports(from: &str, to: &str, expected: &[&str]) -> Plan {
     let plan = between(BASE, &edited(from, to), true);
     let lines = lines(&plan);
     for line in expected {
@@ -147,16 +147,16 @@ fn says(from: &str, to: &str, expected: &[&str]) -> Plan {
     plan
 }
 
-fn told(old: &str, new: &str) -> Vec<String> {
+fn diff(old: &str, new: &str) -> Vec<String> {
     lines(&between(old, new, true))
 }
 
 #[test]
-fn layout_comments_and_order_have_no_meaning() {
+fn formatting_comments_and_indexes_are_ignored() {
     let moved = BASE.replace("trigger.level >= 10 && ", "(trigger.level >= 10) /* old */\n && ");
     assert_ne!(moved, BASE);
     let moved = moved.replace("when = condition", "when =\tcondition");
-    // The error of a stray newline outside brackets would show here.
+    // A newline is valid only inside brackets, so add parentheses.
     let moved = moved.replace(
         "(trigger.level >= 10) /* old */\n && trigger.zone == \"crypt\" && rate(claims) < 5",
         "((trigger.level >= 10) # old\n && trigger.zone == \"crypt\" && rate(claims) < 5)",
@@ -166,7 +166,7 @@ fn layout_comments_and_order_have_no_meaning() {
         assert_eq!(plan.changes, [], "{sources}");
         assert_eq!(plan.summary(), "Plan: no change in meaning");
     }
-    // A parameter in front moves every index behind names and nothing else.
+    // Inserting a parameter shifts the indexes, which is not a change.
     let shifted = edited(
         "param \"drop_bonus\"",
         "param \"another\" { \n type = int\n default = 1\n range = [0, 2]\n}\nparam \"drop_bonus\"",
@@ -176,17 +176,21 @@ fn layout_comments_and_order_have_no_meaning() {
 }
 
 #[test]
-fn parameters_counters_and_enums_in_words() {
-    says("default = 1.25", "default = 1.5", &["param drop_bonus |  | 1.25 → 1.5 times"]);
-    says("window = \"1m\"", "window = \"90s\"", &["counter claims | window | 1m → 1m30s"]);
-    let plan = says(
+fn parameter_counter_and_enum_changes_are_reported() {
+    assert_reports("default = 1.25", "default = 1.5", &["param drop_bonus |  | 1.25 → 1.5 times"]);
+    assert_reports(
+        "window = \"1m\"",
+        "window = \"90s\"",
+        &["counter claims | window | 1m → 1m30s"],
+    );
+    let plan = assert_reports(
         "[\"meadow\", \"forest\", \"crypt\"]",
         "[\"meadow\", \"moor\", \"crypt\"]",
         &["enum zone | value | forest → -", "enum zone | value | - → moor"],
     );
     assert_eq!(plan.changes[0].breaks, ["the value forest is gone"]);
     assert!(plan.summary().ends_with("; 1 breaking"), "{}", plan.summary());
-    let plan = says(
+    let plan = assert_reports(
         "level = int(1, 100), zone",
         "level = int(1, 90), zone",
         &["trigger boss_kill | field level | int(1, 100) → int(1, 90)"],
@@ -195,47 +199,47 @@ fn parameters_counters_and_enums_in_words() {
 }
 
 #[test]
-fn overrides_are_told_by_place() {
+fn overrides_are_reported_by_scope() {
     let with = |overrides: &str| {
         BASE.replace("  unit    = \"times\"\n", &format!("  unit    = \"times\"\n{overrides}"))
     };
-    let at = |place: &str, value: &str| {
-        format!("  override {{\n    {place}\n    value = {value}\n  }}\n")
+    let at = |scope: &str, value: &str| {
+        format!("  override {{\n    {scope}\n    value = {value}\n  }}\n")
     };
-    let told = |old: &str, new: &str| {
+    let details = |old: &str, new: &str| {
         let plan = between(&with(old), &with(new), true);
         let [change] = &plan.changes[..] else { panic!("{plan:?}") };
         assert_eq!((change.kind, change.name.as_str()), (Kind::Parameter, "drop_bonus"));
         assert_eq!((change.action, &change.breaks[..]), (Action::Changed, &[][..]));
-        assert_eq!(change.decision, None, "no rule was written otherwise");
-        let shown = change.details.iter().map(|detail| {
+        assert_eq!(change.decision, None, "no rule changed");
+        let rendered = change.details.iter().map(|detail| {
             let side = |side: &Option<String>| side.clone().unwrap_or_else(|| "-".to_owned());
             format!("{}: {} → {}", detail.what, side(&detail.old), side(&detail.new))
         });
-        shown.collect::<Vec<_>>()
+        rendered.collect::<Vec<_>>()
     };
     let (zone, shard) = ("zone = \"eu-west\"", "shard = \"7\"");
     let both = "zone = \"eu-west\"\n    shard = \"7\"";
-    assert_eq!(told(&at(zone, "1.5"), &at(zone, "2.0")), ["in zone eu-west: 1.5 → 2 times"]);
-    assert_eq!(told("", &at(shard, "2.0")), ["in shard 7: - → 2 times"]);
-    assert_eq!(told(&at(both, "2.0"), ""), ["in shard 7 of zone eu-west: 2 times → -"]);
+    assert_eq!(details(&at(zone, "1.5"), &at(zone, "2.0")), ["in zone eu-west: 1.5 → 2 times"]);
+    assert_eq!(details("", &at(shard, "2.0")), ["in shard 7: - → 2 times"]);
+    assert_eq!(details(&at(both, "2.0"), ""), ["in shard 7 of zone eu-west: 2 times → -"]);
     let (old, new) = (at(zone, "1.5") + &at(shard, "3.0"), at(shard, "2.5") + &at(zone, "1.75"));
     assert_eq!(
-        told(&old, &new),
+        details(&old, &new),
         ["in shard 7: 3 → 2.5 times", "in zone eu-west: 1.5 → 1.75 times"]
     );
     let (old, new) = (at(zone, "1.5") + &at(shard, "3.0"), at(shard, "3.0") + &at(zone, "1.5"));
-    assert_eq!(between(&with(&old), &with(&new), true).changes, [], "the order says nothing");
+    assert_eq!(between(&with(&old), &with(&new), true).changes, [], "order is irrelevant");
 }
 
 #[test]
-fn timers_are_told_with_their_next_instants() {
-    says(
+fn timer_changes_list_the_next_firings() {
+    assert_reports(
         "0 20 * * FRI",
         "30 20 * * SAT",
         &[
             "timer night_hunt | schedule | 0 20 * * FRI Europe/Paris → 30 20 * * SAT Europe/Paris",
-            // On the clock of the timer's zone.
+            // In the timer's own zone.
             "timer night_hunt | next | Fri 2026-12-04 20:00 +01:00, Fri 2026-12-11 20:00 +01:00, \
              Fri 2026-12-18 20:00 +01:00 → Sat 2026-12-05 20:30 +01:00, Sat 2026-12-12 20:30 +01:00, \
              Sat 2026-12-19 20:30 +01:00",
@@ -244,7 +248,7 @@ fn timers_are_told_with_their_next_instants() {
 }
 
 #[test]
-fn times_are_written_as_rules_write_them() {
+fn time_expressions_keep_their_source_text() {
     let noon = "\"2026-12-24T12:00:00.000Z\"";
     let eve = "\"2026-11-24T12:00:00.000Z\"";
     let rule = |value: &str| {
@@ -285,7 +289,7 @@ fn times_are_written_as_rules_write_them() {
 }
 
 #[test]
-fn added_and_removed_things_are_named_in_full() {
+fn added_and_removed_rules_are_reported() {
     let more = format!(
         "{BASE}\nrule \"more\" {{\n  on = claim\n  emit \"more\" {{ n = trigger.level }}\n}}\n"
     );
@@ -307,7 +311,7 @@ fn an_enum_that_was_reordered_is_matched_by_name() {
     let new = edited("[\"meadow\", \"forest\", \"crypt\"]", "[\"crypt\", \"meadow\", \"forest\"]");
     let plan = between(BASE, &new, true);
     let kinds: Vec<Kind> = plan.changes.iter().map(|change| change.kind).collect();
-    assert_eq!(kinds, [Kind::Enum], "no rule means anything else");
+    assert_eq!(kinds, [Kind::Enum], "no rule changed");
     assert_eq!(plan.changes[0].breaks.len(), 3);
 }
 
@@ -319,12 +323,14 @@ fn a_field_of_another_type_is_not_compared() {
     let group = plan.changes.iter().find(|change| change.name == "group").unwrap();
     assert_eq!(
         group.decision,
-        Some(Decision::NotCompared { reason: "no value of party suits both versions".to_owned() })
+        Some(Decision::NotCompared {
+            reason: "no value of party is valid in both versions".to_owned()
+        })
     );
 }
 
-/// Everything that may stand in a rule set and is no rule.
-const WHOLE: &str = r#"
+/// A rule set that uses every kind of block.
+const FULL: &str = r#"
 ruleset "hunt" {
   dialect = 1
   context = "hunt@1"
@@ -391,7 +397,7 @@ rule "drop" {
 "#;
 
 #[test]
-fn every_aspect_of_every_block_is_told() {
+fn every_attribute_change_is_reported() {
     for (from, to, expected) in [
         (
             "context = \"hunt@1\"",
@@ -442,42 +448,42 @@ fn every_aspect_of_every_block_is_told() {
             "param bonus | deprecated | - → gone soon",
         ),
     ] {
-        assert_eq!(WHOLE.matches(from).count(), 1, "{from}");
-        let new = WHOLE.replace(from, to);
-        let told = lines(&between(WHOLE, &new, true));
-        assert!(told.iter().any(|line| line == expected), "no {expected:?} in {told:#?}");
+        assert_eq!(FULL.matches(from).count(), 1, "{from}");
+        let new = FULL.replace(from, to);
+        let report = lines(&between(FULL, &new, true));
+        assert!(report.iter().any(|line| line == expected), "no {expected:?} in {report:#?}");
         assert_eq!(between(&new, &new, true).changes, []);
     }
 }
 
 #[test]
-fn pities_follow_the_weights_beside_them() {
-    let doubled = WHOLE
+fn pity_steps_are_relative_to_the_total_weight() {
+    let doubled = FULL
         .replace("weight = 900", "weight = 1800")
         .replace("weight = 80", "weight = 160")
         .replace("weight = 20", "weight = 40");
-    // The odds are as before; what the pity adds to them counts half as much.
+    // The base odds are unchanged, but the pity step has half the effect.
     let line = "loot_table chest | crown pity | after 20 misses, from 10 on 10 heavier each (1.0 % \
                 of all weights) → after 20 misses, from 10 on 10 heavier each (0.5 % of all weights)";
-    let found = told(WHOLE, &doubled);
+    let found = diff(FULL, &doubled);
     assert!(found.iter().any(|known| known == line), "{found:#?}");
     let grown = doubled.replace("soft_step = 10", "soft_step = 20");
-    assert_eq!(between(WHOLE, &grown, true).changes, []);
+    assert_eq!(between(FULL, &grown, true).changes, []);
     let soft =
         "  pity \"crown\" {\n    after     = 20\n    soft_from = 10\n    soft_step = 10\n  }\n";
     let hard = "  pity \"pouch\" { after = 6 }\n";
-    let swapped = WHOLE.replace(&format!("{soft}{hard}"), &format!("{hard}{soft}"));
-    assert_ne!(swapped, WHOLE);
+    let swapped = FULL.replace(&format!("{soft}{hard}"), &format!("{hard}{soft}"));
+    assert_ne!(swapped, FULL);
     let line = "loot_table chest | order of pities | crown, pouch → pouch, crown";
-    let found = told(WHOLE, &swapped);
+    let found = diff(FULL, &swapped);
     assert!(found.iter().any(|known| known == line), "{found:#?}");
 }
 
 #[test]
-fn what_is_new_is_told_whole() {
+fn added_items_are_described_in_full() {
     let bare = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n";
-    let plan = between(bare, WHOLE, true);
-    let told = lines(&plan);
+    let plan = between(bare, FULL, true);
+    let report = lines(&plan);
     for line in [
         "timer night | duration | - → 2h",
         "timer night | missed | - → fire",
@@ -487,41 +493,41 @@ fn what_is_new_is_told_whole() {
         "loot_table chest | token | - → guaranteed",
         "loot_table chest | pouch per draw | - → 8.0 % loot_table gems, at the latest after 6 misses",
     ] {
-        assert!(told.iter().any(|known| known == line), "no {line:?} in {told:#?}");
+        assert!(report.iter().any(|known| known == line), "no {line:?} in {report:#?}");
     }
     assert_eq!(plan.count(Action::Added), plan.changes.len());
-    assert_eq!(between(WHOLE, bare, true).count(Action::Removed), plan.changes.len());
+    assert_eq!(between(FULL, bare, true).count(Action::Removed), plan.changes.len());
 }
 
 #[test]
-fn an_outcome_that_breaks_its_readers_is_a_change_of_its_own() {
-    let plan = between(WHOLE, &WHOLE.replace("    level = trigger.level\n", ""), true);
+fn breaking_outcome_change_is_listed_separately() {
+    let plan = between(FULL, &FULL.replace("    level = trigger.level\n", ""), true);
     let outcome = plan.changes.iter().find(|change| change.kind == Kind::Outcome);
     assert!(outcome.is_some_and(|change| !change.breaks.is_empty()), "{:#?}", plan.changes);
     assert!(plan.summary().contains("breaking"), "{}", plan.summary());
 }
 
 #[test]
-fn what_stands_behind_the_same_words_is_told() {
+fn indirect_change_names_the_changed_condition() {
     let rule = |level: &str| {
         format!(
             "{BASE}\ncondition \"high\" {{ when = trigger.level > {level} }}\n\
              rule \"late\" {{\n  on = boss_kill\n  emit \"late\" {{ n = condition.high ? 1 : 2 }}\n}}\n"
         )
     };
-    let found = told(&rule("5"), &rule("6"));
+    let found = diff(&rule("5"), &rule("6"));
     let through = "rule late | emit late: n, through condition.high | - → -";
     assert!(found.iter().any(|line| line == through), "{found:#?}");
 }
 
 #[test]
-fn the_condition_of_an_entry_is_told_once() {
-    let found = told(BASE, &edited("trigger.level >= 40", "trigger.level >= 41"));
+fn entry_condition_change_is_reported_once() {
+    let found = diff(BASE, &edited("trigger.level >= 40", "trigger.level >= 41"));
     let line = "entry crypt_rare.crown | when | trigger.level >= 40 → trigger.level >= 41";
     assert_eq!(found, [line]);
-    // In other words for the same, none.
-    assert_eq!(told(BASE, &edited("trigger.level >= 40", "(trigger.level >= 40)")), [""; 0]);
-    // Where nothing rolls the table there is nothing to compare.
+    // Redundant parentheses are not a change.
+    assert_eq!(diff(BASE, &edited("trigger.level >= 40", "(trigger.level >= 40)")), [""; 0]);
+    // A table that no rule rolls cannot be compared.
     let idle = |level: &str| {
         format!(
             "{BASE}\nloot_table \"idle\" {{\n  entry \"a\" {{ weight = 1 }}\n  entry \"b\" {{\n    weight = 1\n    \

@@ -1,4 +1,4 @@
-//! Timers: their schedules, and when they fire next.
+//! Compares timers' schedules and upcoming firings.
 
 use super::{Action, Change, Detail, Kind, paired};
 use crate::calendar::TimeZone;
@@ -7,17 +7,17 @@ use crate::ir::{Missed, Schedule, TimerDef};
 use crate::schedule::date_text;
 use crate::value::duration_text;
 
-/// Instants shown of a timer that changed.
+/// Number of upcoming firings shown for a changed timer.
 const NEXT_COUNT: usize = 3;
 
 pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, was, is) in paired(&old.timers, &new.timers, |timer| &timer.name) {
-        let (action, details) = match (was, is) {
-            (None, Some(is)) => (Action::Added, whole(new, is, at_ms, Detail::added)),
-            (Some(was), None) => (Action::Removed, whole(old, was, at_ms, Detail::removed)),
-            (Some(was), Some(is)) if was != is => {
-                (Action::Changed, aspects((old, was), (new, is), at_ms))
+    for (name, prev, curr) in paired(&old.timers, &new.timers, |timer| &timer.name) {
+        let (action, details) = match (prev, curr) {
+            (None, Some(curr)) => (Action::Added, describe(new, curr, at_ms, Detail::added)),
+            (Some(prev), None) => (Action::Removed, describe(old, prev, at_ms, Detail::removed)),
+            (Some(prev), Some(curr)) if prev != curr => {
+                (Action::Changed, diff((old, prev), (new, curr), at_ms))
             }
             _ => continue,
         };
@@ -26,8 +26,8 @@ pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change>
     found
 }
 
-/// A timer with all that it says beyond the ordinary.
-fn whole(
+/// Describes a timer, omitting attributes that have their default value.
+fn describe(
     contents: &Contents,
     timer: &TimerDef,
     at_ms: i64,
@@ -64,9 +64,9 @@ fn missed(timer: &TimerDef) -> String {
     }
 }
 
-fn aspects(
-    (old, was): (&Contents, &TimerDef),
-    (new, is): (&Contents, &TimerDef),
+fn diff(
+    (old, prev): (&Contents, &TimerDef),
+    (new, curr): (&Contents, &TimerDef),
     at_ms: i64,
 ) -> Vec<Detail> {
     let mut details = Vec::new();
@@ -75,13 +75,13 @@ fn aspects(
             details.push(Detail::changed(what, a, b));
         }
     };
-    compare("schedule", schedule(was), schedule(is));
-    compare("duration", duration(was), duration(is));
-    compare("missed", missed(was), missed(is));
-    compare("jitter", jitter(was), jitter(is));
-    compare("exceptions", except(was), except(is));
-    compare("until", until(was), until(is));
-    compare("next", next(old, was, at_ms), next(new, is, at_ms));
+    compare("schedule", schedule(prev), schedule(curr));
+    compare("duration", duration(prev), duration(curr));
+    compare("missed", missed(prev), missed(curr));
+    compare("jitter", jitter(prev), jitter(curr));
+    compare("exceptions", except(prev), except(curr));
+    compare("until", until(prev), until(curr));
+    compare("next", next(old, prev, at_ms), next(new, curr, at_ms));
     details
 }
 
@@ -89,12 +89,12 @@ fn jitter(timer: &TimerDef) -> String {
     duration_text(i64::try_from(timer.jitter_ms).unwrap_or(i64::MAX))
 }
 
-/// When it ends, by its own clock.
+/// Formats the end of a timer's schedule in its own zone.
 fn until(timer: &TimerDef) -> String {
     timer.except.until_ms.map_or("forever".to_owned(), |until| zone(timer).text(until))
 }
 
-/// The zone that its schedule is written for.
+/// Returns the time zone of a timer's schedule.
 fn zone(timer: &TimerDef) -> TimeZone {
     match &timer.schedule {
         Schedule::Cron { zone, .. } => TimeZone::named(zone).unwrap_or_default(),
@@ -102,7 +102,7 @@ fn zone(timer: &TimerDef) -> TimeZone {
     }
 }
 
-/// The dates on which it does not fire.
+/// Lists a timer's excluded dates.
 fn except(timer: &TimerDef) -> String {
     let dates = timer.except.days.iter().map(|days| {
         let first = date_text(days.first);
@@ -123,14 +123,14 @@ fn schedule(timer: &TimerDef) -> String {
     }
 }
 
-/// In the timer's own zone, whose clock its schedule is written for.
+/// Lists the next firings in the timer's own zone.
 fn next(contents: &Contents, timer: &TimerDef, at_ms: i64) -> String {
-    let Some(clockwork) = contents.clockwork(timer) else { return "never".to_owned() };
+    let Some(firings) = contents.clockwork(timer) else { return "never".to_owned() };
     let zone = zone(timer);
     let mut instants = Vec::new();
     let mut at = at_ms;
     while instants.len() < NEXT_COUNT {
-        let Some(next) = clockwork.next_after(at) else { break };
+        let Some(next) = firings.next_after(at) else { break };
         instants.push(zone.text(next));
         at = next;
     }

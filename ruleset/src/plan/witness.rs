@@ -11,43 +11,43 @@ use crate::contents::Contents;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "verdict")]
 pub enum Decision {
-    /// They do, here for instance; both were run to see it.
+    /// The versions differ on this input, as verified by running both.
     Differs(Box<Witness>),
-    /// No input was found on which they do.
+    /// The search found no input on which the versions differ.
     NoDifferenceFound {
-        /// How many were tried.
+        /// Number of inputs tried.
         inputs: u64,
     },
-    /// Nothing was tried.
+    /// The versions could not be compared.
     NotCompared {
-        /// Why.
+        /// An explanation for the user.
         reason: String,
     },
 }
 
-/// The input, in terms of the source: what `cairn eval` takes.
+/// An input on which two versions differ, in the form that `cairn eval` accepts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
-    /// What happens: a trigger, or `timer.NAME`.
+    /// The trigger's name, or `timer.NAME`.
     pub on: String,
-    /// Every field of the trigger, as people write it. Text has quotes.
+    /// Every field of the trigger, in rule language syntax. Strings are quoted.
     pub context: Vec<(String, String)>,
-    /// Counts of sliding windows that are not 0.
+    /// The nonzero sliding-window counters.
     pub counters: BTreeMap<String, i64>,
-    /// Every timer that was looked at, and whether it counts as active.
+    /// Whether each timer is active.
     pub active: BTreeMap<String, bool>,
-    /// What chance is drawn from.
+    /// The RNG seed.
     pub seed: u64,
-    /// Whose evaluation it is.
+    /// The player id.
     pub player: u64,
     /// The time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Whether that makes a difference. Whether a timer counts as active is an input of its own.
+    /// Whether `now_ms` can affect the result. Timer states are separate inputs.
     #[serde(skip)]
     pub timed: bool,
-    /// What the old version does.
+    /// The old version's behavior.
     pub old: String,
-    /// What the new version does.
+    /// The new version's behavior.
     pub new: String,
 }
 
@@ -57,7 +57,7 @@ impl Witness {
         point: &[i64],
         contents: (&Contents, &Contents),
         on: String,
-        does: (String, String),
+        behavior: (String, String),
     ) -> Witness {
         let (old, new) = contents;
         let mut witness = Witness {
@@ -69,8 +69,8 @@ impl Witness {
             player: 0,
             now_ms: 0,
             timed: true,
-            old: does.0,
-            new: does.1,
+            old: behavior.0,
+            new: behavior.1,
         };
         for (input, &value) in space.inputs.iter().zip(point) {
             match input.role {
@@ -92,7 +92,7 @@ impl Witness {
         witness
     }
 
-    /// On one line: `on boss_kill with zone = "crypt", level = 40, seed 7`.
+    /// Formats the witness on one line: `on boss_kill with zone = "crypt", level = 40, seed 7`.
     #[must_use]
     pub fn line(&self) -> String {
         let mut parts: Vec<String> =

@@ -12,32 +12,31 @@ use crate::ir::Expr;
 
 /// Expression nodes that all searches of one plan may evaluate together: about a second.
 const WORK_MAX: u64 = 100_000_000;
-/// The part of it that one search may use when table cells changed. A rule whose decision the cells do not
-/// affect would otherwise use all of it on its large lookup.
+/// Budget of a single search when table cells changed. An unaffected rule would otherwise spend the entire
+/// budget on its large lookup.
 const LOOKUP_WORK_MAX: u64 = WORK_MAX / 10;
 
-/// What the searches of one plan have left.
+/// The remaining search budget of a plan.
 pub(super) struct Work {
     pub(super) at_ms: i64,
     pub(super) lookups: Lookups,
-    left: u64,
+    remaining: u64,
 }
 
 impl Work {
-    /// All of it.
     pub(super) fn new(at_ms: i64, lookups: Lookups) -> Work {
-        Work { at_ms, lookups, left: WORK_MAX }
+        Work { at_ms, lookups, remaining: WORK_MAX }
     }
 
-    /// Runs a search within what is left, and pays for it.
+    /// Runs a search within the remaining budget, and deducts its cost.
     pub(super) fn search(
         &mut self,
         space: &Space,
         exprs: &[&Expr],
         run: impl FnOnce(u64) -> Result<Found, interp::Fault>,
     ) -> Result<Vec<i64>, Decision> {
-        if let Some(input) = space.closed() {
-            let reason = format!("no value of {input} suits both versions");
+        if let Some(input) = space.incompatible_input() {
+            let reason = format!("no value of {input} is valid in both versions");
             return Err(Decision::NotCompared { reason });
         }
         let mut size = 1;
@@ -45,21 +44,21 @@ impl Work {
             guided::walk(expr, &mut |_| size += 1);
         }
         let share = if self.lookups.is_empty() { WORK_MAX } else { LOOKUP_WORK_MAX };
-        let tries = TRIES_MAX.min(self.left.min(share) / size);
+        let tries = TRIES_MAX.min(self.remaining.min(share) / size);
         if tries == 0 {
-            let reason = "the plan has spent its searches on the changes above".to_owned();
+            let reason = "earlier changes used up the search budget".to_owned();
             return Err(Decision::NotCompared { reason });
         }
         match run(tries) {
             Ok(Found::Point(point, inputs)) => {
                 // One changed cell can change every rule, and lookups make each of them large.
                 if !self.lookups.is_empty() {
-                    self.left = self.left.saturating_sub(inputs.saturating_mul(size));
+                    self.remaining = self.remaining.saturating_sub(inputs.saturating_mul(size));
                 }
                 Ok(point)
             }
             Ok(Found::Nothing(inputs)) => {
-                self.left = self.left.saturating_sub(inputs.saturating_mul(size));
+                self.remaining = self.remaining.saturating_sub(inputs.saturating_mul(size));
                 Err(Decision::NoDifferenceFound { inputs })
             }
             Err(fault) => Err(Decision::NotCompared { reason: fault.to_string() }),
@@ -67,9 +66,9 @@ impl Work {
     }
 }
 
-/// Numbers that a decision may turn at.
+/// Collects the constants and parameter values in `exprs`, as likely thresholds.
 pub(super) fn constants(exprs: &[&Expr], old: &Contents, new: &Contents) -> BTreeSet<i64> {
-    /// More of them than candidates are tried is of no use.
+    /// More would not fit in an input's candidate list.
     const CONSTANTS_MAX: usize = 256;
     let mut found = BTreeSet::new();
     for expr in exprs {

@@ -3,12 +3,11 @@
 /// The normal quantile that leaves 0.05 % on each side: an interval of 99.9 %.
 pub const Z_999: f64 = 3.290_526_731_491_926;
 
-/// Wilson's score interval (Wilson 1927, "Probable inference, the law of succession, and
-/// statistical inference") for `hits` of `rolls`. Unlike the textbook interval it holds for rare
-/// entries, and for those that never or always fell.
+/// Returns Wilson's score interval (Wilson 1927, "Probable inference, the law of succession, and statistical
+/// inference") for `hits` out of `rolls`. Unlike the Wald interval, it is valid for entries that dropped
+/// rarely, never or always.
 ///
-/// It is made for independent rolls. A pity makes rolls of one player more even than that, so the
-/// interval is then wider than it need be.
+/// The interval assumes independent rolls. Pity reduces the variance, which makes it conservative.
 #[must_use]
 pub fn wilson(hits: u64, rolls: u64, z: f64) -> (f64, f64) {
     if rolls == 0 {

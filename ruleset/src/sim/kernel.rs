@@ -1,39 +1,39 @@
-//! A player's misses as a Markov chain: the exact odds of tables with pity.
+//! Computes the exact odds of tables with pity, modeling a player's miss counts as a Markov chain.
 
 use std::collections::BTreeMap;
 
-use super::odds::{Odds, Open, STATES_MAX, each, zero};
+use super::odds::{Eligible, Odds, STATES_MAX, p_zero, uniform};
 use crate::loot::{Gives, LootError, Pity, Tables};
 
-/// The most combinations of misses in a set of distributions. With more, the odds are left out.
+/// Maximum total number of states in a set of distributions. Beyond it, the odds are omitted.
 const HELD_STATES_MAX: usize = 64 * STATES_MAX;
 
-/// How likely each combination of misses is, in the order of the chain's pities. With a row that
-/// must be missed, what is left of 1.
+/// The probability of each vector of miss counts, ordered like the chain's pities. Sums to less than 1 when
+/// paths that drop the tracked row are removed.
 pub(super) type Distribution = BTreeMap<Vec<u32>, f64>;
 
 /// The pities that the plan's table can reach and whose entries are eligible.
 pub(super) struct Chain {
-    /// With their tables; the position is that among the misses.
+    /// Each pity and its table, in the order of the miss count vector.
     pities: Vec<(u16, Pity)>,
-    /// Tables from which one of them can be reached.
+    /// Tables from which a pity is reachable.
     stateful: Vec<u16>,
-    /// Whether one of those draws without replacement.
+    /// Whether any stateful table draws without replacement.
     has_unique: bool,
 }
 
-/// What a walk through one roll keeps an eye on.
+/// Tracks one row while a distribution is propagated through a roll.
 pub(super) struct Walk {
-    /// The row it is about, and whether what gives it leaves the distribution.
+    /// The tracked row, and whether paths that drop it are removed from the distribution.
     row: Option<((u16, u16), bool)>,
-    /// How often the row was given, and its items.
-    given: (f64, f64),
+    /// The row's expected number of drops and of items.
+    expected: (f64, f64),
 }
 
-/// Why a walk ended early.
+/// The reason for abandoning a computation.
 pub(super) enum Stopped {
     Loot(LootError),
-    /// More than [`STATES_MAX`], or no step is left.
+    /// There are more than [`STATES_MAX`] states, or the step budget is exhausted.
     TooMany,
 }
 
@@ -50,7 +50,7 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Depth first; a table is stateful when it or one that it leads to has a pity.
+    /// Collects pities depth first. Returns whether `table` or a nested table has one.
     fn reach<T: Tables + ?Sized>(
         &mut self,
         odds: &Odds<'_, T>,
@@ -63,9 +63,9 @@ impl Chain {
             return Ok(self.stateful.contains(&table));
         }
         seen.push(table);
-        let open = odds.open(table, &head)?;
-        let tried = open.tried.iter().map(|(index, _)| *index);
-        let random = tried.chain(open.drawn.iter().map(|(index, _)| *index));
+        let eligible = odds.eligible(table, &head)?;
+        let tried = eligible.trials.iter().map(|(index, _)| *index);
+        let random = tried.chain(eligible.drawn.iter().map(|(index, _)| *index));
         let mut stateful = false;
         for slot in head.pity_first..head.pity_first + head.pity_count {
             let Some(pity) = odds.tables.pity(slot) else { continue };
@@ -74,38 +74,37 @@ impl Chain {
                 stateful = true;
             }
         }
-        for index in open.sure.iter().copied().chain(random) {
+        for index in eligible.certain.iter().copied().chain(random) {
             if let Some(Gives::Table(inner)) = odds.tables.entry(table, index).map(|e| e.gives) {
                 stateful |= self.reach(odds, inner, depth + 1, seen)?;
             }
         }
         if stateful {
             self.stateful.push(table);
-            self.has_unique |= open.draws.is_unique();
+            self.has_unique |= eligible.draws.is_unique();
         }
         Ok(stateful)
     }
 
-    /// How likely each combination of misses is before a roll, averaged over all rolls of all
-    /// players.
-    pub(super) fn occupied<T: Tables + ?Sized>(
+    /// Returns the distribution of miss counts before a roll, averaged over all rolls of all players.
+    pub(super) fn occupancy<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
     ) -> Result<Distribution, Stopped> {
         if self.pities.is_empty() {
-            // Every roll is like the first.
+            // Without pity there is only one state.
             return Ok(Distribution::from([(Vec::new(), 1.0)]));
         }
         let plan = odds.plan;
-        let each = u64::from(plan.rolls_per_player.max(1));
-        let (whole, rest) = (plan.runs / each, plan.runs % each);
+        let per_player = u64::from(plan.rolls_per_player.max(1));
+        let (full, rest) = (plan.runs / per_player, plan.runs % per_player);
         let mut state = Distribution::from([(vec![0; self.pities.len()], 1.0)]);
         let mut occupied = Distribution::new();
-        let mut walk = Walk { row: None, given: (0.0, 0.0) };
+        let mut walk = Walk { row: None, expected: (0.0, 0.0) };
         let (mut transitions, mut held) = (BTreeMap::new(), 0);
-        for roll in 0..if whole > 0 { each } else { rest } {
-            // The last player has the first `rest` rolls alone.
-            let players = whole + u64::from(roll < rest);
+        for roll in 0..if full > 0 { per_player } else { rest } {
+            // The last player makes only `rest` rolls.
+            let players = full + u64::from(roll < rest);
             let weight = players as f64 / plan.runs as f64;
             for (misses, share) in &state {
                 *occupied.entry(misses.clone()).or_default() += weight * share;
@@ -114,7 +113,7 @@ impl Chain {
                 state = self.request(odds, &mut walk, state, plan.table, 1, 0)?;
                 continue;
             }
-            // A roll without replacement is too costly to follow twice from the same misses.
+            // Rolls without replacement are expensive, so cache each state's transitions.
             for (misses, share) in std::mem::take(&mut state) {
                 if !transitions.contains_key(&misses) {
                     let start = Distribution::from([(misses.clone(), 1.0)]);
@@ -128,19 +127,20 @@ impl Chain {
         Ok(occupied)
     }
 
-    /// One roll from `start`: the chance that it does not give the row, and how often it does.
-    pub(super) fn follow<T: Tables + ?Sized>(
+    /// Returns the probability that one roll from `start` misses `row`, and the row's expected drops and
+    /// items.
+    pub(super) fn row_odds<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
         start: &Distribution,
         row: (u16, u16),
     ) -> Result<(f64, (f64, f64)), Stopped> {
         let table = odds.plan.table;
-        let mut missing = Walk { row: Some((row, true)), given: (0.0, 0.0) };
+        let mut missing = Walk { row: Some((row, true)), expected: (0.0, 0.0) };
         let left = self.request(odds, &mut missing, start.clone(), table, 1, 0)?;
-        let mut counting = Walk { row: Some((row, false)), given: (0.0, 0.0) };
+        let mut counting = Walk { row: Some((row, false)), expected: (0.0, 0.0) };
         self.request(odds, &mut counting, start.clone(), table, 1, 0)?;
-        Ok((left.values().sum(), counting.given))
+        Ok((left.values().sum(), counting.expected))
     }
 
     /// The distribution after a request for `k` rolls of a table.
@@ -158,18 +158,18 @@ impl Chain {
             return Ok(state);
         }
         if !self.stateful.contains(&table) {
-            return self.closed(odds, walk, state, table, (k, k), depth);
+            return self.stateless(odds, walk, state, table, (k, k), depth);
         }
-        let open = odds.open(table, &head)?;
-        for index in &open.sure {
-            state = self.give(odds, walk, state, table, *index, depth)?;
+        let eligible = odds.eligible(table, &head)?;
+        for index in &eligible.certain {
+            state = self.drop_entry(odds, walk, state, table, *index, depth)?;
         }
         for _ in 0..k {
-            for entry in &open.tried {
+            for entry in &eligible.trials {
                 state = self.trial(odds, walk, state, table, *entry, depth)?;
             }
-            if !open.drawn.is_empty() {
-                state = self.draws(odds, walk, state, table, &open, depth)?;
+            if !eligible.drawn.is_empty() {
+                state = self.draws(odds, walk, state, table, &eligible, depth)?;
             }
         }
         Ok(state)
@@ -202,8 +202,8 @@ impl Chain {
                 after.insert(missed, share * (1.0 - chance));
             }
         }
-        let given = self.give(odds, walk, hit, table, index, depth)?;
-        merge(odds, &mut after, &given, 1.0)?;
+        let dropped = self.drop_entry(odds, walk, hit, table, index, depth)?;
+        merge(odds, &mut after, &dropped, 1.0)?;
         Ok(after)
     }
 
@@ -214,36 +214,36 @@ impl Chain {
         walk: &mut Walk,
         state: Distribution,
         table: u16,
-        open: &Open,
+        eligible: &Eligible,
         depth: u32,
     ) -> Result<Distribution, Stopped> {
-        let (few, many) = open.draws.range();
+        let (min, max) = eligible.draws.range();
         let mut after = Distribution::new();
-        // By the entries that cannot be drawn again, bit by entry.
+        // Keyed by the bit mask of entries that cannot be drawn again.
         let mut states = BTreeMap::from([(0_u64, state)]);
-        for drawn in 0..=many {
+        for drawn in 0..=max {
             let mut held = 0;
-            let removes = open.draws.is_unique() && drawn + 1 < many;
+            let removes = eligible.draws.is_unique() && drawn + 1 < max;
             for (taken, mut state) in std::mem::take(&mut states) {
-                let left = open.drawn.iter().filter(|(index, _)| taken >> index & 1 == 0);
+                let left = eligible.drawn.iter().filter(|(index, _)| taken >> index & 1 == 0);
                 let left: Vec<(usize, u32)> = left.copied().collect();
-                if drawn == many || left.is_empty() {
+                if drawn == max || left.is_empty() {
                     merge(odds, &mut after, &state, 1.0)?;
                     continue;
                 }
-                // After each draw that may be the last one, an equal share of those left ends here.
-                if drawn >= few {
-                    let ends = 1.0 / f64::from(many - drawn + 1);
+                // The draw count is uniform, so this share of the remaining mass stops here.
+                if drawn >= min {
+                    let ends = 1.0 / f64::from(max - drawn + 1);
                     merge(odds, &mut after, &state, ends)?;
                     state.values_mut().for_each(|share| *share *= 1.0 - ends);
                 }
                 let by_entry = left.iter().zip(self.draw(odds, state, table, &left)?);
                 for ((index, _), state) in by_entry.filter(|(_, state)| !state.is_empty()) {
-                    let given = self.give(odds, walk, state, table, *index, depth)?;
+                    let dropped = self.drop_entry(odds, walk, state, table, *index, depth)?;
                     let next =
                         states.entry(if removes { taken | 1 << index } else { 0 }).or_default();
                     let before = next.len();
-                    merge(odds, next, &given, 1.0)?;
+                    merge(odds, next, &dropped, 1.0)?;
                     hold(&mut held, next.len() - before)?;
                 }
             }
@@ -251,9 +251,9 @@ impl Chain {
         Ok(after)
     }
 
-    /// A request for rolls of a table without pities, as many as the range draws: it changes no
-    /// misses.
-    fn closed<T: Tables + ?Sized>(
+    /// Applies a request for a table without pities in closed form. The roll count is uniform in `rolls`, and
+    /// miss counts do not change.
+    fn stateless<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
         walk: &mut Walk,
@@ -267,35 +267,35 @@ impl Chain {
             None => {}
             Some((row, true)) => {
                 let mut missed = 0.0;
-                for (k, likely) in each(rolls) {
+                for (k, prob) in uniform(rolls) {
                     odds.spend(1)?;
-                    missed += likely * odds.missed(table, k, row, depth)?;
+                    missed += prob * odds.missed(table, k, row, depth)?;
                 }
                 state.values_mut().for_each(|share| *share *= missed);
             }
             Some((row, false)) => {
                 let mass: f64 = state.values().sum();
-                let (drops, items) = odds.given(table, row, depth)?.of(rolls);
-                walk.given.0 += mass * drops;
-                walk.given.1 += mass * items;
+                let (drops, items) = odds.expected(table, row, depth)?.of(rolls);
+                walk.expected.0 += mass * drops;
+                walk.expected.1 += mass * items;
             }
         }
         Ok(state)
     }
 
-    /// One draw among the `open` entries, by pity or by weight: for each, the misses after it was drawn.
+    /// Applies one draw, by pity or by weight. Returns the resulting distribution for each eligible entry.
     fn draw<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
         state: Distribution,
         table: u16,
-        open: &[(usize, u32)],
+        eligible: &[(usize, u32)],
     ) -> Result<Vec<Distribution>, Stopped> {
-        let mask = open.iter().fold(0_u64, |mask, (index, _)| mask | 1 << index);
+        let mask = eligible.iter().fold(0_u64, |mask, (index, _)| mask | 1 << index);
         let counts = |of: u16, pity: &Pity| of == table && mask >> pity.entry & 1 == 1;
-        let mut by_entry: Vec<Distribution> = vec![Distribution::new(); open.len()];
+        let mut by_entry: Vec<Distribution> = vec![Distribution::new(); eligible.len()];
         for (misses, share) in state {
-            odds.spend(open.len())?;
+            odds.spend(eligible.len())?;
             let own =
                 || self.pities.iter().zip(&misses).filter(|((of, pity), _)| counts(*of, pity));
             let due = own().find(|((_, pity), missed)| **missed >= pity.after);
@@ -307,13 +307,13 @@ impl Chain {
                     .map_or(0, |((_, pity), missed)| pity.extra(*missed));
                 u64::from(*weight) as f64 + extra as f64
             };
-            let sum: f64 = open.iter().map(weight).sum();
-            // What a pity that is due leaves to what is better.
+            let sum: f64 = eligible.iter().map(weight).sum();
+            // The probability that an `or_better` entry drops in place of a due pity.
             let better = |pity: &Pity| -> f64 {
-                let better = open.iter().filter(|(index, _)| pity.or_better >> index & 1 == 1);
+                let better = eligible.iter().filter(|(index, _)| pity.or_better >> index & 1 == 1);
                 better.map(weight).sum::<f64>() / sum
             };
-            for (entry, after) in open.iter().zip(&mut by_entry) {
+            for (entry, after) in eligible.iter().zip(&mut by_entry) {
                 let chance = match due {
                     Some(pity) if usize::from(pity.entry) == entry.0 => 1.0 - better(&pity),
                     Some(pity) if !pity.ends_with(entry.0) => 0.0,
@@ -334,7 +334,7 @@ impl Chain {
         Ok(by_entry)
     }
 
-    fn give<T: Tables + ?Sized>(
+    fn drop_entry<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
         walk: &mut Walk,
@@ -346,14 +346,14 @@ impl Chain {
         let Some(entry) = odds.tables.entry(table, index) else { return Ok(state) };
         match entry.gives {
             Gives::Item(_) => {
-                if let Some((row, leaves)) = walk.row
+                if let Some((row, removes)) = walk.row
                     && row == (table, index as u16)
                 {
                     let mass: f64 = state.values().sum();
-                    let nothing = zero(entry.count);
-                    walk.given.0 += mass * (1.0 - nothing);
-                    walk.given.1 += mass * super::odds::mean(entry.count);
-                    if leaves {
+                    let nothing = p_zero(entry.count);
+                    walk.expected.0 += mass * (1.0 - nothing);
+                    walk.expected.1 += mass * super::odds::mean(entry.count);
+                    if removes {
                         state.values_mut().for_each(|share| *share *= nothing);
                         state.retain(|_, share| *share > 0.0);
                     }
@@ -365,16 +365,16 @@ impl Chain {
             }
             Gives::Table(inner) if !self.stateful.contains(&inner) => {
                 odds.head(inner, depth + 1)?;
-                self.closed(odds, walk, state, inner, entry.count, depth + 1)
+                self.stateless(odds, walk, state, inner, entry.count, depth + 1)
             }
             Gives::Table(inner) => {
                 let mut after = Distribution::new();
-                for (k, likely) in each(entry.count) {
+                for (k, prob) in uniform(entry.count) {
                     odds.spend(state.len())?;
-                    let part = state.iter().map(|(misses, share)| (misses.clone(), share * likely));
+                    let part = state.iter().map(|(misses, share)| (misses.clone(), share * prob));
                     let part = part.collect();
-                    let given = self.request(odds, walk, part, inner, k, depth + 1)?;
-                    merge(odds, &mut after, &given, 1.0)?;
+                    let dropped = self.request(odds, walk, part, inner, k, depth + 1)?;
+                    merge(odds, &mut after, &dropped, 1.0)?;
                 }
                 Ok(after)
             }
@@ -382,13 +382,13 @@ impl Chain {
     }
 }
 
-/// Counts combinations against [`HELD_STATES_MAX`].
+/// Counts states against [`HELD_STATES_MAX`].
 fn hold(held: &mut usize, more: usize) -> Result<(), Stopped> {
     *held += more;
     if *held > HELD_STATES_MAX { Err(Stopped::TooMany) } else { Ok(()) }
 }
 
-/// Adds `share` of one distribution to another. Each combination is a step.
+/// Adds `from`, scaled by `share`, to `into`. Each state costs one step.
 fn merge<T: Tables + ?Sized>(
     odds: &mut Odds<'_, T>,
     into: &mut Distribution,
@@ -396,8 +396,8 @@ fn merge<T: Tables + ?Sized>(
     share: f64,
 ) -> Result<(), Stopped> {
     odds.spend(from.len())?;
-    for (misses, likely) in from {
-        *into.entry(misses.clone()).or_default() += share * likely;
+    for (misses, prob) in from {
+        *into.entry(misses.clone()).or_default() += share * prob;
     }
     if into.len() > STATES_MAX { Err(Stopped::TooMany) } else { Ok(()) }
 }

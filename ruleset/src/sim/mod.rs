@@ -1,11 +1,10 @@
 //! Loot simulation: drops, frequencies and waiting times over millions of rolls, compared with the
 //! declared odds.
 //!
-//! A simulation is a number of rolls, each of which asks for one roll of a table with a seed of its
-//! own, as `cairn roll` would. Players roll one after the other, so many times each, and carry
-//! their pity from roll to roll. All rolls go through [`crate::loot::roll`], the roller of the SDK.
-//! Sums are of whole numbers, so players may be simulated in any order and on any number of
-//! threads: the tally is the same.
+//! Each simulated roll requests one roll of a table with its own seed, like `cairn roll`. Every player makes
+//! a fixed number of rolls and keeps pity counters between them. All rolls use [`crate::loot::roll`], as the
+//! SDK does. Sums are integers, so the tally does not depend on the order of players or the number of
+//! threads.
 //!
 //! [`odds`] computes the declared odds exactly. [`interval`] bounds how far the observed odds may
 //! deviate, and [`plot`] draws both.
@@ -28,28 +27,27 @@ use std::ops::Range;
 use crate::loot::{self, Gives, LootError, Roll, Tables};
 use crate::{pity, rng};
 
-/// Rolls of one simulation.
+/// Maximum number of rolls in one simulation.
 pub const RUNS_MAX: u64 = 1_000_000_000;
-/// Rolls of one player.
+/// Maximum number of rolls per player.
 pub const ROLLS_PER_PLAYER_MAX: u32 = 1_000_000;
-/// Rolls of one player where nobody says how many: enough to see a long pity at work.
+/// Default number of rolls per player, enough to exercise a long pity.
 pub const ROLLS_PER_PLAYER: u32 = 1_000;
-/// Entries that give an item and can be reached from one table.
+/// Maximum number of item entries that are reachable from one table.
 pub const ROWS_MAX: usize = 4_096;
 
-/// What is simulated.
+/// The parameters of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The table.
+    /// Index of the table to roll.
     pub table: u16,
-    /// Hash of its name, as rolls outside a rule use it.
+    /// Hash of the table's name, which keys rolls outside a rule.
     pub hash: u64,
-    /// Rolls in all, at most [`RUNS_MAX`].
+    /// Total number of rolls, at most [`RUNS_MAX`].
     pub runs: u64,
-    /// Rolls of each player, the last of whom may have fewer; from 1 to
-    /// [`ROLLS_PER_PLAYER_MAX`].
+    /// Rolls per player, from 1 to [`ROLLS_PER_PLAYER_MAX`]. The last player may have fewer.
     pub rolls_per_player: u32,
-    /// Decides every draw.
+    /// The seed from which every draw is derived.
     pub seed: u64,
     /// Eligible entries by table.
     pub masks: Vec<u64>,
@@ -58,19 +56,19 @@ pub struct Plan {
 /// A table that cannot be simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SimError {
-    /// The roller refuses.
+    /// A roll failed.
     #[error(transparent)]
     Loot(#[from] LootError),
-    /// Too many different entries.
-    #[error("{actual} entries can fall from this table, limit {ROWS_MAX}")]
+    /// The table reaches more than [`ROWS_MAX`] entries.
+    #[error("{actual} entries can drop from this table, limit {ROWS_MAX}")]
     TooManyRows {
-        /// How many there are.
+        /// Number of reachable entries.
         actual: usize,
     },
 }
 
 impl Plan {
-    /// How many players roll.
+    /// Returns the number of simulated players.
     #[must_use]
     pub fn players(&self) -> u64 {
         self.runs.div_ceil(u64::from(self.rolls_per_player.max(1)))
@@ -88,16 +86,15 @@ impl Plan {
         self.masks.get(usize::from(table)).copied().unwrap_or(u64::MAX)
     }
 
-    /// The entries that give items and can be reached, by table and entry: the rows of every
-    /// result.
+    /// Returns the reachable item entries as (table, entry) indexes. These are the rows of every result.
     ///
     /// # Errors
     /// A table that does not exist, nesting that is too deep, or too many entries.
     pub fn rows<T: Tables + ?Sized>(&self, tables: &T) -> Result<Vec<(u16, u16)>, SimError> {
         let mut rows = Vec::new();
-        let mut open = vec![(self.table, 0)];
+        let mut stack = vec![(self.table, 0)];
         let mut seen = vec![self.table];
-        while let Some((table, depth)) = open.pop() {
+        while let Some((table, depth)) = stack.pop() {
             if depth > loot::DEPTH_MAX {
                 return Err(LootError::TooDeep { table }.into());
             }
@@ -114,13 +111,13 @@ impl Plan {
                     Some(Gives::Item(_)) => rows.push((table, index as u16)),
                     Some(Gives::Table(inner)) if !seen.contains(&inner) => {
                         seen.push(inner);
-                        open.push((inner, depth + 1));
+                        stack.push((inner, depth + 1));
                     }
                     _ => {}
                 }
             }
         }
-        // The table itself first, then those it leads to.
+        // The root table comes first, then nested tables.
         rows.sort_by_key(|(table, entry)| (*table != self.table, *table, *entry));
         match rows.len() {
             actual if actual > ROWS_MAX => Err(SimError::TooManyRows { actual }),
@@ -129,11 +126,11 @@ impl Plan {
     }
 }
 
-/// Simulates some of the plan's players and adds what fell to the tally. Time is linear in their
-/// rolls; nothing is allocated but the tally's own growth.
+/// Simulates a range of the plan's players and adds their drops to the tally. Takes time linear in their
+/// rolls, which allocate only to grow the tally.
 ///
 /// # Errors
-/// The roller's; what was rolled until then is in the tally.
+/// If a roll fails. Earlier rolls remain in the tally.
 pub fn players<T: Tables + ?Sized>(
     tables: &T,
     plan: &Plan,
@@ -143,11 +140,11 @@ pub fn players<T: Tables + ?Sized>(
     let masks = |table| plan.mask(table);
     let mut misses = pity::Misses::new(tables);
     let mut drops = Vec::new();
-    let each = u64::from(plan.rolls_per_player.max(1));
+    let per_player = u64::from(plan.rolls_per_player.max(1));
     for player in players {
         misses.clear();
-        let first = player.saturating_mul(each);
-        for roll in first..first.saturating_add(each).min(plan.runs) {
+        let first = player.saturating_mul(per_player);
+        for roll in first..first.saturating_add(per_player).min(plan.runs) {
             drops.clear();
             let request = Roll {
                 table: plan.table,

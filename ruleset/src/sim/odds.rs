@@ -1,10 +1,10 @@
-//! What a table declares: computed from its weights, not measured.
+//! Computes a table's declared (exact) odds from its weights, without sampling.
 //!
-//! Without pity all rolls are independent, and one pass over the nested tables gives the chance
-//! that a roll misses an entry and how often it gives it. With pity a draw depends on what the
-//! player missed before, so a player's rolls are followed as a Markov chain over the counts of
-//! misses, from none at all (`kernel`). Shares of weights are taken as exact; the roller scales 32
-//! bits, which is off by at most 2⁻³² of the sum of the weights. `urn` handles draws without replacement.
+//! Without pity, rolls are independent, and one pass over the nested tables yields each entry's miss
+//! probability and expected drops. With pity, a draw depends on earlier misses, so `kernel` models a player's
+//! rolls as a Markov chain over miss counts, starting from zero. Weight ratios are treated as exact: real
+//! rolls scale a 32-bit draw, with an error of at most 2⁻³² of the total weight. `urn` handles draws without
+//! replacement.
 
 use std::collections::BTreeMap;
 
@@ -13,28 +13,27 @@ use super::urn::{self, Ball};
 use super::{Plan, SimError};
 use crate::loot::{Chance, DEPTH_MAX, Draws, Gives, Head, LootError, Tables};
 
-/// Combinations of misses that are followed. More, and what is declared is left out.
+/// Maximum number of Markov states (combinations of miss counts). Beyond it, the odds are omitted.
 pub const STATES_MAX: usize = 4_096;
-/// Steps (a combination of misses that is looked at, for an entry or to be kept) that are taken for
-/// all rows together: some seconds. More, and what is declared is left out.
+/// Maximum number of steps for all rows, which takes a few seconds. A step evaluates one state for an entry,
+/// or stores it. Beyond the limit, the odds are omitted.
 pub const STEPS_MAX: u64 = 40_000_000;
 
-/// What is declared of one row, for one roll averaged over all rolls of the plan.
+/// The exact odds of one row per roll, averaged over all rolls of the plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Declared {
-    /// Chance that a roll gives the entry at least once.
+    /// Probability that a roll drops the entry at least once.
     pub share: f64,
-    /// How often a roll gives it on average.
+    /// Expected number of drops per roll.
     pub drops: f64,
-    /// How many of its items a roll gives on average.
+    /// Expected number of items per roll.
     pub items: f64,
 }
 
-/// What the plan's table declares of each row; `None` when pities combine to more states than
-/// [`STATES_MAX`], or to more steps than [`STEPS_MAX`].
+/// Computes the exact odds of each row. Returns `None` if that would exceed [`STATES_MAX`] or [`STEPS_MAX`].
 ///
 /// # Errors
-/// As the roller: a table that does not exist, nests too deeply or has nothing to give.
+/// If a table does not exist, nests too deeply or has no eligible entry.
 pub fn declared<T: Tables + ?Sized>(
     tables: &T,
     plan: &Plan,
@@ -44,7 +43,7 @@ pub fn declared<T: Tables + ?Sized>(
     declared_within(tables, plan, rows, &mut steps)
 }
 
-/// The same with a number of steps that several tables share; what was taken is subtracted.
+/// Like [`declared`], but deducts from a step budget that several tables can share.
 ///
 /// # Errors
 /// As [`declared`].
@@ -54,41 +53,41 @@ pub fn declared_within<T: Tables + ?Sized>(
     rows: &[(u16, u16)],
     steps: &mut u64,
 ) -> Result<Option<Vec<Declared>>, SimError> {
-    let (missed, given) = (BTreeMap::new(), BTreeMap::new());
-    let mut odds = Odds { tables, plan, missed, given, steps: *steps };
+    let (missed, expected) = (BTreeMap::new(), BTreeMap::new());
+    let mut odds = Odds { tables, plan, missed, expected, steps: *steps };
     let chain = Chain::new(&odds)?;
     let mut all = vec![Declared::default(); rows.len()];
-    let mut followed = || {
-        let occupied = chain.occupied(&mut odds)?;
+    let mut computed = || {
+        let occupancy = chain.occupancy(&mut odds)?;
         for (declared, row) in all.iter_mut().zip(rows) {
-            let (missed, given) = chain.follow(&mut odds, &occupied, *row)?;
+            let (missed, expected) = chain.row_odds(&mut odds, &occupancy, *row)?;
             declared.share = 1.0 - missed;
-            (declared.drops, declared.items) = given;
+            (declared.drops, declared.items) = expected;
             odds.missed.clear();
-            odds.given.clear();
+            odds.expected.clear();
         }
         Ok(())
     };
-    let followed = followed();
+    let computed = computed();
     *steps = odds.steps;
-    match followed {
+    match computed {
         Ok(()) => Ok(Some(all)),
         Err(Stopped::TooMany) => Ok(None),
         Err(Stopped::Loot(error)) => Err(error.into()),
     }
 }
 
-/// How often an entry is given by a request for `k` rolls: `once + each × k`, and its items.
+/// An entry's expected (drops, items) for a request of `k` rolls: `once + each × k`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Given {
+pub(super) struct Expected {
     once: (f64, f64),
     each: (f64, f64),
 }
 
-impl Given {
-    /// The mean over a range of rolls. A request for none gives no guaranteed entry either.
+impl Expected {
+    /// Returns the mean over a range of roll counts. Zero rolls drop nothing, not even guaranteed entries.
     pub(super) fn of(self, rolls: (u32, u32)) -> (f64, f64) {
-        let (any, rolls) = (1.0 - zero(rolls), mean(rolls));
+        let (any, rolls) = (1.0 - p_zero(rolls), mean(rolls));
         (self.once.0 * any + self.each.0 * rolls, self.once.1 * any + self.each.1 * rolls)
     }
 }
@@ -96,22 +95,21 @@ impl Given {
 pub(super) struct Odds<'a, T: ?Sized> {
     pub(super) tables: &'a T,
     pub(super) plan: &'a Plan,
-    /// For the row at hand, by table: the chance that its guaranteed entries, and that one roll,
-    /// miss it.
+    /// By table: the probabilities that its guaranteed entries, and that one roll, miss the current row.
     missed: BTreeMap<u16, (f64, f64)>,
-    given: BTreeMap<u16, Given>,
-    /// What is left of the steps.
+    expected: BTreeMap<u16, Expected>,
+    /// The remaining step budget.
     pub(super) steps: u64,
 }
 
-/// The numbers that a range holds, each as likely.
-pub(super) fn each(range: (u32, u32)) -> impl Iterator<Item = (u32, f64)> {
+/// Returns the uniform distribution over an inclusive range.
+pub(super) fn uniform(range: (u32, u32)) -> impl Iterator<Item = (u32, f64)> {
     let count = f64::from(range.1.saturating_sub(range.0)) + 1.0;
     (range.0..=range.1).map(move |n| (n, 1.0 / count))
 }
 
-/// The probability of 0 in a range.
-pub(super) fn zero(range: (u32, u32)) -> f64 {
+/// Returns the probability of drawing 0 from a range.
+pub(super) fn p_zero(range: (u32, u32)) -> f64 {
     if range.0 == 0 { 1.0 / (f64::from(range.1) + 1.0) } else { 0.0 }
 }
 
@@ -120,7 +118,7 @@ pub(super) fn mean(range: (u32, u32)) -> f64 {
 }
 
 impl<T: Tables + ?Sized> Odds<'_, T> {
-    /// Counts steps.
+    /// Deducts steps from the budget.
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), Stopped> {
         self.steps = self.steps.checked_sub(steps as u64).ok_or(Stopped::TooMany)?;
         Ok(())
@@ -134,17 +132,17 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     }
 
     /// Eligible entries of a table.
-    pub(super) fn open(&self, table: u16, head: &Head) -> Result<Open, LootError> {
+    pub(super) fn eligible(&self, table: u16, head: &Head) -> Result<Eligible, LootError> {
         let mask = self.plan.mask(table);
-        let (mut sure, mut tried, mut drawn) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut certain, mut trials, mut drawn) = (Vec::new(), Vec::new(), Vec::new());
         let mut weighted = 0;
         for index in 0..head.entry_count.min(64) {
             let guaranteed = head.guaranteed >> index & 1 == 1;
             weighted += usize::from(!guaranteed);
             match (mask >> index & 1 == 1, guaranteed) {
                 (true, true) => match Chance::unpack(self.tables.weight(table, index)) {
-                    Some(chance) => tried.push((index, chance.probability())),
-                    None => sure.push(index),
+                    Some(chance) => trials.push((index, chance.probability())),
+                    None => certain.push(index),
                 },
                 (true, false) => drawn.push((index, self.tables.weight(table, index))),
                 _ => {}
@@ -153,24 +151,24 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         if weighted > 0 && drawn.iter().all(|(_, weight)| *weight == 0) {
             return Err(LootError::NothingEligible { table, mask });
         }
-        Ok(Open { sure, tried, drawn, draws: Draws::unpack(head.rolls) })
+        Ok(Eligible { certain, trials, drawn, draws: Draws::unpack(head.rolls) })
     }
 
     /// [`urn::expectation`] for one roll, from [`Ball::gain`] and [`Ball::later`] of each weighted entry.
     fn without_replacement(
         &mut self,
-        open: &Open,
+        eligible: &Eligible,
         values: impl Iterator<Item = (f64, f64)>,
     ) -> Result<f64, Stopped> {
         let balls =
-            open.shares().zip(values).map(|(share, (gain, later))| Ball { share, gain, later });
+            eligible.shares().zip(values).map(|(share, (gain, later))| Ball { share, gain, later });
         let balls: Vec<Ball> = balls.filter(|ball| ball.share > 0.0).collect();
-        let range = open.draws.range();
+        let range = eligible.draws.range();
         self.spend(urn::steps(&balls, range.1))?;
         Ok(urn::expectation(&balls, range))
     }
 
-    /// The chance that a request for `k` rolls does not give the row.
+    /// Returns the probability that a request for `k` rolls does not drop the row.
     pub(super) fn missed(
         &mut self,
         table: u16,
@@ -186,26 +184,28 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
             Some(known) => *known,
             None => {
                 self.spend(head.entry_count)?;
-                let open = self.open(table, &head)?;
+                let eligible = self.eligible(table, &head)?;
                 let mut once = 1.0;
-                for index in &open.sure {
+                for index in &eligible.certain {
                     once *= self.missed_by(table, *index, row, depth)?;
                 }
-                let missed =
-                    open.drawn.iter().map(|(index, _)| self.missed_by(table, *index, row, depth));
+                let missed = eligible
+                    .drawn
+                    .iter()
+                    .map(|(index, _)| self.missed_by(table, *index, row, depth));
                 let missed: Vec<f64> = missed.collect::<Result<_, _>>()?;
-                let mut roll = if open.drawn.is_empty() {
+                let mut roll = if eligible.drawn.is_empty() {
                     1.0
-                } else if open.draws.is_unique() {
-                    // Only the first draw that gives the row counts.
+                } else if eligible.draws.is_unique() {
+                    // Only the first draw that drops the row counts.
                     let first = missed.iter().map(|missed| (1.0 - missed, *missed));
-                    1.0 - self.without_replacement(&open, first)?.clamp(0.0, 1.0)
+                    1.0 - self.without_replacement(&eligible, first)?.clamp(0.0, 1.0)
                 } else {
                     let draw =
-                        open.shares().zip(missed).map(|(share, missed)| share * missed).sum();
-                    each(open.draws.range()).map(|(n, share)| share * power(draw, n)).sum()
+                        eligible.shares().zip(missed).map(|(share, missed)| share * missed).sum();
+                    uniform(eligible.draws.range()).map(|(n, share)| share * power(draw, n)).sum()
                 };
-                for (index, chance) in &open.tried {
+                for (index, chance) in &eligible.trials {
                     roll *= 1.0 - chance * (1.0 - self.missed_by(table, *index, row, depth)?);
                 }
                 self.missed.insert(table, (once, roll));
@@ -215,7 +215,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         Ok(once * power(roll, k))
     }
 
-    /// The chance that giving one entry does not give the row.
+    /// Returns the probability that selecting one entry does not drop the row.
     fn missed_by(
         &mut self,
         table: u16,
@@ -225,12 +225,12 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     ) -> Result<f64, Stopped> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok(1.0) };
         match entry.gives {
-            Gives::Item(_) if row == (table, index as u16) => Ok(zero(entry.count)),
+            Gives::Item(_) if row == (table, index as u16) => Ok(p_zero(entry.count)),
             Gives::Item(_) => Ok(1.0),
             Gives::Table(inner) => {
                 let count = entry.count;
                 let mut missed = 0.0;
-                for (k, share) in each(count) {
+                for (k, share) in uniform(count) {
                     missed += share * self.missed(inner, k, row, depth + 1)?;
                 }
                 Ok(missed)
@@ -238,46 +238,47 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         }
     }
 
-    /// How often a request gives the row, by its number of rolls.
-    pub(super) fn given(
+    /// Returns the row's expected drops as a function of the number of rolls.
+    pub(super) fn expected(
         &mut self,
         table: u16,
         row: (u16, u16),
         depth: u32,
-    ) -> Result<Given, Stopped> {
+    ) -> Result<Expected, Stopped> {
         let head = self.head(table, depth)?;
-        if let Some(known) = self.given.get(&table) {
+        if let Some(known) = self.expected.get(&table) {
             return Ok(*known);
         }
         self.spend(head.entry_count)?;
-        let open = self.open(table, &head)?;
-        let mut given = Given::default();
-        for index in &open.sure {
-            let (drops, items) = self.given_by(table, *index, row, depth)?;
-            given.once = (given.once.0 + drops, given.once.1 + items);
+        let eligible = self.eligible(table, &head)?;
+        let mut expected = Expected::default();
+        for index in &eligible.certain {
+            let (drops, items) = self.expected_from(table, *index, row, depth)?;
+            expected.once = (expected.once.0 + drops, expected.once.1 + items);
         }
-        let gains = open.drawn.iter().map(|(index, _)| self.given_by(table, *index, row, depth));
+        let gains =
+            eligible.drawn.iter().map(|(index, _)| self.expected_from(table, *index, row, depth));
         let gains: Vec<(f64, f64)> = gains.collect::<Result<_, _>>()?;
-        if open.draws.is_unique() {
-            given.each.0 =
-                self.without_replacement(&open, gains.iter().map(|gain| (gain.0, 1.0)))?;
-            given.each.1 =
-                self.without_replacement(&open, gains.iter().map(|gain| (gain.1, 1.0)))?;
+        if eligible.draws.is_unique() {
+            expected.each.0 =
+                self.without_replacement(&eligible, gains.iter().map(|gain| (gain.0, 1.0)))?;
+            expected.each.1 =
+                self.without_replacement(&eligible, gains.iter().map(|gain| (gain.1, 1.0)))?;
         } else {
-            for (share, (drops, items)) in open.shares().zip(gains) {
-                let share = share * mean(open.draws.range());
-                given.each = (given.each.0 + share * drops, given.each.1 + share * items);
+            for (share, (drops, items)) in eligible.shares().zip(gains) {
+                let share = share * mean(eligible.draws.range());
+                expected.each = (expected.each.0 + share * drops, expected.each.1 + share * items);
             }
         }
-        for (index, chance) in &open.tried {
-            let (drops, items) = self.given_by(table, *index, row, depth)?;
-            given.each = (given.each.0 + chance * drops, given.each.1 + chance * items);
+        for (index, chance) in &eligible.trials {
+            let (drops, items) = self.expected_from(table, *index, row, depth)?;
+            expected.each = (expected.each.0 + chance * drops, expected.each.1 + chance * items);
         }
-        self.given.insert(table, given);
-        Ok(given)
+        self.expected.insert(table, expected);
+        Ok(expected)
     }
 
-    fn given_by(
+    fn expected_from(
         &mut self,
         table: u16,
         index: usize,
@@ -287,25 +288,25 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         let Some(entry) = self.tables.entry(table, index) else { return Ok((0.0, 0.0)) };
         match entry.gives {
             Gives::Item(_) if row == (table, index as u16) => {
-                Ok((1.0 - zero(entry.count), mean(entry.count)))
+                Ok((1.0 - p_zero(entry.count), mean(entry.count)))
             }
             Gives::Item(_) => Ok((0.0, 0.0)),
-            Gives::Table(inner) => Ok(self.given(inner, row, depth + 1)?.of(entry.count)),
+            Gives::Table(inner) => Ok(self.expected(inner, row, depth + 1)?.of(entry.count)),
         }
     }
 }
 
-/// What can be given by one request.
-pub(super) struct Open {
-    pub(super) sure: Vec<usize>,
+/// The eligible entries of a table.
+pub(super) struct Eligible {
+    pub(super) certain: Vec<usize>,
     /// Independent entries, with their chances.
-    pub(super) tried: Vec<(usize, f64)>,
+    pub(super) trials: Vec<(usize, f64)>,
     /// Weighted entries, with their weights.
     pub(super) drawn: Vec<(usize, u32)>,
     pub(super) draws: Draws,
 }
 
-impl Open {
+impl Eligible {
     /// Each weighted entry's share of the sum of the weights.
     fn shares(&self) -> impl Iterator<Item = f64> {
         let sum: f64 = self.drawn.iter().map(|(_, weight)| f64::from(*weight)).sum();

@@ -1,23 +1,23 @@
-//! A picture of a simulation: one line per entry, observed and declared side by side.
+//! Renders a simulation as an SVG bar chart of observed and declared odds.
 
 use std::fmt::Write as _;
 
-/// One line of the picture.
+/// One bar of the chart.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bar {
-    /// What stands beside it.
+    /// The entry's label.
     pub label: String,
     /// Observed share, from 0 to 1.
     pub observed: f64,
-    /// Its interval.
+    /// Confidence interval of the observed share.
     pub interval: (f64, f64),
     /// Declared share, when it is known.
     pub declared: Option<f64>,
 }
 
-/// Lines of a picture; the rest is left out and counted below it.
+/// Maximum number of bars. The number of omitted bars is shown below the chart.
 pub const BARS_MAX: usize = 400;
-/// Characters of a label.
+/// Maximum length of a label.
 const LABEL_CHARS_MAX: usize = 40;
 
 const LEFT: f64 = 300.0;
@@ -26,21 +26,20 @@ const WIDTH: f64 = 960.0;
 const TOP: f64 = 92.0;
 const LINE: f64 = 24.0;
 const BOTTOM: f64 = 44.0;
-/// Powers of ten that the scale may go below one.
+/// Maximum number of decades on the logarithmic axis.
 const DECADES_MAX: i32 = 9;
 
-/// Draws bars for what was observed, with whiskers for the interval, and a stroke for what is
-/// declared. The scale is logarithmic, because one entry may be a thousand times rarer than the
-/// next. All text is escaped.
+/// Draws a bar for each observed share, with whiskers for its interval and a tick for the declared share. The
+/// scale is logarithmic, because one entry may be a thousand times rarer than the next. All text is escaped.
 #[must_use]
 pub fn svg(title: &str, subtitle: &str, bars: &[Bar]) -> String {
-    let shown = bars.get(..BARS_MAX).unwrap_or(bars);
-    let decades = decades(shown);
+    let visible = bars.get(..BARS_MAX).unwrap_or(bars);
+    let decades = decades(visible);
     let x = |share: f64| {
         let exponent = share.max(f64::MIN_POSITIVE).log10().clamp(-f64::from(decades), 0.0);
         LEFT + (WIDTH - LEFT - RIGHT) * (1.0 + exponent / f64::from(decades))
     };
-    let bottom = TOP + LINE * shown.len() as f64;
+    let bottom = TOP + LINE * visible.len() as f64;
     let height = bottom + BOTTOM;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" width=\"{WIDTH}\" \
@@ -66,22 +65,22 @@ pub fn svg(title: &str, subtitle: &str, bars: &[Bar]) -> String {
             percent(share)
         );
     }
-    for (number, bar) in shown.iter().enumerate() {
+    for (number, bar) in visible.iter().enumerate() {
         line(&mut svg, bar, TOP + LINE * number as f64, &x);
     }
-    if shown.len() < bars.len() {
+    if visible.len() < bars.len() {
         let _ = writeln!(
             svg,
             "<text x=\"16\" y=\"{:.1}\" fill=\"#4b5563\">{} more entries are not drawn</text>",
             bottom + 36.0,
-            bars.len() - shown.len()
+            bars.len() - visible.len()
         );
     }
     svg.push_str("</svg>\n");
     svg
 }
 
-/// How many powers of ten the rarest share takes.
+/// Returns the number of decades needed to show the smallest share.
 fn decades(bars: &[Bar]) -> i32 {
     let shares = bars.iter().flat_map(|bar| [Some(bar.observed), bar.declared]).flatten();
     let least = shares.filter(|share| *share > 0.0).fold(1.0, f64::min);
@@ -130,7 +129,7 @@ fn line(svg: &mut String, bar: &Bar, y: f64, x: &dyn Fn(f64) -> f64) {
     );
 }
 
-/// A share for people: three digits that matter.
+/// Formats a share as a percentage with three significant digits.
 #[must_use]
 pub fn percent(share: f64) -> String {
     let percent = share * 100.0;

@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 use super::wide::Wide;
 use crate::loot::Drop;
 
-/// What a simulation counts of one entry.
+/// Simulation counts for one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Row {
-    /// Rolls that gave it at least once.
+    /// Number of rolls that dropped the entry at least once.
     pub hits: u64,
-    /// Times that it was given.
+    /// Total number of drops.
     pub drops: u64,
-    /// Items that it gave.
+    /// Total number of items dropped.
     pub items: u64,
-    /// Per length of a player's longest drought: how many players had it.
+    /// Histogram of each player's longest drought (run of misses), from length to number of players.
     pub droughts: BTreeMap<u32, u64>,
 }
 
 impl Row {
-    /// The longest drought that a share of the players, in thousandths, did not exceed.
+    /// Returns a quantile, given in thousandths, of the players' longest droughts.
     #[must_use]
     pub fn drought(&self, thousandths: u64) -> u32 {
         let players: u64 = self.droughts.values().sum();
-        let wanted = (players * thousandths).div_ceil(1_000).max(1);
+        let rank = (players * thousandths).div_ceil(1_000).max(1);
         let mut seen = 0;
         for (length, count) in &self.droughts {
             seen += count;
-            if seen >= wanted {
+            if seen >= rank {
                 return *length;
             }
         }
@@ -44,39 +44,39 @@ impl Row {
     }
 }
 
-/// What rolls were worth, in millionths. Nothing in it overflows or rounds: a roll gives less than
+/// The total value of rolls, in millionths. The sums are exact and cannot overflow: a roll drops fewer than
 /// 2³¹ items of less than 2⁶³ millionths each, and there are at most 2³⁰ rolls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Worth {
-    /// Of all rolls.
+    /// Sum of the rolls' values.
     pub sum: i128,
-    /// Of the squares, for the spread.
+    /// Sum of the squared values, for the variance.
     pub squares: Wide,
 }
 
-/// What fell in some rolls.
+/// The accumulated results of simulated rolls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Rolls counted.
+    /// Number of rolls.
     pub rolls: u64,
-    /// By row.
+    /// The counts of each row.
     pub rows: Vec<Row>,
-    /// What they were worth.
+    /// The value of the drops.
     pub worth: Worth,
     /// Row of each table and entry; tables without rows are empty.
     index: Vec<Vec<u32>>,
     /// Value of one item of each row, in millionths.
     values: Vec<i64>,
-    /// Per row: the player's rolls since the last hit, and the longest run of them.
-    waits: Vec<(u32, u32)>,
-    /// Per row: number of the last roll of this tally that hit it, from 1.
+    /// The current player's current and longest run of misses, per row.
+    streaks: Vec<(u32, u32)>,
+    /// The one-based number of the last roll that hit each row.
     last: Vec<u64>,
 }
 
 const NONE: u32 = u32::MAX;
 
 impl Tally {
-    /// Nothing yet, for these rows and the value of one item of each (none for all without).
+    /// Creates an empty tally. `values` has the value of one item of each row; missing values are 0.
     #[must_use]
     pub fn new(rows: &[(u16, u16)], values: &[i64]) -> Tally {
         let mut index: Vec<Vec<u32>> = Vec::new();
@@ -94,7 +94,7 @@ impl Tally {
         values.resize(rows.len(), 0);
         Tally {
             rows: vec![Row::default(); rows.len()],
-            waits: vec![(0, 0); rows.len()],
+            streaks: vec![(0, 0); rows.len()],
             last: vec![0; rows.len()],
             index,
             values,
@@ -102,7 +102,7 @@ impl Tally {
         }
     }
 
-    /// Counts one roll of the player at hand.
+    /// Records one roll of the current player.
     pub(super) fn roll(&mut self, drops: &[Drop<'_>]) {
         self.rolls += 1;
         let mut worth = 0_i128;
@@ -123,21 +123,21 @@ impl Tally {
         }
         self.worth.sum += worth;
         self.worth.squares += Wide::square(worth);
-        for (wait, last) in self.waits.iter_mut().zip(&self.last) {
-            wait.0 = if *last == self.rolls { 0 } else { wait.0 + 1 };
-            wait.1 = wait.1.max(wait.0);
+        for (streak, last) in self.streaks.iter_mut().zip(&self.last) {
+            streak.0 = if *last == self.rolls { 0 } else { streak.0 + 1 };
+            streak.1 = streak.1.max(streak.0);
         }
     }
 
-    /// The next roll is another player's.
+    /// Records the current player's longest droughts, and resets them for the next player.
     pub(super) fn end_of_player(&mut self) {
-        for (row, wait) in self.rows.iter_mut().zip(&mut self.waits) {
-            *row.droughts.entry(wait.1).or_default() += 1;
-            *wait = (0, 0);
+        for (row, streak) in self.rows.iter_mut().zip(&mut self.streaks) {
+            *row.droughts.entry(streak.1).or_default() += 1;
+            *streak = (0, 0);
         }
     }
 
-    /// Adds what other players got.
+    /// Merges a tally of other players into this one.
     pub fn add(&mut self, other: &Tally) {
         self.rolls += other.rolls;
         self.worth.sum += other.worth.sum;
@@ -147,12 +147,13 @@ impl Tally {
         }
     }
 
-    /// Mean worth of a roll in millionths, and half the width of its interval for a `z`.
+    /// Returns the mean value of a roll in millionths, and the half-width of its confidence interval for the
+    /// z-score `z`.
     #[must_use]
     pub fn mean_worth(&self, z: f64) -> (f64, f64) {
         let rolls = self.rolls.max(1);
         let mean = self.worth.sum as f64 / rolls as f64;
-        // n·Σx² − (Σx)², whole, so that rolls of one worth have no spread at all.
+        // Compute n·Σx² − (Σx)² in integers, so that equal values have exactly zero variance.
         let spread = self.worth.squares.times(rolls) - Wide::square(self.worth.sum);
         let variance = spread.to_f64() / (rolls as f64 * rolls as f64);
         (mean, z * (variance / rolls as f64).sqrt())

@@ -1,4 +1,4 @@
-//! Simulations against declared odds, and declared odds against enumeration by hand.
+//! Checks simulations against declared odds, and declared odds against hand calculations.
 
 use super::interval::{Z_999, wilson};
 use super::odds::{Declared, declared};
@@ -18,9 +18,9 @@ fn table(name: &str, entries: Vec<EntryDef>) -> TableDef {
     TableDef { name: name.into(), entries, rolls: (1, 1), pities: Vec::new(), id: None }
 }
 
-fn plan(seed: u64, runs: u64, each: u32) -> Plan {
+fn plan(seed: u64, runs: u64, per_player: u32) -> Plan {
     let hash = crate::rng::name_hash("t");
-    Plan { table: 0, hash, runs, rolls_per_player: each, seed, masks: Vec::new() }
+    Plan { table: 0, hash, runs, rolls_per_player: per_player, seed, masks: Vec::new() }
 }
 
 fn simulated(tables: &[TableDef], plan: &Plan) -> Tally {
@@ -34,11 +34,11 @@ fn odds_of(tables: &[TableDef], plan: &Plan) -> Vec<Declared> {
     declared(tables, plan, &plan.rows(tables).unwrap()).unwrap().unwrap()
 }
 
-/// Seeds, from 0, under which some row lies outside its interval.
-fn outside(tables: &[TableDef], runs: u64, each: u32, seeds: u64) -> Vec<u64> {
-    let odds = odds_of(tables, &plan(0, runs, each));
+/// Returns the seeds in `0..seeds` for which a row's declared share is outside its confidence interval.
+fn outside(tables: &[TableDef], runs: u64, per_player: u32, seeds: u64) -> Vec<u64> {
+    let odds = odds_of(tables, &plan(0, runs, per_player));
     let seeds = (0..seeds).filter(|seed| {
-        let tally = simulated(tables, &plan(*seed, runs, each));
+        let tally = simulated(tables, &plan(*seed, runs, per_player));
         tally.rows.iter().zip(&odds).any(|(row, odds)| {
             let (low, high) = wilson(row.hits, tally.rolls, Z_999);
             !(low..=high).contains(&odds.share)
@@ -75,7 +75,7 @@ fn with_pity() -> Vec<TableDef> {
     tables
 }
 
-/// Five stars within thirty, four or better within five.
+/// Guarantees five stars within thirty rolls, and four or better within five.
 fn banner() -> Vec<TableDef> {
     let mut banner = table("banner", vec![item("three", 90), item("four", 8), item("five", 2)]);
     banner.pities = vec![
@@ -86,7 +86,7 @@ fn banner() -> Vec<TableDef> {
 }
 
 #[test]
-fn a_table_of_known_odds_stays_inside_its_interval() {
+fn flat_table_stays_within_the_confidence_interval() {
     let odds = odds_of(&known(), &plan(0, 1, 1));
     let shares: Vec<f64> = odds.iter().map(|odds| odds.share).collect();
     for (share, expected) in shares.iter().zip([0.5, 0.3, 0.199, 0.001]) {
@@ -97,7 +97,7 @@ fn a_table_of_known_odds_stays_inside_its_interval() {
 }
 
 #[test]
-fn nested_tables_counts_and_pities_stay_inside_theirs() {
+fn nested_tables_and_pities_stay_within_the_confidence_interval() {
     let nested = outside(&nested(), 10_000, 100, 40);
     assert!(nested.len() <= 1, "outside with the seeds {nested:?}");
     let pity = outside(&with_pity(), 10_000, 100, 40);
@@ -106,9 +106,9 @@ fn nested_tables_counts_and_pities_stay_inside_theirs() {
     assert!(banner.len() <= 1, "outside with the seeds {banner:?}");
 }
 
-/// A roller with odds that are off by a fiftieth would be seen: the check above can fail.
+/// Shows that the interval check can fail: it detects odds that are off by 2%.
 #[test]
-fn wrong_odds_fall_outside() {
+fn wrong_odds_are_detected() {
     let mut wrong = known();
     wrong[0].entries[0].weight += 200;
     let odds = odds_of(&wrong, &plan(0, 1, 1));
@@ -121,9 +121,9 @@ fn wrong_odds_fall_outside() {
 }
 
 #[test]
-fn declared_odds_are_those_of_an_enumeration() {
+fn declared_odds_match_enumeration() {
     let odds = odds_of(&nested(), &plan(0, 1, 1));
-    // Rows: coin, crown, ticket, ruby, opal. One or two draws, each as likely.
+    // Rows: coin, crown, ticket, ruby, opal. One or two draws, with equal probability.
     let draw = |p: f64| 1.0 - 0.5 * (1.0 - p) - 0.5 * (1.0 - p).powi(2);
     let miss = |p: f64| ((1.0 - p) + (1.0 - p).powi(2) + (1.0 - p).powi(3)) / 3.0;
     let expected = [
@@ -141,9 +141,9 @@ fn declared_odds_are_those_of_an_enumeration() {
     assert!((odds[2].drops - 1.0).abs() < 1e-12);
 }
 
-/// The chain of one pity, followed by hand: after two misses the third draw gives the crown.
+/// After two misses, the third draw drops the crown.
 #[test]
-fn declared_odds_follow_a_pity_by_hand() {
+fn pity_odds_match_a_hand_calculation() {
     let mut rare = table("rare", vec![item("gold", 3), item("crown", 1)]);
     rare.pities = vec![PityDef { entry: 1, after: 2, soft_from: 1, soft_step: 4, or_better: 0 }];
     let tables = [rare];
@@ -154,35 +154,36 @@ fn declared_odds_follow_a_pity_by_hand() {
     let two = 0.75 * 0.375;
     let none = second;
     let third = none * 0.25 + one_miss * 0.625 + two;
-    for (each, expected) in
+    for (per_player, expected) in
         [(1, first), (2, (first + second) / 2.0), (3, (first + second + third) / 3.0)]
     {
-        let odds = odds_of(&tables, &plan(0, u64::from(each) * 7, each));
-        assert!((odds[1].share - expected).abs() < 1e-12, "{each}: {odds:?} {expected}");
-        assert!((odds[1].drops - expected).abs() < 1e-12, "{each}: {odds:?} {expected}");
+        let odds = odds_of(&tables, &plan(0, u64::from(per_player) * 7, per_player));
+        assert!((odds[1].share - expected).abs() < 1e-12, "{per_player}: {odds:?} {expected}");
+        assert!((odds[1].drops - expected).abs() < 1e-12, "{per_player}: {odds:?} {expected}");
         assert!((odds[0].share - (1.0 - expected)).abs() < 1e-12);
     }
-    // Seven rolls by players of three: the last has one roll alone.
+    // With seven rolls and three per player, the last player rolls once.
     let odds = odds_of(&tables, &plan(0, 7, 3));
     let expected = (2.0 * (first + second + third) + first) / 7.0;
     assert!((odds[1].share - expected).abs() < 1e-12);
 }
 
-/// Four or better after one miss: five falls in a quarter of all draws, whether four is due or not.
+/// One miss guarantees four stars or better. Five stars drop in a quarter of all draws, whether or not the
+/// pity is due.
 #[test]
-fn declared_odds_follow_what_is_better_by_hand() {
+fn or_better_odds_match_a_hand_calculation() {
     let mut banner = table("banner", vec![item("three", 2), item("four", 1), item("five", 1)]);
     banner.pities = vec![PityDef { entry: 1, after: 1, or_better: 0b100, ..PityDef::default() }];
     let odds = odds_of(&[banner], &plan(0, 14, 2));
     let shares: Vec<f64> = odds.iter().map(|odds| odds.share).collect();
-    // First draw: 1/2, 1/4, 1/4. Second: half of them cannot give three.
+    // First draw: 1/2, 1/4, 1/4. In the second, the pity is due for half of the players.
     for (share, expected) in shares.iter().zip([0.375, 0.375, 0.25]) {
         assert!((share - expected).abs() < 1e-12, "{shares:?}");
     }
 }
 
 #[test]
-fn too_many_combinations_of_misses_are_said_not_guessed() {
+fn odds_are_omitted_above_the_state_limit() {
     let entries = (0..8).map(|at| item(&format!("e{at}"), 1)).collect();
     let mut wide = table("wide", entries);
     wide.pities = (0..8).map(|entry| PityDef { entry, after: 500, ..PityDef::default() }).collect();
@@ -191,22 +192,21 @@ fn too_many_combinations_of_misses_are_said_not_guessed() {
     assert_eq!(declared(&tables[..], &plan, &plan.rows(&tables[..]).unwrap()), Ok(None));
 }
 
-/// Every roll is the one that `cairn roll` makes with its seed, whoever's turn it is and in
-/// whatever pieces the players are simulated.
+/// Every roll matches `cairn roll` with the same seed, however the players are partitioned.
 #[test]
-fn pieces_in_any_order_are_the_whole_and_the_rollers() {
+fn partitioned_simulation_matches_direct_rolls() {
     let tables = with_pity();
     let plan = plan(7, 950, 100);
     let rows = plan.rows(tables.as_slice()).unwrap();
-    let whole = simulated(&tables, &plan);
-    assert_eq!((plan.players(), whole.rolls), (10, 950));
-    let mut pieces = Tally::new(&rows, &[]);
+    let full = simulated(&tables, &plan);
+    assert_eq!((plan.players(), full.rolls), (10, 950));
+    let mut merged = Tally::new(&rows, &[]);
     for range in [7..10, 0..1, 3..7, 1..3] {
         let mut tally = Tally::new(&rows, &[]);
         players(tables.as_slice(), &plan, range, &mut tally).unwrap();
-        pieces.add(&tally);
+        merged.add(&tally);
     }
-    assert_eq!((&pieces.rows, pieces.worth), (&whole.rows, whole.worth));
+    assert_eq!((&merged.rows, merged.worth), (&full.rows, full.worth));
 
     let mut counts = vec![0_u64; rows.len()];
     for player in 0..10_u64 {
@@ -228,14 +228,14 @@ fn pieces_in_any_order_are_the_whole_and_the_rollers() {
             }
         }
     }
-    let drops: Vec<u64> = whole.rows.iter().map(|row| row.drops).collect();
+    let drops: Vec<u64> = full.rows.iter().map(|row| row.drops).collect();
     assert_eq!(drops, counts);
-    let longest = whole.rows[1].drought(1_000);
+    let longest = full.rows[1].drought(1_000);
     assert!(longest <= 20, "a pity of 20 and a drought of {longest}");
 }
 
 #[test]
-fn droughts_are_the_players_longest() {
+fn drought_quantiles_use_each_players_longest_run() {
     let droughts = [(3, 50), (9, 49), (40, 1)].into_iter().collect();
     let row = Row { droughts, ..Row::default() };
     assert_eq!((row.drought(500), row.drought(510), row.drought(990)), (3, 9, 9));
@@ -247,8 +247,8 @@ fn droughts_are_the_players_longest() {
 }
 
 #[test]
-fn intervals_are_wilsons() {
-    // Computed apart from this code.
+fn wilson_interval_matches_reference_values() {
+    // Computed independently.
     let (low, high) = wilson(10, 100, 1.959_963_984_540_054);
     assert!((low - 0.055_229_137).abs() < 1e-8 && (high - 0.174_365_662).abs() < 1e-8);
     assert_eq!(wilson(0, 100, Z_999).0, 0.0);
@@ -257,7 +257,7 @@ fn intervals_are_wilsons() {
 }
 
 #[test]
-fn a_picture_is_well_formed_whatever_the_names() {
+fn chart_escapes_labels_and_limits_bars() {
     let bar = |label: &str, observed| plot::Bar {
         label: label.to_owned(),
         observed,
@@ -282,8 +282,8 @@ fn a_picture_is_well_formed_whatever_the_names() {
 #[test]
 fn rows_have_a_limit() {
     let tables = |last: usize| -> Vec<TableDef> {
-        let leads = (1..=64).map(|at| entry(&format!("t{at}"), Loot::Table(at), 1, (1, 1)));
-        let mut tables = vec![table("root", leads.collect())];
+        let children = (1..=64).map(|at| entry(&format!("t{at}"), Loot::Table(at), 1, (1, 1)));
+        let mut tables = vec![table("root", children.collect())];
         for at in 1..=65 {
             let count = if at == 65 { last } else { 64 };
             let mut entries: Vec<EntryDef> =

@@ -16,20 +16,20 @@ const PRODUCTS_PER_STEP: usize = 128;
 
 /// An eligible weighted entry.
 pub(super) struct Ball {
-    /// Its share of the sum of the weights, above 0.
+    /// The entry's share of the total weight, above 0.
     pub(super) share: f64,
-    /// The amount that is counted when it is drawn.
+    /// The amount that is counted when the entry is drawn.
     pub(super) gain: f64,
-    /// The factor that it then applies to the gains of all later draws.
+    /// The factor that drawing the entry applies to the gains of all later draws.
     pub(super) later: f64,
 }
 
-/// The expected sum of the gains of `few` to `many` draws, or of all balls if there are fewer.
-pub(super) fn expectation(balls: &[Ball], (few, many): (u32, u32)) -> f64 {
-    let ranks = balls.len().min(many as usize);
+/// Returns the expected total gain of `min` to `max` draws, or of all balls if there are fewer.
+pub(super) fn expectation(balls: &[Ball], (min, max): (u32, u32)) -> f64 {
+    let ranks = balls.len().min(max as usize);
     // The probability that the roll makes another draw after this many.
     let continues =
-        |rank: u32| (f64::from(many - rank) / f64::from(many.saturating_sub(few) + 1)).min(1.0);
+        |rank: u32| (f64::from(max - rank) / f64::from(max.saturating_sub(min) + 1)).min(1.0);
     let mut sum = 0.0;
     // By the number of earlier arrivals: its probability, and the density of a gain at this time.
     let mut terms = vec![(0.0, 0.0); ranks];
@@ -54,12 +54,13 @@ pub(super) fn expectation(balls: &[Ball], (few, many): (u32, u32)) -> f64 {
     sum * SPACING
 }
 
-/// The cost of [`expectation`] for at most `many` draws. The exponentials count as 16 products.
-pub(super) fn steps(balls: &[Ball], many: u32) -> usize {
-    node_count(balls) * balls.len() * (balls.len().min(many as usize) + 16) / PRODUCTS_PER_STEP
+/// Returns the cost of [`expectation`] for at most `max` draws. The exponentials count as 16 products.
+pub(super) fn steps(balls: &[Ball], max: u32) -> usize {
+    node_count(balls) * balls.len() * (balls.len().min(max as usize) + 16) / PRODUCTS_PER_STEP
 }
 
-/// Enough nodes to see the rarest ball with a gain arrive: at most 1,100.
+/// Returns the number of quadrature nodes that cover the arrival of the rarest ball with a gain: at most
+/// 1,100.
 fn node_count(balls: &[Ball]) -> usize {
     let shares = balls.iter().filter(|ball| ball.gain > 0.0).map(|ball| ball.share);
     shares.reduce(f64::min).map_or(0, |rarest| ((TAIL + (TAIL / rarest).ln()) / SPACING) as usize)
@@ -71,7 +72,7 @@ mod tests {
 
     use super::*;
 
-    /// The same expectation, summed over every order of draws.
+    /// Computes the expectation by enumerating every order of draws.
     fn enumerated(balls: &[&Ball], draws: u32) -> f64 {
         let total: f64 = balls.iter().map(|ball| ball.share).sum();
         let first = |at| {
@@ -88,7 +89,7 @@ mod tests {
         #[test]
         fn the_integral_equals_enumeration(
             drawn in prop::collection::vec((0..18, 0_u8..3, 0_u8..3), 1..7),
-            few in 0_u32..5,
+            min in 0_u32..5,
             more in 0_u32..4,
         ) {
             let total: f64 = drawn.iter().map(|ball| 3_f64.powi(ball.0)).sum();
@@ -99,9 +100,9 @@ mod tests {
             };
             let balls: Vec<Ball> = drawn.iter().map(ball).collect();
             let all: Vec<&Ball> = balls.iter().collect();
-            let sum: f64 = (few..=few + more).map(|draws| enumerated(&all, draws)).sum();
+            let sum: f64 = (min..=min + more).map(|draws| enumerated(&all, draws)).sum();
             let expected = sum / f64::from(more + 1);
-            let actual = expectation(&balls, (few, few + more));
+            let actual = expectation(&balls, (min, min + more));
             prop_assert!((actual - expected).abs() <= expected * 1e-12, "{actual} {expected}");
         }
     }

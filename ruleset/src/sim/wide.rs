@@ -2,7 +2,7 @@
 
 use std::ops::{AddAssign, Sub};
 
-/// A whole number from 0 to 2²⁵⁶ − 1. Sums and products wrap, as nothing here comes near.
+/// An unsigned 256-bit integer. Arithmetic wraps, but simulations never approach the limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wide {
     high: u128,
@@ -12,14 +12,14 @@ pub struct Wide {
 const HALF: u32 = 64;
 
 impl Wide {
-    /// The square of a number, exact.
+    /// Returns the exact square of a number.
     #[must_use]
     pub fn square(number: i128) -> Wide {
         let number = number.unsigned_abs();
         Wide::product(number, number)
     }
 
-    /// So many times this.
+    /// Multiplies by `factor`.
     #[must_use]
     pub fn times(self, factor: u64) -> Wide {
         let factor = u128::from(factor);
@@ -27,7 +27,7 @@ impl Wide {
         Wide { high: low.high.wrapping_add(self.high.wrapping_mul(factor)), low: low.low }
     }
 
-    /// The product of two numbers, by halves.
+    /// Multiplies two numbers using their 64-bit halves.
     fn product(a: u128, b: u128) -> Wide {
         let halves = |number: u128| (number >> HALF, u128::from(number as u64));
         let ((a_high, a_low), (b_high, b_low)) = (halves(a), halves(b));
@@ -38,7 +38,7 @@ impl Wide {
         Wide { high, low }
     }
 
-    /// The nearest float, or close to it.
+    /// Converts to an approximate `f64`.
     #[must_use]
     pub fn to_f64(self) -> f64 {
         self.high as f64 * 2_f64.powi(128) + self.low as f64
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_largest_products() {
+    fn extreme_products_are_exact() {
         assert_eq!(Wide::product(u128::MAX, u128::MAX), Wide { high: u128::MAX - 1, low: 1 });
         assert_eq!(Wide::square(i128::MIN), Wide { high: 1 << 126, low: 0 });
         assert_eq!(Wide::square(-3).times(7), Wide { high: 0, low: 63 });
@@ -79,7 +79,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn small_numbers_are_as_those_of_the_machine(a in any::<u64>(), b in any::<u64>(), n in any::<u32>()) {
+        fn small_values_match_u128(a in any::<u64>(), b in any::<u64>(), n in any::<u32>()) {
             let (a, b) = (u128::from(a), u128::from(b));
             prop_assert_eq!(Wide::product(a, b), Wide { high: 0, low: a * b });
             let mut sum = Wide { high: 0, low: u128::MAX };
@@ -91,7 +91,7 @@ mod tests {
 
         /// (x + y)² − (x − y)² is 4xy.
         #[test]
-        fn squares_and_differences_hold_together(x in 0_i128..1 << 100, y in 0_i128..1 << 100) {
+        fn difference_of_squares_identity_holds(x in 0_i128..1 << 100, y in 0_i128..1 << 100) {
             let difference = Wide::square(x + y) - Wide::square(x - y);
             let product = Wide::product(x.unsigned_abs(), y.unsigned_abs());
             prop_assert_eq!(difference, product.times(4));

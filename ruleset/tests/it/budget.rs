@@ -41,7 +41,7 @@ fn run(budget: &str) -> Checked {
 }
 
 #[test]
-fn a_budget_holds_at_n_and_not_at_one_less() {
+fn budget_limits_are_exact() {
     let program = run("").program.unwrap();
     let cost = Cost::of(&program);
     let fragment = &cost.fragments[0];
@@ -62,7 +62,7 @@ fn a_budget_holds_at_n_and_not_at_one_less() {
 }
 
 #[test]
-fn the_most_costly_rules_are_marked_the_most_costly_first() {
+fn costliest_rules_are_labeled_first() {
     let over = run("fragment_operations = 1");
     let source = text("fragment_operations = 1");
     let labels: Vec<(u32, &str)> = (over.diagnostics[0].labels.iter())
@@ -89,7 +89,7 @@ fn every_fragment_over_budget_is_named() {
 }
 
 #[test]
-fn a_budget_is_a_number_and_stands_once_in_its_block() {
+fn invalid_and_duplicate_budgets_are_rejected() {
     for (budget, code) in [
         ("player_bytes = -1", "C0609"),
         ("player_bytes = \"much\"", "C0307"),

@@ -1,4 +1,4 @@
-//! Bundles under every truncation, flipped bit, exceeded limit and wrong signer.
+//! Tests bundles against truncation, bit flips, exceeded limits and wrong signers.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ fn round_trip() {
     assert_eq!((&upload.manifest, &upload.blobs), (&manifest, &blobs));
     assert_eq!(Upload::decode(&bytes).unwrap(), upload);
     assert_eq!(upload.encode(), bytes);
-    // The signatures are not part of the name.
+    // The digest does not cover the signatures.
     assert_eq!(upload.envelope.digest(), Digest::derive(MANIFEST_DOMAIN, &[&manifest.encode()]));
 }
 
@@ -146,7 +146,7 @@ fn envelope_and_key_list_refuse_every_flipped_bit() {
 }
 
 #[test]
-fn unknown_formats_say_which() {
+fn unknown_format_errors_name_the_version() {
     let mut file = small_file();
     file[6] = 2;
     let error = Upload::open(&file, &trust(1)).unwrap_err();
@@ -166,7 +166,7 @@ fn unknown_formats_say_which() {
 }
 
 #[test]
-fn whole_files_over_the_limit_are_refused_by_length() {
+fn oversized_files_are_rejected() {
     let too_large = |result: Result<(), BundleError>| {
         assert!(matches!(result, Err(BundleError::TooLarge { .. })), "{result:?}");
     };
@@ -221,9 +221,9 @@ fn limits_hold_at_n_and_n_plus_one() {
     assert!(matches!(total(1), Err(BundleError::TooLarge { what: "the bundle", .. })));
 }
 
-/// A count is refused before anything is allocated for it.
+/// An oversized count is rejected before anything is allocated.
 #[test]
-fn claimed_counts_are_refused() {
+fn oversized_counts_are_rejected() {
     let manifest = small().0;
     let bytes = manifest.encode();
     let head = postcard::to_stdvec(&(
@@ -238,16 +238,16 @@ fn claimed_counts_are_refused() {
     .unwrap();
     assert_eq!(bytes[head.len()], 4, "the count of fragments");
     for count in [FRAGMENTS_MAX as u64 + 1, u64::from(u32::MAX), u64::MAX] {
-        let mut lying = head.clone();
-        lying.extend(postcard::to_stdvec(&count).unwrap());
-        lying.extend(&bytes[head.len() + 1..]);
-        assert!(matches!(Manifest::decode(&lying), Err(BundleError::Malformed { .. })));
+        let mut forged = head.clone();
+        forged.extend(postcard::to_stdvec(&count).unwrap());
+        forged.extend(&bytes[head.len() + 1..]);
+        assert!(matches!(Manifest::decode(&forged), Err(BundleError::Malformed { .. })));
     }
 }
 
-/// postcard reads a longer spelling of a number: what is signed must have one.
+/// postcard accepts overlong varints, but signed data must have exactly one encoding.
 #[test]
-fn other_spellings_are_not_canonical() {
+fn overlong_varints_are_rejected() {
     let bytes = small().0.encode();
     assert_eq!(bytes[0], 1);
     let longer = [&[0x81, 0x00], &bytes[1..]].concat();
@@ -255,7 +255,7 @@ fn other_spellings_are_not_canonical() {
 }
 
 #[test]
-fn manifests_that_are_refused() {
+fn invalid_manifests_are_rejected() {
     let check = |change: fn(&mut Manifest)| {
         let mut manifest = small().0;
         change(&mut manifest);
@@ -277,7 +277,7 @@ fn manifests_that_are_refused() {
 }
 
 #[test]
-fn versions() {
+fn versions_must_be_semver() {
     for good in ["0.0.0", "1.4.0", "10.20.30", "2.0.0-rc.1", "1.0.0-x-y.0+b.001", "1.0.0+20"] {
         assert!(version_is_valid(good), "{good}");
     }
@@ -288,12 +288,12 @@ fn versions() {
 }
 
 #[test]
-fn who_may_sign() {
+fn bundles_need_a_threshold_of_publisher_signatures() {
     let manifest = small().0;
     let open = |keys: &[&SecretKey], threshold| {
         Envelope::seal(&manifest, keys).unwrap().open(&trust(threshold)).map(drop)
     };
-    let (publisher, both, operator, stranger) = (key(2), key(3), key(4), key(99));
+    let (publisher, both, operator, unknown) = (key(2), key(3), key(4), key(99));
     let untrusted = |error| Err(BundleError::Untrusted(error));
     assert_eq!(open(&[&publisher], 1), Ok(()));
     assert_eq!(open(&[&both], 1), Ok(()));
@@ -304,8 +304,8 @@ fn who_may_sign() {
         untrusted(TrustError::WrongRole { key: operator.public().id(), role })
     );
     assert_eq!(
-        open(&[&stranger], 1),
-        untrusted(TrustError::UnknownKey { key: stranger.public().id() })
+        open(&[&unknown], 1),
+        untrusted(TrustError::UnknownKey { key: unknown.public().id() })
     );
     // The root signs key lists and nothing else.
     assert!(open(&[&key(1)], 1).is_err());
@@ -313,8 +313,8 @@ fn who_may_sign() {
     assert_eq!(open(&[&publisher], 2), few(1, 2));
     assert_eq!(open(&[&publisher, &publisher], 2), few(1, 2));
     assert_eq!(open(&[], 1), few(0, 1));
-    // A good signature does not carry a bad one along.
-    assert!(open(&[&publisher, &stranger], 1).is_err());
+    // One invalid signature rejects the bundle, even if another is valid.
+    assert!(open(&[&publisher, &unknown], 1).is_err());
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn signatures_are_counted_and_ordered() {
 }
 
 #[test]
-fn a_signature_is_good_for_one_domain() {
+fn signatures_are_domain_separated() {
     const DIRECTIVE: &str = "cairn 2026 directive v1";
     let (trust, bytes) = (trust(1), b"generation 7");
     let signature = key(4).sign(DIRECTIVE, bytes);
@@ -364,12 +364,12 @@ fn key_lists_need_the_pinned_root() {
 }
 
 #[test]
-fn key_files() {
+fn key_files_round_trip_and_are_validated() {
     let secret = key(2);
     let text = secret.to_file();
     assert_eq!(SecretKey::from_file(&text).unwrap().public(), secret.public());
     assert_eq!(PublicKey::from_file(&secret.public().to_file()).unwrap(), secret.public());
-    // Neither kind passes for the other, and no debug text shows a key.
+    // Public and secret key files are not interchangeable, and `Debug` does not leak the secret.
     assert!(matches!(PublicKey::from_file(&text), Err(KeyError::Header { .. })));
     assert!(SecretKey::from_file(&secret.public().to_file()).is_err());
     let digits = text.lines().nth(1).unwrap();
@@ -383,7 +383,7 @@ fn key_files() {
 }
 
 #[test]
-fn blobs_must_be_those_of_the_manifest() {
+fn blobs_must_match_the_manifest() {
     let (manifest, blobs) = small();
     let new = |change: &dyn Fn(&mut Blobs)| {
         let mut blobs = blobs.clone();
@@ -409,7 +409,7 @@ fn blobs_must_be_those_of_the_manifest() {
 }
 
 #[test]
-fn equal_fragments_travel_once() {
+fn identical_fragments_are_deduplicated() {
     let same: &[u8] = &[7; 1_000];
     let (manifest, blobs) = manifest_of(&[
         ("a", FragmentKind::Code, same),
@@ -421,12 +421,12 @@ fn equal_fragments_travel_once() {
     assert!(bytes.len() < 2_000);
     assert_eq!(Upload::open(&bytes, &trust(1)).unwrap().manifest, manifest);
 
-    // The two entries disagree about the length of the one content.
-    let mut lying = manifest;
-    lying.fragments[1].length_bytes = 999;
-    lying.root = inclusion::root(&lying.fragments);
-    let envelope = Envelope::seal(&lying, &[&key(2)]).unwrap();
-    let file = Upload { envelope, manifest: lying, blobs }.encode();
+    // Two entries declare different lengths for the same blob.
+    let mut forged = manifest;
+    forged.fragments[1].length_bytes = 999;
+    forged.root = inclusion::root(&forged.fragments);
+    let envelope = Envelope::seal(&forged, &[&key(2)]).unwrap();
+    let file = Upload { envelope, manifest: forged, blobs }.encode();
     assert!(matches!(Upload::decode(&file), Err(BundleError::WrongLength { .. })));
 }
 
@@ -454,7 +454,7 @@ fn proofs_verify_for_every_shape_of_tree() {
     }
 }
 
-/// What rs_merkle by itself lets pass.
+/// `rs_merkle` does not check these itself.
 #[test]
 fn proofs_bind_index_count_and_length() {
     let manifest = numbered(13);
@@ -508,16 +508,16 @@ proptest! {
     }
 
     #[test]
-    fn damage_anywhere_is_refused(
+    fn any_corruption_is_rejected(
         at in any::<prop::sample::Index>(),
         with in prop::collection::vec(any::<u8>(), 1..40),
     ) {
-        let whole = small_file();
-        let mut file = whole.clone();
+        let intact = small_file();
+        let mut file = intact.clone();
         let at = at.index(file.len());
         let end = (at + with.len()).min(file.len());
         file.splice(at..end, with);
-        if file != whole {
+        if file != intact {
             prop_assert!(Upload::open(&file, &trust(1)).is_err());
         }
     }

@@ -1,9 +1,9 @@
 //! Compiles the output of `codegen` in each language, with warnings as errors.
 //!
-//! One program in each language fills contexts with the same values, edges included, and prints
-//! their bytes: they must be those of this crate's own encoder, or a refusal where a value is out
-//! of its range. The same programs decode outcomes and read parameters. A second rule set is made
-//! of names that a language could trip over.
+//! A driver program in each language fills contexts with the same values, including boundary values, and
+//! prints their bytes. These must match this crate's encoder, and out-of-range values must be rejected. The
+//! drivers also decode outcomes and read parameters. A second rule set consists of names that could collide
+//! with a language's own.
 
 pub(crate) mod compilers;
 
@@ -46,10 +46,10 @@ fn write(folder: &Path, file: &str, text: &str) {
     std::fs::write(path, text).unwrap();
 }
 
-/// One request to a driver, and what it must answer.
+/// A request to a driver, and the expected response.
 struct Exchange {
-    ask: String,
-    answer: String,
+    request: String,
+    response: String,
 }
 
 const SEEDS: [u64; 4] = [0, (1 << 53) + 1, 1 << 63, u64::MAX];
@@ -64,7 +64,7 @@ fn edges(min: i64, max: i64) -> Vec<i64> {
 }
 
 /// Name and type of a field, and its enum's name.
-fn named<'a>(schema: &'a Schema, field: &'a FieldDef) -> (&'a str, Type, &'a str) {
+fn shape_field<'a>(schema: &'a Schema, field: &'a FieldDef) -> (&'a str, Type, &'a str) {
     let of = match field.slot.ty {
         Type::Enum(of) => schema.enums[usize::from(of)].name.as_str(),
         _ => "",
@@ -75,12 +75,12 @@ fn named<'a>(schema: &'a Schema, field: &'a FieldDef) -> (&'a str, Type, &'a str
 fn exchanges(contents: &Contents) -> Vec<Exchange> {
     let schema = &contents.schema;
     let mut all = Vec::new();
-    let mut push = |ask: String, answer: String| all.push(Exchange { ask, answer });
+    let mut push = |request: String, response: String| all.push(Exchange { request, response });
     let first = format!("{} hunt@1 drop_bonus,where,on meadow,crypt,type", schema_hash(contents));
     push(String::new(), first);
     let image = Image::open(&contents.image[..]).unwrap();
     let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
-    let mut ask = |trigger: usize, now: i64, round: usize, fields: &[i64]| {
+    let mut request = |trigger: usize, now: i64, round: usize, fields: &[i64]| {
         let (seed, player) = (SEEDS[round % 4], SEEDS[(round / 4) % 4]);
         let (rate, active) = ([0, 4, 1_000_000, 1_000_001, u64::MAX][round % 5], round % 2);
         let def = &schema.triggers[trigger];
@@ -94,9 +94,9 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         slots.extend(guard.iter().map(|word| *word as i64));
         let mut bytes = Vec::new();
         cairn_ruleset::context::write(&mut bytes, trigger as u32, now, seed, player, &slots);
-        // What the code says of itself: its timer was set, and what it was made for.
+        // Generated code also marks the timer as set, and records the layout that it was generated for.
         bytes[layout::SET_AT as usize] = 1;
-        let shape = shape(&def.name, def.fields.iter().map(|field| named(schema, field)));
+        let shape = shape(&def.name, def.fields.iter().map(|field| shape_field(schema, field)));
         let made_for =
             MadeFor { counters: 1, timers: 1 + guard.len() as u16, shape }.word().to_le_bytes();
         bytes[layout::MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for);
@@ -110,7 +110,7 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
     let usual = [40, 1, 1, 90_000, -250_000, 1_796_083_200_000, -7];
     let mut round = 0;
     for (at, field) in schema.triggers[0].fields.iter().enumerate() {
-        // A truth value and an enum's index have no number out of range in every language.
+        // Not every language can represent an out-of-range boolean or enum.
         let values = match field.name.as_str() {
             "first" => vec![0, 1],
             "zone" => vec![0, 1, 2, 3],
@@ -119,24 +119,24 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         for value in values {
             let mut fields = usual;
             fields[at] = value;
-            ask(0, TIMES[1], round, &fields);
+            request(0, TIMES[1], round, &fields);
             round += 1;
         }
     }
     for now in TIMES.into_iter().chain([-1, i64::MIN, i64::MAX]) {
         for round in 0..20 {
-            ask(0, now, round, &usual);
-            ask(1, now, round, &[]);
+            request(0, now, round, &usual);
+            request(1, now, round, &[]);
         }
     }
-    // What a driver wrote is what fragments read: the rule fires with these very values.
-    let (_, bytes) = ask(0, TIMES[1], 1, &usual);
+    // Check that fragments can read the expected bytes: the rule fires with these values.
+    let (_, bytes) = request(0, TIMES[1], 1, &usual);
     let slots = Interpreted(contents).run(0, &bytes).unwrap();
     assert_eq!(slots.first(), Some(&0b11), "{slots:?}");
     for value in [80, 1, 90_000, -250_000] {
         assert!(slots.contains(&value), "{value} in {slots:?}");
     }
-    for (line, answer) in [
+    for (line, response) in [
         ("drop n=80 where=1 other=9", "80 crypt - - - -"),
         (
             "drop n=-9223372036854775808 where=2 first=1 took=0 share=-1000000 mood=3",
@@ -154,24 +154,24 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         ("params 5 3 -", "5 - -"),
         ("spawn", "dragon.spawn"),
     ] {
-        all.push(Exchange { ask: line.to_owned(), answer: answer.to_owned() });
+        all.push(Exchange { request: line.to_owned(), response: response.to_owned() });
     }
     all
 }
 
-fn asked(all: &[Exchange]) -> String {
-    all.iter().skip(1).fold(String::new(), |text, exchange| text + &exchange.ask + "\n")
+fn requests(all: &[Exchange]) -> String {
+    all.iter().skip(1).fold(String::new(), |text, exchange| text + &exchange.request + "\n")
 }
 
-/// Runs a compiled driver and holds every answer against the expected one.
+/// Runs a compiled driver and checks every response.
 #[track_caller]
-fn converse(all: &[Exchange], command: &mut Command) {
-    let printed = run(command, &asked(all));
-    for (exchange, answer) in all.iter().zip(printed.lines()) {
-        assert_eq!(answer, exchange.answer, "{}", exchange.ask);
+fn check_driver(all: &[Exchange], command: &mut Command) {
+    let printed = run(command, &requests(all));
+    for (exchange, response) in all.iter().zip(printed.lines()) {
+        assert_eq!(response, exchange.response, "{}", exchange.request);
     }
     assert_eq!(printed.lines().count(), all.len());
-    assert!(all.len() > 250 && all.iter().filter(|one| one.answer == "refused").count() > 50);
+    assert!(all.len() > 250 && all.iter().filter(|one| one.response == "refused").count() > 50);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn rust_agrees_on_the_layout() {
     write(dir.path(), "hunt.rs", &generate(&contents, Language::Rust));
     write(dir.path(), "main.rs", include_str!("codegen/driver.rs"));
     compilers::rustc(dir.path(), &["main.rs", "-o", "main"]);
-    converse(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
+    check_driver(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn cpp_agrees_on_the_layout() {
     write(dir.path(), "hunt.hpp", &generate(&contents, Language::Cpp));
     write(dir.path(), "main.cpp", include_str!("codegen/driver.cpp"));
     compilers::cpp(dir.path(), "-std=c++17", &["main.cpp", "-o", "main"]);
-    converse(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
+    check_driver(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
 }
 
 #[test]
@@ -201,7 +201,10 @@ fn typescript_agrees_on_the_layout() {
     write(dir.path(), "main.ts", include_str!("codegen/driver.ts"));
     compilers::tsc(dir.path(), &["main.ts"]);
     let all = exchanges(&contents);
-    converse(&all, compilers::node().current_dir(&dir).env("LINES", asked(&all)).arg("main.js"));
+    check_driver(
+        &all,
+        compilers::node().current_dir(&dir).env("LINES", requests(&all)).arg("main.js"),
+    );
 }
 
 #[test]
@@ -212,7 +215,7 @@ fn go_agrees_on_the_layout() {
     write(dir.path(), "main.go", include_str!("codegen/driver.go"));
     compilers::go(dir.path(), &["vet", "./..."]);
     compilers::go(dir.path(), &["build", "-o", "main", "."]);
-    converse(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
+    check_driver(&exchanges(&contents), &mut Command::new(dir.path().join("main")));
 }
 
 #[test]
@@ -222,11 +225,11 @@ fn csharp_agrees_on_the_layout() {
     write(dir.path(), "Hunt.cs", &generate(&contents, Language::CSharp));
     write(dir.path(), "Main.cs", include_str!("codegen/driver.cs"));
     compilers::mcs(dir.path(), &["-out:main.exe", "Hunt.cs", "Main.cs"]);
-    converse(&exchanges(&contents), compilers::mono().current_dir(&dir).arg("main.exe"));
+    check_driver(&exchanges(&contents), compilers::mono().current_dir(&dir).arg("main.exe"));
 }
 
-/// Keywords of each language, what the generated files name themselves, what standard libraries
-/// define as macros, and names that fall together once their case is changed.
+/// Keywords of each language, names used by the generated code, standard library macros, and names that
+/// collide after case conversion.
 const WORDS: &str = "abstract array as assert async await become big_int binary_primitives bool \
     break byte case catch chan char check class clone const continue copy crate data_view debug decimal \
     decode decoded default defer del delegate delete do double drop dynamic else enum eq equals errno \
@@ -241,8 +244,8 @@ const WORDS: &str = "abstract array as assert async await become big_int binary_
     then this throw to_string trait try type typedef typeof uint uint8_array union unix unsafe \
     unsigned using value value_of values var vec virtual void where while xor yield zone_names";
 
-/// A rule set of those names only: as enum, value, trigger, field, parameter, counter, timer,
-/// outcome and payload value. Names that the language itself refuses are left out.
+/// Returns a rule set that uses [`WORDS`] as the names of enums, values, triggers, fields, parameters,
+/// counters, timers, outcomes and payload values. Names that the rule language reserves are skipped.
 fn hostile() -> Contents {
     hostile_with("")
 }
@@ -311,7 +314,7 @@ fn hostile_with(more: &str) -> Contents {
 }
 
 #[test]
-fn names_that_a_language_has_already_compile_in_rust() {
+fn reserved_names_compile_in_rust() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "hunt.rs", &generate(&hostile(), Language::Rust));
     compilers::rustc(dir.path(), &["--crate-type=rlib", "hunt.rs"]);
@@ -319,7 +322,7 @@ fn names_that_a_language_has_already_compile_in_rust() {
 
 #[test]
 #[ignore = "needs c++"]
-fn names_that_a_language_has_already_compile_in_cpp() {
+fn reserved_names_compile_in_cpp() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "hunt.hpp", &generate(&hostile(), Language::Cpp));
     // Templates are checked when they are used; macros of the platform exist in GNU mode.
@@ -334,17 +337,17 @@ fn names_that_a_language_has_already_compile_in_cpp() {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn names_that_a_language_has_already_compile_in_typescript() {
+fn reserved_names_compile_in_typescript() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "hunt.ts", &generate(&hostile(), Language::TypeScript));
     compilers::tsc(dir.path(), &["hunt.ts"]);
-    // Without a redeclaration that only the loader sees.
+    // Some redeclarations are detected only when the module is loaded.
     run(compilers::node().current_dir(&dir).arg("hunt.js"), "");
 }
 
 #[test]
 #[ignore = "needs go"]
-fn names_that_a_language_has_already_compile_in_go() {
+fn reserved_names_compile_in_go() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "class/hunt.go", &generate(&hostile(), Language::Go));
     compilers::go(dir.path(), &["vet", "./..."]);
@@ -353,7 +356,7 @@ fn names_that_a_language_has_already_compile_in_go() {
 
 #[test]
 #[ignore = "needs mono"]
-fn names_that_a_language_has_already_compile_in_csharp() {
+fn reserved_names_compile_in_csharp() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "Hunt.cs", &generate(&hostile(), Language::CSharp));
     compilers::mcs(dir.path(), &["-target:library", "-out:hunt.dll", "Hunt.cs"]);
@@ -376,7 +379,7 @@ fn java_agrees_on_the_layout_and_compiles_reserved_names() {
     }
     let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen/Driver.java");
     compilers::javac(dir.path(), &[&files[..], &[driver]].concat());
-    converse(
+    check_driver(
         &exchanges(&hunt),
         compilers::jdk("java").current_dir(&dir).args(["-cp", ".", "Driver"]),
     );

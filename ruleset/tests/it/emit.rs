@@ -1,4 +1,4 @@
-//! What a change touches: parameters and weights leave code alone.
+//! Tests bundle emission, and that changing a parameter or weight does not change code.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -103,11 +103,11 @@ fn changed(change: impl FnOnce(&mut Program)) -> Vec<FragmentKind> {
 }
 
 #[test]
-fn a_change_touches_only_its_part() {
+fn each_edit_changes_only_its_own_fragment() {
     assert_eq!(changed(|_| {}), []);
     assert_eq!(changed(|p| p.params[0].value = 6), [FragmentKind::Params]);
-    let place = |zone| Scope::new(Some(zone), None).unwrap();
-    let over = |value| vec![OverrideDef { scope: place("eu"), value }];
+    let scope = |zone| Scope::new(Some(zone), None).unwrap();
+    let over = |value| vec![OverrideDef { scope: scope("eu"), value }];
     assert_eq!(changed(|p| p.params[0].overrides = over(6)), [FragmentKind::Params]);
     assert_eq!(changed(|p| p.tables[0].entries[0].weight = 10), [FragmentKind::Loot]);
     assert_eq!(changed(|p| p.params[0].doc = "new".into()), [FragmentKind::Schema]);
@@ -127,26 +127,26 @@ fn a_bundle_makes_an_image() {
 }
 
 #[test]
-fn an_image_after_another_takes_over_the_code_that_both_have() {
+fn incremental_image_build_reuses_unchanged_code() {
     let mut program = program(vec![rule("a", 3)]);
     let build = |program: &Program, before: Option<&image::Image<Vec<u8>>>| {
         let built = emit::bundle(program, "1.2.3", Provenance::default()).unwrap();
         let kinds = built.manifest.fragments.iter().map(|entry| (entry.digest, entry.kind));
-        let (kinds, asked) = (BTreeMap::from_iter(kinds), Cell::new(false));
+        let (kinds, fetched) = (BTreeMap::from_iter(kinds), Cell::new(false));
         let blob = |digest: &_| {
-            asked.set(asked.get() || kinds[digest] == FragmentKind::Code);
+            fetched.set(fetched.get() || kinds[digest] == FragmentKind::Code);
             built.blobs.get(digest).cloned()
         };
         let bytes = image::build_after(&built.manifest, &blob, before).unwrap();
         assert_eq!(bytes, image::build(&built.manifest, &|d| built.blobs.get(d).cloned()).unwrap());
-        (image::Image::open(bytes).unwrap(), asked.get())
+        (image::Image::open(bytes).unwrap(), fetched.get())
     };
-    let (before, asked) = build(&program, None);
-    assert!(asked);
+    let (before, fetched) = build(&program, None);
+    assert!(fetched);
     program.tables[0].entries[0].weight = 10;
     assert!(!build(&program, Some(&before)).1);
     program.fragments[0].rules[0].when = Expr::Const(1);
-    assert!(build(&program, Some(&before)).1, "that code is new");
+    assert!(build(&program, Some(&before)).1, "changed code is fetched");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Rust that is emitted for a legal rule set compiles, whatever its parts are called.
+//! The emitted Rust compiles for any valid names in a rule set.
 
 use std::fmt::Write as _;
 
@@ -7,8 +7,8 @@ use cairn_ruleset::lang::{self, Source};
 
 use crate::codegen::compilers;
 
-/// What Rust or the emitted module calls something: keywords, the prelude's types, traits, variants
-/// and functions, primitive types, crates, and the module's own names.
+/// Names that Rust or the emitted module already uses: keywords, prelude items, primitive types, crates and
+/// generated identifiers.
 const WORDS: &str = "\
 as async await box break const continue crate do dyn else enum extern fn gen impl in \
 let loop macro match mod move mut pub ref return self static struct super trait try type \
@@ -19,7 +19,7 @@ i64 i32 u64 u32 usize bool str char u8 f64 core std alloc display formatter erro
 context params param slots ranges fired bit select div rem draw mix scale chance pick enums names \
 name out rules ruleset symbols eval timer fmt f t at";
 
-/// A file holds as many rules as its syntax tree has room for.
+/// Keeps each file within the size limit of the syntax tree.
 const WORDS_PER_FILE: usize = 20;
 
 fn rules() -> Vec<Source> {
@@ -49,7 +49,7 @@ fn rules() -> Vec<Source> {
 }
 
 #[test]
-fn names_that_rust_has_already_compile() {
+fn reserved_rust_names_compile() {
     let checked = lang::check(&rules());
     let program = checked.program.unwrap_or_else(|| {
         let found: Vec<_> = checked.diagnostics.iter().map(|one| &one.message).collect();

@@ -1,5 +1,5 @@
-//! The example rule set: it checks clean, is as large as it says, builds to one digest from
-//! sources in any order, and its hot-fix changes a handful of fragments.
+//! Tests the example rule set: it has no diagnostics, has the advertised size, builds reproducibly, and its
+//! hotfix changes only a few fragments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -78,11 +78,11 @@ fn outcomes(program: &Program) -> impl Iterator<Item = (On, &OutcomeDef)> {
 }
 
 #[test]
-fn is_as_large_as_a_game_needs() {
+fn example_has_a_realistic_size() {
     let sources = example();
     let program = program(&sources);
     let rules: usize = program.fragments.iter().map(|fragment| fragment.rules.len()).sum();
-    // Conditions are put in their places by the checker: only the source still counts them.
+    // The checker inlines conditions, so count them in the source.
     let conditions = sources
         .iter()
         .flat_map(|source| source.text.lines())
@@ -96,8 +96,8 @@ fn is_as_large_as_a_game_needs() {
     let conditional =
         tables.iter().filter(|table| table.entries.iter().any(|entry| entry.conditional)).count();
     let pities = tables.iter().filter(|table| !table.pities.is_empty()).count();
-    let rolling = tables.iter().filter(|table| table.rolls != (1, 1)).count();
-    let giving =
+    let multi_draw = tables.iter().filter(|table| table.rolls != (1, 1)).count();
+    let guaranteed =
         tables.iter().filter(|table| table.entries.iter().any(|entry| entry.guaranteed)).count();
     let overridden = program.params.iter().filter(|param| !param.overrides.is_empty()).count();
     let jittered = program.timers.iter().filter(|timer| timer.jitter_ms > 0).count();
@@ -119,8 +119,8 @@ fn is_as_large_as_a_game_needs() {
         ("nested loot tables", nested, 10),
         ("loot tables with conditional entries", conditional, 10),
         ("loot tables with a pity", pities, 3),
-        ("loot tables with rolls", rolling, 1),
-        ("loot tables with guaranteed entries", giving, 1),
+        ("loot tables with rolls", multi_draw, 1),
+        ("loot tables with guaranteed entries", guaranteed, 1),
         ("timers", program.timers.len(), 20),
         ("timers with a jitter", jittered, 1),
         ("timers with exceptions", excepted, 1),
@@ -128,23 +128,23 @@ fn is_as_large_as_a_game_needs() {
         ("counters", program.counters.len(), 5),
         ("enums", program.enums.len(), 5),
     ];
-    for (what, actual, least) in found {
-        assert!(actual >= least, "{actual} {what}, at least {least}");
+    for (label, actual, min) in found {
+        assert!(actual >= min, "{actual} {label}, at least {min}");
     }
 }
 
-/// Loot is rolled somewhere, every timer matters, and what is broadcast comes from both sides.
+/// Every loot table is reachable, and both timers and triggers broadcast.
 #[test]
-fn nothing_in_it_is_dead() {
+fn example_has_no_dead_tables() {
     let program = program(&example());
     let mut reached = BTreeSet::new();
-    let mut open: Vec<u16> =
+    let mut stack: Vec<u16> =
         outcomes(&program).filter_map(|(_, outcome)| Some(outcome.loot.as_ref()?.table)).collect();
-    while let Some(table) = open.pop() {
+    while let Some(table) = stack.pop() {
         if reached.insert(table) {
             for entry in &program.tables[usize::from(table)].entries {
                 if let Loot::Table(inner) = entry.loot {
-                    open.push(inner);
+                    stack.push(inner);
                 }
             }
         }
@@ -159,7 +159,7 @@ fn nothing_in_it_is_dead() {
     assert!(cluster.iter().filter(|on| matches!(on, On::Trigger(_))).count() >= 5);
 }
 
-/// The clock of the whole fleet: tests count its ticks.
+/// Cluster tests count this timer's ticks.
 #[test]
 fn one_rule_broadcasts_every_second() {
     let program = program(&example());
@@ -274,13 +274,12 @@ fn the_hotfix_changes_a_handful_of_fragments() {
     assert_eq!(
         fetched,
         ["bosses/boss_kill", "loot", "party/boss_kill", "zones/crypt/boss_kill"],
-        "only these travel"
+        "only changed fragments are fetched"
     );
 }
 
-/// A changed parameter ships its page and leaves all code alone.
 #[test]
-fn a_parameter_leaves_the_code_alone() {
+fn parameter_edit_changes_only_the_params_fragment() {
     let mut sources = example();
     let before = build(&sources);
     let crypt = sources.iter_mut().find(|source| source.name == "zones/crypt.rules.hcl").unwrap();
@@ -293,9 +292,8 @@ fn a_parameter_leaves_the_code_alone() {
     }
 }
 
-/// Edit after edit, what is built from the bundle before equals what is built from nothing.
 #[test]
-fn a_builder_that_remembers_builds_the_same() {
+fn incremental_builds_equal_clean_builds() {
     let mut builder = emit::Builder::new();
     let mut check = |sources: &[Source]| {
         let program = program(sources);
@@ -306,7 +304,7 @@ fn a_builder_that_remembers_builds_the_same() {
     let mut sources = example();
     let first = check(&sources);
     let edits = [
-        // A number in a rule; what all fragments are told of; a name; and back.
+        // Change a default, an expression and the parameter layout. The final check reverts them all.
         ("default = 1.25", "default = 1.5"),
         ("trigger.level", "(trigger.level + 0)"),
         (
@@ -322,9 +320,9 @@ fn a_builder_that_remembers_builds_the_same() {
     assert_eq!(check(&example()), first);
 }
 
-/// Source to bundle to node: signed, carried as one file, opened by a node's order of checks.
+/// Builds, signs and encodes the bundle, then verifies it as a node does.
 #[test]
-fn travels_as_a_signed_bundle() {
+fn signed_bundle_round_trips() {
     let built = build(&example());
     let (root, publisher) = (SecretKey::from_seed([1; 32]), SecretKey::from_seed([2; 32]));
     let entry = KeyEntry {

@@ -24,7 +24,7 @@ fn entry(n: u8, role: Role) -> KeyEntry {
 }
 
 /// Root 1, which announces root 2; publisher 101, operator 102.
-fn founded() -> Keyring {
+fn initial() -> Keyring {
     let entries = vec![entry(101, Role::Publisher), entry(102, Role::Operator)];
     let mut draft = Draft::of(key(1).public(), KeyList::new(1, entries));
     draft.announce(&key(1), None, announced(2)).unwrap();
@@ -41,16 +41,16 @@ fn signed(keyring: &Keyring) -> &SignedKeyList {
 }
 
 #[track_caller]
-fn refusal(present: &Keyring, received: &SignedKeyList) -> Refusal {
-    match succession(present, received) {
+fn refusal(current: &Keyring, received: &SignedKeyList) -> Refusal {
+    match succession(current, received) {
         Succession::Refused(refusal) => refusal,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn the_lists_of_every_format_open() {
-    // Written by `cairn keys new` of the first release.
+fn every_list_format_opens() {
+    // Written by `cairn keys new` of release 0.1.
     let list = SignedKeyList::decode(include_bytes!("keys/format-1.list")).unwrap();
     let root = PublicKey::from_file(include_str!("keys/format-1.pub")).unwrap();
     let trust = Trust::open(root, &list).unwrap();
@@ -64,7 +64,8 @@ fn the_lists_of_every_format_open() {
     assert_eq!((keyring.cluster(), keyring.next_root()), (digest_of(&root), None));
     assert_eq!(list.encode(), include_bytes!("keys/format-1.list"));
 
-    // Root 1, then 2, which announces 3; key 101 is revoked and one digest of it stays valid.
+    // Root 2 succeeded root 1 and announces root 3. Key 101 is revoked, but one digest that it signed stays
+    // valid.
     let list = SignedKeyList::decode(include_bytes!("keys/format-2.list")).unwrap();
     let keyring = Keyring::open(&key(1).public(), &list).unwrap();
     assert_eq!((keyring.cluster(), keyring.root()), (announced(1), key(2).public()));
@@ -76,15 +77,15 @@ fn the_lists_of_every_format_open() {
 }
 
 #[test]
-fn of_a_revoked_key_only_what_the_list_names_stays_valid() {
-    let founded = founded();
+fn revoked_key_is_valid_only_for_listed_digests() {
+    let before = initial();
     let (live, other) = (Digest::of(b"live"), Digest::of(b"other"));
     let signature = [key(101).sign(DOMAIN, b"bytes")];
     let verify = |keyring: &Keyring, role, digest| {
         keyring.verify(role, DOMAIN, b"bytes", &signature, &digest)
     };
-    assert_eq!(verify(&founded, Role::Publisher, other), Ok(()));
-    let mut draft = founded.draft();
+    assert_eq!(verify(&before, Role::Publisher, other), Ok(()));
+    let mut draft = before.draft();
     let revoked = key(101).public().id();
     draft.revoke(revoked, &[live]).unwrap();
     let keyring = opened(&draft.sign(&key(1)).unwrap());
@@ -96,7 +97,7 @@ fn of_a_revoked_key_only_what_the_list_names_stays_valid() {
     let forged = keyring.verify(Role::Publisher, DOMAIN, b"bytes", &forged, &live);
     assert!(matches!(forged, Err(TrustError::BadSignature { .. })));
 
-    // Said again it adds; a program that knows only format 1 refuses the key altogether.
+    // Revoking again adds digests. A reader that supports only format 1 rejects the key entirely.
     draft.revoke(revoked, &[other]).unwrap();
     assert_eq!(draft.revoked[0].valid.len(), 2);
     assert_eq!(
@@ -108,59 +109,59 @@ fn of_a_revoked_key_only_what_the_list_names_stays_valid() {
 }
 
 #[test]
-fn only_the_announced_root_succeeds_and_a_new_announcement_takes_both() {
-    let present = founded();
-    let mut draft = present.draft();
+fn only_the_announced_root_can_take_over_and_reannouncing_needs_both_keys() {
+    let current = initial();
+    let mut draft = current.draft();
     let needs = RootError::NeedsBoth { announced: announced(2) };
     assert_eq!(draft.announce(&key(1), None, announced(3)), Err(needs.clone()));
     assert_eq!(draft.announce(&key(1), Some(&key(3)), announced(3)), Err(needs));
     assert_eq!(draft.announce(&key(1), Some(&key(2)), announced(2)), Err(RootError::Unchanged));
-    let not = |n| Err(RootError::NotAnnounced { key: announced(n) });
-    assert_eq!(draft.succeed(&key(3), announced(4)), not(3));
-    assert_eq!(draft.announce(&key(2), None, announced(4)), not(2));
+    let unannounced = |n| Err(RootError::NotAnnounced { key: announced(n) });
+    assert_eq!(draft.succeed(&key(3), announced(4)), unannounced(3));
+    assert_eq!(draft.announce(&key(2), None, announced(4)), unannounced(2));
 
-    // Both together may announce another; then the former next root is nobody.
+    // Both keys together can announce a different successor, which invalidates the earlier one.
     draft.announce(&key(1), Some(&key(2)), announced(3)).unwrap();
-    assert_eq!(draft.succeed(&key(2), announced(4)), not(2));
+    assert_eq!(draft.succeed(&key(2), announced(4)), unannounced(2));
     let changed = draft.sign(&key(1)).unwrap();
-    assert!(matches!(succession(&present, &changed), Succession::Accept(_)));
+    assert!(matches!(succession(&current, &changed), Succession::Accept(_)));
 
-    // The announced one takes over alone, and the former root signs nothing more.
+    // The announced root takes over without the former root, which can then no longer sign.
     let mut draft = opened(&changed).draft();
     draft.succeed(&key(3), announced(4)).unwrap();
     assert!(matches!(draft.sign(&key(1)), Err(TrustError::UnknownKey { .. })));
     let replaced = draft.sign(&key(3)).unwrap();
-    let Succession::Accept(keyring) = succession(&present, &replaced) else { panic!() };
+    let Succession::Accept(keyring) = succession(&current, &replaced) else { panic!() };
     assert_eq!((keyring.root(), keyring.cluster()), (key(3).public(), announced(1)));
     assert!(keyring.is_former_root(&key(1).public()) && !keyring.is_former_root(&key(2).public()));
     assert!(matches!(succession(&keyring, &changed), Succession::Older));
-    // Each root on the way leads to it, for programs of the first release too; others do not.
+    // The list verifies against any root in its chain, also through the 0.1 API, and against no other key.
     assert!(replaced.open(&key(1).public()).is_ok() && replaced.open(&key(3).public()).is_ok());
     assert!(matches!(replaced.open(&key(2).public()), Err(TrustError::UnknownKey { .. })));
 }
 
 #[test]
-fn who_has_the_root_key_alone_cannot_choose_its_successor() {
-    let present = founded();
-    // As if nothing had been announced: to a newcomer it looks honest, to a node it does not.
+fn stolen_root_key_cannot_choose_its_successor() {
+    let current = initial();
+    // Forge a history without the real announcement. A new node cannot detect this, but an existing one can.
     let mut draft = Draft::of(key(1).public(), KeyList::new(9, Vec::new()));
     draft.announce(&key(1), None, announced(66)).unwrap();
     draft.succeed(&key(66), announced(67)).unwrap();
     let theft = draft.sign(&key(66)).unwrap();
-    assert_eq!(refusal(&present, &theft), Refusal::Forked);
+    assert_eq!(refusal(&current, &theft), Refusal::Forked);
 
     let mut draft = Draft::of(key(66).public(), KeyList::new(9, Vec::new()));
     let foreign = draft.sign(&key(66)).unwrap();
-    let (ours, theirs) = (present.cluster(), announced(66));
-    assert_eq!(refusal(&present, &foreign), Refusal::OtherCluster { ours, theirs });
+    let (ours, theirs) = (current.cluster(), announced(66));
+    assert_eq!(refusal(&current, &foreign), Refusal::OtherCluster { ours, theirs });
     draft.list.serial += 1;
     let old_foreign = SignedKeyList::sign(&key(66), &draft.list).unwrap();
-    assert!(matches!(refusal(&present, &old_foreign), Refusal::Untrusted(_)));
+    assert!(matches!(refusal(&current, &old_foreign), Refusal::Untrusted(_)));
 }
 
 #[test]
-fn a_list_of_full_size_fits_and_a_larger_one_is_refused_before_it_is_signed() {
-    let mut draft = founded().draft();
+fn full_list_fits_and_oversized_list_is_rejected_before_signing() {
+    let mut draft = initial().draft();
     for n in 0..REVOKED_MAX as u8 {
         let mut entry = entry(n + 103, Role::Publisher);
         entry.name = "n".repeat(128);
@@ -169,7 +170,7 @@ fn a_list_of_full_size_fits_and_a_larger_one_is_refused_before_it_is_signed() {
         draft.revoke(entry.key.id(), &[Digest::of(&[n])]).unwrap();
     }
     assert!(draft.sign(&key(1)).unwrap().encode().len() < KEY_LIST_BYTES_MAX);
-    // Of all of them something stays valid: there is no room for one more.
+    // Every revoked key still has a valid digest, so none can be evicted.
     let full = draft.revoke(key(101).public().id(), &[]);
     assert!(matches!(full, Err(TrustError::MalformedList { .. })), "{full:?}");
     draft.revoked[3].valid.clear();
@@ -181,7 +182,7 @@ fn a_list_of_full_size_fits_and_a_larger_one_is_refused_before_it_is_signed() {
 }
 
 #[test]
-fn roots_change_up_to_a_limit() {
+fn root_rotations_are_limited() {
     let mut draft = Draft::of(key(1).public(), KeyList::new(1, Vec::new()));
     draft.announce(&key(1), None, announced(2)).unwrap();
     for n in 2..=ROOT_CHANGES_MAX as u8 {
@@ -193,7 +194,7 @@ fn roots_change_up_to_a_limit() {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_refused() {
+fn every_bit_flip_and_truncation_is_rejected() {
     let bytes = include_bytes!("keys/format-2.list");
     let open = |bytes: &[u8]| {
         SignedKeyList::decode(bytes).and_then(|list| Keyring::open(&key(1).public(), &list))
@@ -209,92 +210,92 @@ fn every_flipped_bit_and_every_cut_is_refused() {
     }
 }
 
-/// One thing that people do with the keys of a cluster.
+/// A key management operation.
 #[derive(Clone, Copy, Debug)]
-enum Act {
-    /// Somebody adds a key to some list that they know, perhaps an old one.
+enum Op {
+    /// Adds a key to any earlier list, which may be stale.
     Add(prop::sample::Index, u8),
-    /// Both roots announce another next one.
+    /// The current and the next root announce a different successor.
     Announce,
     /// The announced root takes over.
     Succeed,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
-        4 => (any::<prop::sample::Index>(), 110u8..250).prop_map(|(at, n)| Act::Add(at, n)),
-        1 => Just(Act::Announce),
-        1 => Just(Act::Succeed),
+        4 => (any::<prop::sample::Index>(), 110u8..250).prop_map(|(at, n)| Op::Add(at, n)),
+        1 => Just(Op::Announce),
+        1 => Just(Op::Succeed),
     ]
 }
 
-/// Every list that these acts make, each with the number of its root.
-fn history(acts: &[Act]) -> Vec<SignedKeyList> {
-    let mut made = vec![(founded(), 1u8)];
+/// Returns every list that the operations produce.
+fn history(ops: &[Op]) -> Vec<SignedKeyList> {
+    let mut keyrings = vec![(initial(), 1u8)];
     let (mut newest, mut next) = (0, 2);
-    for act in acts {
-        let (base, root) = match act {
-            Act::Add(at, _) => &made[at.index(made.len())],
-            Act::Announce | Act::Succeed => &made[newest],
+    for op in ops {
+        let (base, root) = match op {
+            Op::Add(at, _) => &keyrings[at.index(keyrings.len())],
+            Op::Announce | Op::Succeed => &keyrings[newest],
         };
         let (mut draft, mut root) = (base.draft(), *root);
-        match act {
-            Act::Add(_, n) if draft.list.entries.iter().any(|e| e.key == key(*n).public()) => {}
-            Act::Add(_, n) => draft.list.entries.push(entry(*n, Role::Publisher)),
-            Act::Announce => {
+        match op {
+            Op::Add(_, n) if draft.list.entries.iter().any(|e| e.key == key(*n).public()) => {}
+            Op::Add(_, n) => draft.list.entries.push(entry(*n, Role::Publisher)),
+            Op::Announce => {
                 draft.announce(&key(root), Some(&key(next)), announced(next + 1)).unwrap();
                 next += 1;
             }
-            Act::Succeed => {
+            Op::Succeed => {
                 draft.succeed(&key(next), announced(next + 1)).unwrap();
                 (root, next) = (next, next + 1);
             }
         }
-        made.push((opened(&draft.sign(&key(root)).unwrap()), root));
-        if !matches!(act, Act::Add(..)) {
-            newest = made.len() - 1;
+        keyrings.push((opened(&draft.sign(&key(root)).unwrap()), root));
+        if !matches!(op, Op::Add(..)) {
+            newest = keyrings.len() - 1;
         }
     }
-    made.iter().map(|(keyring, _)| signed(keyring).clone()).collect()
+    keyrings.iter().map(|(keyring, _)| signed(keyring).clone()).collect()
 }
 
-fn follow<'a>(lists: impl IntoIterator<Item = &'a SignedKeyList>) -> SignedKeyList {
-    let mut present = founded();
+fn apply_all<'a>(lists: impl IntoIterator<Item = &'a SignedKeyList>) -> SignedKeyList {
+    let mut current = initial();
     for list in lists {
-        match succession(&present, list) {
-            Succession::Accept(keyring) => present = *keyring,
+        match succession(&current, list) {
+            Succession::Accept(keyring) => current = *keyring,
             Succession::Older => {}
             Succession::Refused(refusal) => panic!("{refusal}"),
         }
     }
-    signed(&present).clone()
+    signed(&current).clone()
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn every_node_ends_at_the_same_list(
-        acts in prop::collection::vec(act(), 1..12),
+    fn nodes_converge_on_the_same_list(
+        ops in prop::collection::vec(op(), 1..12),
         order in prop::collection::vec(any::<(u16, bool)>(), 26),
     ) {
-        let lists = history(&acts);
-        let last = follow(&lists);
-        // Another order, with repetitions, and without many of the lists on the way.
-        let mut heard: Vec<_> = (0..lists.len() * 2)
+        let lists = history(&ops);
+        let last = apply_all(&lists);
+        // Deliver the lists reordered and duplicated, and drop many of the intermediate ones.
+        let mut received: Vec<_> = (0..lists.len() * 2)
             .filter(|at| order[*at].1 || lists[at / 2] == last)
             .collect();
-        heard.sort_by_key(|at| order[*at].0);
-        prop_assert_eq!(follow(heard.iter().map(|at| &lists[at / 2])), last);
+        received.sort_by_key(|at| order[*at].0);
+        prop_assert_eq!(apply_all(received.iter().map(|at| &lists[at / 2])), last);
     }
 
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600)) {
-        let present = founded();
+        let current = initial();
         for format in [1, 2] {
             let bytes = [&[format], bytes.as_slice()].concat();
             if let Ok(list) = SignedKeyList::decode(&bytes) {
-                prop_assert!(matches!(succession(&present, &list), Succession::Refused(_)));
+                prop_assert!(matches!(succession(&current, &list), Succession::Refused(_)));
             }
         }
     }

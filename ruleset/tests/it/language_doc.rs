@@ -11,13 +11,13 @@ use crate::doc;
 
 const GUIDE: &str = include_str!("../../../docs/language.md");
 
-/// Everything in Markdown that shows the language: the guide, and the pages of the errors.
+/// Returns the HCL examples of the guide, the reference and the error pages.
 pub(crate) fn examples() -> Vec<doc::Block> {
     let pages = lang::Code::ALL.iter().filter_map(|code| {
         Some(doc::blocks(&format!("ruleset/errors/{code}.md"), lang::page(*code)?))
     });
     let all = pages.flatten().chain(doc::blocks("docs/language.md", GUIDE)).chain(reference());
-    all.filter(|block| block.mark.starts_with("hcl")).collect()
+    all.filter(|block| block.info.starts_with("hcl")).collect()
 }
 
 /// The examples of the reference, each a rule set of its own.
@@ -27,8 +27,8 @@ fn reference() -> Vec<doc::Block> {
 
 #[test]
 fn the_examples_of_the_reference_compile() {
-    for block in reference().iter().filter(|block| block.mark == "hcl") {
-        let (codes, lines) = block.found();
+    for block in reference().iter().filter(|block| block.info == "hcl") {
+        let (codes, lines) = block.diagnostics();
         assert_eq!(codes, [""; 0], "{lines}");
     }
 }
@@ -40,20 +40,20 @@ fn file(block: &doc::Block) -> Source {
 #[test]
 fn the_guide_is_one_rule_set_whose_tests_pass() {
     let blocks = doc::blocks("docs/language.md", GUIDE);
-    let good: Vec<Source> = blocks.iter().filter(|block| block.mark == "hcl").map(file).collect();
-    let (codes, lines) = doc::found(&good);
+    let good: Vec<Source> = blocks.iter().filter(|block| block.info == "hcl").map(file).collect();
+    let (codes, lines) = doc::diagnostics(&good);
     assert_eq!(codes, [""; 0], "{lines}");
     let tested = lang::check_with_cases(&good);
-    let program = tested.checked.program.expect("a program without a mistake");
+    let program = tested.checked.program.expect("the guide compiles");
     for case in &tested.cases {
         let decision = interpret(&program, case).expect("a program that runs");
         assert_eq!(judge(&program, case, &decision), [], "{}", case.name());
     }
-    let mistakes =
-        blocks.iter().filter_map(|block| Some((block, block.mark.strip_prefix("hcl,error ")?)));
+    let invalid =
+        blocks.iter().filter_map(|block| Some((block, block.info.strip_prefix("hcl,error ")?)));
     let mut count = 0;
-    for (block, code) in mistakes {
-        let (codes, lines) = doc::found(&[&good[..], &[file(block)]].concat());
+    for (block, code) in invalid {
+        let (codes, lines) = doc::diagnostics(&[&good[..], &[file(block)]].concat());
         assert_eq!(codes, [code], "block at line {}\n{lines}", block.line);
         count += 1;
     }

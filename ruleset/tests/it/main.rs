@@ -4,6 +4,7 @@
 mod budget;
 mod bundle;
 mod codegen;
+mod diagnostics;
 mod doc;
 mod emit;
 mod emitted;
@@ -13,7 +14,6 @@ mod formatted;
 mod grammar;
 mod keys;
 mod language_doc;
-mod mistakes;
 mod released;
 mod warnings;
 mod whitelist;

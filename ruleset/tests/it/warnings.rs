@@ -1,4 +1,4 @@
-//! Warnings: which are reported, where, and when there are none.
+//! Tests the conditions and locations of compiler warnings.
 
 #![cfg(feature = "compile")]
 
@@ -22,8 +22,8 @@ fn run(text: &str) -> Checked {
     check(&[source("a.rules.hcl", BASE), source("b.rules.hcl", text)])
 }
 
-/// `C1101 line:column message` of every finding.
-fn found(text: &str) -> Vec<String> {
+/// Formats every diagnostic as `C1101 line:column message`.
+fn diagnostics(text: &str) -> Vec<String> {
     let checked = run(text);
     let lines = checked.diagnostics.iter().map(|found| {
         assert!(!found.cause.is_empty() && !found.help.is_empty(), "{found:?}");
@@ -35,7 +35,7 @@ fn found(text: &str) -> Vec<String> {
 
 #[test]
 #[rustfmt::skip]
-fn each_is_reported_where_it_is() {
+fn warnings_are_reported_at_their_location() {
     for (text, expected) in [
         ("condition \"c\" { when = trigger.elite }\ntimer \"t\" { every = \"1h\" }\nenum \"e\" { values = [\"a\"] }",
          &["C1101 1:11 nothing uses the condition c", "C1101 2:7 nothing uses the timer t",
@@ -44,10 +44,10 @@ fn each_is_reported_where_it_is() {
          &["C1101 1:7 nothing uses the param p"]),
         ("counter \"n\" {\n  on = kill\n  per = player\n  window = \"1m\"\n}\nloot_table \"t\" {\n  entry \"a\" { weight = 1 }\n}",
          &["C1101 1:9 nothing uses the counter n", "C1101 6:12 nothing uses the loot_table t"]),
-        // Games read the param, not whatever else has its name.
+        // `external` exempts the parameter, but not other items with the same name.
         ("param \"p\" {\n  type = bool\n  default = true\n  external = true\n}\ncondition \"p\" { when = trigger.elite }",
          &["C1101 6:11 nothing uses the condition p"]),
-        // What a test alone uses is not used.
+        // A use in a test does not count.
         ("param \"p\" {\n  type = bool\n  default = true\n}\ntest \"x\" {\n  on = kill\n  params = { p = false }\n}",
          &["C1101 1:7 nothing uses the param p"]),
         ("timer \"t\" { every = \"1h\" }\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}", &[]),
@@ -59,11 +59,11 @@ fn each_is_reported_where_it_is() {
         ("trigger \"t\" {\n  fields = { a = bool }\n  deprecated = \"use kill\"\n}\nrule \"r\" {\n  on = t\n  emit \"b\" {}\n}",
          &["C1104 6:8 the trigger t is deprecated: use kill"]),
         ("loot_table \"t\" {\n  entry \"a\" { weight = 1000001 }\n  entry \"b\" { weight = 1 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" { table = t }\n}",
-         &["C1102 3:24 b falls in at most one of 1000002 rolls"]),
+         &["C1102 3:24 b drops in at most one of 1000002 rolls"]),
         ("loot_table \"t\" {\n  entry \"a\" { weight = 999999 }\n  entry \"b\" { weight = 1 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" { table = t }\n}", &[]),
         ("loot_table \"t\" {\n  entry \"a\" {\n    weight = 1\n    item = \"x\"\n    when = trigger.level>5\n  }\n  entry \"b\" {\n    weight = 2\n    item = \"x\"\n    when = trigger.level > 5\n  }\n  entry \"x\" { weight = 3 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" { table = t }\n}",
-         &["C1103 7:9 b gives what a gives, under the same condition"]),
-        // What is sent to the game under a name that belongs to rolls.
+         &["C1103 7:9 b gives the same loot as a, under the same condition"]),
+        // Payload values whose names resemble loot attributes.
         ("loot_table \"t\" {\n  entry \"a\" { weight = 1 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" {\n    table = t\n    cuont = 2\n    amount = 3\n  }\n}",
          &["C1106 8:5 `cuont` is sent to the game, not used for a roll"]),
         ("loot_table \"t\" {\n  entry \"a\" { weight = 1 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" {\n    table = t\n    rolls = 2\n  }\n  emit \"c\" { rolls = 2 }\n  emit \"d\" { mount = 2 }\n}",
@@ -71,7 +71,7 @@ fn each_is_reported_where_it_is() {
         ("rule \"r\" {\n  on = kill\n  emit \"b\" { count = 2 }\n}",
          &["C1106 3:14 `count` is sent to the game, not used for a roll"]),
         ("loot_table \"t\" {\n  entry \"a\" { weight = 1 }\n}\nrule \"r\" {\n  on = kill\n  emit \"b\" {\n    table = t\n    count = 2\n    counts = 3\n  }\n}", &[]),
-        // A count of what another value names.
+        // `count` is plausible next to a value that names what is counted.
         ("rule \"r\" {\n  on = kill\n  emit \"spawn\" {\n    creature = \"wolf\"\n    count = 2\n  }\n}", &[]),
         ("timer \"t\" {\n  cron = \"0 19 24 12 FRI\"\n  zone = \"UTC\"\n}\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}",
          &["C1107 2:10 this fires on 24 of the month, and on every FRI as well"]),
@@ -81,12 +81,12 @@ fn each_is_reported_where_it_is() {
         ("timer \"t\" {\n  cron = \"0 19 24 12 *\"\n  zone = \"CET\"\n}\nrule \"r\" {\n  on = timer.t\n  broadcast \"b\" {}\n}",
          &["C1109 3:10 `CET` is UTC+1 in winter and UTC+2 in summer"]),
     ] {
-        assert_eq!(found(text), expected, "{text}");
+        assert_eq!(diagnostics(text), expected, "{text}");
         assert!(run(text).program.is_some());
     }
 }
 
-/// Beside [`BASE`]: what may be in a clause.
+/// Declarations, in addition to [`BASE`], for the tested clauses to read.
 const INPUTS: &str = r#"trigger "raid" {
   fields = { party = int(1, 4), level = int(40, 50), season = season, one = int(1, 1) }
 }
@@ -120,12 +120,15 @@ rule "uses" {
 "#;
 
 #[test]
-fn a_clause_that_decides_nothing_is_reported_where_its_inputs_have_a_choice() {
+fn constant_clause_is_reported_if_its_inputs_can_vary() {
     let warnings = |when: &str| -> Vec<String> {
         let text = format!(
             "{INPUTS}rule \"r\" {{\n  on   = raid\n  when = {when}\n  emit \"b\" {{}}\n}}\n"
         );
-        found(&text).into_iter().map(|line| line.split_once(' ').unwrap().1.to_owned()).collect()
+        diagnostics(&text)
+            .into_iter()
+            .map(|line| line.split_once(' ').unwrap().1.to_owned())
+            .collect()
     };
     let line = INPUTS.lines().count() + 3;
     for (when, column, clause) in [
@@ -148,21 +151,20 @@ fn a_clause_that_decides_nothing_is_reported_where_its_inputs_have_a_choice() {
     }
     for when in [
         "rate(raids) >= 1 && trigger.party > 1",
-        // Of a single value on purpose.
+        // These inputs deliberately have a single value.
         "param.pinned == 1 && param.open",
         "trigger.season == \"winter\" && param.open",
         "trigger.one > 0 && param.open",
         "true && param.open",
-        // Always true for this trigger, and a question for the other.
+        // The condition is always true on this trigger, but not on the other.
         "condition.veteran && trigger.party > 1",
     ] {
         assert_eq!(warnings(when), [] as [String; 0], "{when}");
     }
 }
 
-/// A mistake in a test is none of the rules: what is wrong with them or worth a look stands.
 #[test]
-fn an_error_of_a_test_hides_nothing_of_the_rules() {
+fn test_errors_do_not_hide_rule_diagnostics() {
     let param = "param \"p\" {\n  type = bool\n  default = true\n}\n";
     let test = "test \"x\" {\n  on = kill\n  params = { q = false }\n}\n";
     let codes = |base: &str| -> Vec<String> {
@@ -171,15 +173,14 @@ fn an_error_of_a_test_hides_nothing_of_the_rules() {
         tested.checked.diagnostics.iter().map(|one| one.code.to_string()).collect()
     };
     assert_eq!(codes(BASE), ["C1101", "C1201"]);
-    // An error beside it, too: each fragment has more than one byte.
+    // Errors in the rules are reported too: every fragment exceeds a one-byte budget.
     let over = BASE.replace("hunt@1\"\n", "hunt@1\"\n  budget {\n    fragment_bytes = 1\n  }\n");
     assert_eq!(codes(&over), ["C1001", "C1201"]);
 }
 
-/// Errors of the syntax, too: in a file of tests anywhere, in a file of rules where a test ends as it
-/// should.
+/// This holds anywhere in a test file, and in a rule file if the `test` block is properly closed.
 #[test]
-fn what_cannot_be_read_of_a_test_hides_nothing_of_the_rules() {
+fn syntax_errors_in_tests_do_not_hide_rule_diagnostics() {
     let over = BASE.replace("hunt@1\"\n", "hunt@1\"\n  budget {\n    fragment_bytes = 1\n  }\n");
     let param = "param \"p\" {\n  type = bool\n  default = true\n}\n";
     let test = "test \"x\" {\n  on = kill\n  params = { q = }\n  fired = [base]\n}\n";
@@ -194,22 +195,22 @@ fn what_cannot_be_read_of_a_test_hides_nothing_of_the_rules() {
     assert_eq!(codes(&rules, &format!("{test}{empty}")), ["C0201", "C1101", "C1204"]);
     assert_eq!(codes(&over, test), ["C0201", "C1001"]);
     assert_eq!(codes(&format!("{over}{test}"), empty), ["C0201", "C1001", "C1204"]);
-    // A file of tests that is cut short lacks nothing that the rules need.
+    // An unparsable test file cannot be hiding a declaration that the rules need.
     let unknown = format!("{rules}condition \"c\" {{ when = param.nope }}\n");
     assert_eq!(codes(&unknown, "<<<<<<< HEAD\n"), ["C0101", "C0405"]);
-    // What a test has swallowed may be a rule, and what else a file of tests declares is one's.
+    // An unclosed test may have swallowed a rule, and a declaration in a test file belongs to the rules.
     let open = "test \"x\" {\n  on = kill\n  fired = [base]\n/* \n";
     assert_eq!(codes(&format!("{param}{open}{BASE}"), ""), ["C0204", "C0107", "C0308"]);
     assert_eq!(codes(&rules, "enum \"e\" { values = [\"a\"] }\n"), ["C1208"]);
     let conflict = "test \"x\" {\n  on = kill\n<<<<<<< HEAD\n  fired = [base]\n}\nrule \"r\" {\n  on = kill\n  when = param.p\n  emit \"e\" {}\n=======\n  not_fired = [base]\n>>>>>>> b\n}\n";
-    let asks = "test \"y\" {\n  on = kill\n  fired = [r]\n}\n";
-    assert_eq!(codes(&format!("{rules}{conflict}"), asks), ["C0101"]);
-    // Nor is it a rule, whole or not: what it names is known to be missing.
+    let uses_rule = "test \"y\" {\n  on = kill\n  fired = [r]\n}\n";
+    assert_eq!(codes(&format!("{rules}{conflict}"), uses_rule), ["C0101"]);
+    // A misplaced declaration, even a malformed one, suppresses follow-on errors about its name.
     let lost = format!("{rules}condition \"c\" {{ when = param.lost }}\n");
     let param = "param \"lost\" {\n  type = bool\n  default = true\n}\n";
     assert_eq!(codes(&lost, param), ["C1208"]);
     assert_eq!(codes(&lost, &param.replace("true", "true true")), ["C0212"]);
-    // No rule set at all is no test's mistake, wherever it is said.
+    // A missing `ruleset` block is an error of the rules, whichever file it is reported in.
     let only = "test \"x\" {\n  on = kill\n}\n";
     let source = |name: &str, text: &str| Source { name: name.into(), text: text.into() };
     let tested = check_with_cases(&[source("a.test.hcl", only), source("b.rules.hcl", param)]);
@@ -219,7 +220,7 @@ fn what_cannot_be_read_of_a_test_hides_nothing_of_the_rules() {
 }
 
 #[test]
-fn beside_an_error_there_are_none() {
+fn errors_suppress_warnings() {
     let text = "condition \"c\" { when = trigger.elite }\ncondition \"d\" { when = trigger.elit }";
     let checked = run(text);
     assert!(checked.diagnostics.iter().all(|found| found.severity == Severity::Error));
@@ -227,13 +228,13 @@ fn beside_an_error_there_are_none() {
 }
 
 #[test]
-fn a_deprecation_shows_its_words_and_both_places() {
+fn deprecation_warning_shows_the_message_and_both_locations() {
     let text = "param \"p\" {\n  type = bool\n  default = true\n  deprecated = \"use q\"\n}\nrule \"r\" {\n  on = kill\n  when = param.p\n  emit \"b\" {}\n}";
     let checked = run(text);
     let [found] = &checked.diagnostics[..] else { panic!("{checked:?}") };
     assert_eq!((found.severity, found.help.as_str()), (Severity::Warning, "use q"));
     assert_eq!(line_col(text, found.labels[0].0.start), (4, 16));
-    // It must say something, and with a string.
+    // The message must be a nonblank string.
     for wrong in ["\" \"", "true"] {
         let text = text.replace("\"use q\"", wrong);
         assert_eq!(run(&text).diagnostics[0].code.to_string(), "C0307", "{text}");
@@ -242,7 +243,7 @@ fn a_deprecation_shows_its_words_and_both_places() {
 
 #[test]
 fn warnings_are_bounded_and_never_become_an_error() {
-    // Two hundred are listed, whatever follows; none of them stops the build.
+    // At most 200 warnings are listed, and they never fail the build.
     let name = |index: usize| -> String {
         (0..3).map(|digit| char::from(b'a' + (index / 8_usize.pow(digit) % 8) as u8)).collect()
     };

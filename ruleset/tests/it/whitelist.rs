@@ -1,4 +1,4 @@
-//! The loader accepts what the emitter makes and nothing else.
+//! The loader accepts only the subset of WebAssembly that the emitter produces.
 
 use cairn_ruleset::ir::{Audience, On, OnFault, Type};
 use cairn_ruleset::layout::{CTX_SLOTS_MAX, OUT_SLOTS_MAX, PARAMS_MAX};
@@ -28,8 +28,8 @@ fn meta() -> FragmentMeta {
     }
 }
 
-/// A module with one thing changed at a time.
-struct Plan {
+/// Describes a test module. The default is valid, and each test changes one property.
+struct Spec {
     imports: bool,
     table: bool,
     memories: Vec<(u64, Option<u64>)>,
@@ -43,9 +43,9 @@ struct Plan {
     results: Vec<ValType>,
 }
 
-impl Default for Plan {
-    fn default() -> Plan {
-        Plan {
+impl Default for Spec {
+    fn default() -> Spec {
+        Spec {
             imports: false,
             table: false,
             memories: vec![(16, Some(16))],
@@ -61,11 +61,11 @@ impl Default for Plan {
     }
 }
 
-impl Plan {
-    fn body(instructions: &[I<'static>]) -> Plan {
+impl Spec {
+    fn body(instructions: &[I<'static>]) -> Spec {
         let mut body = instructions.to_vec();
         body.push(I::End);
-        Plan { functions: vec![(0, body)], ..Plan::default() }
+        Spec { functions: vec![(0, body)], ..Spec::default() }
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -146,30 +146,30 @@ impl Plan {
     }
 }
 
-fn refused(plan: Plan) -> WhitelistError {
-    prove(&plan.bytes()).expect_err("a module that must be refused")
+fn rejected(spec: Spec) -> WhitelistError {
+    prove(&spec.bytes()).expect_err("the module should be rejected")
 }
 
 #[test]
 fn the_smallest_module_passes() {
-    let proof = examine(&Plan::default().bytes()).unwrap();
+    let proof = examine(&Spec::default().bytes()).unwrap();
     assert_eq!(proof.meta, meta());
     assert_eq!(proof.cost, 1);
 }
 
 #[test]
 fn forbidden_sections_are_named() {
-    let plans = [
-        ("import", Plan { imports: true, ..Plan::default() }),
-        ("table", Plan { table: true, ..Plan::default() }),
-        ("global", Plan { global: true, ..Plan::default() }),
-        ("start", Plan { start: true, ..Plan::default() }),
-        ("element", Plan { elements: true, ..Plan::default() }),
-        ("data", Plan { data: true, ..Plan::default() }),
-        ("custom", Plan { custom: vec![("name", vec![0])], ..Plan::default() }),
+    let specs = [
+        ("import", Spec { imports: true, ..Spec::default() }),
+        ("table", Spec { table: true, ..Spec::default() }),
+        ("global", Spec { global: true, ..Spec::default() }),
+        ("start", Spec { start: true, ..Spec::default() }),
+        ("element", Spec { elements: true, ..Spec::default() }),
+        ("data", Spec { data: true, ..Spec::default() }),
+        ("custom", Spec { custom: vec![("name", vec![0])], ..Spec::default() }),
     ];
-    for (word, plan) in plans {
-        let error = refused(plan);
+    for (word, spec) in specs {
+        let error = rejected(spec);
         let WhitelistError::Section { section, offset } = &error else { panic!("{error}") };
         assert!(section.contains(word) && *offset > 0, "{error}");
     }
@@ -178,12 +178,12 @@ fn forbidden_sections_are_named() {
 #[test]
 fn memories_are_exactly_sixteen_pages() {
     for memory in [(17, Some(17)), (16, Some(17)), (15, Some(16)), (16, None), (0, Some(16))] {
-        let error = refused(Plan { memories: vec![memory], ..Plan::default() });
+        let error = rejected(Spec { memories: vec![memory], ..Spec::default() });
         assert!(matches!(error, WhitelistError::Memory { .. }), "{error}");
     }
-    let two = refused(Plan { memories: vec![(16, Some(16)); 2], ..Plan::default() });
+    let two = rejected(Spec { memories: vec![(16, Some(16)); 2], ..Spec::default() });
     assert!(matches!(two, WhitelistError::Limit { what: "memories", actual: 2, max: 1 }), "{two}");
-    assert!(prove(&Plan { memories: Vec::new(), ..Plan::default() }.bytes()).is_err());
+    assert!(prove(&Spec { memories: Vec::new(), ..Spec::default() }.bytes()).is_err());
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn forbidden_instructions_are_named() {
         ),
     ];
     for (name, body) in bodies {
-        let error = refused(Plan::body(&body));
+        let error = rejected(Spec::body(&body));
         let WhitelistError::Opcode { opcode, offset, function: 0 } = &error else {
             panic!("{name}: {error}")
         };
@@ -217,31 +217,31 @@ fn forbidden_instructions_are_named() {
 
 #[test]
 fn floats_do_not_validate() {
-    let float = Plan::body(&[I::F64Const(1.0f64.into()), I::Drop]);
-    assert!(matches!(refused(float), WhitelistError::Invalid { .. }));
-    let convert = Plan::body(&[I::LocalGet(0), I::F32ConvertI32S, I::Drop]);
-    assert!(matches!(refused(convert), WhitelistError::Invalid { .. }));
+    let float = Spec::body(&[I::F64Const(1.0f64.into()), I::Drop]);
+    assert!(matches!(rejected(float), WhitelistError::Invalid { .. }));
+    let convert = Spec::body(&[I::LocalGet(0), I::F32ConvertI32S, I::Drop]);
+    assert!(matches!(rejected(convert), WhitelistError::Invalid { .. }));
 }
 
 #[test]
-fn calls_go_forward() {
+fn only_forward_calls_are_allowed() {
     let call = |callee| vec![I::LocalGet(0), I::LocalGet(1), I::Call(callee), I::End];
-    let recursion = refused(Plan { functions: vec![(0, call(0))], ..Plan::default() });
+    let recursion = rejected(Spec { functions: vec![(0, call(0))], ..Spec::default() });
     assert!(
         matches!(recursion, WhitelistError::BackwardCall { function: 0, callee: 0, .. }),
         "{recursion}"
     );
     let functions = vec![(0, call(1)), (0, call(0))];
-    let backward = refused(Plan { functions, ..Plan::default() });
+    let backward = rejected(Spec { functions, ..Spec::default() });
     assert!(
         matches!(backward, WhitelistError::BackwardCall { function: 1, callee: 0, .. }),
         "{backward}"
     );
     let functions = vec![(0, call(1)), (0, vec![I::End])];
-    assert!(prove(&Plan { functions, ..Plan::default() }.bytes()).is_ok());
+    assert!(prove(&Spec { functions, ..Spec::default() }.bytes()).is_ok());
 }
 
-/// Forward calls alone allow 2ⁿ instructions in n functions.
+/// Even with only forward calls, n functions can execute 2ⁿ instructions.
 #[test]
 fn exponential_cost_is_refused() {
     let twice = |callee| {
@@ -253,37 +253,37 @@ fn exponential_cost_is_refused() {
     };
     let mut functions: Vec<_> = (1..64).map(twice).collect();
     functions.push((0, vec![I::End]));
-    let error = refused(Plan { functions, ..Plan::default() });
+    let error = rejected(Spec { functions, ..Spec::default() });
     let WhitelistError::Limit { actual, max: COST_MAX, .. } = error else { panic!("{error}") };
     assert!(actual > COST_MAX);
 }
 
 #[test]
-fn limits_hold() {
-    let locals = |count| Plan { functions: vec![(count, vec![I::End])], ..Plan::default() };
+fn local_size_and_function_limits_are_enforced() {
+    let locals = |count| Spec { functions: vec![(count, vec![I::End])], ..Spec::default() };
     assert!(prove(&locals(LOCALS_MAX).bytes()).is_ok());
-    assert!(matches!(refused(locals(LOCALS_MAX + 1)), WhitelistError::Limit { .. }));
-    assert!(matches!(refused(locals(u32::MAX)), WhitelistError::Limit { .. }));
-    let huge = Plan { custom: vec![(SECTION, vec![1; 70_000])], ..Plan::default() };
-    assert!(matches!(refused(huge), WhitelistError::TooLong { .. }));
-    let many = Plan { functions: vec![(0, vec![I::End]); 1_025], ..Plan::default() };
-    assert!(matches!(refused(many), WhitelistError::Limit { .. }));
+    assert!(matches!(rejected(locals(LOCALS_MAX + 1)), WhitelistError::Limit { .. }));
+    assert!(matches!(rejected(locals(u32::MAX)), WhitelistError::Limit { .. }));
+    let huge = Spec { custom: vec![(SECTION, vec![1; 70_000])], ..Spec::default() };
+    assert!(matches!(rejected(huge), WhitelistError::TooLong { .. }));
+    let many = Spec { functions: vec![(0, vec![I::End]); 1_025], ..Spec::default() };
+    assert!(matches!(rejected(many), WhitelistError::Limit { .. }));
 }
 
-/// `plan(limit)` passes, `plan(limit + 1)` is refused for that limit.
-fn cap(limit: usize, plan: impl Fn(usize) -> Plan) {
-    if let Err(error) = prove(&plan(limit).bytes()) {
+/// Asserts that `spec(limit)` is accepted, and that `spec(limit + 1)` exceeds that limit.
+fn assert_limit(limit: usize, spec: impl Fn(usize) -> Spec) {
+    if let Err(error) = prove(&spec(limit).bytes()) {
         panic!("{error}");
     }
-    let error = refused(plan(limit + 1));
+    let error = rejected(spec(limit + 1));
     let WhitelistError::Limit { max, .. } = error else { panic!("{error}") };
     assert_eq!(max, limit as u64, "{error}");
 }
 
 #[test]
-fn every_limit_of_a_description_and_of_code() {
-    let described =
-        |meta: FragmentMeta| Plan { custom: vec![(SECTION, meta.encode())], ..Plan::default() };
+fn metadata_and_code_limits_are_exact() {
+    let with_meta =
+        |meta: FragmentMeta| Spec { custom: vec![(SECTION, meta.encode())], ..Spec::default() };
     let outcome = |values: usize| OutcomeMeta {
         name: String::new(),
         audience: Audience::Caller,
@@ -296,45 +296,45 @@ fn every_limit_of_a_description_and_of_code() {
         on_fault: OnFault::Skip,
         outcomes,
     };
-    let rules = |rules: Vec<RuleMeta>| described(FragmentMeta { rules, ..meta() });
-    cap(FUNCTIONS_MAX as usize, |count| Plan {
+    let rules = |rules: Vec<RuleMeta>| with_meta(FragmentMeta { rules, ..meta() });
+    assert_limit(FUNCTIONS_MAX as usize, |count| Spec {
         functions: vec![(0, vec![I::End]); count],
-        ..Plan::default()
+        ..Spec::default()
     });
-    cap(RULES_MAX, |count| rules(vec![rule(Vec::new()); count]));
-    cap(OUTCOMES_MAX, |count| rules(vec![rule(vec![outcome(0); count])]));
-    cap(PARAMS_MAX, |count| described(FragmentMeta { params: count as u16, ..meta() }));
-    cap(CTX_SLOTS_MAX, |count| described(FragmentMeta { fields: count as u16, ..meta() }));
-    // Output slots: a description of 64 KiB has room for some 30,000 values, the memory for more.
+    assert_limit(RULES_MAX, |count| rules(vec![rule(Vec::new()); count]));
+    assert_limit(OUTCOMES_MAX, |count| rules(vec![rule(vec![outcome(0); count])]));
+    assert_limit(PARAMS_MAX, |count| with_meta(FragmentMeta { params: count as u16, ..meta() }));
+    assert_limit(CTX_SLOTS_MAX, |count| with_meta(FragmentMeta { fields: count as u16, ..meta() }));
+    // The output slot limit is unreachable: 64 KiB of metadata holds only about 30,000 values.
     const { assert!(OUT_SLOTS_MAX > CODE_BYTES_MAX) };
     let masks = vec![0; 30_000];
-    assert!(prove(&described(FragmentMeta { masks, ..meta() }).bytes()).is_ok());
+    assert!(prove(&with_meta(FragmentMeta { masks, ..meta() }).bytes()).is_ok());
     // Cost: three instructions for each store, and one `end`.
     let store = [
         I::LocalGet(1),
         I::I64Const(0),
         I::I64Store(MemArg { offset: 0, align: 3, memory_index: 0 }),
     ];
-    let body = |stores: usize| Plan::body(&vec![store.clone(); stores].concat());
+    let body = |stores: usize| Spec::body(&vec![store.clone(); stores].concat());
     assert_eq!(examine(&body(9).bytes()).map(|proof| proof.cost), Ok(28));
 }
 
 #[test]
 fn a_module_has_at_most_64_kibibytes() {
-    let empty = Plan { custom: vec![(SECTION, vec![0; 65_000])], ..Plan::default() };
-    let room = CODE_BYTES_MAX - empty.bytes().len() + 65_000;
-    let padded = |length| Plan { custom: vec![(SECTION, vec![0; length])], ..Plan::default() };
-    assert_eq!(padded(room).bytes().len(), CODE_BYTES_MAX);
-    assert!(matches!(refused(padded(room)), WhitelistError::Meta(_)));
+    let empty = Spec { custom: vec![(SECTION, vec![0; 65_000])], ..Spec::default() };
+    let padding = CODE_BYTES_MAX - empty.bytes().len() + 65_000;
+    let padded = |length| Spec { custom: vec![(SECTION, vec![0; length])], ..Spec::default() };
+    assert_eq!(padded(padding).bytes().len(), CODE_BYTES_MAX);
+    assert!(matches!(rejected(padded(padding)), WhitelistError::Meta(_)));
     let actual_bytes = CODE_BYTES_MAX + 1;
-    assert_eq!(refused(padded(room + 1)), WhitelistError::TooLong { actual_bytes });
+    assert_eq!(rejected(padded(padding + 1)), WhitelistError::TooLong { actual_bytes });
 }
 
 #[test]
 fn exports_are_exact() {
     let memory = ("memory", ExportKind::Memory, 0);
     let eval = ("eval", ExportKind::Func, 0);
-    let plans = [
+    let specs = [
         vec![memory],
         vec![eval],
         vec![memory, ("run", ExportKind::Func, 0)],
@@ -342,31 +342,31 @@ fn exports_are_exact() {
         vec![("memory", ExportKind::Func, 0), eval],
         vec![memory, ("eval", ExportKind::Func, 9)],
     ];
-    for exports in plans {
-        refused(Plan { exports, ..Plan::default() });
+    for exports in specs {
+        rejected(Spec { exports, ..Spec::default() });
     }
     let functions = vec![(0, vec![I::I32Const(1), I::End])];
-    let typed = Plan { functions, results: vec![ValType::I32], ..Plan::default() };
-    assert!(matches!(refused(typed), WhitelistError::Export { .. }));
+    let typed = Spec { functions, results: vec![ValType::I32], ..Spec::default() };
+    assert!(matches!(rejected(typed), WhitelistError::Export { .. }));
 }
 
 #[test]
-fn descriptions_are_checked() {
-    let with = |custom| Plan { custom, ..Plan::default() };
-    assert!(matches!(refused(with(Vec::new())), WhitelistError::Missing { .. }));
+fn metadata_section_is_validated() {
+    let with = |custom| Spec { custom, ..Spec::default() };
+    assert!(matches!(rejected(with(Vec::new())), WhitelistError::Missing { .. }));
     let twice = vec![(SECTION, meta().encode()), (SECTION, meta().encode())];
-    assert!(matches!(refused(with(twice)), WhitelistError::Section { .. }));
+    assert!(matches!(rejected(with(twice)), WhitelistError::Section { .. }));
     let mut longer = meta().encode();
     longer.push(0);
-    assert!(matches!(refused(with(vec![(SECTION, longer)])), WhitelistError::Meta(_)));
-    assert!(matches!(refused(with(vec![(SECTION, Vec::new())])), WhitelistError::Meta(_)));
+    assert!(matches!(rejected(with(vec![(SECTION, longer)])), WhitelistError::Meta(_)));
+    assert!(matches!(rejected(with(vec![(SECTION, Vec::new())])), WhitelistError::Meta(_)));
     let wide = FragmentMeta { fields: u16::MAX, ..meta() };
-    assert!(matches!(refused(with(vec![(SECTION, wide.encode())])), WhitelistError::Limit { .. }));
+    assert!(matches!(rejected(with(vec![(SECTION, wide.encode())])), WhitelistError::Limit { .. }));
 }
 
 fn sample() -> Vec<u8> {
     let load = |offset| I::I64Load(MemArg { offset, align: 3, memory_index: 0 });
-    let mut plan = Plan::body(&[
+    let mut spec = Spec::body(&[
         I::LocalGet(1),
         I::LocalGet(0),
         load(64),
@@ -377,12 +377,12 @@ fn sample() -> Vec<u8> {
         I::LocalGet(1),
         I::Call(1),
     ]);
-    plan.functions.push((2, vec![I::I64Const(1), I::LocalSet(2), I::End]));
-    plan.bytes()
+    spec.functions.push((2, vec![I::I64Const(1), I::LocalSet(2), I::End]));
+    spec.bytes()
 }
 
 #[test]
-fn no_prefix_and_no_suffix_passes() {
+fn truncation_and_trailing_bytes_are_rejected() {
     let bytes = sample();
     assert!(prove(&bytes).is_ok());
     for end in 0..bytes.len() {
@@ -406,8 +406,8 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..200)) {
-        let _ = prove(&noise);
-        let _ = prove(&[b"\0asm\x01\0\0\0", noise.as_slice()].concat());
+    fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        let _ = prove(&bytes);
+        let _ = prove(&[b"\0asm\x01\0\0\0", bytes.as_slice()].concat());
     }
 }

@@ -212,7 +212,7 @@ assert.ok(edits.every(({ newText }) => newText === "turned_by_a_test"));
 const ours = edit.documentChanges.find(({ textDocument }) => textDocument.uri === uri(main));
 assert.equal(ours.textDocument.version, mended);
 for (const [name, message] of [
-  ["Not A Name", /is no name/],
+  ["Not A Name", /is not a valid name/],
   [/^param "([a-z_0-9]+)"[^]*?^param "([a-z_0-9]+)"/m.exec(texts.get(main))[2], /is refused/],
 ]) {
   await assert.rejects(

@@ -1,6 +1,6 @@
 //! C++: views of a `cairn::Content` that allocate nothing.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::cpp::KEYWORDS;
 use crate::codegen::names::Scope;
 use crate::codegen::text::each;
@@ -8,8 +8,8 @@ use crate::codegen::text::each;
 /// Function-like macros of Unreal, which would replace a method.
 const MACROS: &str = "check checkf ensure likely unlikely verify";
 
-pub(in crate::codegen) const SPELLING: ContentSpelling =
-    ContentSpelling { not_members: &[KEYWORDS, MACROS], prelude: "", table, params };
+pub(in crate::codegen) const BACKEND: ContentBackend =
+    ContentBackend { reserved_members: &[KEYWORDS, MACROS], prelude: "", table, params };
 
 /// A member's type, and the call on a cell that reads it. A type check has proved that a required cell has a
 /// value of its type.

@@ -1,12 +1,12 @@
-//! C#: views of a `Cairn.Content`. Rows are structs, so reading them makes no garbage.
+//! C#: views of a `Cairn.Content`. Rows are structs, so reading them does not allocate.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::csharp::INHERITED;
 use crate::codegen::names::Scope;
 use crate::codegen::text::each;
 
-pub(in crate::codegen) const SPELLING: ContentSpelling =
-    ContentSpelling { not_members: &[INHERITED], prelude: "", table, params };
+pub(in crate::codegen) const BACKEND: ContentBackend =
+    ContentBackend { reserved_members: &[INHERITED], prelude: "", table, params };
 
 /// A member's type, and the expression that reads it from `cell`.
 fn read(Member { item, is_list, is_optional, .. }: &Member) -> (String, String) {

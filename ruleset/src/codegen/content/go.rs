@@ -1,15 +1,18 @@
 //! Go: views of a `*cairn.Version`.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
-use crate::codegen::go::PRESCRIBED;
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
+use crate::codegen::go::VET_METHODS;
 use crate::codegen::names::Scope;
 use crate::codegen::text::each;
 
 /// The SDK's module.
 pub(in crate::codegen) const IMPORT: &str = "\n\"cairn.example/cairn\"";
 
-pub(in crate::codegen) const SPELLING: ContentSpelling = ContentSpelling {
-    not_members: &[PRESCRIBED, "Format ReadFrom Scan Seek UnmarshalXML Version WriteByte WriteTo"],
+pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
+    reserved_members: &[
+        VET_METHODS,
+        "Format ReadFrom Scan Seek UnmarshalXML Version WriteByte WriteTo",
+    ],
     prelude: r#"// expected is a column as this code knows it. values are those of its enum.
         type expected struct {
             name, spelled string
@@ -97,8 +100,8 @@ fn items(item: &Item, check: &str) -> String {
     )
 }
 
-/// A note for a list of enum values, which has no place for absence.
-fn unknown(member: &Member) -> &'static str {
+/// Returns a doc note for enum lists, which use a sentinel for unknown values.
+fn sentinel_note(member: &Member) -> &'static str {
     match member.item {
         Item::Enum(_) if member.is_list => " An absent value is 65535.",
         _ => "",
@@ -128,7 +131,7 @@ fn method(row: &str, column: &Member) -> String {
             (returned(ty.to_owned()), body)
         }
     };
-    let unknown = unknown(column);
+    let unknown = sentinel_note(column);
     format!("\n// {ident} is {doc}{unknown}\nfunc (row {row}) {ident}() {returned} {{\n{body}\n}}")
 }
 
@@ -199,7 +202,7 @@ fn params(owner: &str, params: &[Member]) -> String {
                 ("string".to_owned(), "\"\"", "text, ok := params.Version.Text", rest)
             }
         };
-        let (fail, unknown) = (fail(zero), unknown(param));
+        let (fail, unknown) = (fail(zero), sentinel_note(param));
         format!(
             "
             // {ident} is {doc}{unknown}

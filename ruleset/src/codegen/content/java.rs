@@ -1,12 +1,12 @@
 //! Java: views of a `cairn.game.Content`.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::java::{INHERITED, KEYWORDS, javadoc};
 use crate::codegen::names::Scope;
 use crate::codegen::text::each;
 
-pub(in crate::codegen) const SPELLING: ContentSpelling =
-    ContentSpelling { not_members: &[KEYWORDS, INHERITED], prelude: "", table, params };
+pub(in crate::codegen) const BACKEND: ContentBackend =
+    ContentBackend { reserved_members: &[KEYWORDS, INHERITED], prelude: "", table, params };
 
 /// A member's type, and the expression that reads it from `cell`.
 fn read(Member { item, is_list, is_optional, .. }: &Member) -> (String, String) {

@@ -10,16 +10,16 @@ pub(super) mod java;
 pub(super) mod rust;
 pub(super) mod ts;
 
+use super::backend::Backend;
 use super::names::{Scope, pascal};
-use super::spelling::Spelling;
 use super::text::{comment, quoted};
 use crate::content::{CellType, Content, Kind, Reference, TableDef};
 
-/// A language's spelling of content. Private members of a generated type use another case than
-/// [`Spelling::member`], so no column can collide with them.
-pub(super) struct ContentSpelling {
-    /// Words that no column or parameter may be called.
-    pub(super) not_members: &'static [&'static str],
+/// A language's templates for content. Private members of a generated type use a different case from
+/// [`Backend::member`], so no column can collide with them.
+pub(super) struct ContentBackend {
+    /// Reserved words that cannot name a column or parameter.
+    pub(super) reserved_members: &'static [&'static str],
     /// Helpers that the file needs once.
     pub(super) prelude: &'static str,
     pub(super) table: fn(&Table, &mut Scope) -> String,
@@ -30,10 +30,10 @@ pub(super) struct ContentSpelling {
 /// The identifiers of a generated enum.
 #[derive(Clone)]
 pub(super) struct EnumIdents {
-    /// As in the rules.
+    /// The name in the rule source.
     pub(super) name: String,
     pub(super) ident: String,
-    /// The array of its values' names.
+    /// The identifier of the array of value names.
     pub(super) names: String,
 }
 
@@ -78,28 +78,28 @@ pub(super) struct Table {
 /// The generated declarations; none if there is no data table and no text or list parameter.
 pub(super) fn parts(
     content: Content<'_>,
-    spelling: &Spelling,
+    backend: &Backend,
     enums: &[EnumIdents],
     types: &mut Scope,
 ) -> Vec<String> {
     if !is_generated(content) {
         return Vec::new();
     }
-    let walk = Walk { spelling, enums };
-    let mut parts = vec![spelling.content.prelude.to_owned()];
+    let generator = Generator { backend, enums };
+    let mut parts = vec![backend.content.prelude.to_owned()];
     if content.params().len() > 0 {
         let ident = types.take("ContentParams".to_owned());
-        let mut scope = walk.scope(&ident);
+        let mut scope = generator.scope(&ident);
         let params = content.params().enumerate().map(|(index, param)| {
             let def = param.def();
             let notes = [def.unit.as_deref().unwrap_or(""), &def.doc];
-            walk.member(&mut scope, index, &def.name, &def.ty, &notes)
+            generator.member(&mut scope, index, &def.name, &def.ty, &notes)
         });
-        parts.push((spelling.content.params)(&ident, &params.collect::<Vec<_>>()));
+        parts.push((backend.content.params)(&ident, &params.collect::<Vec<_>>()));
     }
     for table in content.tables() {
-        let table = walk.table(table.def(), types);
-        parts.push((spelling.content.table)(&table, types));
+        let table = generator.table(table.def(), types);
+        parts.push((backend.content.table)(&table, types));
     }
     parts.retain(|part| !part.is_empty());
     parts
@@ -110,17 +110,17 @@ pub(super) fn is_generated(content: Content<'_>) -> bool {
     content.params().len() + content.tables().len() > 0
 }
 
-struct Walk<'a> {
-    spelling: &'a Spelling,
+struct Generator<'a> {
+    backend: &'a Backend,
     enums: &'a [EnumIdents],
 }
 
-impl Walk<'_> {
+impl Generator<'_> {
     fn scope(&self, owner: &str) -> Scope {
-        let owner = if self.spelling.members_hide_type { owner } else { "" };
-        // A member called like an array of enum names would hide it.
+        let owner = if self.backend.members_hide_type { owner } else { "" };
+        // A member with the same name as an enum's name array would shadow it.
         let hidden = self.enums.iter().filter(|known| known.names != known.ident);
-        let scope = Scope::of(self.spelling.content.not_members).with(owner);
+        let scope = Scope::of(self.backend.content.reserved_members).with(owner);
         hidden.fold(scope, |scope, known| scope.with(&known.names))
     }
 
@@ -174,7 +174,7 @@ impl Walk<'_> {
         };
         Member {
             quoted: quoted(name),
-            ident: scope.take((self.spelling.member)(name)),
+            ident: scope.take((self.backend.member)(name)),
             index,
             item,
             is_list: ty.is_list,

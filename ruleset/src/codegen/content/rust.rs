@@ -1,6 +1,6 @@
 //! Rust: views of a `cairn_sdk::Version` that allocate nothing.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::names::Scope;
 use crate::codegen::rust::KEYWORDS;
 use crate::codegen::text::each;
@@ -9,9 +9,9 @@ const VERSION: &str = "::std::sync::Arc<::cairn_sdk::Version>";
 const ERROR: &str = "::cairn_sdk::content::ContentError";
 const ITERATOR: &str = "::core::iter::Iterator";
 
-pub(in crate::codegen) const SPELLING: ContentSpelling = ContentSpelling {
-    // An inherent method would hide the derived one.
-    not_members: &[KEYWORDS, "clone"],
+pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
+    // An inherent method would shadow the derived one.
+    reserved_members: &[KEYWORDS, "clone"],
     prelude: "/// The enum value with a cell's name. Its index may differ between versions.
         fn named<T: ::core::marker::Copy>(cell: ::cairn_sdk::Cell<'_>, all: &[T], name: fn(T) -> &'static str) -> Option<T> {
             let ::cairn_sdk::Cell::Enum(index, text) = cell else { return None };

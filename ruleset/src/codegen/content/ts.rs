@@ -1,13 +1,13 @@
 //! TypeScript: views of the package's `Version`. Only types are imported.
 
-use super::{ContentSpelling, EnumIdents, Item, Member, Table};
+use super::{ContentBackend, EnumIdents, Item, Member, Table};
 use crate::codegen::names::Scope;
 use crate::codegen::text::each;
 use crate::codegen::ts::INHERITED;
 
-pub(in crate::codegen) const SPELLING: ContentSpelling = ContentSpelling {
-    // A row with a `then` would be taken for a promise.
-    not_members: &[INHERITED, "then"],
+pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
+    // A row with a `then` member would be treated as a promise.
+    reserved_members: &[INHERITED, "then"],
     prelude: r#"import type * as cairn from "cairn";
 
         // Unused in a rule set without triggers.
@@ -75,8 +75,8 @@ fn getter(column: &Member) -> String {
     let Member { ident, index, item, doc, .. } = column;
     let (ty, value) = convert(item);
     // `resolve` has proved that a required cell has a value.
-    let (absent, sure) = if column.is_optional { (" | undefined", "") } else { ("", "!") };
-    let at = format!("(this.#columns[{index}]!){sure}");
+    let (absent, non_null) = if column.is_optional { (" | undefined", "") } else { ("", "!") };
+    let at = format!("(this.#columns[{index}]!){non_null}");
     let (ty, body) = match (column.is_list, column.is_optional) {
         (true, is_optional) => {
             let chain = if is_optional { "?" } else { "" };

@@ -1,24 +1,24 @@
-//! Expressions as Rust: method calls on `i64`, operators on `bool`.
+//! Renders expressions as Rust, with method calls on `i64` and operators on `bool`.
 //!
-//! Nothing can panic: sums and products wrap as the module's do, divisions return a fault. No
-//! operator on numbers is written, so only booleans need parentheses.
+//! The code cannot panic: sums and products wrap as in WebAssembly, and divisions return a fault. Arithmetic
+//! uses no infix operators, so only booleans need parentheses.
 
 use crate::ir::{BinaryOp, Expr, FragmentDef, On, Program, Type};
 
-/// Names and types of what a fragment's expressions read.
+/// The names and types of a fragment's inputs.
 pub(super) struct Scope<'a> {
     program: &'a Program,
     fragment: &'a FragmentDef,
-    /// Of the context's slots, in their order.
+    /// Field names of the context, in slot order.
     pub(super) slots: &'a [String],
-    /// Of the parameters.
+    /// Field names of the parameters.
     pub(super) params: &'a [String],
 }
 
-/// How tightly a text of type `bool` holds together.
+/// The precedence of a rendered boolean expression.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Bond {
-    /// A name, a call, a negation.
+enum Prec {
+    /// A name, a call or a negation.
     Atom,
     Compare,
     And,
@@ -48,7 +48,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Whether the Rust text of an expression is best a `bool`. Constants serve both.
+    /// Whether an expression is naturally rendered as `bool`. Constants can be rendered as either type.
     fn is_bool(&self, expr: &Expr) -> bool {
         use BinaryOp as B;
         let bool_slot = |ty: Option<Type>| ty == Some(Type::Bool);
@@ -73,12 +73,12 @@ impl<'a> Scope<'a> {
     fn slot(&self, slot: usize) -> String {
         match self.slots.get(slot) {
             Some(name) => format!("context.{name}"),
-            // No host supplies it: reads as 0, like everywhere.
+            // An unknown slot reads as 0, as in every back end.
             None => "0_i64".to_owned(),
         }
     }
 
-    /// An expression as `i64`.
+    /// Renders an expression as `i64`.
     pub(super) fn value(&self, expr: &Expr) -> String {
         if self.is_bool(expr) {
             return format!("i64::from({})", self.bit(expr));
@@ -107,12 +107,12 @@ impl<'a> Scope<'a> {
             Expr::Bucket { n, salt } => {
                 format!("pick(draw(header.player, {salt:#018x}, 0), {})", self.value(n))
             }
-            // `is_bool` answered for these.
+            // Unreachable: handled by the `is_bool` check above.
             Expr::Not(_) | Expr::Chance { .. } | Expr::Active(_) => "0_i64".to_owned(),
         }
     }
 
-    /// An `i64` whose type needs no guessing.
+    /// Renders an `i64`, with a type suffix on literals.
     fn typed(&self, expr: &Expr) -> String {
         match expr {
             Expr::Const(value) => format!("{value}_i64"),
@@ -120,7 +120,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// An `i64` that a method may be called on.
+    /// Renders an `i64` that can be a method receiver.
     fn receiver(&self, expr: &Expr) -> String {
         match expr {
             Expr::Const(value) if *value < 0 => format!("({value}_i64)"),
@@ -140,56 +140,56 @@ impl<'a> Scope<'a> {
             BinaryOp::Div => return format!("div({a}, {b})?"),
             BinaryOp::DivDecimal => return format!("div_decimal({a}, {b})?"),
             BinaryOp::Rem => return format!("rem({a}, {b})?"),
-            // `is_bool` answered for the rest.
+            // Unreachable: the remaining operators are boolean.
             _ => return "0_i64".to_owned(),
         };
         format!("{}.{method}({b})", self.receiver(left))
     }
 
-    /// An expression as `bool`.
+    /// Renders an expression as `bool`.
     pub(super) fn bit(&self, expr: &Expr) -> String {
-        self.bonded(expr).0
+        self.bit_with_prec(expr).0
     }
 
-    /// An expression as `bool` that may stand beside `operator`.
-    fn beside(&self, expr: &Expr, operator: Bond) -> String {
-        let (text, bond) = self.bonded(expr);
-        if bond == Bond::Atom || bond == operator { text } else { format!("({text})") }
+    /// Renders a boolean operand of `operator`, in parentheses if needed.
+    fn operand(&self, expr: &Expr, operator: Prec) -> String {
+        let (text, prec) = self.bit_with_prec(expr);
+        if prec == Prec::Atom || prec == operator { text } else { format!("({text})") }
     }
 
-    fn bonded(&self, expr: &Expr) -> (String, Bond) {
+    fn bit_with_prec(&self, expr: &Expr) -> (String, Prec) {
         use BinaryOp as B;
         match expr {
-            Expr::Const(value) => ((*value != 0).to_string(), Bond::Atom),
-            Expr::Not(inner) => (format!("!{}", self.beside(inner, Bond::Atom)), Bond::Atom),
+            Expr::Const(value) => ((*value != 0).to_string(), Prec::Atom),
+            Expr::Not(inner) => (format!("!{}", self.operand(inner, Prec::Atom)), Prec::Atom),
             Expr::Active(index) => {
                 let at = self.field_count() + self.program.counters.len() + usize::from(*index);
-                (self.slot(at), Bond::Atom)
+                (self.slot(at), Prec::Atom)
             }
             Expr::Field(index) if self.is_bool(expr) => {
-                (self.slot(usize::from(*index)), Bond::Atom)
+                (self.slot(usize::from(*index)), Prec::Atom)
             }
             Expr::Param(index) if self.is_bool(expr) => {
                 let name = self.params.get(usize::from(*index)).map_or("", String::as_str);
-                (format!("params.{name}"), Bond::Atom)
+                (format!("params.{name}"), Prec::Atom)
             }
             Expr::Chance { p, rule_hash, draw } => {
                 let p = self.value(p);
                 let text = format!("chance(draw(header.seed, {rule_hash:#018x}, {draw}), {p})");
-                (text, Bond::Atom)
+                (text, Prec::Atom)
             }
             Expr::Select(condition, then, otherwise) if self.is_bool(expr) => {
                 let (condition, then) = (self.bit(condition), self.bit(then));
-                (format!("select({condition}, {then}, {})", self.bit(otherwise)), Bond::Atom)
+                (format!("select({condition}, {then}, {})", self.bit(otherwise)), Prec::Atom)
             }
             // `&` and `|`, never `&&`: both sides are evaluated, faults included.
             Expr::Binary(B::And, left, right) => {
-                let (left, right) = (self.beside(left, Bond::And), self.beside(right, Bond::And));
-                (format!("{left} & {right}"), Bond::And)
+                let (left, right) = (self.operand(left, Prec::And), self.operand(right, Prec::And));
+                (format!("{left} & {right}"), Prec::And)
             }
             Expr::Binary(B::Or, left, right) => {
-                let (left, right) = (self.beside(left, Bond::Or), self.beside(right, Bond::Or));
-                (format!("{left} | {right}"), Bond::Or)
+                let (left, right) = (self.operand(left, Prec::Or), self.operand(right, Prec::Or));
+                (format!("{left} | {right}"), Prec::Or)
             }
             Expr::Binary(op @ (B::Eq | B::Ne | B::Lt | B::Le | B::Gt | B::Ge), left, right) => {
                 let sign = match op {
@@ -201,9 +201,9 @@ impl<'a> Scope<'a> {
                     _ => ">=",
                 };
                 let (left, right) = (self.receiver(left), self.value(right));
-                (format!("{left} {sign} {right}"), Bond::Compare)
+                (format!("{left} {sign} {right}"), Prec::Compare)
             }
-            _ => (format!("{} != 0", self.value(expr)), Bond::Compare),
+            _ => (format!("{} != 0", self.value(expr)), Prec::Compare),
         }
     }
 }

@@ -1,10 +1,9 @@
-//! From the typed program to Rust source, for games that embed their rules.
+//! Compiles a typed program to Rust source, for games that embed their rules.
 //!
-//! One module a rule set: a struct for what each trigger or timer reads, a struct of parameters
-//! with this version's values, and a module per fragment whose `eval` writes the same output slots
-//! as the WebAssembly, bit for bit ([`crate::layout`]). The text needs `core` alone: it is
-//! `no_std`, allocates nothing, has no unsafe code, cannot panic and compiles without a warning.
-//! Equal programs make equal text.
+//! A rule set becomes one module, with an input struct per trigger or timer, a parameter struct with this
+//! version's values, and a submodule per fragment whose `eval` writes the same output slots as the
+//! WebAssembly, bit for bit ([`crate::layout`]). The code is `no_std`, does not allocate, has no unsafe code,
+//! cannot panic and compiles without warnings. The output is deterministic.
 //!
 //! The host chooses the scope for overrides: it resolves `Params::at(zone, shard)` once, at
 //! startup, and passes the result to every `eval`. `Params::DEFAULT` is the page for a game without
@@ -27,13 +26,13 @@ use crate::layout::{LOOT_SLOTS, OutShape};
 use crate::meta::FragmentMeta;
 use crate::scope::{Origin, Scope as Place};
 
-/// What every emitted module begins with. Kept beside [`crate::rng`] and the interpreter's
-/// arithmetic by the tests of agreement.
+/// Helpers at the start of every emitted module. Differential tests keep them consistent with [`crate::rng`]
+/// and the interpreter's arithmetic.
 const PRELUDE: &str = include_str!("prelude.rs.txt");
 
 /// Names of the prelude's types.
 const TYPES: [&str; 2] = ["Header", "Fault"];
-/// Names of the prelude's functions and of the modules beside the fragments'.
+/// Function and module names that a fragment's module must not use.
 const ITEMS: [&str; 15] = [
     "bit",
     "fired",
@@ -66,20 +65,20 @@ macro_rules! put {
     }};
 }
 
-/// The module's name: that of the rule set, as Rust writes it.
+/// Returns the module's name: the rule set's name as a Rust identifier.
 #[must_use]
 pub fn module_name(program: &Program) -> String {
     Names::with(&["core", "std"]).snake(&program.ruleset)
 }
 
-/// Names of the fragments' modules inside it, in the order of [`Program::fragments`].
+/// Returns the names of the fragments' submodules, in the order of [`Program::fragments`].
 #[must_use]
 pub fn fragment_names(program: &Program) -> Vec<String> {
     let mut modules = Names::with(&ITEMS);
     program.fragments.iter().map(|def| modules.snake(&def.name)).collect()
 }
 
-/// The whole rule set as one Rust module, to be included anywhere an item may stand.
+/// Emits the rule set as one Rust module, which can be included in any item position.
 #[must_use]
 pub fn module(program: &Program) -> String {
     let mut text = String::new();
@@ -147,8 +146,8 @@ fn enums(text: &mut String, program: &Program) {
     text.push_str("    }\n");
 }
 
-/// What a slot holds, for its documentation.
-fn meaning(program: &Program, slot: &Slot) -> String {
+/// Describes a slot's type and range for its doc comment.
+fn slot_doc(program: &Program, slot: &Slot) -> String {
     let Slot { ty, min, max } = slot;
     match ty {
         Type::Bool => "Yes or no.".to_owned(),
@@ -164,14 +163,14 @@ fn meaning(program: &Program, slot: &Slot) -> String {
     }
 }
 
-/// The struct with its conversions from and to slots.
-fn fields(text: &mut String, program: &Program, what: &str, docs: &[String], fields: &Fields) {
+/// Emits a struct, with its slot ranges and `from_slots`.
+fn fields(text: &mut String, program: &Program, summary: &str, docs: &[String], fields: &Fields) {
     let (ty, count) = (&fields.ty, fields.names.len());
-    put!(text, "    /// {what}");
+    put!(text, "    /// {summary}");
     text.push_str("    #[derive(Clone, Copy, Debug, PartialEq, Eq)]\n");
     put!(text, "    pub struct {ty} {{");
     for ((name, slot), doc) in fields.names.iter().zip(&fields.slots).zip(docs) {
-        put!(text, "        #[doc = {:?}]", format!("{doc}{}", meaning(program, slot)));
+        put!(text, "        #[doc = {:?}]", format!("{doc}{}", slot_doc(program, slot)));
         let rust = if slot.ty == Type::Bool { "bool" } else { "i64" };
         put!(text, "        pub {name}: {rust},");
     }
@@ -194,7 +193,7 @@ fn fields(text: &mut String, program: &Program, what: &str, docs: &[String], fie
 
 fn params(text: &mut String, program: &Program, ty: String) -> Fields {
     let mut names = Names::default();
-    let made = Fields {
+    let layout = Fields {
         ty,
         names: program.params.iter().map(|param| names.snake(&param.name)).collect(),
         slots: program.params.iter().map(|param| param.slot).collect(),
@@ -205,28 +204,28 @@ fn params(text: &mut String, program: &Program, ty: String) -> Fields {
         format!("Parameter `{}`: {}{end}{unit} ", param.name, param.doc)
     };
     let docs: Vec<_> = program.params.iter().map(doc).collect();
-    fields(text, program, "The parameters.", &docs, &made);
-    let ty = &made.ty;
+    fields(text, program, "The parameters.", &docs, &layout);
+    let ty = &layout.ty;
     put!(text, "    impl {ty} {{");
     put!(text, "        /// The values of this version, wherever no override applies.");
     let values: Vec<_> = program.params.iter().map(|param| param.value).collect();
     put!(text, "        pub const DEFAULT: {ty} = {ty}::from_slots(&{values:?});");
-    overrides(text, program, &made);
+    overrides(text, program, &layout);
     text.push_str("    }\n");
     put!(text, "    impl ::core::default::Default for {ty} {{");
     put!(text, "        fn default() -> {ty} {{ {ty}::DEFAULT }}");
     text.push_str("    }\n");
-    made
+    layout
 }
 
-/// The function from where games run to the values there: the least specific overrides first, so
-/// that a later `match` covers an earlier one.
+/// Emits `Params::at`, which resolves overrides for a zone and shard. The least specific come first, so that
+/// a later `match` takes precedence.
 fn overrides(text: &mut String, program: &Program, params: &Fields) {
     let ty = &params.ty;
     let mut by_scope: BTreeMap<&Place, Vec<(usize, i64)>> = BTreeMap::new();
     for (index, param) in program.params.iter().enumerate() {
-        for known in &param.overrides {
-            by_scope.entry(&known.scope).or_default().push((index, known.value));
+        for entry in &param.overrides {
+            by_scope.entry(&entry.scope).or_default().push((index, entry.value));
         }
     }
     put!(
@@ -276,7 +275,7 @@ fn overrides(text: &mut String, program: &Program, params: &Fields) {
 
 fn context(text: &mut String, program: &Program, on: On, types: &mut Names) -> Fields {
     let mut names = Names::default();
-    let (what, ty, declared) = match on {
+    let (summary, ty, declared) = match on {
         On::Trigger(index) => {
             let trigger = program.triggers.get(usize::from(index));
             let name = trigger.map_or("", |trigger| trigger.name.as_str());
@@ -289,25 +288,25 @@ fn context(text: &mut String, program: &Program, on: On, types: &mut Names) -> F
             (format!("What rules on the timer `{name}` read."), ty, &[][..])
         }
     };
-    let mut made = Fields { ty, names: Vec::new(), slots: Vec::new() };
+    let mut layout = Fields { ty, names: Vec::new(), slots: Vec::new() };
     let mut docs = Vec::new();
     for field in declared {
-        made.names.push(names.snake(&field.name));
-        made.slots.push(field.slot);
+        layout.names.push(names.snake(&field.name));
+        layout.slots.push(field.slot);
         docs.push(String::new());
     }
     for counter in &program.counters {
-        made.names.push(names.snake(&format!("rate_{}", counter.name)));
-        made.slots.push(Slot { ty: Type::Int, min: 0, max: counter.max });
+        layout.names.push(names.snake(&format!("rate_{}", counter.name)));
+        layout.slots.push(Slot { ty: Type::Int, min: 0, max: counter.max });
         docs.push(format!("Count of `{}` in its window. ", counter.name));
     }
     for timer in &program.timers {
-        made.names.push(names.snake(&format!("active_{}", timer.name)));
-        made.slots.push(Slot { ty: Type::Bool, min: 0, max: 1 });
+        layout.names.push(names.snake(&format!("active_{}", timer.name)));
+        layout.slots.push(Slot { ty: Type::Bool, min: 0, max: 1 });
         docs.push(format!("Whether the timer `{}` is active. ", timer.name));
     }
-    fields(text, program, &what, &docs, &made);
-    made
+    fields(text, program, &summary, &docs, &layout);
+    layout
 }
 
 fn fragment(
@@ -330,7 +329,7 @@ fn fragment(
     put!(text, "        /// Names of the rules; rule `i` is bit `i` of the first words.");
     let rules: Vec<_> = def.rules.iter().map(|rule| &rule.name).collect();
     put!(text, "        pub const RULES: [&str; {}] = {rules:?};", rules.len());
-    places(text, program, def, &shape);
+    slot_constants(text, program, def, &shape);
 
     put!(text, "        /// Evaluates every rule: the bit set of those that fired, the masks of");
     put!(
@@ -351,9 +350,9 @@ fn fragment(
     }
     let names: Vec<_> =
         def.rules.iter().map(|rule| functions.snake(&format!("rule_{}", rule.name))).collect();
-    for (word, of_word) in names.chunks(64).enumerate() {
+    for (word, chunk) in names.chunks(64).enumerate() {
         put!(text, "            let mut fired = 0;");
-        for (bit, function) in of_word.iter().enumerate() {
+        for (bit, function) in chunk.iter().enumerate() {
             put!(
                 text,
                 "            fired |= bit({function}(header, context, params, out)?, {bit});"
@@ -410,8 +409,8 @@ fn fragment(
     text.push_str("    }\n");
 }
 
-/// Names for the bits and the slots of a fragment's output.
-fn places(text: &mut String, program: &Program, def: &FragmentDef, shape: &OutShape) {
+/// Emits named constants for the bits and slots of a fragment's output.
+fn slot_constants(text: &mut String, program: &Program, def: &FragmentDef, shape: &OutShape) {
     let mut names = Names::with(&["NAME", "OUT", "RULES"]);
     let mut records = shape.records.iter();
     for (index, rule) in def.rules.iter().enumerate() {

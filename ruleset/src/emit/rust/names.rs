@@ -11,21 +11,21 @@ const KEYWORDS: [&str; 53] = [
     "union", "unsafe", "unsized", "use", "virtual", "where", "while", "yield", "Self",
 ];
 
-/// One name space.
+/// Allocates unique identifiers within one namespace.
 #[derive(Default)]
 pub(super) struct Names {
     taken: BTreeSet<String>,
 }
 
 impl Names {
-    /// A name space in which some names are ours.
-    pub(super) fn with(ours: &[&str]) -> Names {
-        Names { taken: ours.iter().map(|name| (*name).to_owned()).collect() }
+    /// Creates a namespace with some names reserved.
+    pub(super) fn with(reserved: &[&str]) -> Names {
+        Names { taken: reserved.iter().map(|name| (*name).to_owned()).collect() }
     }
 
-    /// A free name made from `wanted`: a keyword gets an underscore, a name that is taken a number.
-    fn free(&mut self, wanted: String) -> String {
-        let mut name = wanted;
+    /// Allocates a unique name. A keyword gets an underscore suffix, and a duplicate gets a number.
+    fn unique(&mut self, base: String) -> String {
+        let mut name = base;
         if KEYWORDS.contains(&name.as_str()) {
             name.push('_');
         }
@@ -40,19 +40,19 @@ impl Names {
 
     /// `boss_kill`, for fields, functions and modules.
     pub(super) fn snake(&mut self, name: &str) -> String {
-        let plain = plain(name).to_ascii_lowercase();
-        self.free(plain)
+        let plain = sanitize(name).to_ascii_lowercase();
+        self.unique(plain)
     }
 
     /// `BOSS_KILL`, for constants.
     pub(super) fn upper(&mut self, name: &str) -> String {
-        let plain = plain(name).to_ascii_uppercase();
-        self.free(plain)
+        let plain = sanitize(name).to_ascii_uppercase();
+        self.unique(plain)
     }
 
     /// `BossKill`, for types.
     pub(super) fn camel(&mut self, name: &str) -> String {
-        let plain = plain(name);
+        let plain = sanitize(name);
         let words = plain.split('_').filter(|word| !word.is_empty());
         let camel: String = words
             .flat_map(|word| {
@@ -61,12 +61,12 @@ impl Names {
                 first.into_iter().chain(letters)
             })
             .collect();
-        self.free(camel)
+        self.unique(camel)
     }
 }
 
-/// Letters, digits and underscores, beginning with a letter.
-fn plain(name: &str) -> String {
+/// Restricts a name to letters, digits and underscores, starting with a letter.
+fn sanitize(name: &str) -> String {
     let kept = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let mut plain: String = name.chars().map(kept).collect();
     if !plain.starts_with(|c: char| c.is_ascii_alphabetic()) {
@@ -80,9 +80,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_rusts_and_distinct() {
+    fn names_are_valid_and_unique() {
         let mut names = Names::with(&["eval"]);
-        for (wanted, snake) in [
+        for (input, snake) in [
             ("level", "level"),
             ("level", "level_2"),
             ("level_2", "level_2_2"),
@@ -93,7 +93,7 @@ mod tests {
             ("_", "x__"),
             ("übel", "x__bel"),
         ] {
-            assert_eq!(names.snake(wanted), snake);
+            assert_eq!(names.snake(input), snake);
         }
         let mut types = Names::with(&["Header"]);
         assert_eq!(types.camel("boss_kill"), "BossKill");

@@ -1,36 +1,35 @@
 //! Mutations of wire formats: overlong number encodings, and manifests with a recomputed root.
 
 use super::Plain;
-use super::dice::Dice;
+use super::rng::Rng;
 use crate::inclusion;
 use crate::manifest::Manifest;
 
-/// The letter of [`crate::fuzz::decoder`] before a manifest.
+/// The format tag of a manifest in [`crate::fuzz::decoder`].
 const MANIFEST: u8 = b'M';
 
-/// The same format with other content. Its letter stays, most of the time.
-pub fn formats(data: &[u8], max: usize, seed: u32, plain: Plain<'_>) -> Vec<u8> {
-    let mut dice = Dice::new(seed);
-    let Some((&letter, content)) = data.split_first().filter(|_| dice.below(16) > 0 && max > 1)
-    else {
+/// Mutates an encoded value, usually keeping its format tag.
+pub fn formats(data: &[u8], max: usize, seed: u32, fallback: Plain<'_>) -> Vec<u8> {
+    let mut rng = Rng::new(seed);
+    let Some((&tag, content)) = data.split_first().filter(|_| rng.below(16) > 0 && max > 1) else {
         let mut bytes = data.to_vec();
-        plain(&mut bytes, max);
+        fallback(&mut bytes, max);
         return bytes;
     };
     let mut content = content.to_vec();
-    if dice.below(8) > 0 || !pad(&mut content, max - 1, &mut dice) {
-        plain(&mut content, max - 1);
+    if rng.below(8) > 0 || !pad(&mut content, max - 1, &mut rng) {
+        fallback(&mut content, max - 1);
     }
-    if letter == MANIFEST && dice.below(4) > 0 {
+    if tag == MANIFEST && rng.below(4) > 0 {
         reroot(&mut content);
     }
-    content.insert(0, letter);
+    content.insert(0, tag);
     content
 }
 
-/// Writes a number of seven bits in two bytes. Whether a byte is such a number is not known here.
-fn pad(bytes: &mut Vec<u8>, max: usize, dice: &mut Dice) -> bool {
-    let at = dice.below(bytes.len());
+/// Rewrites a random byte as an overlong two-byte varint. The byte may not actually be a varint.
+fn pad(bytes: &mut Vec<u8>, max: usize, rng: &mut Rng) -> bool {
+    let at = rng.below(bytes.len());
     match bytes.get_mut(at) {
         Some(byte) if *byte < 0x80 => *byte |= 0x80,
         _ => return false,
@@ -39,13 +38,13 @@ fn pad(bytes: &mut Vec<u8>, max: usize, dice: &mut Dice) -> bool {
     bytes.len() <= max
 }
 
-/// Puts the root of the fragments that are there in the place of the one that was.
+/// Recomputes the manifest's Merkle root from its fragments.
 fn reroot(bytes: &mut [u8]) {
     let Ok((manifest, _)) = postcard::take_from_bytes::<Manifest>(bytes) else { return };
     let (old, new) = (manifest.root.0, inclusion::root(&manifest.fragments).0);
     let found = bytes.windows(old.len()).position(|window| window == old);
-    if let Some(place) = found.and_then(|at| bytes.get_mut(at..at + old.len())) {
-        place.copy_from_slice(&new);
+    if let Some(target) = found.and_then(|at| bytes.get_mut(at..at + old.len())) {
+        target.copy_from_slice(&new);
     }
 }
 
@@ -53,20 +52,20 @@ fn reroot(bytes: &mut [u8]) {
 mod tests {
     use super::formats;
     use crate::bundle_error::BundleError;
-    use crate::fuzz::mutate::dice::Dice;
+    use crate::fuzz::mutate::rng::Rng;
     use crate::manifest::Manifest;
 
-    /// Other manifests are accepted, and those are met that only the last checks refuse.
+    /// Some mutants must be accepted, and some must fail only the final checks.
     #[test]
     fn mutations_get_past_the_root() {
         let start = include_bytes!("../../../../fuzz/corpus/decoder/game-manifest");
         let (mut other, mut padded, mut unsorted, mut root) = (0, 0, 0, 0);
         for seed in 0..4_000 {
-            let mut dice = Dice::new(!seed);
-            let made = formats(start, 2_048, seed, &mut |bytes, max| dice.flip(bytes, max));
-            assert!(made.len() <= 2_048);
-            match made.split_first() {
-                Some((b'M', bytes)) if made != start => match Manifest::decode(bytes) {
+            let mut rng = Rng::new(!seed);
+            let mutant = formats(start, 2_048, seed, &mut |bytes, max| rng.flip(bytes, max));
+            assert!(mutant.len() <= 2_048);
+            match mutant.split_first() {
+                Some((b'M', bytes)) if mutant != start => match Manifest::decode(bytes) {
                     Ok(_) => other += 1,
                     Err(BundleError::NotCanonical { .. }) => padded += 1,
                     Err(BundleError::Unsorted { .. }) => unsorted += 1,
@@ -76,10 +75,10 @@ mod tests {
                 _ => {}
             }
         }
-        for (what, count) in
+        for (label, count) in
             [("other", other), ("padded", padded), ("unsorted", unsorted), ("root", root)]
         {
-            assert!(count >= 5, "{what}: {count} of 4000");
+            assert!(count >= 5, "{label}: {count} of 4000");
         }
     }
 }

@@ -4,18 +4,17 @@
 //! Each takes an input and a seed and returns a new input. Anything else is delegated to the
 //! fuzzing engine's mutator, which is passed in. Mutations are deterministic if that mutator is.
 
-mod dice;
 mod formats;
 mod module;
+mod rng;
 mod source;
 
 pub use formats::formats;
 pub use module::module;
 pub use source::source;
 
-/// The engine's own mutator: changes bytes without knowing what they mean, and leaves at most as many
-/// as it is told.
+/// The fuzzing engine's byte-level mutator. Takes the input and its maximum size.
 pub type Plain<'a> = &'a mut dyn FnMut(&mut Vec<u8>, usize);
 
-/// What makes an input of at most so many bytes from another one and a seed.
+/// A custom mutator. Takes the input, the maximum size, a seed and the engine's mutator.
 pub type Mutate = fn(&[u8], usize, u32, Plain<'_>) -> Vec<u8>;

@@ -5,32 +5,32 @@ use wasm_encoder::{Encode, Instruction};
 use wasmparser::{BinaryReader, FunctionBody};
 
 use super::Plain;
-use super::dice::Dice;
+use super::rng::Rng;
 
 /// The magic number and the version.
 const HEAD_BYTES: usize = 8;
 const FUNCTION_SECTION: u8 = 3;
 const CODE_SECTION: u8 = 10;
 
-/// Another module, or what `plain` makes of it: always for what is no module, and now and then for
-/// what is one, so that broken lengths are met too.
-pub fn module(data: &[u8], max: usize, seed: u32, plain: Plain<'_>) -> Vec<u8> {
-    let mut dice = Dice::new(seed);
-    if dice.below(4) > 0
+/// Mutates a module structurally. Uses the engine's mutator for input that does not parse, and occasionally
+/// otherwise, so that invalid lengths are covered too.
+pub fn module(data: &[u8], max: usize, seed: u32, fallback: Plain<'_>) -> Vec<u8> {
+    let mut rng = Rng::new(seed);
+    if rng.below(4) > 0
         && let Some(mut module) = Module::read(data)
     {
-        module.change(max, &mut dice, plain);
+        module.mutate(max, &mut rng, fallback);
         let bytes = module.write();
         if bytes.len() <= max {
             return bytes;
         }
     }
     let mut bytes = data.to_vec();
-    plain(&mut bytes, max);
+    fallback(&mut bytes, max);
     bytes
 }
 
-/// A module taken apart as far as its lengths go. Nothing in it needs to be valid.
+/// A module split at its length prefixes. The parts need not be valid.
 struct Module {
     head: Vec<u8>,
     sections: Vec<Section>,
@@ -75,81 +75,81 @@ impl Module {
         })
     }
 
-    fn change(&mut self, max: usize, dice: &mut Dice, plain: Plain<'_>) {
-        match dice.below(7) {
-            0 => self.section(max, dice, plain),
+    fn mutate(&mut self, max: usize, rng: &mut Rng, fallback: Plain<'_>) {
+        match rng.below(7) {
+            0 => self.section(max, rng, fallback),
             1 | 2 => {
                 let Some(bodies) = self.bodies() else { return };
-                let at = dice.below(bodies.len());
-                plain(&mut bodies[at], max);
+                let at = rng.below(bodies.len());
+                fallback(&mut bodies[at], max);
             }
-            3 | 4 => self.call(dice),
-            5 => self.splice(dice),
-            _ => self.functions(dice),
+            3 | 4 => self.call(rng),
+            5 => self.splice(rng),
+            _ => self.functions(rng),
         }
     }
 
-    /// One section's content changes, or a section moves, is there twice, or is missing.
-    fn section(&mut self, max: usize, dice: &mut Dice, plain: Plain<'_>) {
+    /// Mutates, moves, duplicates or removes a section.
+    fn section(&mut self, max: usize, rng: &mut Rng, fallback: Plain<'_>) {
         if self.sections.is_empty() {
             return;
         }
-        let at = dice.below(self.sections.len());
+        let at = rng.below(self.sections.len());
         let (id, mut body) = self.sections[at].write();
-        match dice.below(6) {
+        match rng.below(6) {
             0 => {
                 self.sections.remove(at);
             }
             1 => {
-                let to = dice.below(self.sections.len());
+                let to = rng.below(self.sections.len());
                 self.sections.swap(at, to);
             }
             2 => self.sections.insert(at, Section::Other(id, body)),
             _ => {
-                plain(&mut body, max);
+                fallback(&mut body, max);
                 self.sections[at] = Section::Other(id, body);
             }
         }
     }
 
-    /// A function calls another one, or itself, or one that is not there.
-    fn call(&mut self, dice: &mut Dice) {
+    /// Inserts a call, which may be recursive or target a missing function.
+    fn call(&mut self, rng: &mut Rng) {
         let Some(bodies) = self.bodies() else { return };
-        let callee = dice.below(bodies.len() + 1) as u32;
-        let function = dice.below(bodies.len());
+        let callee = rng.below(bodies.len() + 1) as u32;
+        let function = rng.below(bodies.len());
         let mut code = Vec::new();
         for instruction in [
-            Instruction::LocalGet(dice.below(2) as u32),
-            Instruction::LocalGet(dice.below(2) as u32),
+            Instruction::LocalGet(rng.below(2) as u32),
+            Instruction::LocalGet(rng.below(2) as u32),
             Instruction::Call(callee),
         ] {
             instruction.encode(&mut code);
         }
         let body = &mut bodies[function];
         let starts = starts(body);
-        let Some(at) = starts.get(dice.below(starts.len())) else { return };
+        let Some(at) = starts.get(rng.below(starts.len())) else { return };
         body.splice(at..at, code);
     }
 
-    /// Instructions of one function take the place of some of another.
-    fn splice(&mut self, dice: &mut Dice) {
+    /// Replaces a range of instructions with a range from a random function.
+    fn splice(&mut self, rng: &mut Rng) {
         let Some(bodies) = self.bodies() else { return };
-        let (from, to) = (dice.below(bodies.len()), dice.below(bodies.len()));
-        let cut = |body: &[u8], dice: &mut Dice| {
+        let (from, to) = (rng.below(bodies.len()), rng.below(bodies.len()));
+        let cut = |body: &[u8], rng: &mut Rng| {
             let starts = starts(body);
-            let range = dice.range(starts.len().checked_sub(1)?);
+            let range = rng.range(starts.len().checked_sub(1)?);
             Some(starts[range.start]..starts[range.end])
         };
-        let Some(taken) = cut(&bodies[from], dice) else { return };
+        let Some(taken) = cut(&bodies[from], rng) else { return };
         let taken = bodies[from][taken].to_vec();
-        let Some(place) = cut(&bodies[to], dice) else { return };
-        bodies[to].splice(place, taken);
+        let Some(target) = cut(&bodies[to], rng) else { return };
+        bodies[to].splice(target, taken);
     }
 
-    /// A function is there twice, or its body alone is, or it is gone.
-    fn functions(&mut self, dice: &mut Dice) {
+    /// Duplicates or removes a function, sometimes without updating the function section.
+    fn functions(&mut self, rng: &mut Rng) {
         let Some(bodies) = self.bodies() else { return };
-        let (at, drop, both) = (dice.below(bodies.len()), dice.below(2) == 0, dice.below(8) > 0);
+        let (at, drop, both) = (rng.below(bodies.len()), rng.below(2) == 0, rng.below(8) > 0);
         match drop {
             true => drop_at(bodies, at),
             false => bodies.insert(at, bodies[at].clone()),
@@ -181,7 +181,7 @@ impl Section {
         known.unwrap_or_else(|| Section::Other(id, bytes.to_vec()))
     }
 
-    /// Its id and its content.
+    /// Returns the section's id and encoded content.
     fn write(&self) -> (u8, Vec<u8>) {
         let mut bytes = Vec::new();
         match self {
@@ -219,7 +219,7 @@ fn bodies(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     reader.eof().then_some(bodies)
 }
 
-/// Where each instruction of a body begins, as far as it can be read.
+/// Returns the offset of each instruction in a body, up to the first parse error.
 fn starts(body: &[u8]) -> Vec<usize> {
     let body = FunctionBody::new(BinaryReader::new(body, 0));
     let Ok(operators) = body.get_operators_reader() else { return Vec::new() };
@@ -231,7 +231,7 @@ mod tests {
     use std::path::Path;
 
     use super::{Module, module};
-    use crate::fuzz::mutate::dice::Dice;
+    use crate::fuzz::mutate::rng::Rng;
     use crate::whitelist::{WhitelistError, examine};
 
     fn seed(name: &str) -> Vec<u8> {
@@ -240,34 +240,34 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_apart_is_put_together_again() {
+    fn modules_round_trip() {
         for name in ["fixture-0", "functions-0", "game-2", "forward-call"] {
             let bytes = seed(name);
             assert_eq!(Module::read(&bytes).expect(name).write(), bytes, "{name}");
         }
     }
 
-    /// What the proof is about comes up within few inputs, and so do modules that it lets pass.
+    /// A short run must produce accepted modules and each main kind of rejection.
     #[test]
-    fn mutations_reach_the_proof() {
+    fn mutations_reach_the_whitelist_checks() {
         let start = seed("fixture-0");
         let (mut passed, mut backward, mut missing, mut invalid) = (0, 0, 0, 0);
         for seed in 0..2_000 {
-            let mut dice = Dice::new(!seed);
-            let made = module(&start, 1_024, seed, &mut |bytes, max| dice.flip(bytes, max));
-            assert!(made.len() <= 1_024);
-            match examine(&made) {
-                Ok(_) if made != start => passed += 1,
+            let mut rng = Rng::new(!seed);
+            let mutant = module(&start, 1_024, seed, &mut |bytes, max| rng.flip(bytes, max));
+            assert!(mutant.len() <= 1_024);
+            match examine(&mutant) {
+                Ok(_) if mutant != start => passed += 1,
                 Err(WhitelistError::BackwardCall { .. }) => backward += 1,
                 Err(WhitelistError::Missing { .. }) => missing += 1,
                 Err(WhitelistError::Invalid { .. }) => invalid += 1,
                 _ => {}
             }
         }
-        for (what, count) in
-            [("passed", passed), ("calls back", backward), ("lacks", missing), ("invalid", invalid)]
+        for (label, count) in
+            [("passed", passed), ("backward", backward), ("missing", missing), ("invalid", invalid)]
         {
-            assert!(count >= 5, "{what}: {count} of 2000");
+            assert!(count >= 5, "{label}: {count} of 2000");
         }
     }
 }

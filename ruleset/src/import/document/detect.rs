@@ -2,20 +2,20 @@
 
 use super::lines::{self, Kind};
 use super::{DOCUMENT_BYTES_MAX, Node, Value, json, toml, xml, yaml};
-use crate::import::report::Place;
+use crate::import::report::Position;
 
-/// Largest JSON, YAML or XML document of [`crate::import::values()`]; a monster database has 2 MiB.
+/// Maximum size of a JSON, YAML or XML input to [`crate::import::values()`]. A monster database has 2 MiB.
 pub const VALUES_BYTES_MAX: usize = 8 << 20;
-/// Most values of such a document.
+/// Maximum number of values in a JSON, YAML or XML input.
 const VALUES_NODE_COUNT_MAX: usize = 500_000;
 
-type Parsed = Result<(Node, usize), (Place, String)>;
+type Parsed = Result<(Node, usize), (Position, String)>;
 
-/// The extension decides only between formats that can look alike, and whose syntax errors are shown.
+/// The extension only disambiguates similar formats, and selects which parser's errors are shown.
 pub(super) fn read(extension: &str, text: &str) -> Parsed {
     let within = |limit: usize| match text.len() <= limit {
         true => Ok(text),
-        false => Err((Place::START, format!("the file is too large: limit {limit} bytes"))),
+        false => Err((Position::START, format!("the file is too large: limit {limit} bytes"))),
     };
     within(VALUES_BYTES_MAX)?;
     let json = || json::parse(text, None, VALUES_NODE_COUNT_MAX);
@@ -53,7 +53,7 @@ pub(super) fn read(extension: &str, text: &str) -> Parsed {
     });
     // YAML reads the lines of a HOCON or libconfig block as one key without a value.
     let mut has_code_as_key = false;
-    let place = match parsed {
+    let position = match parsed {
         Ok((root, count)) => {
             root.walk(&mut |node| {
                 let is_code = |(key, _): &(String, Node)| key.contains(['=', ';']);
@@ -62,11 +62,11 @@ pub(super) fn read(extension: &str, text: &str) -> Parsed {
             if (root.is_map() || root.is_list()) && !has_code_as_key {
                 return Ok((root, count));
             }
-            Place::START
+            Position::START
         }
-        Err((place, _)) => place,
+        Err((position, _)) => position,
     };
     let reason = "the file is not valid JSON, YAML, TOML, XML or INI; `cairn import table` reads \
                   spreadsheets, and `cairn init --files` distributes any file unchanged";
-    Err((place, reason.to_owned()))
+    Err((position, reason.to_owned()))
 }

@@ -2,17 +2,17 @@
 //! It accepts comments and trailing commas, which are common in game files.
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
-use crate::import::report::Place;
+use crate::import::report::Position;
 
-type Refused = (Place, String);
+type ParseError = (Position, String);
 
-/// The value and how many nodes it has.
-pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
+/// Returns the root and the node count.
+pub(super) fn read(text: &str) -> Result<(Node, usize), ParseError> {
     parse(text, None, NODE_COUNT_MAX)
 }
 
-/// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
-pub(in crate::import) fn stream<'a>(text: &'a str, sink: Sink<'a>) -> Result<Node, Refused> {
+/// Streams the top-level items to `sink` and returns the empty root. The node limit applies per item.
+pub(in crate::import) fn stream<'a>(text: &'a str, sink: Sink<'a>) -> Result<Node, ParseError> {
     parse(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
 }
 
@@ -20,18 +20,25 @@ pub(super) fn parse<'a>(
     text: &'a str,
     sink: Option<Sink<'a>>,
     nodes_max: usize,
-) -> Result<(Node, usize), Refused> {
+) -> Result<(Node, usize), ParseError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut reader =
-        Reader { rest: text.chars().peekable(), place: Place::START, nodes: 0, nodes_max, sink };
+    let mut reader = Reader {
+        rest: text.chars().peekable(),
+        position: Position::START,
+        nodes: 0,
+        nodes_max,
+        sink,
+    };
     let root = reader.value(0)?;
     match reader.peek() {
         None => Ok((root, reader.nodes)),
-        Some(c) => Err(reader.wrong(format!("{} after the end of the document", shown(c)))),
+        Some(c) => {
+            Err(reader.syntax_error(format!("{} after the end of the document", describe(c))))
+        }
     }
 }
 
-fn shown(c: char) -> String {
+fn describe(c: char) -> String {
     match c {
         ' '..='~' => format!("`{c}`"),
         c => format!("U+{:04X}", u32::from(c)),
@@ -40,7 +47,7 @@ fn shown(c: char) -> String {
 
 struct Reader<'a> {
     rest: std::iter::Peekable<std::str::Chars<'a>>,
-    place: Place,
+    position: Position,
     nodes: usize,
     nodes_max: usize,
     sink: Option<Sink<'a>>,
@@ -50,13 +57,13 @@ impl Reader<'_> {
     fn next(&mut self) -> Option<char> {
         let c = self.rest.next()?;
         match c {
-            '\n' => self.place = Place { line: self.place.line + 1, column: 1 },
-            _ => self.place.column += 1,
+            '\n' => self.position = Position { line: self.position.line + 1, column: 1 },
+            _ => self.position.column += 1,
         }
         Some(c)
     }
 
-    /// The next character that is neither blank nor part of a comment.
+    /// Skips whitespace and comments, and peeks at the next character.
     fn peek(&mut self) -> Option<char> {
         loop {
             match self.rest.peek().copied()? {
@@ -69,7 +76,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Passes over the comment that begins here, if one does. One without an end reaches to that of the document.
+    /// Skips a comment, and returns whether there was one. An unterminated comment runs to the end of input.
     fn comment(&mut self) -> bool {
         let mut ahead = self.rest.clone();
         ahead.next();
@@ -88,26 +95,26 @@ impl Reader<'_> {
         true
     }
 
-    fn wrong(&self, reason: impl Into<String>) -> Refused {
-        (self.place, reason.into())
+    fn syntax_error(&self, reason: impl Into<String>) -> ParseError {
+        (self.position, reason.into())
     }
 
-    fn expected(&mut self, what: &str) -> Refused {
+    fn expected(&mut self, token: &str) -> ParseError {
         match self.rest.peek().copied() {
-            Some(c) => self.wrong(format!("{what} belongs here, not {}", shown(c))),
-            None => self.wrong(format!("the document ends where {what} belongs")),
+            Some(c) => self.syntax_error(format!("expected {token}, found {}", describe(c))),
+            None => self.syntax_error(format!("expected {token}, found the end of the file")),
         }
     }
 
-    fn value(&mut self, depth: usize) -> Result<Node, Refused> {
+    fn value(&mut self, depth: usize) -> Result<Node, ParseError> {
         let first = self.peek();
-        let (place, id) = (self.place, self.nodes);
+        let (position, id) = (self.position, self.nodes);
         self.nodes += 1;
         if self.nodes > self.nodes_max {
-            return Err(self.wrong(format!("more than {} values", self.nodes_max)));
+            return Err(self.syntax_error(format!("more than {} values", self.nodes_max)));
         }
         if depth > NESTING_MAX {
-            return Err(self.wrong(format!("nested deeper than {NESTING_MAX}")));
+            return Err(self.syntax_error(format!("nested deeper than {NESTING_MAX}")));
         }
         let value = match first {
             Some('{') => self.map(depth)?,
@@ -117,10 +124,10 @@ impl Reader<'_> {
             Some('a'..='z' | 'A'..='Z') => self.word()?,
             _ => return Err(self.expected("a value")),
         };
-        Ok(Node { id, place, value })
+        Ok(Node { id, position, value })
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, Refused> {
+    fn map(&mut self, depth: usize) -> Result<Value, ParseError> {
         self.next();
         let mut entries = Vec::new();
         if self.peek() == Some('}') {
@@ -155,7 +162,7 @@ impl Reader<'_> {
         }
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, Refused> {
+    fn list(&mut self, depth: usize) -> Result<Value, ParseError> {
         self.next();
         let mut nodes = Vec::new();
         if self.peek() == Some(']') {
@@ -182,8 +189,8 @@ impl Reader<'_> {
         }
     }
 
-    fn word(&mut self) -> Result<Value, Refused> {
-        let place = self.place;
+    fn word(&mut self) -> Result<Value, ParseError> {
+        let position = self.position;
         let mut word = String::new();
         while let Some(c) = self.rest.peek().copied().filter(char::is_ascii_alphanumeric) {
             word.push(c);
@@ -195,13 +202,13 @@ impl Reader<'_> {
             "null" => Ok(Value::Null),
             word => {
                 let word: String = word.chars().take(40).collect();
-                Err((place, format!("`{word}` is not a value of JSON")))
+                Err((position, format!("`{word}` is not a JSON value")))
             }
         }
     }
 
-    fn number(&mut self) -> Result<String, Refused> {
-        let place = self.place;
+    fn number(&mut self) -> Result<String, ParseError> {
+        let position = self.position;
         let mut text = String::new();
         while let Some(c) = self
             .rest
@@ -216,29 +223,29 @@ impl Reader<'_> {
             true => Ok(text),
             false => {
                 let text: String = text.chars().take(40).collect();
-                Err((place, format!("`{text}` is not a number of JSON")))
+                Err((position, format!("`{text}` is not a JSON number")))
             }
         }
     }
 
-    fn string(&mut self) -> Result<String, Refused> {
+    fn string(&mut self) -> Result<String, ParseError> {
         self.next();
         let mut text = String::new();
         loop {
-            let place = self.place;
+            let position = self.position;
             match self.next() {
-                None => return Err((place, "the document ends inside a string".to_owned())),
+                None => return Err((position, "the document ends inside a string".to_owned())),
                 Some('"') => return Ok(text),
-                Some('\\') => text.push(self.escape(place)?),
+                Some('\\') => text.push(self.escape(position)?),
                 Some(c) if c < ' ' => {
-                    return Err((place, format!("{} inside a string", shown(c))));
+                    return Err((position, format!("{} inside a string", describe(c))));
                 }
                 Some(c) => text.push(c),
             }
         }
     }
 
-    fn escape(&mut self, place: Place) -> Result<char, Refused> {
+    fn escape(&mut self, position: Position) -> Result<char, ParseError> {
         Ok(match self.next() {
             Some(c @ ('"' | '\\' | '/')) => c,
             Some('b') => '\u{8}',
@@ -247,27 +254,28 @@ impl Reader<'_> {
             Some('r') => '\r',
             Some('t') => '\t',
             Some('u') => {
-                let first = self.unit(place)?;
+                let first = self.unit(position)?;
                 let mut units = vec![first];
                 if (0xd800..0xdc00).contains(&first) {
                     if (self.next(), self.next()) != (Some('\\'), Some('u')) {
-                        return Err((place, "half of a surrogate pair".to_owned()));
+                        return Err((position, "half of a surrogate pair".to_owned()));
                     }
-                    units.push(self.unit(place)?);
+                    units.push(self.unit(position)?);
                 }
-                let half = |_| (place, "half of a surrogate pair".to_owned());
+                let half = |_| (position, "half of a surrogate pair".to_owned());
                 let text = String::from_utf16(&units).map_err(half)?;
                 text.chars().next().unwrap_or('\u{fffd}')
             }
-            _ => return Err((place, "an escape that JSON does not have".to_owned())),
+            _ => return Err((position, "invalid JSON escape sequence".to_owned())),
         })
     }
 
-    fn unit(&mut self, place: Place) -> Result<u16, Refused> {
+    fn unit(&mut self, position: Position) -> Result<u16, ParseError> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.next().and_then(|c| c.to_digit(16));
-            let digit = digit.ok_or((place, "`\\u` without four hexadecimal digits".to_owned()))?;
+            let digit =
+                digit.ok_or((position, "`\\u` without four hexadecimal digits".to_owned()))?;
             unit = unit << 4 | digit as u16;
         }
         Ok(unit)
@@ -293,58 +301,61 @@ pub(super) fn is_number(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn refusal(text: &str) -> String {
-        let (place, reason) = read(text).expect_err(text);
-        format!("{}:{}: {reason}", place.line, place.column)
+    fn error_of(text: &str) -> String {
+        let (position, reason) = read(text).expect_err(text);
+        format!("{}:{}: {reason}", position.line, position.column)
     }
 
     #[test]
-    fn values_keep_their_places_and_numbers_their_digits() {
+    fn preserves_positions_and_number_text() {
         let text =
             "{\n \"a\": [1, -0.10e+2,\n {\"é\": \"x\\\"\\n\\ud83d\\ude00\"}\n ],\n \"a\": null}";
         let (root, count) = read(text).unwrap();
         assert_eq!(count, 7);
         let [(_, list), (_, last)] = root.entries() else { panic!("{root:?}") };
         assert_eq!(
-            (list.place, last.place),
-            (Place { line: 2, column: 7 }, Place { line: 5, column: 7 })
+            (list.position, last.position),
+            (Position { line: 2, column: 7 }, Position { line: 5, column: 7 })
         );
         assert_eq!(list.list()[1].number(), Some("-0.10e+2"));
         let (_, text) = &list.list()[2].entries()[0];
-        assert_eq!((text.text(), text.place), (Some("x\"\n😀"), Place { line: 3, column: 8 }));
+        assert_eq!(
+            (text.text(), text.position),
+            (Some("x\"\n😀"), Position { line: 3, column: 8 })
+        );
         assert_eq!(root.get("a").map(|node| &node.value), Some(&Value::Null));
         assert_eq!(read("\u{feff}[]").unwrap().0.value, Value::List(Vec::new()));
     }
 
     #[test]
-    fn comments_and_last_commas_are_read_over() {
+    fn skips_comments_and_trailing_commas() {
         let text = "// gold\n{\"a\": [1, /* two,\n*/ 2,], // http://x\n \"b//\": \"/*\",\n}\n//";
         let (root, _) = read(text).unwrap();
         assert_eq!(root.canonical(), "{\"a\":[1,2],\"b//\":\"/*\"}");
-        assert_eq!(root.get("b//").map(|node| node.place.line), Some(4));
+        assert_eq!(root.get("b//").map(|node| node.position.line), Some(4));
     }
 
     #[test]
-    fn what_is_not_json_is_refused_at_its_place() {
+    fn syntax_errors_have_positions() {
         for (text, expected) in [
-            ("", "1:1: the document ends where a value belongs"),
-            ("[1,,]", "1:4: a value belongs here, not `,`"),
-            ("[,]", "1:2: a value belongs here, not `,`"),
-            ("[1 /", "1:4: `,` or `]` belongs here, not `/`"),
-            ("[1 /* 2]", "1:9: the document ends where `,` or `]` belongs"),
-            ("{\"a\" 1}", "1:6: `:` belongs here, not `1`"),
-            ("{a: 1}", "1:2: a key in quotes belongs here, not `a`"),
-            ("[NaN]", "1:2: `NaN` is not a value of JSON"),
-            ("01", "1:1: `01` is not a number of JSON"),
-            ("1.", "1:1: `1.` is not a number of JSON"),
-            ("1e", "1:1: `1e` is not a number of JSON"),
+            ("", "1:1: expected a value, found the end of the file"),
+            ("[1,,]", "1:4: expected a value, found `,`"),
+            ("[,]", "1:2: expected a value, found `,`"),
+            ("[1 /", "1:4: expected `,` or `]`, found `/`"),
+            ("[1 /* 2]", "1:9: expected `,` or `]`, found the end of the file"),
+            ("{\"a\" 1}", "1:6: expected `:`, found `1`"),
+            ("{a: 1}", "1:2: expected a key in quotes, found `a`"),
+            ("[NaN]", "1:2: `NaN` is not a JSON value"),
+            ("01", "1:1: `01` is not a JSON number"),
+            ("1.", "1:1: `1.` is not a JSON number"),
+            ("1e", "1:1: `1e` is not a JSON number"),
             ("[] x", "1:4: `x` after the end of the document"),
-            ("\"\\q\"", "1:2: an escape that JSON does not have"),
+            ("\"\\q\"", "1:2: invalid JSON escape sequence"),
             ("\"\\ud83d\"", "1:2: half of a surrogate pair"),
             ("\"a\nb\"", "1:3: U+000A inside a string"),
             ("\"a", "1:3: the document ends inside a string"),
         ] {
-            assert_eq!(refusal(text), expected, "{text}");
+            assert_eq!(error_of(text), expected, "{text}");
         }
     }
 
@@ -352,10 +363,10 @@ mod tests {
     fn nesting_and_nodes_are_bounded() {
         let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         assert!(read(&nested(NESTING_MAX + 1)).is_ok());
-        assert_eq!(refusal(&nested(NESTING_MAX + 2)), "1:34: nested deeper than 32");
+        assert_eq!(error_of(&nested(NESTING_MAX + 2)), "1:34: nested deeper than 32");
         let many = |count: usize| format!("[{}0]", "0,".repeat(count - 2));
         assert!(read(&many(NODE_COUNT_MAX)).is_ok());
-        assert!(refusal(&many(NODE_COUNT_MAX + 1)).ends_with("more than 100000 values"));
+        assert!(error_of(&many(NODE_COUNT_MAX + 1)).ends_with("more than 100000 values"));
         assert!(read(&"[".repeat(1 << 20)).is_err());
     }
 }

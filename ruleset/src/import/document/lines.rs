@@ -1,84 +1,85 @@
-//! Files of lines `key = value`: `.properties`, and `.ini` with its sections. Dots in keys are levels, so that
-//! `loot.gold=3` and `gold=3` below `[loot]` are one path.
+//! Parses `.properties` and INI files. Dots in keys denote nesting, so `loot.gold=3` has the same path as
+//! `gold=3` in the section `[loot]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value, yaml};
-use crate::import::report::Place;
+use crate::import::report::Position;
 
-type Refused = (Place, String);
+type ParseError = (Position, String);
 
-/// Which of the two.
+/// The file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Properties,
     Ini,
 }
 
-/// A value, and the keys that lead to it.
+/// A key path and its value.
 type Keyed = (Vec<String>, Node);
 
-/// The value and how many nodes it has. Linear in the text but for the order of its keys.
-pub(super) fn read(text: &str, kind: Kind) -> Result<(Node, usize), Refused> {
+/// Returns the root and the node count. Takes linear time, apart from sorting keys.
+pub(super) fn read(text: &str, kind: Kind) -> Result<(Node, usize), ParseError> {
     let mut section = String::new();
-    let mut found: Vec<(String, Place, Value)> = Vec::new();
-    // A lone carriage return ends a line, too, as Java reads them.
+    let mut found: Vec<(String, Position, Value)> = Vec::new();
+    // As in Java, a lone carriage return also ends a line.
     let text = text.replace("\r\n", "\n");
     for (index, line) in text.split(['\n', '\r']).enumerate() {
         let trimmed = line.trim();
         let column = line.chars().take_while(|c| c.is_whitespace()).count() + 1;
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        let place = Place { line: number(index + 1), column: number(column) };
-        let remarks: &[char] = if kind == Kind::Ini { &[';', '#'] } else { &['#', '!'] };
-        let is_remark =
-            trimmed.starts_with(remarks) || (kind == Kind::Ini && trimmed.starts_with("//"));
-        if trimmed.is_empty() || is_remark {
+        let position = Position { line: number(index + 1), column: number(column) };
+        let comment_chars: &[char] = if kind == Kind::Ini { &[';', '#'] } else { &['#', '!'] };
+        let is_comment =
+            trimmed.starts_with(comment_chars) || (kind == Kind::Ini && trimmed.starts_with("//"));
+        if trimmed.is_empty() || is_comment {
             continue;
         }
         if let (Kind::Ini, Some(name)) = (kind, trimmed.strip_prefix('[')) {
             let name = name.split_once(']').map(|(name, _)| name.trim());
-            section = name.ok_or((place, "a section without its `]`".to_owned()))?.to_owned();
+            section = name.ok_or((position, "a section without its `]`".to_owned()))?.to_owned();
             continue;
         }
         let slashes = trimmed.len() - trimmed.trim_end_matches('\\').len();
         if slashes % 2 == 1 || slashes > 0 && kind == Kind::Ini {
             return Err((
-                place,
-                "a value over several lines is not read; write it on one".to_owned(),
+                position,
+                "multi-line values are not supported; use a single line".to_owned(),
             ));
         }
-        let Some((key, value)) = divided(trimmed, kind) else {
-            return Err((place, "a line is `key = value`".to_owned()));
+        let Some((key, value)) = split_line(trimmed, kind) else {
+            return Err((position, "expected `key = value`".to_owned()));
         };
-        let plain = |text: &str| match kind {
+        let decode = |text: &str| match kind {
             Kind::Properties => unescaped(text.trim()),
             Kind::Ini => Some(text.trim().to_owned()),
         };
-        let (Some(key), Some(value)) = (plain(key), plain(value)) else {
-            return Err((place, "`\\u` needs the four digits of a character".to_owned()));
+        let (Some(key), Some(value)) = (decode(key), decode(value)) else {
+            return Err((position, "`\\u` needs a four-digit hex character code".to_owned()));
         };
         let key = if section.is_empty() { key } else { format!("{section}.{key}") };
-        found.push((key, place, scalar(&value, kind)));
+        found.push((key, position, scalar(&value, kind)));
         if found.len() >= NODE_COUNT_MAX {
-            return Err((place, format!("more than {NODE_COUNT_MAX} values")));
+            return Err((position, format!("more than {NODE_COUNT_MAX} values")));
         }
     }
-    let whole: BTreeSet<String> = found.iter().map(|(key, _, _)| key.clone()).collect();
+    let full_keys: BTreeSet<String> = found.iter().map(|(key, _, _)| key.clone()).collect();
     let mut nodes = 1;
-    let keyed = found.into_iter().map(|(key, place, value)| {
+    let keyed = found.into_iter().map(|(key, position, value)| {
         nodes += 1;
-        (levels(&key, &whole), Node { id: nodes - 1, place, value })
+        (levels(&key, &full_keys), Node { id: nodes - 1, position, value })
     });
     let keyed: Vec<Keyed> = keyed.collect();
-    let root = Node { id: 0, place: Place::START, value: Value::Map(tree(keyed, 0, &mut nodes)) };
+    let root =
+        Node { id: 0, position: Position::START, value: Value::Map(tree(keyed, 0, &mut nodes)) };
     match nodes > NODE_COUNT_MAX {
-        true => Err((Place::START, format!("more than {NODE_COUNT_MAX} values"))),
+        true => Err((Position::START, format!("more than {NODE_COUNT_MAX} values"))),
         false => Ok((root, nodes)),
     }
 }
 
-/// Key and value of a line. In `.properties` a backslash makes a sign a part of the key.
-fn divided(line: &str, kind: Kind) -> Option<(&str, &str)> {
+/// Splits a line into key and value. In `.properties`, a backslash escapes the separator.
+fn split_line(line: &str, kind: Kind) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, c) in line.char_indices() {
         match c {
@@ -90,7 +91,7 @@ fn divided(line: &str, kind: Kind) -> Option<(&str, &str)> {
     None
 }
 
-/// A text as Java reads it: `\u91d1`, `\:`. `None` for half a character.
+/// Decodes Java escapes such as `\u91d1` and `\:`. Returns `None` for a bad escape or an unpaired surrogate.
 fn unescaped(text: &str) -> Option<String> {
     let (mut units, mut chars) = (Vec::with_capacity(text.len()), text.chars());
     while let Some(c) = chars.next() {
@@ -104,8 +105,8 @@ fn unescaped(text: &str) -> Option<String> {
         let c = match c {
             'u' => {
                 let digits: String = chars.by_ref().take(4).collect();
-                let is_whole = digits.len() == 4 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-                units.push(u16::from_str_radix(&digits, 16).ok().filter(|_| is_whole)?);
+                let is_valid = digits.len() == 4 && digits.bytes().all(|b| b.is_ascii_hexdigit());
+                units.push(u16::from_str_radix(&digits, 16).ok().filter(|_| is_valid)?);
                 continue;
             }
             't' => '\t',
@@ -139,9 +140,9 @@ fn scalar(text: &str, kind: Kind) -> Value {
     }
 }
 
-/// The parts of a key at its dots. Where a key is a value and the beginning of others, those keep the rest in
-/// one part, as nothing is both a value and a map.
-fn levels(key: &str, whole: &BTreeSet<String>) -> Vec<String> {
+/// Splits a key at its dots. Splitting stops at a prefix that has its own value, because a node cannot be
+/// both a value and a map.
+fn levels(key: &str, full_keys: &BTreeSet<String>) -> Vec<String> {
     let parts: Vec<&str> = key.split('.').collect();
     if parts.len() > NESTING_MAX || parts.contains(&"") {
         return vec![key.to_owned()];
@@ -149,8 +150,9 @@ fn levels(key: &str, whole: &BTreeSet<String>) -> Vec<String> {
     let mut end = 0;
     for (index, part) in parts.iter().enumerate() {
         end += part.len();
-        let held = index + 1 < parts.len() && key.get(..end).is_some_and(|key| whole.contains(key));
-        if held {
+        let has_value =
+            index + 1 < parts.len() && key.get(..end).is_some_and(|key| full_keys.contains(key));
+        if has_value {
             let before = parts.iter().take(index).map(|part| (*part).to_owned());
             let rest = key.get(end - part.len()..).unwrap_or(key);
             return before.chain([rest.to_owned()]).collect();
@@ -160,7 +162,8 @@ fn levels(key: &str, whole: &BTreeSet<String>) -> Vec<String> {
     parts.into_iter().map(str::to_owned).collect()
 }
 
-/// Values with the same key at a level lie in one map, where the first of them stands. As deep as the keys.
+/// Groups values into nested maps by key path. Each map takes the position of its first value. Recursion is
+/// bounded by the path length.
 fn tree(keyed: Vec<Keyed>, level: usize, nodes: &mut usize) -> Vec<(String, Node)> {
     let mut entries: Vec<(String, Node)> = Vec::new();
     let mut below: BTreeMap<String, (usize, Vec<Keyed>)> = BTreeMap::new();
@@ -171,7 +174,7 @@ fn tree(keyed: Vec<Keyed>, level: usize, nodes: &mut usize) -> Vec<(String, Node
             continue;
         }
         let (_, inner) = below.entry(key.clone()).or_insert_with(|| {
-            let map = Node { id: *nodes, place: node.place, value: Value::Null };
+            let map = Node { id: *nodes, position: node.position, value: Value::Null };
             *nodes += 1;
             entries.push((key, map));
             (entries.len() - 1, Vec::new())
@@ -191,9 +194,9 @@ fn tree(keyed: Vec<Keyed>, level: usize, nodes: &mut usize) -> Vec<(String, Node
 mod tests {
     use super::*;
 
-    fn shown(text: &str, kind: Kind) -> String {
+    fn render(text: &str, kind: Kind) -> String {
         read(text, kind).map_or_else(
-            |(at, why)| format!("{}:{}: {why}", at.line, at.column),
+            |(at, reason)| format!("{}:{}: {reason}", at.line, at.column),
             |(node, _)| node.canonical(),
         )
     }
@@ -202,36 +205,36 @@ mod tests {
     fn lines_become_paths() {
         let ini = "; all\n top = yes\n[loot]\r\ngold=3 ; coins\n# x\nname = \"5\"\n[loot.crypt]\ncrown: 0.5\n";
         assert_eq!(
-            shown(ini, Kind::Ini),
+            render(ini, Kind::Ini),
             r#"{"loot":{"crypt":{"crown":0.5},"gold":3,"name":"5"},"top":"yes"}"#
         );
-        assert_eq!(shown("[loot]\rgold=3\r", Kind::Ini), r#"{"loot":{"gold":3}}"#);
+        assert_eq!(render("[loot]\rgold=3\r", Kind::Ini), r#"{"loot":{"gold":3}}"#);
         let properties = "! all\nloot.gold=3\nspawn=true\nloot.relic = 1\nspawn.rate=2\nspawn.rate.x=3\na..b=4\n";
         assert_eq!(
-            shown(properties, Kind::Properties),
+            render(properties, Kind::Properties),
             r#"{"a..b":4,"loot":{"gold":3,"relic":1},"spawn":true,"spawn.rate":2,"spawn.rate.x":3}"#
         );
         // As `Properties.store` writes them.
         let stored = "loot.\\u91d1\\u5e01=5\nloot.mod\\:ruby=\\u0031\nc=a\\=\\\\\n";
         assert_eq!(
-            shown(stored, Kind::Properties),
+            render(stored, Kind::Properties),
             r#"{"c":"a=\\","loot":{"mod:ruby":1,"\u91d1\u5e01":5}}"#
         );
         assert_eq!(
-            shown("a=\\u12", Kind::Properties),
-            "1:1: `\\u` needs the four digits of a character"
+            render("a=\\u12", Kind::Properties),
+            "1:1: `\\u` needs a four-digit hex character code"
         );
         for (text, expected) in [
-            ("a = 1\n b", "2:2: a line is `key = value`"),
+            ("a = 1\n b", "2:2: expected `key = value`"),
             ("[a", "1:1: a section without its `]`"),
-            ("a = 1 \\\n 2", "1:1: a value over several lines is not read; write it on one"),
+            ("a = 1 \\\n 2", "1:1: multi-line values are not supported; use a single line"),
         ] {
-            assert_eq!(shown(text, Kind::Ini), expected);
+            assert_eq!(render(text, Kind::Ini), expected);
         }
     }
 
     #[test]
-    fn every_value_has_a_number_of_its_own() {
+    fn node_ids_are_unique_and_dense() {
         let (root, count) = read("a.b=1\na.c=2\nd=3\na.e.f=4\n", Kind::Properties).unwrap();
         let mut seen = Vec::new();
         root.walk(&mut |node| seen.push(node.id));

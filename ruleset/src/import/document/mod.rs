@@ -11,42 +11,42 @@ use std::collections::BTreeMap;
 
 pub use detect::VALUES_BYTES_MAX;
 
-use super::report::Place;
+use super::report::Position;
 
-/// Largest document.
+/// Maximum size of a document.
 pub const DOCUMENT_BYTES_MAX: usize = 1 << 20;
-/// Lists and maps inside one another.
+/// Maximum nesting depth of lists and maps.
 pub const NESTING_MAX: usize = 32;
-/// Values of one document, aliases counted as often as they are used.
+/// Maximum number of values in a document, after expanding aliases.
 pub const NODE_COUNT_MAX: usize = 100_000;
 
 /// Receives each value of the outermost list or map, with its key, instead of the tree. An error ends reading.
-type Sink<'a> = &'a mut dyn FnMut(Option<String>, Node) -> Result<(), (Place, String)>;
+type Sink<'a> = &'a mut dyn FnMut(Option<String>, Node) -> Result<(), (Position, String)>;
 
 /// A document that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{path}:{line}:{column}: {reason}")]
 pub struct DocumentError {
-    /// The document.
+    /// The document's path.
     pub path: String,
-    /// Where, from 1.
+    /// The 1-based line.
     pub line: u32,
-    /// In characters, from 1.
+    /// The 1-based column, in characters.
     pub column: u32,
-    /// What is wrong.
+    /// A description of the error.
     pub reason: String,
 }
 
-/// A value and where it stands.
+/// A value and its source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
-    /// Its number in the document, from 0.
+    /// The node's 0-based index in the document.
     pub(super) id: usize,
-    pub(super) place: Place,
+    pub(super) position: Position,
     pub(super) value: Value,
 }
 
-/// What a node holds. Numbers are the text that was written.
+/// The content of a node. Numbers keep their source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
     Null,
@@ -54,11 +54,11 @@ pub(super) enum Value {
     Number(String),
     Text(String),
     List(Vec<Node>),
-    /// In written order; a key that is given twice stands here twice.
+    /// Entries in source order, including duplicate keys.
     Map(Vec<(String, Node)>),
 }
 
-/// A document that was read.
+/// A parsed document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Document {
     pub(super) path: String,
@@ -67,30 +67,21 @@ pub(super) struct Document {
 }
 
 impl Document {
-    /// Reads JSON (RFC 8259) with comments, and a byte order mark if there is one. Linear in the text.
-    ///
-    /// # Errors
-    /// [`DocumentError`] at the first mistake or past a limit.
+    /// Parses JSON (RFC 8259) in linear time. Comments and a byte order mark are allowed.
     pub(super) fn json(path: &str, text: &str) -> Result<Document, DocumentError> {
         Document::read(path, text, json::read)
     }
 
-    /// Reads YAML 1.2, with aliases and merge keys put in their places.
-    ///
-    /// # Errors
-    /// [`DocumentError`] at the first mistake or past a limit.
+    /// Parses YAML 1.2, expanding aliases and merge keys.
     pub(super) fn yaml(path: &str, text: &str) -> Result<Document, DocumentError> {
         Document::read(path, text, yaml::read)
     }
 
-    /// Reads what the end of the path says: JSON, TOML, `.properties`, `.ini`, else YAML.
-    ///
-    /// # Errors
-    /// As [`Document::json`] and [`Document::yaml`].
-    pub(super) fn any(path: &str, text: &str) -> Result<Document, DocumentError> {
+    /// Parses JSON, TOML, `.properties` or INI according to the file extension, and otherwise YAML.
+    pub(super) fn by_extension(path: &str, text: &str) -> Result<Document, DocumentError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let end = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
-        match end.as_str() {
+        let extension = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
+        match extension.as_str() {
             "json" | "jsonc" | "json5" => Document::json(path, text),
             "toml" => Document::read(path, text, toml::read),
             "properties" => {
@@ -101,7 +92,7 @@ impl Document {
         }
     }
 
-    /// Reads a game's file in the format that its content shows.
+    /// Parses a game's file, detecting the format from its content.
     ///
     /// # Errors
     /// [`DocumentError`] for an unknown format, at the first syntax error, or past a limit.
@@ -113,23 +104,23 @@ impl Document {
     fn read(
         path: &str,
         text: &str,
-        reader: impl Fn(&str) -> Result<(Node, usize), (Place, String)>,
+        reader: impl Fn(&str) -> Result<(Node, usize), (Position, String)>,
     ) -> Result<Document, DocumentError> {
         let result = match text.len() {
             ..=DOCUMENT_BYTES_MAX => reader(text),
-            actual => Err((Place::START, format!("{actual} bytes, limit {DOCUMENT_BYTES_MAX}"))),
+            actual => Err((Position::START, format!("{actual} bytes, limit {DOCUMENT_BYTES_MAX}"))),
         };
         Document::new(path, result)
     }
 
     fn new(
         path: &str,
-        result: Result<(Node, usize), (Place, String)>,
+        result: Result<(Node, usize), (Position, String)>,
     ) -> Result<Document, DocumentError> {
-        let (root, node_count) = result.map_err(|(place, reason)| DocumentError {
+        let (root, node_count) = result.map_err(|(position, reason)| DocumentError {
             path: path.to_owned(),
-            line: place.line,
-            column: place.column,
+            line: position.line,
+            column: position.column,
             reason,
         })?;
         Ok(Document { path: path.to_owned(), root, node_count })
@@ -137,12 +128,12 @@ impl Document {
 }
 
 impl Node {
-    /// The value of a key; of one that is given twice the last, as readers of JSON take it.
+    /// Returns the value of `key`. The last duplicate wins, as in most JSON parsers.
     pub(super) fn get(&self, key: &str) -> Option<&Node> {
         self.entries().iter().rev().find(|(name, _)| name == key).map(|(_, node)| node)
     }
 
-    /// Keys and values; nothing when this is not a map.
+    /// Returns the entries of a map, or an empty slice for other values.
     pub(super) fn entries(&self) -> &[(String, Node)] {
         match &self.value {
             Value::Map(entries) => entries,
@@ -150,7 +141,7 @@ impl Node {
         }
     }
 
-    /// The values of a list; nothing when this is not one.
+    /// Returns the items of a list, or an empty slice for other values.
     pub(super) fn list(&self) -> &[Node] {
         match &self.value {
             Value::List(nodes) => nodes,
@@ -172,7 +163,7 @@ impl Node {
         }
     }
 
-    /// A number or a string, as it is written.
+    /// Returns the text of a number or string.
     pub(super) fn scalar(&self) -> Option<&str> {
         self.number().or(self.text())
     }
@@ -191,7 +182,7 @@ impl Node {
         items.chain(entries.map(|(_, (key, value))| (key.clone(), value))).collect()
     }
 
-    /// Whether it is null, `[]` or `{}`.
+    /// Returns whether the value is null, `[]` or `{}`.
     pub(super) fn is_empty(&self) -> bool {
         self.value == Value::Null
             || (self.is_container() && self.list().is_empty() && self.entries().is_empty())
@@ -209,14 +200,14 @@ impl Node {
         matches!(self.value, Value::List(_))
     }
 
-    /// Calls `see` for this node and all below it. Nested at most [`NESTING_MAX`] deep.
-    pub(super) fn walk<'n>(&'n self, see: &mut impl FnMut(&'n Node)) {
-        see(self);
-        self.list().iter().for_each(|node| node.walk(see));
-        self.entries().iter().for_each(|(_, node)| node.walk(see));
+    /// Visits this node and its descendants. Recursion is bounded by [`NESTING_MAX`].
+    pub(super) fn walk<'n>(&'n self, visit: &mut impl FnMut(&'n Node)) {
+        visit(self);
+        self.list().iter().for_each(|node| node.walk(visit));
+        self.entries().iter().for_each(|(_, node)| node.walk(visit));
     }
 
-    /// The value on one line, keys in order of names: equal values give equal texts.
+    /// Serializes the value on one line with sorted keys, so that equal values give equal strings.
     pub(super) fn canonical(&self) -> String {
         let mut text = String::new();
         self.write(&mut text);
@@ -253,7 +244,7 @@ impl Node {
     }
 }
 
-/// A string of JSON in ASCII, so that it may stand in a comment.
+/// Writes an ASCII-only JSON string, which is safe to put in a comment.
 fn quoted(text: &str, out: &mut String) {
     out.push('"');
     for c in text.chars() {

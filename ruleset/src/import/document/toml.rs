@@ -4,17 +4,17 @@ use ::toml::Spanned;
 use ::toml::de::{DeTable, DeValue};
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Value};
-use crate::import::report::Place;
+use crate::import::report::Position;
 
-type Refused = (Place, String);
+type ParseError = (Position, String);
 
-/// The value and how many nodes it has.
-pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
+/// Returns the root and the node count.
+pub(super) fn read(text: &str) -> Result<(Node, usize), ParseError> {
     let mut reader = Reader { text, lines: vec![0], nodes: 0 };
     reader.lines.extend(text.match_indices('\n').map(|(at, _)| at + 1));
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
-        (reader.place(at), error.message().lines().collect::<Vec<_>>().join(", "))
+        (reader.position(at), error.message().lines().collect::<Vec<_>>().join(", "))
     })?;
     let root = reader.table(0, table.get_ref(), 0)?;
     Ok((root, reader.nodes))
@@ -22,33 +22,33 @@ pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
 
 struct Reader<'t> {
     text: &'t str,
-    /// Where each line begins.
+    /// The byte offset of each line.
     lines: Vec<usize>,
     nodes: usize,
 }
 
 impl Reader<'_> {
-    fn place(&self, at: usize) -> Place {
+    fn position(&self, at: usize) -> Position {
         let line = self.lines.partition_point(|start| *start <= at);
         let start = self.lines.get(line.saturating_sub(1)).copied().unwrap_or(0);
         let before = self.text.get(start..at).map_or(0, |before| before.chars().count());
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        Place { line: number(line), column: number(before + 1) }
+        Position { line: number(line), column: number(before + 1) }
     }
 
-    fn node(&mut self, at: usize, depth: usize) -> Result<Node, Refused> {
-        let (id, place) = (self.nodes, self.place(at));
+    fn node(&mut self, at: usize, depth: usize) -> Result<Node, ParseError> {
+        let (id, position) = (self.nodes, self.position(at));
         self.nodes += 1;
         if self.nodes > NODE_COUNT_MAX {
-            return Err((place, format!("more than {NODE_COUNT_MAX} values")));
+            return Err((position, format!("more than {NODE_COUNT_MAX} values")));
         }
         if depth > NESTING_MAX {
-            return Err((place, format!("nested deeper than {NESTING_MAX}")));
+            return Err((position, format!("nested deeper than {NESTING_MAX}")));
         }
-        Ok(Node { id, place, value: Value::Null })
+        Ok(Node { id, position, value: Value::Null })
     }
 
-    fn table(&mut self, at: usize, table: &DeTable<'_>, depth: usize) -> Result<Node, Refused> {
+    fn table(&mut self, at: usize, table: &DeTable<'_>, depth: usize) -> Result<Node, ParseError> {
         let mut node = self.node(at, depth)?;
         let mut sorted: Vec<_> = table.iter().collect();
         sorted.sort_by_key(|(key, _)| key.span().start);
@@ -60,7 +60,7 @@ impl Reader<'_> {
         Ok(node)
     }
 
-    fn value(&mut self, value: &Spanned<DeValue<'_>>, depth: usize) -> Result<Node, Refused> {
+    fn value(&mut self, value: &Spanned<DeValue<'_>>, depth: usize) -> Result<Node, ParseError> {
         let at = value.span().start;
         if let DeValue::Table(table) = value.get_ref() {
             return self.table(at, table, depth);
@@ -76,7 +76,7 @@ impl Reader<'_> {
                     Err(_) => Value::Text(number.to_string()),
                 },
             },
-            // No number of the language is endless.
+            // The language has no infinity or NaN.
             DeValue::Float(number) if number.as_str().ends_with(['f', 'n']) => {
                 Value::Text(number.as_str().to_owned())
             }
@@ -96,15 +96,15 @@ impl Reader<'_> {
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> String {
+    fn render(text: &str) -> String {
         read(text).map_or_else(
-            |(at, why)| format!("{}:{}: {why}", at.line, at.column),
+            |(at, reason)| format!("{}:{}: {reason}", at.line, at.column),
             |(node, _)| node.canonical(),
         )
     }
 
     #[test]
-    fn tables_keep_their_order_and_numbers_their_digits() {
+    fn preserves_key_order_and_number_text() {
         let text = "z = 1_000\n[loot.crypt]\ngold = 9007199254740993\nshare = -0.10\n\"金币\" = 0x1F\n\n[[boss]]\nname = 'x'\nat = 2026-12-24\nrate = inf\n";
         let (root, _) = read(text).unwrap();
         let keys: Vec<&str> = root.entries().iter().map(|(key, _)| key.as_str()).collect();
@@ -114,14 +114,14 @@ mod tests {
             r#"{"boss":[{"at":"2026-12-24","name":"x","rate":"inf"}],"loot":{"crypt":{"gold":9007199254740993,"share":-0.10,"\u91d1\u5e01":31}},"z":1000}"#
         );
         let gold = root.get("loot").and_then(|loot| loot.get("crypt")?.get("gold")).unwrap();
-        assert_eq!(gold.place, Place { line: 3, column: 8 });
+        assert_eq!(gold.position, Position { line: 3, column: 8 });
     }
 
     #[test]
-    fn mistakes_have_their_places() {
-        assert!(shown("a = 1\nb = \n").starts_with("2:"), "{}", shown("a = 1\nb = \n"));
-        assert!(shown("a = 1\na = 2\n").starts_with("2:1: "), "{}", shown("a = 1\na = 2\n"));
+    fn errors_have_positions() {
+        assert!(render("a = 1\nb = \n").starts_with("2:"), "{}", render("a = 1\nb = \n"));
+        assert!(render("a = 1\na = 2\n").starts_with("2:1: "), "{}", render("a = 1\na = 2\n"));
         let deep = format!("a = {}{}", "[".repeat(60), "]".repeat(60));
-        assert!(shown(&deep).ends_with("nested deeper than 32"), "{}", shown(&deep));
+        assert!(render(&deep).ends_with("nested deeper than 32"), "{}", render(&deep));
     }
 }

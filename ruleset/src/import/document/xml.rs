@@ -9,7 +9,7 @@ use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
 
 use super::{NESTING_MAX, Node, Value, yaml};
-use crate::import::report::Place;
+use crate::import::report::Position;
 
 /// The key of an element's text, if it also has attributes or children.
 const TEXT_KEY: &str = "#text";
@@ -17,34 +17,36 @@ const TEXT_KEY: &str = "#text";
 /// An element or an attribute.
 struct Element {
     name: String,
-    place: Place,
+    position: Position,
     text: String,
     children: Vec<Element>,
 }
 
-/// The value and how many nodes it has.
-pub(super) fn read(text: &str, nodes_max: usize) -> Result<(Node, usize), (Place, String)> {
+/// Returns the root and the node count.
+pub(super) fn read(text: &str, nodes_max: usize) -> Result<(Node, usize), (Position, String)> {
     let mut xml = quick_xml::Reader::from_str(text);
     xml.config_mut().expand_empty_elements = true;
-    let current = Element::new("", Place::START, "");
+    let current = Element::new("", Position::START, "");
     let mut parser = Parser { current, parents: Vec::new(), count: 0, nodes_max };
-    let (mut place, mut offset) = (Place::START, 0);
+    let (mut position, mut offset) = (Position::START, 0);
     loop {
-        match xml.read_event().map_err(|error| (place, error.to_string()))? {
+        match xml.read_event().map_err(|error| (position, error.to_string()))? {
             Event::Eof => break,
-            event => parser.event(event, place).map_err(|error| (place, error.to_string()))?,
+            event => {
+                parser.event(event, position).map_err(|error| (position, error.to_string()))?
+            }
         }
         let end = xml.buffer_position() as usize;
         for c in text.get(std::mem::replace(&mut offset, end)..end).unwrap_or("").chars() {
             match c {
-                '\n' => place = Place { line: place.line + 1, column: 1 },
-                _ => place.column += 1,
+                '\n' => position = Position { line: position.line + 1, column: 1 },
+                _ => position.column += 1,
             }
         }
     }
     let root = parser.current;
     if !parser.parents.is_empty() {
-        return Err((root.place, "this element is never closed".to_owned()));
+        return Err((root.position, "this element is never closed".to_owned()));
     }
     let (mut repeated, mut count) = (BTreeSet::new(), 0);
     root.find_repeated(&mut repeated);
@@ -59,20 +61,24 @@ struct Parser {
 }
 
 impl Parser {
-    fn event(&mut self, event: Event<'_>, place: Place) -> Result<(), Box<dyn std::error::Error>> {
+    fn event(
+        &mut self,
+        event: Event<'_>,
+        position: Position,
+    ) -> Result<(), Box<dyn std::error::Error>> {
         match event {
             Event::Start(_) if self.parents.len() >= NESTING_MAX => {
                 return Err(format!("nested deeper than {NESTING_MAX}").into());
             }
             Event::Start(start) => {
-                let mut element = self.element(start.name().as_ref(), place, "")?;
+                let mut element = self.element(start.name().as_ref(), position, "")?;
                 // The check for duplicates is quadratic; a repeated attribute becomes a list.
                 for attribute in start.attributes().with_checks(false) {
                     let attribute = attribute?;
                     let name: &str = attribute.key.as_ref();
                     if !matches!(name.split(':').next(), Some("xmlns")) {
                         let value = attribute.normalized_value(XmlVersion::Implicit1_0)?;
-                        element.children.push(self.element(name, place, &value)?);
+                        element.children.push(self.element(name, position, &value)?);
                     }
                 }
                 self.parents.push(std::mem::replace(&mut self.current, element));
@@ -95,18 +101,18 @@ impl Parser {
         Ok(())
     }
 
-    fn element(&mut self, name: &str, place: Place, text: &str) -> Result<Element, String> {
+    fn element(&mut self, name: &str, position: Position, text: &str) -> Result<Element, String> {
         self.count += 1;
         match self.count > self.nodes_max {
             true => Err(format!("more than {} values", self.nodes_max)),
-            false => Ok(Element::new(name, place, text)),
+            false => Ok(Element::new(name, position, text)),
         }
     }
 }
 
 impl Element {
-    fn new(name: &str, place: Place, text: &str) -> Element {
-        Element { name: name.to_owned(), place, text: text.to_owned(), children: Vec::new() }
+    fn new(name: &str, position: Position, text: &str) -> Element {
+        Element { name: name.to_owned(), position, text: text.to_owned(), children: Vec::new() }
     }
 
     /// Collects the names of parent and child wherever a child repeats.
@@ -148,7 +154,7 @@ impl Element {
 
     fn numbered(&self, value: Value, count: &mut usize) -> Node {
         *count += 1;
-        Node { id: *count - 1, place: self.place, value }
+        Node { id: *count - 1, position: self.position, value }
     }
 }
 
@@ -175,11 +181,11 @@ mod tests {
             (&"<a>".repeat(33), "1:97: nested deeper than 32"),
             (&"<a/>".repeat(41), "1:161: more than 40 values"),
         ] {
-            let shown = read(text, 40).map_or_else(
-                |(at, why)| format!("{}:{}: {why}", at.line, at.column),
+            let actual = read(text, 40).map_or_else(
+                |(at, reason)| format!("{}:{}: {reason}", at.line, at.column),
                 |(node, _)| node.canonical(),
             );
-            assert_eq!(shown, expected);
+            assert_eq!(actual, expected);
         }
     }
 }

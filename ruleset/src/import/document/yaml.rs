@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::{NESTING_MAX, NODE_COUNT_MAX, Node, Sink, Value};
-use crate::import::report::Place;
+use crate::import::report::Position;
 use crate::scope::is_hidden;
 
-type Refused = (Place, String);
+type ParseError = (Position, String);
 
-/// Most memory for the copies of anchored values, which aliases can multiply.
+/// Maximum memory for copies of anchored values, which aliases can multiply.
 const COPIED_BYTES_MAX: usize = 256 << 20;
-/// Most characters that the parser may read ahead. It holds all tokens of a `[…]` or `{…}` that could be a
+/// Maximum parser lookahead in characters. The parser buffers all tokens of a `[…]` or `{…}` that could be a
 /// key, at about 100 bytes each.
 const LOOKAHEAD_MAX: usize = 2 << 20;
 
@@ -29,7 +29,7 @@ struct Open {
 
 struct Reader<'a> {
     open: Vec<Open>,
-    /// Complete values by anchor, with how many nodes each has.
+    /// Completed values and their node counts, by anchor.
     anchors: BTreeMap<usize, (Node, usize)>,
     root: Option<Node>,
     nodes: usize,
@@ -38,13 +38,13 @@ struct Reader<'a> {
     sink: Option<Sink<'a>>,
 }
 
-/// The value and how many nodes it has. Linear in the text and the nodes.
-pub(super) fn read(text: &str) -> Result<(Node, usize), Refused> {
+/// Returns the root and the node count. Linear in the text and the nodes.
+pub(super) fn read(text: &str) -> Result<(Node, usize), ParseError> {
     parse(Parser::new_from_str(text), None, NODE_COUNT_MAX)
 }
 
-/// The outermost value without its items, which go to `sink`. The limit on nodes applies to each item.
-pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, Refused> {
+/// Streams the top-level items to `sink` and returns the empty root. The node limit applies per item.
+pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, ParseError> {
     bounded(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
 }
 
@@ -53,11 +53,11 @@ pub(super) fn bounded(
     text: &str,
     sink: Option<Sink<'_>>,
     nodes_max: usize,
-) -> Result<(Node, usize), Refused> {
-    // The parser would take a NUL for the end of the text.
+) -> Result<(Node, usize), ParseError> {
+    // The parser would treat a NUL as the end of input.
     if let Some((before, _)) = text.split_once('\0') {
         let line = u32::try_from(before.split('\n').count()).unwrap_or(u32::MAX);
-        return Err((Place { line, column: 0 }, "the line contains a NUL character".to_owned()));
+        return Err((Position { line, column: 0 }, "the line contains a NUL character".to_owned()));
     }
     let ahead = Cell::new(0);
     let chars = text.chars().take_while(|_| ahead.replace(ahead.get() + 1) < LOOKAHEAD_MAX);
@@ -88,14 +88,14 @@ fn parse<'t>(
     events: impl Iterator<Item = Result<(Event<'t>, Span), ScanError>>,
     sink: Option<Sink<'_>>,
     nodes_max: usize,
-) -> Result<(Node, usize), Refused> {
+) -> Result<(Node, usize), ParseError> {
     let (open, anchors) = (Vec::new(), BTreeMap::new());
     let mut reader =
         Reader { open, anchors, root: None, nodes: 0, nodes_max, copied_bytes: 0, sink };
     let mut documents = 0;
     for event in events {
         let (event, span) =
-            event.map_err(|error| (place(*error.marker()), error.info().to_owned()))?;
+            event.map_err(|error| (position_of(*error.marker()), error.info().to_owned()))?;
         if let Event::DocumentStart(_) = event {
             documents += 1;
             if documents > 1 {
@@ -105,27 +105,27 @@ fn parse<'t>(
                     "import one at a time"
                 };
                 let reason = format!("a second document begins here; {advice}");
-                return Err((place(span.start), reason));
+                return Err((position_of(span.start), reason));
             }
             continue;
         }
         reader.event(event, span)?;
     }
-    let empty = || (Place::START, "the document is empty".to_owned());
+    let empty = || (Position::START, "the document is empty".to_owned());
     Ok((reader.root.ok_or_else(empty)?, reader.nodes))
 }
 
-fn place(marker: Marker) -> Place {
+fn position_of(marker: Marker) -> Position {
     let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    Place { line: number(marker.line()), column: number(marker.col().saturating_add(1)) }
+    Position { line: number(marker.line()), column: number(marker.col().saturating_add(1)) }
 }
 
 impl Reader<'_> {
-    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), Refused> {
-        let at = place(span.start);
+    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), ParseError> {
+        let at = position_of(span.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                // A key is a text whatever it looks like.
+                // Keys are always strings.
                 if let Some(Open { node: Node { value: Value::Map(_), .. }, key, .. }) =
                     self.open.last_mut()
                     && key.is_none()
@@ -135,7 +135,7 @@ impl Reader<'_> {
                 }
                 let value = scalar(&text, style, tag.as_deref()).map_err(|reason| (at, reason))?;
                 let node = self.node(at, value)?;
-                self.done(node, anchor)
+                self.finish_node(node, anchor)
             }
             Event::SequenceStart(anchor, tag) => {
                 self.start(at, Value::List(Vec::new()), anchor, tag.as_deref(), "seq")
@@ -146,56 +146,57 @@ impl Reader<'_> {
             Event::SequenceEnd | Event::MappingEnd => {
                 let Some(Open { mut node, anchor, .. }) = self.open.pop() else { return Ok(()) };
                 merge(&mut node)?;
-                self.done(node, anchor)
+                self.finish_node(node, anchor)
             }
             Event::Alias(anchor) => {
                 let Some((known, count)) = self.anchors.get(&anchor) else {
-                    return Err((at, "the alias stands inside what it stands for".to_owned()));
+                    return Err((at, "the alias refers to a value that contains it".to_owned()));
                 };
-                // Before it is copied: aliases of aliases grow without end.
+                // Check before copying, because nested aliases grow exponentially.
                 if self.nodes.saturating_add(*count) > self.nodes_max {
-                    let reason = format!("with its aliases more than {} values", self.nodes_max);
+                    let reason = format!("aliases expand to more than {} values", self.nodes_max);
                     return Err((at, reason));
                 }
                 let mut node =
                     copy(known, &mut self.copied_bytes).map_err(|reason| (at, reason))?;
                 renumber(&mut node, &mut self.nodes, at);
-                self.done(node, 0)
+                self.finish_node(node, 0)
             }
             _ => Ok(()),
         }
     }
 
-    fn node(&mut self, place: Place, value: Value) -> Result<Node, Refused> {
+    fn node(&mut self, position: Position, value: Value) -> Result<Node, ParseError> {
         let id = self.nodes;
         self.nodes += 1;
         match self.nodes > self.nodes_max {
-            true => Err((place, format!("more than {} values", self.nodes_max))),
-            false => Ok(Node { id, place, value }),
+            true => Err((position, format!("more than {} values", self.nodes_max))),
+            false => Ok(Node { id, position, value }),
         }
     }
 
     fn start(
         &mut self,
-        at: Place,
+        at: Position,
         value: Value,
         anchor: usize,
         tag: Option<&Tag>,
-        plain: &str,
-    ) -> Result<(), Refused> {
-        if let Some(tag) = tag.filter(|tag| !(tag.is_yaml_core_schema() && tag.suffix == plain)) {
+        core_tag: &str,
+    ) -> Result<(), ParseError> {
+        if let Some(tag) = tag.filter(|tag| !(tag.is_yaml_core_schema() && tag.suffix == core_tag))
+        {
             return Err((at, format!("the tag `{tag}` is not known")));
         }
         if self.open.len() > NESTING_MAX {
             return Err((at, format!("nested deeper than {NESTING_MAX}")));
         }
-        self.key_is_plain(at)?;
+        self.reject_complex_key(at)?;
         let node = self.node(at, value)?;
         self.open.push(Open { node, anchor, key: None });
         Ok(())
     }
 
-    fn key_is_plain(&self, at: Place) -> Result<(), Refused> {
+    fn reject_complex_key(&self, at: Position) -> Result<(), ParseError> {
         match self.open.last() {
             Some(Open { node: Node { value: Value::Map(_), .. }, key: None, .. }) => {
                 Err((at, "a list or a map cannot be a key here".to_owned()))
@@ -204,13 +205,13 @@ impl Reader<'_> {
         }
     }
 
-    fn done(&mut self, node: Node, anchor: usize) -> Result<(), Refused> {
-        self.key_is_plain(node.place)?;
+    fn finish_node(&mut self, node: Node, anchor: usize) -> Result<(), ParseError> {
+        self.reject_complex_key(node.position)?;
         if anchor > 0 {
             let mut count = 0;
             node.walk(&mut |_| count += 1);
             let copy =
-                copy(&node, &mut self.copied_bytes).map_err(|reason| (node.place, reason))?;
+                copy(&node, &mut self.copied_bytes).map_err(|reason| (node.position, reason))?;
             self.anchors.insert(anchor, (copy, count));
         }
         if let (Some(sink), [outermost]) = (&mut self.sink, &mut self.open[..]) {
@@ -225,7 +226,7 @@ impl Reader<'_> {
             }
             Some(_) => {}
         }
-        // A copy may bring levels of its own.
+        // An expanded alias can add nesting levels.
         let depth = self.open.len();
         let last = match self.open.last().map(|open| &open.node.value) {
             Some(Value::List(nodes)) => nodes.last(),
@@ -234,7 +235,7 @@ impl Reader<'_> {
         };
         match last {
             Some(node) if depth + height(node) > NESTING_MAX + 1 => {
-                Err((node.place, format!("nested deeper than {NESTING_MAX}")))
+                Err((node.position, format!("nested deeper than {NESTING_MAX}")))
             }
             _ => Ok(()),
         }
@@ -253,14 +254,14 @@ fn copy(node: &Node, copied_bytes: &mut usize) -> Result<Node, String> {
     }
 }
 
-/// Levels of a value that is nested at most as deeply as a document may be.
+/// Returns a value's nesting depth. Recursion is bounded by [`NESTING_MAX`].
 fn height(node: &Node) -> usize {
     let inner = node.list().iter().chain(node.entries().iter().map(|(_, node)| node));
     1 + inner.map(height).max().unwrap_or(0)
 }
 
-fn renumber(node: &mut Node, next: &mut usize, at: Place) {
-    (node.id, node.place) = (*next, at);
+fn renumber(node: &mut Node, next: &mut usize, at: Position) {
+    (node.id, node.position) = (*next, at);
     *next += 1;
     match &mut node.value {
         Value::List(nodes) => nodes.iter_mut().for_each(|node| renumber(node, next, at)),
@@ -269,8 +270,8 @@ fn renumber(node: &mut Node, next: &mut usize, at: Place) {
     }
 }
 
-/// Puts what `<<` names into the map, where the map does not say otherwise.
-fn merge(node: &mut Node) -> Result<(), Refused> {
+/// Applies `<<` merge keys. The map's own keys take precedence.
+fn merge(node: &mut Node) -> Result<(), ParseError> {
     let Value::Map(entries) = &mut node.value else { return Ok(()) };
     if !entries.iter().any(|(key, _)| key == "<<") {
         return Ok(());
@@ -279,14 +280,14 @@ fn merge(node: &mut Node) -> Result<(), Refused> {
         std::mem::take(entries).into_iter().partition(|(key, _)| key == "<<");
     let mut known: BTreeSet<String> = kept.iter().map(|(key, _)| key.clone()).collect();
     for (_, from) in merged {
-        let place = from.place;
+        let position = from.position;
         let maps = match from.value {
             Value::List(nodes) => nodes,
             _ => vec![from],
         };
         for map in maps {
             let Value::Map(inner) = map.value else {
-                return Err((place, "`<<` merges maps alone".to_owned()));
+                return Err((position, "`<<` can only merge maps".to_owned()));
             };
             for (key, value) in inner {
                 if known.insert(key.clone()) {
@@ -310,11 +311,11 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
                 ("null", Value::Null) => Ok(value),
                 (suffix, _) => {
                     let text: String = text.chars().take(40).collect();
-                    Err(format!("`{text}` is no `!!{suffix}`"))
+                    Err(format!("`{text}` is not a valid `!!{suffix}`"))
                 }
             }
         }
-        // `!` alone says that it is a text.
+        // The non-specific tag `!` forces a string.
         Some(tag) if tag.handle.is_empty() && tag.suffix == "!" => Ok(text_value()),
         Some(tag) => Err(format!("the tag `{tag}` is not known")),
         None if style == ScalarStyle::Plain => Ok(plain(text)),
@@ -322,8 +323,8 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
     }
 }
 
-/// The core schema of YAML 1.2: `yes` and `1_000` are texts; so are `.inf` and `.nan` here, because
-/// no number of the language is one of them.
+/// Resolves a plain scalar by the YAML 1.2 core schema, where `yes` and `1_000` are strings. `.inf` and
+/// `.nan` also stay strings, because the language cannot represent them.
 pub(super) fn plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
@@ -344,8 +345,8 @@ pub(super) fn plain(text: &str) -> Value {
     let digits = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let exponent = exponent.strip_prefix(['-', '+']).unwrap_or(exponent);
-    let sound = digits(whole) && digits(fraction) && whole.len() + fraction.len() > 0;
-    match sound && !exponent.is_empty() && digits(exponent) {
+    let is_valid = digits(whole) && digits(fraction) && whole.len() + fraction.len() > 0;
+    match is_valid && !exponent.is_empty() && digits(exponent) {
         true => Value::Number(text.to_owned()),
         false => Value::Text(text.to_owned()),
     }
@@ -355,15 +356,15 @@ pub(super) fn plain(text: &str) -> Value {
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> String {
+    fn render(text: &str) -> String {
         read(text).map_or_else(
-            |(at, why)| format!("{}:{}: {why}", at.line, at.column),
+            |(at, reason)| format!("{}:{}: {reason}", at.line, at.column),
             |(node, _)| node.canonical(),
         )
     }
 
     #[test]
-    fn every_kind_of_scalar_has_one_outcome() {
+    fn parses_scalars_tags_and_aliases() {
         for (text, expected) in [
             (
                 "a: [1, -2.50, 1e3, .5, 0x1F, 0o17, 9223372036854775808]",
@@ -378,7 +379,7 @@ mod tests {
                 r#"[".inf","-.inf",".nan","1_000","12:30","1.2.3"]"#,
             ),
             ("[!!str 5, !!int 5, ! 5, !!float 1.5]", r#"["5",5,"5",1.5]"#),
-            ("[!!int x]", "1:2: `x` is no `!!int`"),
+            ("[!!int x]", "1:2: `x` is not a valid `!!int`"),
             ("[!percent 5]", "1:2: the tag `!percent` is not known"),
             ("1: a\ntrue: b", r#"{"1":"a","true":"b"}"#),
             ("a: 1\na: 2", r#"{"a":1,"a":2}"#),
@@ -390,9 +391,9 @@ mod tests {
                 r#"{"a":{"b":1,"c":2},"d":{"b":1,"c":3}}"#,
             ),
             ("a: &x [1]\nb: *x", r#"{"a":[1],"b":[1]}"#),
-            ("<<: 1", "1:5: `<<` merges maps alone"),
+            ("<<: 1", "1:5: `<<` can only merge maps"),
         ] {
-            assert_eq!(shown(text), expected, "{text}");
+            assert_eq!(render(text), expected, "{text}");
         }
         for text in ["a: [", "a: b: c", "\"x", "*x", "{a: 1"] {
             assert!(read(text).is_err(), "{text}");
@@ -400,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn aliases_that_multiply_end_cleanly() {
+    fn alias_bomb_is_rejected() {
         let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
         for level in 1..20 {
             let before = format!("*a{}", level - 1);
@@ -408,11 +409,11 @@ mod tests {
             bomb.push_str(&format!("a{level}: &a{level} [{all}]\n"));
         }
         assert!(
-            shown(&bomb).ends_with("with its aliases more than 100000 values"),
+            render(&bomb).ends_with("aliases expand to more than 100000 values"),
             "{}",
-            shown(&bomb)
+            render(&bomb)
         );
-        let inside = shown("a: &a [*a]");
+        let inside = render("a: &a [*a]");
         assert!(inside.contains("1:8") || inside.contains("alias"), "{inside}");
     }
 
@@ -420,11 +421,11 @@ mod tests {
     fn nesting_is_bounded_with_and_without_aliases() {
         let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         assert!(read(&nested(NESTING_MAX + 1)).is_ok());
-        assert!(shown(&nested(NESTING_MAX + 2)).ends_with("nested deeper than 32"));
+        assert!(render(&nested(NESTING_MAX + 2)).ends_with("nested deeper than 32"));
         let copied = |depth: usize| {
             format!("a: &a {}\nb: {}*a{}", nested(16), "[".repeat(depth), "]".repeat(depth))
         };
         assert!(read(&copied(16)).is_ok());
-        assert!(shown(&copied(17)).ends_with("nested deeper than 32"));
+        assert!(render(&copied(17)).ends_with("nested deeper than 32"));
     }
 }

@@ -1,4 +1,4 @@
-//! The meaning of Hytale's containers.
+//! Converts Hytale's containers.
 //!
 //! `Weight` defaults to 100. It is a relative weight inside a `Choice`, and an independent chance in percent
 //! inside a `Multiple`. All minimums and maximums default to 1.
@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use crate::import::document::{Node, Value};
 use crate::import::drops::{self, Candidate, Count, Drops};
-use crate::import::naming::no_id;
+use crate::import::naming::id_error;
 use crate::import::ratio::Ratio;
 use crate::import::report::{Effect, Marks};
 use crate::lang::limits::{ITEM_COUNT_MAX, TABLE_ROLLS_MAX};
 
 const HUNDRED: Ratio = Ratio::whole(100);
-/// Most lists that are tracked for one container. Beyond that, a repeated visit is assumed and reported.
+/// Maximum number of lists tracked per container. Beyond that, a repeated visit is assumed and reported.
 const VISIT_COUNT_MAX: usize = 256;
 
 /// The ids of the other lists that a container can roll. The game skips a list that the same roll has already
@@ -36,23 +36,23 @@ impl<'a> Reader<'_, 'a> {
     pub(super) fn list(&mut self, root: &'a Node) -> Converted<'a> {
         root.walk(&mut |node| {
             for (_, note) in node.entries().iter().filter(|(key, _)| key.starts_with('$')) {
-                self.marks.left_out(note, Effect::Nothing, "it is an editor's note", "nothing");
+                self.marks.omitted(note, Effect::Nothing, "it is an editor's note", "nothing");
             }
         });
         if root.entries().is_empty() {
-            self.marks.carried(root, &self.to);
+            self.marks.imported(root, &self.to);
         }
         match (self.field(root, "Container"), self.field(root, "Parent")) {
             (Some(container), _) => {
                 // The outermost container is always rolled, whatever its weight.
                 if let Some(weight) = container.get("Weight") {
                     let reason = "the game ignores the weight of the outermost container";
-                    self.marks.left_out(weight, Effect::Nothing, reason, "nothing");
+                    self.marks.omitted(weight, Effect::Nothing, reason, "nothing");
                 }
                 self.container(container)
             }
             (None, Some(parent)) => {
-                self.reference(parent).unwrap_or_else(|why| self.omit(parent, &why))
+                self.reference(parent).unwrap_or_else(|error| self.omit(parent, &error))
             }
             (None, None) => (Drops::Nothing, Visits::new()),
         }
@@ -62,7 +62,7 @@ impl<'a> Reader<'_, 'a> {
     fn field(&mut self, node: &'a Node, key: &str) -> Option<&'a Node> {
         let field = node.get(key)?;
         if field.list().is_empty() && field.entries().is_empty() {
-            self.marks.carried(field, &self.to);
+            self.marks.imported(field, &self.to);
         }
         (field.value != Value::Null).then_some(field)
     }
@@ -74,7 +74,7 @@ impl<'a> Reader<'_, 'a> {
     fn omit(&mut self, node: &Node, reason: &str) -> Converted<'a> {
         let hint =
             "correct it or add the missing list, and import again; until then it drops nothing";
-        self.marks.left_out(node, Effect::Odds, reason, hint);
+        self.marks.omitted(node, Effect::Odds, reason, hint);
         (Drops::Nothing, Visits::new())
     }
 
@@ -93,10 +93,10 @@ impl<'a> Reader<'_, 'a> {
     fn single(&mut self, node: &'a Node) -> Result<Converted<'a>, String> {
         let item = self.required(node, "Item")?;
         let id = self.required(item, "ItemId")?.text().ok_or("`ItemId` is not a string")?;
-        no_id(id).map_or(Ok(()), Err)?;
+        id_error(id).map_or(Ok(()), Err)?;
         if let Some(metadata) = self.field(item, "Metadata") {
             let reason = "a loot table gives only an item's id and count";
-            self.marks.left_out(metadata, Effect::Item, reason, "set the metadata in the game");
+            self.marks.omitted(metadata, Effect::Item, reason, "set the metadata in the game");
         }
         let count = self.range(item, ["QuantityMin", "QuantityMax"], ITEM_COUNT_MAX)?;
         Ok((Drops::Item(id.to_owned(), count), Visits::new()))
@@ -131,25 +131,25 @@ impl<'a> Reader<'_, 'a> {
         if !children.is_list() {
             return Err("`Containers` is not a list".to_owned());
         }
-        let whole = if are_independent { HUNDRED } else { Ratio::ONE };
+        let scale = if are_independent { HUNDRED } else { Ratio::ONE };
         let (mut candidates, mut all) = (Vec::new(), Visits::new());
         for child in children.list() {
             let weight = self.field(child, "Weight");
             let odds = weight.map_or(Some(HUNDRED), |weight| Ratio::parse(weight.scalar()?));
-            let Some(odds) = odds.and_then(|odds| odds.over(whole)) else {
+            let Some(odds) = odds.and_then(|odds| odds.over(scale)) else {
                 self.omit(child, "`Weight` is not a number of 0 or more");
                 continue;
             };
             let (drops, visits) = self.container(child);
             let kind = child.get("Type").unwrap_or(child);
             let is_full = all.len() + visits.len() > VISIT_COUNT_MAX;
-            let is_again =
+            let is_repeat =
                 |id: &&&str| is_full || rounds.1 > 1 || (are_independent && all.contains(**id));
-            if let Some(id) = visits.iter().find(is_again) {
+            if let Some(id) = visits.iter().find(is_repeat) {
                 let reason = format!(
                     "one roll may reach `{id}` several times: the game rolls it once, the loot table each time"
                 );
-                self.marks.left_out(kind, Effect::Odds, reason, "refer to the list only once");
+                self.marks.omitted(kind, Effect::Odds, reason, "refer to the list only once");
             }
             if !is_full {
                 all.extend(visits);

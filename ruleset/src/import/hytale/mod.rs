@@ -4,15 +4,15 @@ mod container;
 
 use std::collections::BTreeMap;
 
-use super::beside::{Beside, HEAD};
 use super::document::{Document, Node};
 use super::drops::Drops;
+use super::existing::{Existing, HEAD};
 use super::generated::{self, ATTEMPT_COUNT_MAX};
-use super::naming::{no_id, part};
+use super::naming::{id_error, short_name};
 use super::report::{Effect, Marks, Report, items};
 use super::source::{self, Table};
 use super::table_names::TableNames;
-use super::{ImportError, Imported, Input, Target, admit};
+use super::{ImportError, Imported, Input, Target, validate};
 use crate::lang::limits::TABLE_DEPTH_MAX;
 use crate::lang::{SUFFIX, Source};
 use container::{Reader, Visits};
@@ -30,25 +30,25 @@ pub fn hytale(
     target: &Target,
     found: &[Source],
 ) -> Result<Imported, ImportError> {
-    admit(inputs, target)?;
+    validate(inputs, target)?;
     let documents = parse(inputs)?;
     let shared_origin = (inputs.len() > SEPARATE_COUNT_MAX).then(|| common_pattern(inputs));
     let paths = inputs.iter().map(|input| input.path.as_str());
     let origins: Vec<&str> = paths.chain(shared_origin.as_deref()).collect();
-    let beside = Beside::new(found, &origins, target)?;
+    let existing = Existing::new(found, &origins, target)?;
     let mut rejected = BTreeMap::new();
     for _ in 0..ATTEMPT_COUNT_MAX {
         let mut converter = Converter {
             documents: &documents,
             rejected: rejected.clone(),
-            names: beside.table_names(),
+            names: existing.table_names(),
             open: Vec::new(),
             lists: BTreeMap::new(),
         };
         documents.keys().for_each(|id| converter.names.reserve(id));
         documents.iter().for_each(|(id, document)| converter.convert(id, document));
-        let mut files = converter.files(&beside, target, shared_origin.as_deref());
-        let Some(rejection) = generated::format_and_check(&mut files, &beside) else {
+        let mut files = converter.files(&existing, target, shared_origin.as_deref());
+        let Some(rejection) = generated::format_and_check(&mut files, &existing) else {
             files.sort();
             return Ok(Imported { files, report: converter.report() });
         };
@@ -91,7 +91,7 @@ fn common_pattern(inputs: &[Input]) -> String {
 struct List<'a> {
     document: &'a Document,
     marks: Marks,
-    /// Its own table comes first. Empty if the list is left out.
+    /// The list's root table comes first. Empty if the list is omitted.
     tables: Vec<Table>,
     visits: Visits<'a>,
 }
@@ -113,8 +113,8 @@ impl<'a> Converter<'a> {
         }
         let marks = Marks::of(document);
         let mut list = List { document, marks, tables: Vec::new(), visits: Visits::default() };
-        if let Some((reason, hint)) = self.obstacle(id, &document.root) {
-            list.marks.left_out(&document.root, Effect::Odds, reason, hint);
+        if let Some((reason, hint)) = self.skip_reason(id, &document.root) {
+            list.marks.omitted(&document.root, Effect::Odds, reason, hint);
         } else {
             let (name, own_id) = self.names.claim(id);
             self.open.push(id);
@@ -133,8 +133,8 @@ impl<'a> Converter<'a> {
         self.lists.insert(id, list);
     }
 
-    /// Why a whole list is left out, with a hint.
-    fn obstacle(&self, id: &str, root: &Node) -> Option<(String, &'static str)> {
+    /// Returns the reason and hint if the whole list must be omitted.
+    fn skip_reason(&self, id: &str, root: &Node) -> Option<(String, &'static str)> {
         let is_empty = root.is_map() && root.entries().iter().all(|(key, _)| key.starts_with('$'));
         if !is_empty && root.get("Container").or(root.get("Parent")).is_none() {
             let hint = "for other formats, use `cairn import minecraft` or `cairn import values`";
@@ -145,7 +145,7 @@ impl<'a> Converter<'a> {
             let hint = "remove that table, or pass the same path as in the import that wrote it";
             Some((format!("the rule set already has a loot table `{id}`"), hint))
         } else {
-            no_id(id).map(|reason| (reason.to_owned(), "rename the file"))
+            id_error(id).map(|reason| (reason.to_owned(), "rename the file"))
         }
     }
 
@@ -170,11 +170,11 @@ impl<'a> Converter<'a> {
 
     fn files(
         &self,
-        beside: &Beside<'_>,
+        existing: &Existing<'_>,
         target: &Target,
         shared_origin: Option<&str>,
     ) -> Vec<Source> {
-        let (mut files, mut names) = (Vec::new(), beside.file_names());
+        let (mut files, mut names) = (Vec::new(), existing.file_names());
         if let Some(origin) = shared_origin {
             let texts = self.lists.values().flat_map(|list| &list.tables).map(Table::text);
             files = generated::files(texts, origin, "drops", &mut names);
@@ -182,10 +182,15 @@ impl<'a> Converter<'a> {
             for List { document, tables, .. } in self.lists.values() {
                 let Some(own) = tables.first() else { continue };
                 let texts = tables.iter().map(Table::text);
-                files.extend(generated::files(texts, &document.path, &part(&own.name), &mut names));
+                files.extend(generated::files(
+                    texts,
+                    &document.path,
+                    &short_name(&own.name),
+                    &mut names,
+                ));
             }
         }
-        if !beside.has_head() {
+        if !existing.has_head() {
             let mut text = String::new();
             source::ruleset(&mut text, &target.ruleset, &target.context);
             files.push(Source { name: format!("{HEAD}{SUFFIX}"), text });
@@ -196,13 +201,13 @@ impl<'a> Converter<'a> {
     fn report(&self) -> Report {
         let mut report = Report::default();
         for List { document, marks, tables, .. } in self.lists.values() {
-            items(document, marks, "the importer knows no such field here", &mut report.items);
+            items(document, marks, "the importer does not recognize this field", &mut report.items);
             report.table_count += tables.len();
             if tables.is_empty() {
                 report.missing.push(document.path.clone());
             }
         }
-        report.arrange();
+        report.sort();
         report
     }
 }

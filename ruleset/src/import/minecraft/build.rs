@@ -1,36 +1,36 @@
-//! From entries with conditions to tables of the language, with the same odds.
+//! Converts conditional entries to loot tables with the same odds.
 //!
-//! A condition of an entry may not draw here, so a pool in which entries draw becomes a tree: a
-//! table that draws between two others, one for each way the draw came out. Where every entry has a
-//! condition, a table of guaranteed entries asks one condition after the other. A count that may be
-//! zero shares its weight with `nothing`. All of it is exact: whole weights, no rounding.
+//! Entry conditions in the rule language cannot be random, so each random condition becomes a table that
+//! chooses between two subtables. If every entry is conditional, a table of guaranteed entries selects the
+//! first matching case. An entry whose count may be zero shares its weight with `nothing`. All weights are
+//! exact integers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cond::Cond;
 use super::entry::{Leaf, NOTHING};
 use super::provider::{Dist, Share, gcd};
-use super::{ATOM_COUNT_MAX, CASE_COUNT_MAX, Carry, Chance};
+use super::{ATOM_COUNT_MAX, CASE_COUNT_MAX, Chance, Converter};
 use crate::import::document::Node;
-use crate::import::source::divided;
-use crate::import::source::{Entry, Gives, Table};
+use crate::import::source::split;
+use crate::import::source::{Entry, Payout, Table};
 use crate::lang::limits::{
     ENTRY_COUNT_MAX, ENTRY_ITEMS_MAX, ITEM_COUNT_MAX, TABLE_COUNT_MAX, TABLE_ROLLS_MAX,
     WEIGHT_SUM_MAX,
 };
 
-/// How often one entry's count may be zero in how many cases; more are left out.
+/// Maximum factor by which weights are scaled to represent counts of zero. A pool that needs more is omitted.
 const SPAN_MAX: u64 = 1_000_000;
 
-/// What an entry gives and how much of it.
-type Given = (Gives, (u32, u32));
+/// A payout and its count range.
+type Stack = (Payout, (u32, u32));
 
-fn nothing() -> Gives {
-    Gives::Item(NOTHING.to_owned())
+fn nothing() -> Payout {
+    Payout::Item(NOTHING.to_owned())
 }
 
-impl<'a> Carry<'a> {
-    /// Makes the table `name`, and those that it needs, for so many draws of these entries.
+impl<'a> Converter<'a> {
+    /// Generates the table `name`, which draws `rolls` times from `leaves`, and its subtables.
     pub(super) fn build(
         &mut self,
         name: String,
@@ -41,31 +41,31 @@ impl<'a> Carry<'a> {
         if draws.len() > ATOM_COUNT_MAX {
             let count = draws.len();
             return Err(format!(
-                "its entries draw {count} chances for each roll, limit {ATOM_COUNT_MAX}"
+                "its entries have {count} random conditions per roll, limit {ATOM_COUNT_MAX}"
             ));
         }
         let Some(first) = draws.first().copied() else {
             return self.weighted(name, rolls, leaves);
         };
         let Some(Chance::Share(share)) = self.draws.get(first).cloned() else {
-            return Err("a chance that follows a level cannot decide inside a table".to_owned());
+            return Err("a level-dependent chance cannot be used inside a table".to_owned());
         };
-        let (yes, no) = (given(&leaves, first, true), given(&leaves, first, false));
-        let yes = self.side(&format!("{name}_if"), yes)?;
-        let no = self.side(&format!("{name}_else"), no)?;
+        let (yes, no) = (assuming(&leaves, first, true), assuming(&leaves, first, false));
+        let yes = self.branch(&format!("{name}_if"), yes)?;
+        let no = self.branch(&format!("{name}_else"), no)?;
         let Share { part, whole } = share;
-        self.two_ways(name, rolls, (yes, part), (no, whole - part))
+        self.binary_choice(name, rolls, (yes, part), (no, whole - part))
     }
 
-    fn two_ways(
+    fn binary_choice(
         &mut self,
         name: String,
         rolls: (u32, u32),
-        yes: (Given, u64),
-        no: (Given, u64),
+        yes: (Stack, u64),
+        no: (Stack, u64),
     ) -> Result<(), String> {
-        let entry = |((gives, count), weight): (Given, u64)| Entry {
-            gives,
+        let entry = |((payout, count), weight): (Stack, u64)| Entry {
+            payout,
             weight: Some(weight),
             chance: None,
             count,
@@ -76,26 +76,26 @@ impl<'a> Carry<'a> {
             true => vec![entry((yes.0, 1))],
             false => vec![entry(yes), entry(no)],
         };
-        self.make(Table { name, rolls, entries, ..Table::default() })
+        self.add_table(Table { name, rolls, entries, ..Table::default() })
     }
 
-    /// What one draw of these entries gives: themselves when that is simple, else a table.
-    fn side(&mut self, wanted: &str, leaves: Vec<Leaf<'a>>) -> Result<Given, String> {
+    /// Returns the result of one draw from `leaves`: the only entry if it is simple, or else a new table.
+    fn branch(&mut self, base: &str, leaves: Vec<Leaf<'a>>) -> Result<Stack, String> {
         match &leaves[..] {
             [] => return Ok((nothing(), (1, 1))),
-            [Leaf { gives, count, cond: Cond::Always, .. }] => {
-                if let Some(count) = plain(gives, *count) {
-                    return Ok((gives.clone(), count));
+            [Leaf { payout, count, cond: Cond::Always, .. }] => {
+                if let Some(count) = positive_count(payout, *count) {
+                    return Ok((payout.clone(), count));
                 }
             }
             _ => {}
         }
-        let name = self.tables.fresh(wanted);
+        let name = self.tables.fresh(base);
         self.build(name.clone(), (1, 1), leaves)?;
-        Ok((Gives::Table(name), (1, 1)))
+        Ok((Payout::Table(name), (1, 1)))
     }
 
-    /// A table of entries whose conditions do not draw.
+    /// Generates a table from entries without random conditions.
     fn weighted(
         &mut self,
         name: String,
@@ -105,22 +105,22 @@ impl<'a> Carry<'a> {
         if !leaves.is_empty() && leaves.iter().all(|leaf| leaf.cond != Cond::Always) {
             return self.cases(name, rolls, leaves);
         }
-        // Where a count may be zero, all weights grow so that each number of it has a whole one.
+        // Scale all weights so that every value of a count range that includes zero gets an integer weight.
         let mut factor = 1_u64;
         for leaf in &leaves {
             let span = span(leaf.count);
             factor = factor / gcd(factor, span) * span;
             if factor > SPAN_MAX {
                 return Err(
-                    "its counts may be zero in too many ways to be said in weights".to_owned()
+                    "too many count ranges include zero to convert them to weights".to_owned()
                 );
             }
         }
-        let mut merged: BTreeMap<(Given, Cond), u64> = BTreeMap::new();
+        let mut merged: BTreeMap<(Stack, Cond), u64> = BTreeMap::new();
         let mut order = Vec::new();
-        let mut add = |given: Given, cond: Cond, weight: u64| {
+        let mut add = |stack: Stack, cond: Cond, weight: u64| {
             if weight > 0 {
-                let key = (given, cond);
+                let key = (stack, cond);
                 if !merged.contains_key(&key) {
                     order.push(key.clone());
                 }
@@ -132,30 +132,30 @@ impl<'a> Carry<'a> {
             match leaf.count {
                 Dist::Range(low, high) => {
                     let span = span(leaf.count);
-                    let some = u64::try_from((high - low.max(1) + 1).max(0)).unwrap_or(0);
-                    let zero = if low < 1 { span - some.min(span) } else { 0 };
+                    let nonzero = u64::try_from((high - low.max(1) + 1).max(0)).unwrap_or(0);
+                    let zero = if low < 1 { span - nonzero.min(span) } else { 0 };
                     add((nothing(), (1, 1)), leaf.cond.clone(), weight / span * zero);
                     let count = (low.max(1), high);
-                    let some = if low < 1 { weight / span * some } else { weight };
-                    if some > 0 {
-                        let count = fits(&leaf.gives, count).ok_or_else(|| {
-                            format!("a count of up to {high}, limit {}", most(&leaf.gives))
+                    let nonzero = if low < 1 { weight / span * nonzero } else { weight };
+                    if nonzero > 0 {
+                        let count = checked_count(&leaf.payout, count).ok_or_else(|| {
+                            format!("a count of up to {high}, limit {}", count_limit(&leaf.payout))
                         })?;
-                        add((leaf.gives, count), leaf.cond, some);
+                        add((leaf.payout, count), leaf.cond, nonzero);
                     }
                 }
-                Dist::Tries { sure, tries, share } => {
-                    let gives = self.tries(&name, leaf.gives, sure, tries, share)?;
-                    add((gives, (1, 1)), leaf.cond, weight);
+                Dist::Binomial { offset, trials, share } => {
+                    let payout = self.binomial(&name, leaf.payout, offset, trials, share)?;
+                    add((payout, (1, 1)), leaf.cond, weight);
                 }
             }
         }
-        let mut entries: Vec<(Given, Cond, u64)> = order
+        let mut entries: Vec<(Stack, Cond, u64)> = order
             .into_iter()
             .filter_map(|key| {
                 let weight = merged.get(&key).copied()?;
-                let (given, cond) = key;
-                Some((given, cond, weight))
+                let (stack, cond) = key;
+                Some((stack, cond, weight))
             })
             .collect();
         if entries.is_empty() {
@@ -165,8 +165,8 @@ impl<'a> Carry<'a> {
         if sum > WEIGHT_SUM_MAX {
             return Err(format!("its weights add up to {sum}, limit {WEIGHT_SUM_MAX}"));
         }
-        let entries = entries.into_iter().map(|((gives, count), cond, weight)| Entry {
-            gives,
+        let entries = entries.into_iter().map(|((payout, count), cond, weight)| Entry {
+            payout,
             weight: Some(weight),
             chance: None,
             count,
@@ -174,43 +174,44 @@ impl<'a> Carry<'a> {
             fields: cond.fields().into_iter().collect(),
         });
         let table = Table { name, rolls, entries: entries.collect(), ..Table::default() };
-        for table in divided(table, &mut |wanted| self.tables.fresh(wanted))? {
-            self.make(table)?;
+        for table in split(table, &mut |base| self.tables.fresh(base))? {
+            self.add_table(table)?;
         }
         Ok(())
     }
 
-    /// A table that gives one for each try that succeeds, and what is sure.
-    fn tries(
+    /// Generates a table that drops one per successful trial, plus the guaranteed count.
+    fn binomial(
         &mut self,
         base: &str,
-        gives: Gives,
+        payout: Payout,
         sure: (i64, i64),
         tries: u32,
         share: Share,
-    ) -> Result<Gives, String> {
+    ) -> Result<Payout, String> {
         if tries > TABLE_ROLLS_MAX {
-            return Err(format!("a count of {tries} tries, limit {TABLE_ROLLS_MAX}"));
+            return Err(format!("a count of {tries} trials, limit {TABLE_ROLLS_MAX}"));
         }
-        let limit = most(&gives);
+        let limit = count_limit(&payout);
         let count = match sure {
             (0, 0) => None,
-            (_, high) => {
-                Some(fits(&gives, sure).ok_or(format!("a count of up to {high}, limit {limit}"))?)
-            }
+            (_, high) => Some(
+                checked_count(&payout, sure)
+                    .ok_or(format!("a count of up to {high}, limit {limit}"))?,
+            ),
         };
         let name = self.tables.fresh(&format!("{base}_tries"));
         let Share { part, whole } = share;
-        let (yes, no) = ((gives.clone(), (1, 1)), (nothing(), (1, 1)));
-        self.two_ways(name.clone(), (tries, tries), (yes, part), (no, whole - part))?;
-        if let (Some(count), Some((_, table))) = (count, self.made.last_mut()) {
-            table.entries.insert(0, Entry { count, ..guaranteed(gives, &Cond::Always) });
+        let (yes, no) = ((payout.clone(), (1, 1)), (nothing(), (1, 1)));
+        self.binary_choice(name.clone(), (tries, tries), (yes, part), (no, whole - part))?;
+        if let (Some(count), Some((_, table))) = (count, self.generated.last_mut()) {
+            table.entries.insert(0, Entry { count, ..guaranteed(payout, &Cond::Always) });
         }
-        Ok(Gives::Table(name))
+        Ok(Payout::Table(name))
     }
 
-    /// Every entry has a condition: the first that holds decides which table is drawn from, in
-    /// which it has none any more.
+    /// Generates a table for entries that are all conditional. The first true condition selects a subtable,
+    /// in which its entries are unconditional.
     fn cases(
         &mut self,
         name: String,
@@ -226,24 +227,24 @@ impl<'a> Carry<'a> {
         if distinct.len() > CASE_COUNT_MAX {
             let count = distinct.len();
             return Err(format!(
-                "none of its entries is without a condition, and they have {count} different ones, limit {CASE_COUNT_MAX}"
+                "all entries are conditional, with {count} distinct conditions, limit {CASE_COUNT_MAX}"
             ));
         }
         let mut entries = Vec::new();
         for (index, cond) in distinct.iter().enumerate() {
             let (before, after) = distinct.split_at(index);
-            let here = Cond::all(
+            let guard = Cond::all(
                 before.iter().cloned().map(Cond::negate).chain(std::iter::once(cond.clone())),
             );
-            let here = here.settled();
-            if here == Cond::Never {
+            let guard = guard.folded();
+            if guard == Cond::Never {
                 continue;
             }
             let inner: Vec<Leaf<'a>> = leaves
                 .iter()
                 .filter(|leaf| after.contains(&leaf.cond))
                 .filter(|leaf| {
-                    Cond::all([here.clone(), leaf.cond.clone()]).settled() != Cond::Never
+                    Cond::all([guard.clone(), leaf.cond.clone()]).folded() != Cond::Never
                 })
                 .cloned()
                 .map(|mut leaf| {
@@ -255,101 +256,101 @@ impl<'a> Carry<'a> {
                 .collect();
             let table = self.tables.fresh(&format!("{name}_case"));
             self.weighted(table.clone(), rolls, inner)?;
-            entries.push(guaranteed(Gives::Table(table), &here));
+            entries.push(guaranteed(Payout::Table(table), &guard));
         }
         entries.push(guaranteed(nothing(), &Cond::Always));
-        self.make(Table { name, rolls: (1, 1), entries, ..Table::default() })
+        self.add_table(Table { name, rolls: (1, 1), entries, ..Table::default() })
     }
 
-    /// One table that gives all of these, each while its condition holds.
-    pub(super) fn together(
+    /// Generates a table that drops every part whose condition is true.
+    pub(super) fn all_of(
         &mut self,
         name: String,
-        parts: &[(Cond, Gives, &'a Node)],
+        parts: &[(Cond, Payout, &'a Node)],
     ) -> Result<(), String> {
         let mut entries = Vec::new();
-        for (cond, gives, node) in parts {
+        for (cond, payout, node) in parts {
             let terms =
                 if let Cond::All(terms) = cond { terms.clone() } else { vec![cond.clone()] };
-            let (asked, drawn): (Vec<Cond>, Vec<Cond>) =
+            let (fixed, random): (Vec<Cond>, Vec<Cond>) =
                 terms.into_iter().partition(|term| term.draws().is_empty());
-            let inner = match drawn.is_empty() {
-                true => gives.clone(),
-                false => self.gate(&format!("{name}_chance"), &Cond::all(drawn), gives, node)?,
+            let inner = match random.is_empty() {
+                true => payout.clone(),
+                false => self.gate(&format!("{name}_chance"), &Cond::all(random), payout, node)?,
             };
-            entries.push(guaranteed(inner, &Cond::all(asked)));
+            entries.push(guaranteed(inner, &Cond::all(fixed)));
         }
         if entries.iter().all(|entry| entry.when.is_some()) {
             entries.push(guaranteed(nothing(), &Cond::Always));
         }
         if entries.len() > ENTRY_COUNT_MAX {
             let count = entries.len();
-            return Err(format!("{count} parts that fall together, limit {ENTRY_COUNT_MAX}"));
+            return Err(format!("{count} parts that drop together, limit {ENTRY_COUNT_MAX}"));
         }
-        self.make(Table { name, rolls: (1, 1), entries, ..Table::default() })
+        self.add_table(Table { name, rolls: (1, 1), entries, ..Table::default() })
     }
 
-    /// A table that gives something while a condition holds, draws included; `wanted` is its name
-    /// when there is none yet that does the same.
+    /// Returns a table that drops `payout` if `cond`, which may be random, is true. Reuses an equivalent
+    /// table, or else names the new table after `base`.
     pub(super) fn gate(
         &mut self,
-        wanted: &str,
+        base: &str,
         cond: &Cond,
-        gives: &Gives,
+        payout: &Payout,
         node: &'a Node,
-    ) -> Result<Gives, String> {
-        let key = (cond.clone(), gives.clone());
+    ) -> Result<Payout, String> {
+        let key = (cond.clone(), payout.clone());
         if let Some(known) = self.gates.get(&key)
-            && self.made.iter().any(|(_, table)| table.name == *known)
+            && self.generated.iter().any(|(_, table)| table.name == *known)
         {
-            return Ok(Gives::Table(known.clone()));
+            return Ok(Payout::Table(known.clone()));
         }
-        let name = self.tables.fresh(wanted);
-        let (cond, gives) = key.clone();
-        let leaf = Leaf { gives, weight: 1, count: Dist::Range(1, 1), cond, node };
+        let name = self.tables.fresh(base);
+        let (cond, payout) = key.clone();
+        let leaf = Leaf { payout, weight: 1, count: Dist::Range(1, 1), cond, node };
         self.build(name.clone(), (1, 1), vec![leaf])?;
         self.gates.insert(key, name.clone());
-        Ok(Gives::Table(name))
+        Ok(Payout::Table(name))
     }
 
-    pub(super) fn make(&mut self, table: Table) -> Result<(), String> {
-        if self.made.len() >= TABLE_COUNT_MAX {
+    pub(super) fn add_table(&mut self, table: Table) -> Result<(), String> {
+        if self.generated.len() >= TABLE_COUNT_MAX {
             return Err(format!(
-                "the rule set has {TABLE_COUNT_MAX} loot tables without it, its limit"
+                "the rule set has reached its limit of {TABLE_COUNT_MAX} loot tables"
             ));
         }
-        self.made.push((self.at, table));
+        self.generated.push((self.current, table));
         Ok(())
     }
 }
 
-fn given<'a>(leaves: &[Leaf<'a>], draw: usize, yes: bool) -> Vec<Leaf<'a>> {
+fn assuming<'a>(leaves: &[Leaf<'a>], draw: usize, yes: bool) -> Vec<Leaf<'a>> {
     let known = leaves.iter().cloned().map(|mut leaf| {
-        leaf.cond = leaf.cond.given(draw, yes).settled();
+        leaf.cond = leaf.cond.assuming(draw, yes).folded();
         leaf
     });
     known.filter(|leaf| leaf.cond != Cond::Never).collect()
 }
 
-/// A count that is never zero.
-fn plain(gives: &Gives, count: Dist) -> Option<(u32, u32)> {
+/// Returns the count range if it is uniform, positive and within the limit.
+fn positive_count(payout: &Payout, count: Dist) -> Option<(u32, u32)> {
     match count {
-        Dist::Range(low, high) if low >= 1 => fits(gives, (low, high)),
+        Dist::Range(low, high) if low >= 1 => checked_count(payout, (low, high)),
         _ => None,
     }
 }
 
-/// How many of it one entry may give.
-fn most(gives: &Gives) -> u32 {
-    if let Gives::Item(_) = gives { ITEM_COUNT_MAX } else { ENTRY_ITEMS_MAX }
+/// Returns the maximum count of one entry.
+fn count_limit(payout: &Payout) -> u32 {
+    if let Payout::Item(_) = payout { ITEM_COUNT_MAX } else { ENTRY_ITEMS_MAX }
 }
 
-fn fits(gives: &Gives, (low, high): (i64, i64)) -> Option<(u32, u32)> {
-    let fit = |n: i64| u32::try_from(n).ok().filter(|n| (1..=most(gives)).contains(n));
+fn checked_count(payout: &Payout, (low, high): (i64, i64)) -> Option<(u32, u32)> {
+    let fit = |n: i64| u32::try_from(n).ok().filter(|n| (1..=count_limit(payout)).contains(n));
     Some((fit(low)?, fit(high)?))
 }
 
-/// Into how many parts a weight is split: one for each number, when zero is among them.
+/// Returns the number of values in a count range that spans 0 and 1, and otherwise 1.
 fn span(count: Dist) -> u64 {
     match count {
         Dist::Range(low, high) if low < 1 && high >= 1 => {
@@ -363,9 +364,9 @@ fn when(cond: &Cond) -> Option<String> {
     (*cond != Cond::Always).then(|| cond.text(&|_| "false".to_owned()))
 }
 
-fn guaranteed(gives: Gives, cond: &Cond) -> Entry {
+fn guaranteed(payout: Payout, cond: &Cond) -> Entry {
     Entry {
-        gives,
+        payout,
         weight: None,
         chance: None,
         count: (1, 1),

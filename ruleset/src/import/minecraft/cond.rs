@@ -5,22 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Fields up to which it is tried out whether a condition can hold at all.
-const TRIED_FIELDS_MAX: usize = 8;
+/// Maximum number of variables for the truth table in [`Cond::folded`].
+const VARIABLE_COUNT_MAX: usize = 8;
 
-/// Highest level of an enchantment that has a table of its own.
+/// Highest enchantment level that gets its own table.
 pub(super) const LEVEL_MAX: u32 = 3;
 
-/// A condition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cond {
     Always,
     Never,
-    /// A yes-or-no field of the trigger.
+    /// A boolean trigger field.
     Field(String),
-    /// A field that counts levels is so many, or [`LEVEL_MAX`] and more.
+    /// An enchantment level field equals this value. [`LEVEL_MAX`] also matches higher levels.
     Level(String, u32),
-    /// A draw, by its number.
+    /// A random draw, by index.
     Draw(usize),
     Not(Box<Cond>),
     All(Vec<Cond>),
@@ -75,7 +74,7 @@ impl Cond {
         }
     }
 
-    /// How many parts it has.
+    /// Returns the number of nodes.
     pub(super) fn size(&self) -> usize {
         match self {
             Cond::Not(inner) => 1 + inner.size(),
@@ -84,24 +83,24 @@ impl Cond {
         }
     }
 
-    /// With each part replaced by what `see` says of it, if anything.
-    fn map(&self, see: &impl Fn(&Cond) -> Option<Cond>) -> Cond {
-        if let Some(other) = see(self) {
+    /// Replaces every node for which `f` returns a substitute.
+    fn map(&self, f: &impl Fn(&Cond) -> Option<Cond>) -> Cond {
+        if let Some(other) = f(self) {
             return other;
         }
         match self {
-            Cond::Not(inner) => inner.map(see).negate(),
-            Cond::All(terms) => Cond::all(terms.iter().map(|term| term.map(see))),
-            Cond::Any(terms) => Cond::any(terms.iter().map(|term| term.map(see))),
+            Cond::Not(inner) => inner.map(f).negate(),
+            Cond::All(terms) => Cond::all(terms.iter().map(|term| term.map(f))),
+            Cond::Any(terms) => Cond::any(terms.iter().map(|term| term.map(f))),
             other => other.clone(),
         }
     }
 
-    fn visit(&self, see: &mut impl FnMut(&Cond)) {
-        see(self);
+    fn visit(&self, f: &mut impl FnMut(&Cond)) {
+        f(self);
         match self {
-            Cond::Not(inner) => inner.visit(see),
-            Cond::All(terms) | Cond::Any(terms) => terms.iter().for_each(|term| term.visit(see)),
+            Cond::Not(inner) => inner.visit(f),
+            Cond::All(terms) | Cond::Any(terms) => terms.iter().for_each(|term| term.visit(f)),
             _ => {}
         }
     }
@@ -126,33 +125,36 @@ impl Cond {
         found
     }
 
-    /// Once it is known how a draw came out.
-    pub(super) fn given(&self, draw: usize, yes: bool) -> Cond {
-        self.with(draw, if yes { &Cond::Always } else { &Cond::Never })
+    /// Simplifies the condition for a known result of `draw`.
+    pub(super) fn assuming(&self, draw: usize, yes: bool) -> Cond {
+        self.substitute(draw, if yes { &Cond::Always } else { &Cond::Never })
     }
 
-    /// With something else in the place of a draw.
-    pub(super) fn with(&self, draw: usize, other: &Cond) -> Cond {
+    /// Replaces `draw` with `other`.
+    pub(super) fn substitute(&self, draw: usize, other: &Cond) -> Cond {
         self.map(&|part| (*part == Cond::Draw(draw)).then(|| other.clone()))
     }
 
-    /// `Always` or `Never` when it is that whatever the fields and draws are; the compiler refuses
-    /// conditions that decide nothing. Tried for [`TRIED_FIELDS_MAX`] of them at most.
-    pub(super) fn settled(self) -> Cond {
-        let mut open = BTreeSet::new();
+    /// Folds a tautology to `Always` and a contradiction to `Never`, because the compiler rejects constant
+    /// conditions. Gives up beyond [`VARIABLE_COUNT_MAX`] variables.
+    pub(super) fn folded(self) -> Cond {
+        let mut variables = BTreeSet::new();
         self.visit(&mut |part| {
             if let Cond::Field(_) | Cond::Level(..) | Cond::Draw(_) = part {
-                open.insert(part.clone());
+                variables.insert(part.clone());
             }
         });
-        if open.len() > TRIED_FIELDS_MAX {
+        if variables.len() > VARIABLE_COUNT_MAX {
             return self;
         }
         let (mut yes, mut no) = (false, false);
-        for bits in 0..1_usize << open.len() {
-            let values: BTreeMap<&Cond, bool> =
-                open.iter().enumerate().map(|(at, part)| (part, bits >> at & 1 == 1)).collect();
-            match self.holds(&|part| values.get(part).copied().unwrap_or(false)) {
+        for bits in 0..1_usize << variables.len() {
+            let values: BTreeMap<&Cond, bool> = variables
+                .iter()
+                .enumerate()
+                .map(|(at, part)| (part, bits >> at & 1 == 1))
+                .collect();
+            match self.eval(&|part| values.get(part).copied().unwrap_or(false)) {
                 true => yes = true,
                 false => no = true,
             }
@@ -163,20 +165,20 @@ impl Cond {
         if yes { Cond::Always } else { Cond::Never }
     }
 
-    pub(super) fn holds(&self, of: &impl Fn(&Cond) -> bool) -> bool {
+    pub(super) fn eval(&self, value_of: &impl Fn(&Cond) -> bool) -> bool {
         match self {
             Cond::Always => true,
             Cond::Never => false,
-            Cond::Not(inner) => !inner.holds(of),
-            Cond::All(terms) => terms.iter().all(|term| term.holds(of)),
-            Cond::Any(terms) => terms.iter().any(|term| term.holds(of)),
-            leaf => of(leaf),
+            Cond::Not(inner) => !inner.eval(value_of),
+            Cond::All(terms) => terms.iter().all(|term| term.eval(value_of)),
+            Cond::Any(terms) => terms.iter().any(|term| term.eval(value_of)),
+            leaf => value_of(leaf),
         }
     }
 
-    /// As an expression of the language.
+    /// Renders the condition in the rule language.
     pub(super) fn text(&self, chance: &impl Fn(usize) -> String) -> String {
-        let inner = |term: &Cond, apart: bool| match (term, apart) {
+        let inner = |term: &Cond, parenthesize: bool| match (term, parenthesize) {
             (Cond::All(_) | Cond::Any(_), true) => format!("({})", term.text(chance)),
             _ => term.text(chance),
         };
@@ -210,18 +212,18 @@ mod tests {
     }
 
     #[test]
-    fn what_decides_nothing_is_seen() {
+    fn constant_conditions_are_folded() {
         let both = Cond::all([field("a"), field("a").negate()]);
-        assert_eq!(both.settled(), Cond::Never);
-        assert_eq!(Cond::any([field("a"), field("a").negate()]).settled(), Cond::Always);
-        let open = Cond::any([field("a"), Cond::Draw(0)]);
-        assert_eq!(open.clone().settled(), open);
-        assert_eq!(open.given(0, true), Cond::Always);
-        assert_eq!(open.given(0, false), field("a"));
+        assert_eq!(both.folded(), Cond::Never);
+        assert_eq!(Cond::any([field("a"), field("a").negate()]).folded(), Cond::Always);
+        let variable = Cond::any([field("a"), Cond::Draw(0)]);
+        assert_eq!(variable.clone().folded(), variable);
+        assert_eq!(variable.assuming(0, true), Cond::Always);
+        assert_eq!(variable.assuming(0, false), field("a"));
     }
 
     #[test]
-    fn brackets_stand_where_they_are_needed() {
+    fn nested_operators_are_parenthesized() {
         let cond = Cond::all([
             field("a"),
             Cond::any([field("b"), Cond::all([field("c"), field("d")]).negate()]),

@@ -6,60 +6,60 @@
 
 use super::cond::{Cond, LEVEL_MAX};
 use super::provider::Odds;
-use super::{Carry, Chance};
+use super::{Chance, Converter};
 use crate::data::number::{Exact, decimal};
 use crate::import::document::Node;
 use crate::import::naming::bare;
 use crate::import::report::Effect;
 
-/// The fields of triggers that are levels of an enchantment, as the game limits them.
+/// The type of enchantment level fields, with the game's range.
 pub(super) const LEVEL: &str = "int(0, 255)";
-/// Largest number in a chance that follows a level, in millionths.
+/// Maximum coefficient of a level-dependent chance, in millionths.
 const MILLIONTHS_MAX: i128 = 1_000_000_000_000;
 
-impl<'a> Carry<'a> {
-    /// All conditions of a table, pool, entry or function together: a list `conditions`, and since 26.3
-    /// `condition`, alone or in a list.
-    pub(super) fn conditions(&mut self, holder: &'a Node) -> Cond {
-        let older = match holder.get("conditions") {
+impl<'a> Converter<'a> {
+    /// Returns the conjunction of the conditions on a table, pool, entry or function. Reads the `conditions`
+    /// list and, since Minecraft 26.3, `condition`, which is a single value or a list.
+    pub(super) fn conditions(&mut self, parent: &'a Node) -> Cond {
+        let older = match parent.get("conditions") {
             None => Cond::Always,
             Some(node) if node.is_list() => self.condition(node),
             Some(node) => {
-                self.malformed(node, "a list of conditions belongs here");
+                self.malformed(node, "expected a list of conditions");
                 Cond::Never
             }
         };
-        let newer = holder.get("condition").map_or(Cond::Always, |node| self.condition(node));
+        let newer = parent.get("condition").map_or(Cond::Always, |node| self.condition(node));
         Cond::all([older, newer])
     }
 
     fn malformed(&mut self, node: &'a Node, reason: &str) {
-        let hint = "mend the document; what it guards never falls";
-        self.marks().left_out(node, Effect::Odds, reason, hint);
+        let hint = "fix the condition; until then it is treated as false";
+        self.marks().omitted(node, Effect::Odds, reason, hint);
     }
 
-    /// One condition, or a list of which all have to hold. Nested as deeply as the document at most.
+    /// Converts a condition, or a list as a conjunction. Recursion is bounded by the document's depth.
     fn condition(&mut self, node: &'a Node) -> Cond {
         if node.is_list() {
             if node.list().is_empty() {
-                self.marks().carried(node, "no condition");
+                self.marks().imported(node, "no condition");
             }
             let terms: Vec<Cond> = node.list().iter().map(|node| self.condition(node)).collect();
             return Cond::all(terms);
         }
         if node.text().is_some() {
-            // The name of one that stands in a file of its own.
-            return self.world(node, "reference");
+            // A reference to a predicate file.
+            return self.external(node, "reference");
         }
         let named = ["condition", "type"].into_iter().find_map(|key| {
             let kind = node.get(key)?;
             Some((kind, kind.text()?))
         });
         let Some((kind, name)) = named else {
-            self.malformed(node, "a condition without its name");
+            self.malformed(node, "the condition has no type");
             return Cond::Never;
         };
-        let carried = match bare(name) {
+        let converted = match bare(name) {
             "random_chance" => self.chance(node),
             "random_chance_with_looting" => self.with_looting(node),
             "random_chance_with_enchanted_bonus" => self.with_enchantment(node),
@@ -69,19 +69,19 @@ impl<'a> Carry<'a> {
             "killed_by_player" => return self.killed(node, kind),
             _ => None,
         };
-        match carried {
+        match converted {
             Some(cond) => {
-                self.marks().carried(kind, bare(name));
+                self.marks().imported(kind, bare(name));
                 cond
             }
-            None => self.world(node, bare(name)),
+            None => self.external(node, bare(name)),
         }
     }
 
     fn terms(&mut self, node: &'a Node) -> Option<Vec<Cond>> {
         let terms = node.get("terms").filter(|terms| terms.is_list())?;
         if terms.list().is_empty() {
-            self.marks().carried(terms, "no condition");
+            self.marks().imported(terms, "no condition");
         }
         Some(terms.list().iter().map(|term| self.condition(term)).collect())
     }
@@ -91,7 +91,7 @@ impl<'a> Carry<'a> {
         if value.is_map() {
             let kind =
                 value.get("type").filter(|kind| kind.text().map(bare) == Some("constant"))?;
-            self.marks().carried(kind, "a chance");
+            self.marks().imported(kind, "a chance");
             value = value.get("value")?;
         }
         let (odds, exact) = Odds::of(Self::exact(value)?)?;
@@ -102,7 +102,7 @@ impl<'a> Carry<'a> {
             Odds::Never => "never".to_owned(),
         };
         match exact {
-            true => self.marks().carried(value, to),
+            true => self.marks().imported(value, to),
             false => self.rounded(value, &to),
         }
         Some(cond)
@@ -116,13 +116,13 @@ impl<'a> Carry<'a> {
         }
     }
 
-    /// A new draw.
+    /// Allocates a random draw.
     pub(super) fn draw(&mut self, chance: Chance) -> Cond {
         self.draws.push(chance);
         Cond::Draw(self.draws.len() - 1)
     }
 
-    /// In millionths, when it can be said in them exactly.
+    /// Returns the number in millionths, if that is exact and within the limit.
     fn millionths(node: &Node) -> Option<i128> {
         let number = Self::exact(node).filter(|number| number.scale() <= 6)?;
         number.units(6).filter(|units| units.abs() <= MILLIONTHS_MAX)
@@ -134,10 +134,10 @@ impl<'a> Carry<'a> {
         let (from, by) = (Self::millionths(base)?, Self::millionths(step)?);
         let field = self.level("looting");
         let text = format!("{} + {} * trigger.{field}", decimal(from), decimal(by));
-        self.levelled(&[base, step], field, &text, |level| from + by * level)
+        self.level_draw(&[base, step], field, &text, |level| from + by * level)
     }
 
-    /// One chance without the enchantment, another that grows with its level.
+    /// Converts a chance that is fixed without the enchantment and linear in its level otherwise.
     fn with_enchantment(&mut self, node: &'a Node) -> Option<Cond> {
         let (without, with) = (node.get("unenchanted_chance")?, node.get("enchanted_chance")?);
         let enchantment = node.get("enchantment")?;
@@ -158,19 +158,19 @@ impl<'a> Carry<'a> {
             }
         };
         let field = self.level(&name);
-        let grown = match step {
+        let enchanted = match step {
             0 => decimal(base),
             step => format!("{} + {} * (trigger.{field} - 1)", decimal(base), decimal(step)),
         };
-        let text = format!("trigger.{field} > 0 ? {grown} : {}", decimal(plain));
-        self.levelled(&nodes, field, &text, |level| match level {
+        let text = format!("trigger.{field} > 0 ? {enchanted} : {}", decimal(plain));
+        self.level_draw(&nodes, field, &text, |level| match level {
             0 => plain,
             level => base + step * (level - 1),
         })
     }
 
-    /// `at` is the chance of a level, in millionths.
-    fn levelled(
+    /// Allocates a level-dependent draw. `at` maps a level to its chance in millionths.
+    fn level_draw(
         &mut self,
         nodes: &[&'a Node],
         field: String,
@@ -184,19 +184,19 @@ impl<'a> Carry<'a> {
         let levels = levels.collect::<Option<Vec<Odds>>>()?;
         let text = format!("chance(clamp({text}, 0.0, 1.0))");
         for node in nodes {
-            let reason = format!("the chance follows the level of {field}, which the game knows");
-            let hint = format!("let the game say it in the trigger's field `{field}`");
+            let reason = format!("the chance depends on the {field} level in the game");
+            let hint = format!("have the game pass the level in the trigger field `{field}`");
             self.marks().adapted(node, text.clone(), reason, hint);
         }
-        Some(self.draw(Chance::Levelled { text, field, levels }))
+        Some(self.draw(Chance::ByLevel { text, field, levels }))
     }
 
     /// The trigger's field for the level of an enchantment.
     fn level(&mut self, enchantment: &str) -> String {
-        let known = self.worlds.get(&format!("level {enchantment}")).cloned();
+        let known = self.predicates.get(&format!("level {enchantment}")).cloned();
         known.unwrap_or_else(|| {
             let field = self.fields.fresh(enchantment);
-            self.worlds.insert(format!("level {enchantment}"), field.clone());
+            self.predicates.insert(format!("level {enchantment}"), field.clone());
             self.types.insert(field.clone(), (LEVEL.to_owned(), None));
             field
         })
@@ -204,41 +204,41 @@ impl<'a> Carry<'a> {
 
     fn killed(&mut self, node: &'a Node, kind: &'a Node) -> Cond {
         let field = self.field("killed_by_player", "killed_by_player", None);
-        let reason = "it asks about the game's world, which rules do not see";
-        let hint = format!("let the game say it in the trigger's field `{field}`");
+        let reason = "it depends on game state that rules cannot read";
+        let hint = format!("have the game pass the result in the trigger field `{field}`");
         self.marks().adapted(kind, format!("trigger.{field}"), reason, hint);
         let cond = Cond::Field(field);
         match node.get("inverse").map(|inverse| (inverse, &inverse.value)) {
             Some((inverse, crate::import::document::Value::Bool(yes))) => {
-                self.marks().carried(inverse, if *yes { "`!`" } else { "as it is" });
+                self.marks().imported(inverse, if *yes { "`!`" } else { "as it is" });
                 if *yes { cond.negate() } else { cond }
             }
             _ => cond,
         }
     }
 
-    /// The trigger's yes-or-no field for a question; equal questions have one.
-    fn field(&mut self, question: &str, wanted: &str, remark: Option<String>) -> String {
-        if let Some(known) = self.worlds.get(question) {
+    /// Returns the boolean trigger field for a predicate. Equal predicates share a field.
+    fn field(&mut self, predicate: &str, base: &str, comment: Option<String>) -> String {
+        if let Some(known) = self.predicates.get(predicate) {
             return known.clone();
         }
-        let field = self.fields.fresh(wanted);
-        self.worlds.insert(question.to_owned(), field.clone());
-        self.types.insert(field.clone(), ("bool".to_owned(), remark));
+        let field = self.fields.fresh(base);
+        self.predicates.insert(predicate.to_owned(), field.clone());
+        self.types.insert(field.clone(), ("bool".to_owned(), comment));
         field
     }
 
-    /// Anything that the game has to answer.
-    fn world(&mut self, node: &'a Node, name: &str) -> Cond {
-        let question = node.canonical();
-        let field = self.field(&question, name, Some(question.clone()));
+    /// Converts a condition that only the game can evaluate to a trigger field.
+    fn external(&mut self, node: &'a Node, name: &str) -> Cond {
+        let predicate = node.canonical();
+        let field = self.field(&predicate, name, Some(predicate.clone()));
         let reason = match name {
             "survives_explosion" | "table_bonus" | "random_chance" => {
-                "the game draws it by numbers that rules do not see; here one answer holds for the whole event"
+                "its chance depends on game state, so one result applies to the whole event"
             }
-            _ => "it asks about the game's world, which rules do not see",
+            _ => "it depends on game state that rules cannot read",
         };
-        let hint = format!("let the game answer it in the trigger's field `{field}`");
+        let hint = format!("have the game pass the result in the trigger field `{field}`");
         self.marks().adapted(node, format!("trigger.{field}"), reason, hint);
         Cond::Field(field)
     }

@@ -1,153 +1,153 @@
 //! Entries of a pool, with the conditions under which each is eligible.
 
 use super::cond::Cond;
-use super::function::{Act, Op};
+use super::function::{Action, Op};
 use super::provider::Dist;
-use super::{CONDITION_PARTS_MAX, Carry};
+use super::{CONDITION_PARTS_MAX, Converter};
 use crate::import::document::{Document, Node, Value};
-use crate::import::naming::{bare, no_id, word};
+use crate::import::naming::{bare, id_error, word};
 use crate::import::report::Effect;
-use crate::import::source::Gives;
+use crate::import::source::Payout;
 use crate::lang::limits::{TABLE_DEPTH_MAX, WEIGHT_SUM_MAX};
 
-/// What an item is called that stands for nothing.
+/// The placeholder item for an empty drop.
 pub(super) const NOTHING: &str = "nothing";
 
 /// An entry that can be drawn.
 #[derive(Clone, Debug)]
 pub(super) struct Leaf<'a> {
-    pub(super) gives: Gives,
+    pub(super) payout: Payout,
     pub(super) weight: u64,
     pub(super) count: Dist,
     pub(super) cond: Cond,
     pub(super) node: &'a Node,
 }
 
-/// Where entries of one pool go.
-pub(super) struct Pooled<'a, 'p> {
+/// Collects the entries of one pool.
+pub(super) struct PoolBuilder<'a, 'p> {
     /// Name of the pool's table.
     pub(super) base: &'p str,
     /// Functions of the pool, then of the table.
     pub(super) ops: &'p [Op<'a>],
     pub(super) leaves: Vec<Leaf<'a>>,
-    /// Parts of the conditions made so far.
+    /// Number of condition nodes generated so far.
     pub(super) parts: usize,
 }
 
-impl<'a> Carry<'a> {
-    /// Adds what an entry gives while `path` holds. Returns when the entry counts as taken, which
-    /// `alternatives` and `sequence` ask.
+impl<'a> Converter<'a> {
+    /// Adds an entry's leaves, guarded by `path`. Returns the condition under which the entry succeeds, for
+    /// `alternatives` and `sequence`.
     pub(super) fn entry(
         &mut self,
         node: &'a Node,
         path: Cond,
-        pooled: &mut Pooled<'a, '_>,
+        pool: &mut PoolBuilder<'a, '_>,
     ) -> Result<Cond, String> {
-        pooled.parts += path.size();
-        if pooled.parts > CONDITION_PARTS_MAX {
+        pool.parts += path.size();
+        if pool.parts > CONDITION_PARTS_MAX {
             return Err(format!(
                 "its conditions have more than {CONDITION_PARTS_MAX} parts together"
             ));
         }
         let kind = node.get("type").and_then(|kind| Some((kind, bare(kind.text()?))));
-        let Some((kind, word)) = kind else {
-            self.no_entry(node, "an entry without its kind in `type`");
+        let Some((kind, type_name)) = kind else {
+            self.skip_entry(node, "the entry has no `type`");
             return Ok(Cond::Never);
         };
-        let own = match word {
+        let own = match type_name {
             "group" | "alternatives" | "sequence" | "item" | "empty" | "loot_table" | "tag"
             | "dynamic" => self.conditions(node),
             _ => {
-                self.no_entry(node, "entries of this kind have no counterpart");
+                self.skip_entry(node, "this entry type is not supported");
                 return Ok(Cond::Never);
             }
         };
-        self.marks().carried(kind, word);
+        self.marks().imported(kind, type_name);
         let path = Cond::all([path, own.clone()]);
         let children = node.get("children");
-        if let ("group" | "alternatives" | "sequence", Some(list)) = (word, children)
+        if let ("group" | "alternatives" | "sequence", Some(list)) = (type_name, children)
             && list.is_list()
             && list.list().is_empty()
         {
-            self.marks().carried(list, "no entry");
+            self.marks().imported(list, "no entry");
         }
         let children = children.map_or(&[][..], Node::list);
-        match word {
+        match type_name {
             "group" => {
                 for child in children {
-                    self.entry(child, path.clone(), pooled)?;
+                    self.entry(child, path.clone(), pool)?;
                 }
                 Ok(own)
             }
             "alternatives" | "sequence" => {
-                // Whether it goes on to the next child.
-                let mut open = Cond::Always;
+                // The condition under which the next child is evaluated.
+                let mut reached = Cond::Always;
                 for child in children {
-                    let here = Cond::all([path.clone(), open.clone()]);
-                    let taken = self.entry(child, here, pooled)?;
-                    let goes_on = if word == "sequence" { taken } else { taken.negate() };
-                    open = Cond::all([open, goes_on]);
+                    let guard = Cond::all([path.clone(), reached.clone()]);
+                    let taken = self.entry(child, guard, pool)?;
+                    let continues = if type_name == "sequence" { taken } else { taken.negate() };
+                    reached = Cond::all([reached, continues]);
                 }
-                let all = if word == "sequence" { open } else { open.negate() };
+                let all = if type_name == "sequence" { reached } else { reached.negate() };
                 Ok(Cond::all([own, all]))
             }
             _ => {
-                self.leaf(node, word, path, pooled);
+                self.leaf(node, type_name, path, pool);
                 Ok(own)
             }
         }
     }
 
-    fn no_entry(&mut self, node: &'a Node, reason: &str) {
-        let hint = "write an entry for it by hand; until then the others share its place";
-        self.marks().left_out(node, Effect::Odds, reason, hint);
+    fn skip_entry(&mut self, node: &'a Node, reason: &str) {
+        let hint = "write an entry for it by hand; until then the others drop more often";
+        self.marks().omitted(node, Effect::Odds, reason, hint);
     }
 
-    fn leaf(&mut self, node: &'a Node, kind: &str, cond: Cond, pooled: &mut Pooled<'a, '_>) {
+    fn leaf(&mut self, node: &'a Node, kind: &str, cond: Cond, pool: &mut PoolBuilder<'a, '_>) {
         let mut ops = self.functions(node);
-        ops.extend(pooled.ops.iter().cloned());
-        let gives = match kind {
+        ops.extend(pool.ops.iter().cloned());
+        let payout = match kind {
             "item" => self.item_entry(node),
-            "loot_table" => self.table_entry(node, pooled.base, &ops),
+            "loot_table" => self.table_entry(node, pool.base, &ops),
             "tag" => self.tag_entry(node),
             "dynamic" => self.dynamic_entry(node),
-            _ => Some(Gives::Item(NOTHING.to_owned())),
+            _ => Some(Payout::Item(NOTHING.to_owned())),
         };
-        let Some(gives) = gives else { return };
+        let Some(payout) = payout else { return };
         let counts = match kind {
             "item" | "tag" | "dynamic" => self.count(&ops),
             _ => vec![(Cond::Always, Dist::Range(1, 1))],
         };
-        let name = match &gives {
-            Gives::Item(name) | Gives::Table(name) => name.clone(),
-            Gives::Document(index) => self.names.get(*index).cloned().unwrap_or_default(),
+        let name = match &payout {
+            Payout::Item(name) | Payout::Table(name) => name.clone(),
+            Payout::Document(index) => self.names.get(*index).cloned().unwrap_or_default(),
         };
-        let to = format!("loot_table {}: entry {name}", pooled.base);
+        let to = format!("loot_table {}: entry {name}", pool.base);
         let Some(weight) = self.weight(node, &to) else { return };
         self.quality(node);
         for (when, count) in counts.into_iter().filter(|_| weight > 0) {
-            let (gives, cond) = (gives.clone(), Cond::all([cond.clone(), when]));
-            pooled.parts += cond.size();
-            pooled.leaves.push(Leaf { gives, weight, count, cond, node });
+            let (payout, cond) = (payout.clone(), Cond::all([cond.clone(), when]));
+            pool.parts += cond.size();
+            pool.leaves.push(Leaf { payout, weight, count, cond, node });
         }
     }
 
     fn weight(&mut self, node: &'a Node, to: &str) -> Option<u64> {
         let Some(weight) = node.get("weight") else { return Some(1) };
-        match Self::exact(weight).and_then(|number| number.whole()) {
+        match Self::exact(weight).and_then(|number| number.to_i64()) {
             Some(number) if number <= 0 => {
-                let hint = "nothing; give it a weight if it should fall";
+                let hint = "give it a positive weight if it should drop";
                 let reason = "without luck an entry of this weight is never drawn";
-                self.marks().left_out(weight, Effect::Odds, reason, hint);
+                self.marks().omitted(weight, Effect::Odds, reason, hint);
                 Some(0)
             }
             Some(number) if number.unsigned_abs() <= WEIGHT_SUM_MAX => {
-                self.marks().carried(weight, format!("{to}, weight"));
+                self.marks().imported(weight, format!("{to}, weight"));
                 Some(number.unsigned_abs())
             }
             _ => {
-                let reason = format!("a weight is a whole number from 1 to {WEIGHT_SUM_MAX}");
-                self.no_entry(node, &reason);
+                let reason = format!("a weight must be a whole number from 1 to {WEIGHT_SUM_MAX}");
+                self.skip_entry(node, &reason);
                 None
             }
         }
@@ -155,139 +155,139 @@ impl<'a> Carry<'a> {
 
     fn quality(&mut self, node: &'a Node) {
         let Some(quality) = node.get("quality") else { return };
-        match Self::exact(quality).and_then(|number| number.whole()) {
-            Some(0) => self.marks().carried(quality, "no luck, as here"),
-            _ => self.marks().left_out(
+        match Self::exact(quality).and_then(|number| number.to_i64()) {
+            Some(0) => self.marks().imported(quality, "no luck bonus"),
+            _ => self.marks().omitted(
                 quality,
                 Effect::Odds,
-                "it changes the weight with the player's luck, which does not exist here",
-                "add an entry with a `when` if your game has luck; without luck the weight is as here",
+                "it changes the weight with the player's luck, which is not supported",
+                "add an entry with a `when` if your game has luck; without luck the weight is exact",
             ),
         }
     }
 
-    fn item_entry(&mut self, node: &'a Node) -> Option<Gives> {
+    fn item_entry(&mut self, node: &'a Node) -> Option<Payout> {
         let named = node.get("name").and_then(|name| Some((name, name.text()?)));
         let Some((name, id)) = named else {
-            self.no_entry(node, "an entry without the item's `name`");
+            self.skip_entry(node, "an entry without the item's `name`");
             return None;
         };
-        let id = whole(id);
-        if let Some(reason) = no_id(&id) {
-            self.no_entry(node, reason);
+        let id = namespaced(id);
+        if let Some(reason) = id_error(&id) {
+            self.skip_entry(node, reason);
             return None;
         }
-        self.marks().carried(name, format!("item {id}"));
-        Some(Gives::Item(id))
+        self.marks().imported(name, format!("item {id}"));
+        Some(Payout::Item(id))
     }
 
-    /// The table of a document with functions around it, which change the count of all that it gives. `None`
-    /// when there would be too many of them.
-    fn counted(&mut self, index: usize, ops: &[Op<'a>]) -> Option<Gives> {
+    /// Returns a copy of a document's root table with the outer count functions `ops` applied to every item.
+    /// Returns `None` if the node budget or depth limit is exceeded.
+    fn specialize(&mut self, index: usize, ops: &[Op<'a>]) -> Option<Payout> {
         let document: &'a Document = self.documents.get(index)?;
-        // What comes before a count that is set makes no difference.
-        let sets = |op: &Op<'a>| matches!(op.act, Act::Set(_)) && op.cond == Cond::Always;
+        // An unconditional `set_count` overrides all earlier functions.
+        let sets = |op: &Op<'a>| matches!(op.action, Action::Set(_)) && op.cond == Cond::Always;
         let ops = ops.get(ops.iter().rposition(sets).unwrap_or(0)..)?;
-        let key = (index, ops.iter().map(|op| (op.act, op.cond.clone())).collect::<Vec<_>>());
-        if let Some(known) = self.counted.get(&key)
-            && self.made.iter().any(|(_, table)| Gives::Table(table.name.clone()) == *known)
+        let key = (index, ops.iter().map(|op| (op.action, op.cond.clone())).collect::<Vec<_>>());
+        if let Some(known) = self.specialized.get(&key)
+            && self.generated.iter().any(|(_, table)| Payout::Table(table.name.clone()) == *known)
         {
             return Some(known.clone());
         }
-        self.spare_nodes = self.spare_nodes.checked_sub(document.node_count)?;
+        self.node_budget = self.node_budget.checked_sub(document.node_count)?;
         if self.depth >= TABLE_DEPTH_MAX {
             return None;
         }
         self.depth += 1;
-        let at = std::mem::replace(&mut self.at, index);
+        let previous = std::mem::replace(&mut self.current, index);
         let name = self.tables.fresh(&format!("{}_counted", self.names[index]));
-        let plan = self.table(&document.root, &name, ops);
-        let gives = self.whole_table(&plan, &name);
-        (self.at, self.depth) = (at, self.depth - 1);
-        self.counted.insert(key, gives.clone());
-        Some(gives)
+        let pools = self.table(&document.root, &name, ops);
+        let payout = self.root_table(&pools, &name);
+        (self.current, self.depth) = (previous, self.depth - 1);
+        self.specialized.insert(key, payout.clone());
+        Some(payout)
     }
 
-    fn table_entry(&mut self, node: &'a Node, base: &str, ops: &[Op<'a>]) -> Option<Gives> {
+    fn table_entry(&mut self, node: &'a Node, base: &str, ops: &[Op<'a>]) -> Option<Payout> {
         let value = node.get("value").or_else(|| node.get("name"));
         let Some(value) = value.filter(|value| value.is_map() || value.text().is_some()) else {
-            self.no_entry(node, "an entry without the table's name in `value`");
+            self.skip_entry(node, "an entry without the table's name in `value`");
             return None;
         };
         let Some(id) = value.text() else {
             let name = self.tables.fresh(&format!("{base}_inner"));
-            let plan = self.table(value, &name, ops);
-            return Some(self.whole_table(&plan, &name));
+            let pools = self.table(value, &name, ops);
+            return Some(self.root_table(&pools, &name));
         };
         let to = |index: usize, names: &[String]| {
             format!("loot_table {}", names.get(index).map_or("", String::as_str))
         };
         let (reason, hint) = match self.ids.resolve(id) {
-            Some((index, _)) if self.apart.contains(&(self.at, index)) => {
+            Some((index, _)) if self.back_edges.contains(&(self.current, index)) => {
                 ("tables would contain each other", "give items here instead")
             }
             Some((index, _)) if self.excluded.contains_key(&index) => {
-                ("that table could not be carried over", "see what is said of it")
+                ("that table could not be imported", "see its entry in this report")
             }
             Some((index, exact)) => {
                 let to = to(index, &self.names);
                 match exact {
-                    true => self.marks().carried(value, to),
+                    true => self.marks().imported(value, to),
                     false => self.marks().adapted(
                         value,
                         to,
-                        "no document has this id; one whose path ends like it was taken",
-                        "check that it is the one that is meant",
+                        "no document has this id; one with a matching path suffix was used",
+                        "check that it is the intended table",
                     ),
                 }
                 if ops.is_empty() {
-                    return Some(Gives::Document(index));
+                    return Some(Payout::Document(index));
                 }
-                let counted = self.counted(index, ops);
-                if counted.is_none() {
-                    self.no_functions(ops);
+                let specialized = self.specialize(index, ops);
+                if specialized.is_none() {
+                    self.skip_outer_functions(ops);
                 }
-                return counted.or(Some(Gives::Document(index)));
+                return specialized.or(Some(Payout::Document(index)));
             }
             None => ("no document has this id", "import that table as well"),
         };
         let item = word(&format!("table_{}", bare(id)));
-        let hint = format!("{hint}; the item `{item}` stands in its place");
-        self.marks().left_out(value, Effect::Odds, reason, hint);
-        Some(Gives::Item(item))
+        let hint = format!("{hint}; the item `{item}` is used as a placeholder");
+        self.marks().omitted(value, Effect::Odds, reason, hint);
+        Some(Payout::Item(item))
     }
 
-    fn tag_entry(&mut self, node: &'a Node) -> Option<Gives> {
-        // `items` since 26.3, where a name without `#` is that of one item.
+    fn tag_entry(&mut self, node: &'a Node) -> Option<Payout> {
+        // Minecraft 26.3 uses `items`, where a name without `#` is a single item.
         let named = ["name", "items"].into_iter().find_map(|key| {
             let name = node.get(key)?;
             Some((name, name.text()?, key == "items" && !name.text()?.starts_with('#')))
         });
         let Some((name, id, is_item)) = named else {
-            self.no_entry(node, "an entry without the tag's name");
+            self.skip_entry(node, "an entry without the tag's name");
             return None;
         };
-        let id = whole(id.strip_prefix('#').unwrap_or(id));
+        let id = namespaced(id.strip_prefix('#').unwrap_or(id));
         let item = if is_item { id } else { format!("#{id}") };
-        if let Some(reason) = no_id(&item) {
-            self.no_entry(node, reason);
+        if let Some(reason) = id_error(&item) {
+            self.skip_entry(node, reason);
             return None;
         }
         if is_item {
-            self.marks().carried(name, format!("item {item}"));
+            self.marks().imported(name, format!("item {item}"));
             if let Some(expand) = node.get("expand") {
-                self.marks().carried(expand, "the same for one item");
+                self.marks().imported(expand, "the same for one item");
             }
-            return Some(Gives::Item(item));
+            return Some(Payout::Item(item));
         }
-        let hint = format!("let the game give them for the item `{item}`, or write the entries");
+        let hint = format!("have the game expand `{item}` to its items, or write the entries");
         let to = format!("item {item}");
-        self.marks().adapted(name, to, "which items a tag holds is not in a loot table", hint);
+        self.marks().adapted(name, to, "a loot table does not list a tag's items", hint);
         match node.get("expand").map(|expand| (expand, &expand.value)) {
             Some((expand, Value::Bool(false))) => {
-                self.marks().carried(expand, "all items of the tag at once");
+                self.marks().imported(expand, "all items of the tag at once");
             }
-            Some((expand, _)) => self.marks().left_out(
+            Some((expand, _)) => self.marks().omitted(
                 expand,
                 Effect::Odds,
                 "each item of the tag would have this weight; here the tag has it once",
@@ -295,22 +295,22 @@ impl<'a> Carry<'a> {
             ),
             None => {}
         }
-        Some(Gives::Item(item))
+        Some(Payout::Item(item))
     }
 
-    fn dynamic_entry(&mut self, node: &'a Node) -> Option<Gives> {
+    fn dynamic_entry(&mut self, node: &'a Node) -> Option<Payout> {
         let id = node.get("name").and_then(Node::text).unwrap_or("contents");
         let item = word(&format!("dynamic_{}", bare(id)));
         if let Some(name) = node.get("name") {
-            let hint = format!("let the game give them for the item `{item}`");
-            let reason = "what a block or entity holds is known to the game alone";
+            let hint = format!("have the game replace `{item}` with the contents");
+            let reason = "only the game knows the contents of a block or entity";
             self.marks().adapted(name, format!("item {item}"), reason, hint);
         }
-        Some(Gives::Item(item))
+        Some(Payout::Item(item))
     }
 }
 
-/// An id with its namespace.
-pub(super) fn whole(id: &str) -> String {
+/// Adds the default namespace to an id that has none.
+pub(super) fn namespaced(id: &str) -> String {
     if id.contains(':') { id.to_owned() } else { format!("minecraft:{id}") }
 }

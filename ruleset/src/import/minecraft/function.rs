@@ -1,8 +1,8 @@
 //! Loot table functions. Those that set the drop count are supported; the others modify the item.
 //!
-//! They appear in the list `functions` and, since 26.3, in `modifier`, alone or in a list.
+//! Functions appear in the `functions` list and, since Minecraft 26.3, in `modifier`, singly or as a list.
 
-use super::Carry;
+use super::Converter;
 use super::cond::Cond;
 use super::provider::{Dist, Odds};
 use crate::import::document::{Node, Value};
@@ -10,27 +10,27 @@ use crate::import::naming::bare;
 use crate::import::report::Effect;
 use crate::lang::limits::TABLE_ROLLS_MAX;
 
-/// Counts that one entry may have, each under a condition of its own.
-const COUNT_WAYS_MAX: usize = 8;
-/// Parts of the condition of one of them.
-const WAY_PARTS_MAX: usize = 64;
+/// Maximum number of conditional counts per entry.
+const COUNT_CASES_MAX: usize = 8;
+/// Maximum number of nodes in the condition of one count.
+const CASE_NODES_MAX: usize = 64;
 
-/// What a function does to the count.
+/// A function's effect on the count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Act {
+pub(super) enum Action {
     Set(Dist),
     Add(Dist),
     Limit(i64, i64),
 }
 
-impl Act {
-    /// The count after it, when that is one that can be said.
-    fn after(self, count: Dist) -> Option<Dist> {
+impl Action {
+    /// Returns the resulting distribution, if [`Dist`] can represent it.
+    fn apply(self, count: Dist) -> Option<Dist> {
         match (self, count) {
-            (Act::Set(dist), _) => Some(dist),
-            (Act::Add(more), _) => count.plus(more),
-            (Act::Limit(low, high), Dist::Range(a, b)) if low <= a && b <= high => Some(count),
-            (Act::Limit(low, high), Dist::Range(a, b)) if a == b && low <= high => {
+            (Action::Set(dist), _) => Some(dist),
+            (Action::Add(more), _) => count.plus(more),
+            (Action::Limit(low, high), Dist::Range(a, b)) if low <= a && b <= high => Some(count),
+            (Action::Limit(low, high), Dist::Range(a, b)) if a == b && low <= high => {
                 Some(Dist::Range(a.clamp(low, high), a.clamp(low, high)))
             }
             _ => None,
@@ -38,58 +38,60 @@ impl Act {
     }
 }
 
-/// A function that is carried over, with its place.
+/// A supported function and its source node.
 #[derive(Clone, Debug)]
 pub(super) struct Op<'a> {
-    pub(super) act: Act,
-    /// When it applies; never draws.
+    pub(super) action: Action,
+    /// The function's condition, which is never random.
     pub(super) cond: Cond,
-    /// The document that it stands in.
-    of: usize,
+    /// The index of the source document.
+    document: usize,
     node: &'a Node,
 }
 
-impl<'a> Carry<'a> {
-    /// The functions of a table, pool or entry that change counts; the others are listed.
-    pub(super) fn functions(&mut self, holder: &'a Node) -> Vec<Op<'a>> {
+impl<'a> Converter<'a> {
+    /// Returns the count functions of a table, pool or entry, and reports the other functions as omitted.
+    pub(super) fn functions(&mut self, parent: &'a Node) -> Vec<Op<'a>> {
         let mut ops = Vec::new();
         for key in ["functions", "modifier"] {
-            if let Some(node) = holder.get(key) {
+            if let Some(node) = parent.get(key) {
                 self.modifier(node, &mut ops);
             }
         }
         ops
     }
 
-    /// One function or a list of them. Nested as deeply as the document at most.
+    /// Converts a function or a list of functions. Recursion is bounded by the document's depth.
     fn modifier(&mut self, node: &'a Node, ops: &mut Vec<Op<'a>>) {
         if node.is_list() {
             if node.list().is_empty() {
-                self.marks().carried(node, "no function");
+                self.marks().imported(node, "no function");
             }
             return node.list().iter().for_each(|inner| self.modifier(inner, ops));
         }
-        if let (Some((kind, "sequence")), Some(inner)) = (named(node), node.get("functions")) {
-            self.marks().carried(kind, "one after the other");
+        if let (Some((kind, "sequence")), Some(inner)) =
+            (function_type(node), node.get("functions"))
+        {
+            self.marks().imported(kind, "one after the other");
             return self.modifier(inner, ops);
         }
         match self.function(node) {
-            Some((act, cond)) => ops.push(Op { act, cond, of: self.at, node }),
-            None => self.no_function(node),
+            Some((action, cond)) => ops.push(Op { action, cond, document: self.current, node }),
+            None => self.skip_function(node),
         }
     }
 
-    fn function(&mut self, node: &'a Node) -> Option<(Act, Cond)> {
-        let (kind, name) = named(node)?;
-        let act = match name {
+    fn function(&mut self, node: &'a Node) -> Option<(Action, Cond)> {
+        let (kind, name) = function_type(node)?;
+        let action = match name {
             "set_count" => {
                 let dist = self.dist(node.get("count")?, "count")?;
                 match node.get("add").map(|add| (add, &add.value)) {
                     Some((add, Value::Bool(adds))) => {
-                        self.marks().carried(add, "count");
-                        if *adds { Act::Add(dist) } else { Act::Set(dist) }
+                        self.marks().imported(add, "count");
+                        if *adds { Action::Add(dist) } else { Action::Set(dist) }
                     }
-                    None => Act::Set(dist),
+                    None => Action::Set(dist),
                     Some(_) => return None,
                 }
             }
@@ -98,14 +100,14 @@ impl<'a> Carry<'a> {
             _ => return None,
         };
         let cond = self.conditions(node);
-        if !cond.draws().is_empty() || (cond != Cond::Always && !self.splits) {
+        if !cond.draws().is_empty() || (cond != Cond::Always && !self.conditional_counts) {
             return None;
         }
-        self.marks().carried(kind, "count");
-        Some((act, cond))
+        self.marks().imported(kind, "count");
+        Some((action, cond))
     }
 
-    fn limit(&mut self, node: &'a Node) -> Option<Act> {
+    fn limit(&mut self, node: &'a Node) -> Option<Action> {
         let limit = node.get("limit")?;
         let (low, high) = match limit.is_map() {
             false => match self.dist(limit, "count")? {
@@ -123,47 +125,47 @@ impl<'a> Carry<'a> {
                 (end("min", i64::MIN)?, end("max", i64::MAX)?)
             }
         };
-        Some(Act::Limit(low, high))
+        Some(Action::Limit(low, high))
     }
 
-    /// Tries that there are without the enchantment, too: crops give their seeds so.
-    fn bonus_count(&mut self, node: &'a Node) -> Option<Act> {
+    /// Converts the binomial trials that apply even without the enchantment, as for crop seeds.
+    fn bonus_count(&mut self, node: &'a Node) -> Option<Action> {
         let (formula, parameters) = (node.get("formula")?, node.get("parameters")?);
         let (extra, chance) = (parameters.get("extra")?, parameters.get("probability")?);
         if bare(formula.text()?) != "binomial_with_bonus_count" {
             return None;
         }
-        let tries = u32::try_from(Self::exact(extra)?.whole()?).ok()?;
+        let tries = u32::try_from(Self::exact(extra)?.to_i64()?).ok()?;
         let (odds, exact) = Odds::of(Self::exact(chance)?)?;
         if tries > TABLE_ROLLS_MAX {
             return None;
         }
-        self.marks().carried(formula, "count");
-        self.marks().carried(extra, "count");
+        self.marks().imported(formula, "count");
+        self.marks().imported(extra, "count");
         match exact {
-            true => self.marks().carried(chance, "count"),
+            true => self.marks().imported(chance, "count"),
             false => self.rounded(chance, "count"),
         }
         if let Some(enchantment) = node.get("enchantment") {
-            let reason = "each level of it adds a try; without it the count is as here";
+            let reason = "each level adds a trial; only the unenchanted count is imported";
             let hint = "add rules on the trigger for the enchanted case, if your game has one";
-            self.marks().left_out(enchantment, Effect::Odds, reason, hint);
+            self.marks().omitted(enchantment, Effect::Odds, reason, hint);
         }
-        Some(Act::Add(Dist::successes(tries, odds)))
+        Some(Action::Add(Dist::successes(tries, odds)))
     }
 
-    /// Lists a function that has no counterpart.
-    fn no_function(&mut self, node: &'a Node) {
-        let name = named(node).map_or("", |(_, name)| name);
+    /// Reports an unsupported function.
+    fn skip_function(&mut self, node: &'a Node) {
+        let name = function_type(node).map_or("", |(_, name)| name);
         let (effect, reason, hint) = match name {
             "set_count" | "limit_count" => (
                 Effect::Odds,
-                "this count depends on what rules do not see",
-                "write the count by hand; until then it is as without the function",
+                "this count depends on game state that rules cannot read",
+                "write the count by hand; until then the function is ignored",
             ),
             "looting_enchant" | "enchanted_count_increase" | "apply_bonus" => (
                 Effect::Odds,
-                "the count grows with an enchantment; without it, it is as here",
+                "the count grows with an enchantment; only the unenchanted count is imported",
                 "add rules on the trigger for the enchanted case, if your game has one",
             ),
             "explosion_decay" => (
@@ -173,82 +175,83 @@ impl<'a> Carry<'a> {
             ),
             "" if node.text().is_some() => (
                 Effect::Odds,
-                "what it does stands in a file of its own, which is no loot table",
-                "write the functions of that file here",
+                "it refers to an item modifier file, which is not imported",
+                "copy that file's functions into this table",
             ),
-            "" => (Effect::Item, "a function without its name", "mend the document"),
+            "" => (Effect::Item, "the function has no type", "fix the input file"),
             _ => (
                 Effect::Item,
                 "it changes the item, and rules only name items",
-                "let the game do it, or give the finished item a name of its own",
+                "apply it in the game, or give the modified item its own id",
             ),
         };
-        self.marks().left_out(node, effect, reason, hint);
+        self.marks().omitted(node, effect, reason, hint);
     }
 
-    /// Functions around another table that cannot be said there.
-    pub(super) fn no_functions(&mut self, ops: &[Op<'a>]) {
+    /// Reports functions that cannot be applied to a referenced table.
+    pub(super) fn skip_outer_functions(&mut self, ops: &[Op<'a>]) {
         for op in ops {
-            let reason = "it would change the count of each item of another table, and there are too many such tables";
-            let hint = "set the counts where the items are";
-            self.left(op, reason, hint);
+            let reason = "it changes the counts of another table, and too many tables need that";
+            let hint = "set the counts in the referenced table";
+            self.omit(op, reason, hint);
         }
     }
 
-    fn left(&mut self, op: &Op<'a>, reason: &str, hint: &str) {
-        if let Some(marks) = self.marks.get_mut(op.of) {
-            marks.left_out(op.node, Effect::Odds, reason, hint);
+    fn omit(&mut self, op: &Op<'a>, reason: &str, hint: &str) {
+        if let Some(marks) = self.marks.get_mut(op.document) {
+            marks.omitted(op.node, Effect::Odds, reason, hint);
         }
     }
 
-    /// The counts after all functions, innermost first: of their conditions exactly one holds. A function that
-    /// cannot be joined with those before it is listed and left out.
+    /// Applies `ops`, innermost first, and returns counts under exclusive and exhaustive conditions. A
+    /// function that cannot be composed with the earlier functions is reported and skipped.
     pub(super) fn count(&mut self, ops: &[Op<'a>]) -> Vec<(Cond, Dist)> {
-        let mut ways = vec![(Cond::Always, Dist::Range(1, 1))];
+        let mut cases = vec![(Cond::Always, Dist::Range(1, 1))];
         for op in ops {
-            let next =
-                (self.splits || op.cond == Cond::Always).then(|| joined(&ways, op)).flatten();
+            let next = (self.conditional_counts || op.cond == Cond::Always)
+                .then(|| compose(&cases, op))
+                .flatten();
             match next {
-                Some(next) => ways = next,
-                None => self.left(
+                Some(next) => cases = next,
+                None => self.omit(
                     op,
-                    "together with the functions before it the counts are not evenly spread",
-                    "write the count by hand; until then it is as without the function",
+                    "combined with the earlier functions, the count is not uniformly distributed",
+                    "write the count by hand; until then the function is ignored",
                 ),
             }
         }
-        ways
+        cases
     }
 }
 
-/// The name of a function, and where it stands.
-fn named(node: &Node) -> Option<(&Node, &str)> {
+/// Returns a function's type node and name.
+fn function_type(node: &Node) -> Option<(&Node, &str)> {
     ["function", "type"].into_iter().find_map(|key| {
         let kind = node.get(key)?;
         Some((kind, bare(kind.text()?)))
     })
 }
 
-fn joined(ways: &[(Cond, Dist)], op: &Op<'_>) -> Option<Vec<(Cond, Dist)>> {
+fn compose(cases: &[(Cond, Dist)], op: &Op<'_>) -> Option<Vec<(Cond, Dist)>> {
     let mut next: Vec<(Cond, Dist)> = Vec::new();
     let mut add = |cond: Cond, dist: Dist| {
-        let cond = cond.settled();
+        let cond = cond.folded();
         match next.iter_mut().find(|(_, known)| *known == dist) {
             _ if cond == Cond::Never => {}
-            Some((known, _)) => *known = Cond::any([known.clone(), cond]).settled(),
+            Some((known, _)) => *known = Cond::any([known.clone(), cond]).folded(),
             None => next.push((cond, dist)),
         }
     };
-    for (cond, dist) in ways {
+    for (cond, dist) in cases {
         add(Cond::all([cond.clone(), op.cond.clone().negate()]), *dist);
-        if !matches!(op.act, Act::Set(_)) {
-            add(Cond::all([cond.clone(), op.cond.clone()]), op.act.after(*dist)?);
+        if !matches!(op.action, Action::Set(_)) {
+            add(Cond::all([cond.clone(), op.cond.clone()]), op.action.apply(*dist)?);
         }
     }
-    if let Act::Set(dist) = op.act {
+    if let Action::Set(dist) = op.action {
         add(op.cond.clone(), dist);
     }
     let fits =
-        next.len() <= COUNT_WAYS_MAX && next.iter().all(|(cond, _)| cond.size() <= WAY_PARTS_MAX);
+        next.len() <= COUNT_CASES_MAX && next.iter().all(|(cond, _)| cond.size() <= CASE_NODES_MAX);
     fits.then_some(next)
 }

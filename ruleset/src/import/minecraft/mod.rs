@@ -1,11 +1,11 @@
-//! Loot tables in Minecraft's JSON.
+//! Imports Minecraft's JSON loot tables.
 //!
-//! A pool becomes a loot table: `rolls` are the table's, entries keep their weights. One table gives all pools of
-//! a document and has its id, by which games roll it. Up to [`TRIGGERED_COUNT_MAX`] documents also have a file
-//! each, with a trigger that the game may fire instead and rules that give the loot: there pools with conditions
-//! have rules of their own, because a condition may draw in them.
+//! Each pool becomes a loot table with the same `rolls` and weights. A root table combines a document's pools
+//! and carries its id, which games use to roll it. In imports of up to [`TRIGGERED_COUNT_MAX`] documents,
+//! each document also gets its own file, with a trigger and rules that emit the same loot. Conditional pools
+//! get separate rules there, because rule conditions may use random draws.
 //!
-//! Odds are kept exactly, without luck; [`super::Report`] lists the differences.
+//! Odds are preserved exactly for a player with zero luck. [`super::Report`] lists the differences.
 
 mod build;
 mod cond;
@@ -18,44 +18,45 @@ mod provider;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::beside::{Beside, HEAD};
 use super::document::{Document, Node};
-use super::naming::{Naming, bare, no_id, part};
+use super::existing::{Existing, HEAD};
+use super::naming::{Naming, bare, id_error, short_name};
 use super::report::{Effect, Marks, Report, items};
-use super::source::{self, Entry, Gives, Rule, Table};
-use super::{ImportError, Imported, Input, Target, admit};
+use super::source::{self, Entry, Payout, Rule, Table};
+use super::{ImportError, Imported, Input, Target, validate};
 use crate::lang::limits::OUTCOME_COUNT_MAX;
 use crate::lang::{self, Source};
 use cond::{Cond, LEVEL_MAX};
 use entry::NOTHING;
-use function::Act;
+use function::Action;
 use layout::File;
 use pool::Pool;
 use provider::{Odds, Share};
 
-/// Chances that the entries of one pool may draw for each roll; each doubles its tables.
+/// Maximum number of random conditions among a pool's entries. Each doubles the number of generated tables.
 pub const ATOM_COUNT_MAX: usize = 4;
-/// Different conditions of a pool none of whose entries is without one.
+/// Maximum number of distinct conditions in a pool whose entries are all conditional.
 pub const CASE_COUNT_MAX: usize = 8;
-/// Documents up to which each has a trigger and rules beside its id. A rule set has not many more triggers.
+/// Maximum number of documents for which triggers and rules are generated. This is just below a rule set's
+/// trigger limit.
 pub const TRIGGERED_COUNT_MAX: usize = 1_000;
-/// Pools of one table that are carried over.
+/// Maximum number of pools imported per table.
 pub(super) const POOL_COUNT_MAX: usize = 60;
-/// Parts of all conditions of one pool; `alternatives` repeat those of the entries before.
+/// Maximum number of condition nodes per pool. Each child of `alternatives` repeats the earlier conditions.
 pub(super) const CONDITION_PARTS_MAX: usize = 20_000;
-/// How often tables that the compiler refuses are taken out and the rest is tried again.
+/// Maximum number of attempts to compile after removing rejected tables.
 const ATTEMPT_COUNT_MAX: usize = 16;
-/// The reason for what nobody looked at.
-const UNKNOWN: &str = "the importer does not know what this is for";
-/// Values of all documents that are carried over again because functions stand around them.
-const COUNTED_NODES_MAX: usize = 1_000_000;
+/// The reported reason for values that the importer never visited.
+const UNKNOWN: &str = "the importer does not recognize this field";
+/// Maximum total number of nodes converted again to specialize referenced tables for outer count functions.
+const SPECIALIZED_NODES_MAX: usize = 1_000_000;
 
 /// The odds of a draw.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Chance {
     Share(Share),
-    /// It follows a level that is a field of the trigger.
-    Levelled {
+    /// A chance that depends on an enchantment level, which is a trigger field.
+    ByLevel {
         text: String,
         field: String,
         /// From level 0 to [`LEVEL_MAX`].
@@ -63,60 +64,60 @@ enum Chance {
     },
 }
 
-/// What one attempt made.
+/// The output of one attempt.
 #[derive(Default)]
 struct Files {
     files: Vec<File>,
     rule_count: usize,
-    /// Documents whose file has no layout, with the reason.
-    refused: Vec<(usize, String)>,
+    /// Documents whose generated source failed to format, with the error.
+    rejected: Vec<(usize, String)>,
 }
 
-/// One attempt: everything that is known while documents are carried over.
-struct Carry<'a> {
+/// The state of one conversion attempt.
+struct Converter<'a> {
     documents: &'a [Document],
-    beside: &'a Beside<'a>,
+    existing: &'a Existing<'a>,
     ids: &'a Ids<'a>,
-    /// By document: its table's name.
+    /// The root table name of each document.
     names: Vec<String>,
-    /// References (from, to) that would close a circle.
-    apart: &'a BTreeSet<(usize, usize)>,
-    /// Documents that the compiler refused, with its words.
+    /// References (from, to) that would create a cycle.
+    back_edges: &'a BTreeSet<(usize, usize)>,
+    /// Documents that the compiler rejected, with the error.
     excluded: &'a BTreeMap<usize, String>,
-    /// The document at hand.
-    at: usize,
+    /// The index of the document being converted.
+    current: usize,
     marks: Vec<Marks>,
     tables: Naming,
     fields: Naming,
-    /// Type of each field of triggers, with a remark.
+    /// The type and optional comment of each trigger field.
     types: BTreeMap<String, (String, Option<String>)>,
-    /// What the game answers: question to field.
-    worlds: BTreeMap<String, String>,
+    /// The trigger field for each predicate that the game evaluates.
+    predicates: BTreeMap<String, String>,
     draws: Vec<Chance>,
-    /// Tables that give something while a condition holds.
-    gates: BTreeMap<(Cond, Gives), String>,
-    /// Tables with the document that they belong to.
-    made: Vec<(usize, Table)>,
-    /// Tables of documents with functions around them.
-    counted: BTreeMap<(usize, Vec<(Act, Cond)>), Gives>,
-    /// How many of them are open.
+    /// Cache of tables that wrap a payout in a condition.
+    gates: BTreeMap<(Cond, Payout), String>,
+    /// The generated tables, with the index of their source document.
+    generated: Vec<(usize, Table)>,
+    /// Cache of root tables specialized for outer count functions.
+    specialized: BTreeMap<(usize, Vec<(Action, Cond)>), Payout>,
+    /// The nesting depth of specializations in progress.
     depth: u32,
-    spare_nodes: usize,
+    node_budget: usize,
     /// Whether counts may depend on conditions.
-    splits: bool,
+    conditional_counts: bool,
 }
 
-/// Carries loot tables in Minecraft's JSON over, into a rule set of which `found` is there already. Linear in the documents, but for what conditions
-/// multiply, which [`ATOM_COUNT_MAX`] and its kin bound.
+/// Imports Minecraft JSON loot tables into a rule set with the existing files `found`. Takes linear time,
+/// apart from the expansion of conditions, which [`ATOM_COUNT_MAX`] and related limits bound.
 ///
 /// # Errors
-/// [`ImportError`]; a table that cannot be carried over is no error, it is in the report.
+/// [`ImportError`]. A table that cannot be converted is listed in the report instead.
 pub fn loot_tables(
     inputs: &[Input],
     target: &Target,
     found: &[Source],
 ) -> Result<Imported, ImportError> {
-    admit(inputs, target)?;
+    validate(inputs, target)?;
     let mut sorted: Vec<&Input> = inputs.iter().collect();
     sorted.sort_by(|a, b| (&a.id, &a.path).cmp(&(&b.id, &b.path)));
     let mut documents = Vec::new();
@@ -139,21 +140,22 @@ pub fn loot_tables(
         }
     }
     let paths: Vec<&str> = sorted.iter().map(|input| input.path.as_str()).collect();
-    let beside = Beside::new(found, &paths, target)?;
-    let apart = circles(&documents, &ids);
+    let existing = Existing::new(found, &paths, target)?;
+    let back_edges = find_back_edges(&documents, &ids);
     let mut excluded: BTreeMap<usize, String> = BTreeMap::new();
     for _ in 0..ATTEMPT_COUNT_MAX {
-        let mut carry = Carry::new(&sorted, &documents, &beside, &ids, &apart, &excluded);
-        let Files { files, rule_count, refused } = carry.all(&sorted, target);
-        if !refused.is_empty() {
-            excluded.extend(refused);
+        let mut converter =
+            Converter::new(&sorted, &documents, &existing, &ids, &back_edges, &excluded);
+        let Files { files, rule_count, rejected } = converter.convert_all(&sorted, target);
+        if !rejected.is_empty() {
+            excluded.extend(rejected);
             continue;
         }
         let mut sources: Vec<Source> = files.iter().map(|file| file.source.clone()).collect();
-        let checked = beside.check(&sources);
+        let checked = existing.check(&sources);
         if checked.program.is_some() {
             sources.sort();
-            return Ok(Imported { files: sources, report: carry.report(rule_count) });
+            return Ok(Imported { files: sources, report: converter.report(rule_count) });
         }
         let before = excluded.len();
         let mut first = None;
@@ -167,18 +169,18 @@ pub fn loot_tables(
         }
         if excluded.len() == before {
             let unsound = ImportError::Unsound { first: first.unwrap_or_default() };
-            return Err(beside.fault(&checked).unwrap_or(unsound));
+            return Err(existing.first_error(&checked).unwrap_or(unsound));
         }
     }
     let first = excluded.into_values().next().unwrap_or_default();
     Err(ImportError::Unsound { first })
 }
 
-/// Documents by what others call them.
+/// An index of documents by id.
 #[derive(Default)]
 struct Ids<'i> {
     exact: BTreeMap<&'i str, usize>,
-    /// By the last part of the path: those that an id which nobody has may mean.
+    /// Documents by last path segment, the candidates for an id with no exact match.
     last: BTreeMap<&'i str, Vec<(&'i str, usize)>>,
 }
 
@@ -192,32 +194,32 @@ fn last_of(id: &str) -> &str {
 }
 
 impl<'i> Ids<'i> {
-    /// The document that had the id before, if any.
+    /// Registers an id, and returns the document that already had it, if any.
     fn add(&mut self, id: &'i str, index: usize) -> Option<usize> {
         self.last.entry(last_of(id)).or_default().push((path_of(id), index));
         self.exact.insert(id, index)
     }
 
-    /// The document that an id names, and whether it is exactly that. Without one, the only
-    /// document whose id ends in the same path is taken.
+    /// Returns the document for `id` and whether the match is exact. Falls back to a unique match by path
+    /// suffix.
     fn resolve(&self, id: &str) -> Option<(usize, bool)> {
-        let whole = if id.contains(':') { id.to_owned() } else { format!("minecraft:{id}") };
-        if let Some(index) = self.exact.get(whole.as_str()) {
+        let full_id = if id.contains(':') { id.to_owned() } else { format!("minecraft:{id}") };
+        if let Some(index) = self.exact.get(full_id.as_str()) {
             return Some((*index, true));
         }
-        let wanted = path_of(&whole);
+        let target = path_of(&full_id);
         let ends = |text: &str, end: &str| {
             text.strip_suffix(end).is_some_and(|before| before.is_empty() || before.ends_with('/'))
         };
-        let known = self.last.get(last_of(&whole)).map_or(&[][..], Vec::as_slice);
-        let mut alike = known.iter().filter(|(path, _)| ends(wanted, path) || ends(path, wanted));
-        let (_, index) = alike.next()?;
-        alike.next().is_none().then_some((*index, false))
+        let known = self.last.get(last_of(&full_id)).map_or(&[][..], Vec::as_slice);
+        let mut similar = known.iter().filter(|(path, _)| ends(target, path) || ends(path, target));
+        let (_, index) = similar.next()?;
+        similar.next().is_none().then_some((*index, false))
     }
 }
 
-/// References that lead back to where they come from, found depth first in order of documents.
-fn circles(documents: &[Document], ids: &Ids<'_>) -> BTreeSet<(usize, usize)> {
+/// Finds the references that close a cycle, by depth-first search in document order.
+fn find_back_edges(documents: &[Document], ids: &Ids<'_>) -> BTreeSet<(usize, usize)> {
     let references = |document: &Document| {
         let mut found: Vec<usize> = Vec::new();
         document.root.walk(&mut |node: &Node| {
@@ -231,7 +233,7 @@ fn circles(documents: &[Document], ids: &Ids<'_>) -> BTreeSet<(usize, usize)> {
         found
     };
     let edges: Vec<Vec<usize>> = documents.iter().map(references).collect();
-    let mut apart = BTreeSet::new();
+    let mut back_edges = BTreeSet::new();
     let (mut open, mut done) = (vec![false; edges.len()], vec![false; edges.len()]);
     for start in 0..edges.len() {
         let mut stack = vec![(start, 0)];
@@ -245,105 +247,104 @@ fn circles(documents: &[Document], ids: &Ids<'_>) -> BTreeSet<(usize, usize)> {
             };
             stack.push((at, edge + 1));
             if open[next] {
-                apart.insert((at, next));
+                back_edges.insert((at, next));
             } else if !done[next] {
                 stack.push((next, 0));
             }
         }
     }
-    apart
+    back_edges
 }
 
-impl<'a> Carry<'a> {
+impl<'a> Converter<'a> {
     fn new(
         inputs: &[&Input],
         documents: &'a [Document],
-        beside: &'a Beside<'a>,
+        existing: &'a Existing<'a>,
         ids: &'a Ids<'a>,
-        apart: &'a BTreeSet<(usize, usize)>,
+        back_edges: &'a BTreeSet<(usize, usize)>,
         excluded: &'a BTreeMap<usize, String>,
-    ) -> Carry<'a> {
-        let mut tables = beside.naming(&["trigger", "loot_table", "rule"]);
+    ) -> Converter<'a> {
+        let mut tables = existing.naming(&["trigger", "loot_table", "rule"]);
         // The file with the `ruleset` block has this name.
-        tables.take(HEAD);
-        let names = inputs.iter().map(|input| tables.fresh(&part(bare(&input.id)))).collect();
-        Carry {
+        tables.reserve(HEAD);
+        let names = inputs.iter().map(|input| tables.fresh(&short_name(bare(&input.id)))).collect();
+        Converter {
             documents,
-            beside,
+            existing,
             ids,
             names,
-            apart,
+            back_edges,
             excluded,
-            at: 0,
+            current: 0,
             marks: documents.iter().map(Marks::of).collect(),
             tables,
             fields: Naming::default(),
             types: BTreeMap::new(),
-            worlds: BTreeMap::new(),
+            predicates: BTreeMap::new(),
             draws: Vec::new(),
             gates: BTreeMap::new(),
-            made: Vec::new(),
-            counted: BTreeMap::new(),
+            generated: Vec::new(),
+            specialized: BTreeMap::new(),
             depth: 0,
-            spare_nodes: COUNTED_NODES_MAX,
-            splits: true,
+            node_budget: SPECIALIZED_NODES_MAX,
+            conditional_counts: true,
         }
     }
 
-    /// The marks of the document at hand.
+    /// Returns the marks of the current document.
     fn marks(&mut self) -> &mut Marks {
-        &mut self.marks[self.at]
+        &mut self.marks[self.current]
     }
 
-    /// All documents.
-    fn all(&mut self, inputs: &[&Input], target: &Target) -> Files {
+    fn convert_all(&mut self, inputs: &[&Input], target: &Target) -> Files {
         let mut plans = Vec::new();
         let documents = self.documents;
         for (index, document) in documents.iter().enumerate() {
-            self.at = index;
+            self.current = index;
             plans.push(self.document(index, document));
         }
-        let wanted: BTreeSet<usize> = (self.made.iter())
+        let referenced: BTreeSet<usize> = (self.generated.iter())
             .flat_map(|(_, table)| &table.entries)
-            .filter_map(|entry| match entry.gives {
-                Gives::Document(index) => Some(index),
+            .filter_map(|entry| match entry.payout {
+                Payout::Document(index) => Some(index),
                 _ => None,
             })
             .collect();
         let is_triggered = self.documents.len() <= TRIGGERED_COUNT_MAX;
-        let mut wholes: Vec<Gives> = Vec::new();
-        for (index, plan) in plans.iter().enumerate() {
-            self.at = index;
+        let mut roots: Vec<Payout> = Vec::new();
+        for (index, pools) in plans.iter().enumerate() {
+            self.current = index;
             let name = self.names[index].clone();
-            // Where rules have what a table cannot say, it does without its id.
-            let needed = !is_triggered || wanted.contains(&index) || self.can_be_whole(plan);
-            let gives = match needed {
-                true => self.whole_table(plan, &name),
-                false => Gives::Item(NOTHING.to_owned()),
+            // Skip the root table and its id if only rules can express the document.
+            let needed = !is_triggered || referenced.contains(&index) || self.fits_one_table(pools);
+            let payout = match needed {
+                true => self.root_table(pools, &name),
+                false => Payout::Item(NOTHING.to_owned()),
             };
-            wholes.push(gives);
+            roots.push(payout);
         }
-        for (_, table) in &mut self.made {
+        for (_, table) in &mut self.generated {
             for entry in &mut table.entries {
-                if let Gives::Document(index) = entry.gives {
-                    let nothing = || Gives::Item(NOTHING.to_owned());
-                    entry.gives = wholes.get(index).cloned().unwrap_or_else(nothing);
+                if let Payout::Document(index) = entry.payout {
+                    let nothing = || Payout::Item(NOTHING.to_owned());
+                    entry.payout = roots.get(index).cloned().unwrap_or_else(nothing);
                 }
             }
         }
-        self.give_ids(inputs, &wholes);
-        let mut rules = self.beside.naming(&["rule"]);
-        let mut ruled = Vec::new();
-        for (index, plan) in plans.iter().enumerate() {
-            self.at = index;
-            ruled.push(if is_triggered { self.rules(plan, &mut rules) } else { Vec::new() });
+        self.assign_ids(inputs, &roots);
+        let mut rules = self.existing.naming(&["rule"]);
+        let mut by_document = Vec::new();
+        for (index, pools) in plans.iter().enumerate() {
+            self.current = index;
+            by_document.push(if is_triggered { self.rules(pools, &mut rules) } else { Vec::new() });
         }
-        let mut files = self.files(inputs, &ruled, is_triggered);
-        files.rule_count = ruled.iter().map(Vec::len).sum();
-        if !self.beside.has_head() {
+        let mut files = self.files(inputs, &by_document, is_triggered);
+        files.rule_count = by_document.iter().map(Vec::len).sum();
+        if !self.existing.has_head() {
             let mut head = String::new();
             source::ruleset(&mut head, &target.ruleset, &target.context);
-            // Names were admitted, so it cannot be refused.
+            // The names were validated, so formatting cannot fail.
             let text = lang::format(&head).unwrap_or(head);
             let source = Source { name: format!("{HEAD}{}", lang::SUFFIX), text };
             files.files.push(File { source, parts: Vec::new() });
@@ -351,16 +352,17 @@ impl<'a> Carry<'a> {
         files
     }
 
-    /// Gives the whole table of each document its id. One that has no pools gives nothing, and can be asked.
-    fn give_ids(&mut self, inputs: &[&Input], wholes: &[Gives]) {
+    /// Assigns each document's id to its root table. A document without pools gets a table that drops
+    /// nothing, so that games can still roll it.
+    fn assign_ids(&mut self, inputs: &[&Input], roots: &[Payout]) {
         let mut ids: BTreeMap<&str, &str> = BTreeMap::new();
-        for (index, (input, gives)) in inputs.iter().zip(wholes).enumerate() {
+        for (index, (input, payout)) in inputs.iter().zip(roots).enumerate() {
             let root = &self.documents[index].root;
             let is_empty =
                 root.get("pools").is_none_or(|pools| pools.is_list() && pools.list().is_empty());
-            match gives {
-                _ if no_id(&input.id).is_some() => {}
-                Gives::Table(name) => {
+            match payout {
+                _ if id_error(&input.id).is_some() => {}
+                Payout::Table(name) => {
                     ids.insert(name, &input.id);
                 }
                 _ if is_empty
@@ -368,7 +370,7 @@ impl<'a> Carry<'a> {
                     && !self.excluded.contains_key(&index) =>
                 {
                     let entry = Entry {
-                        gives: Gives::Item(NOTHING.to_owned()),
+                        payout: Payout::Item(NOTHING.to_owned()),
                         weight: Some(1),
                         chance: None,
                         count: (1, 1),
@@ -378,12 +380,12 @@ impl<'a> Carry<'a> {
                     let (name, id) = (self.names[index].clone(), Some(input.id.clone()));
                     let table =
                         Table { name, id, rolls: (1, 1), entries: vec![entry], ..Table::default() };
-                    self.made.push((index, table));
+                    self.generated.push((index, table));
                 }
                 _ => {}
             }
         }
-        for (_, table) in &mut self.made {
+        for (_, table) in &mut self.generated {
             if let Some(id) = ids.get(table.name.as_str()) {
                 table.id = Some((*id).to_owned());
             }
@@ -392,135 +394,136 @@ impl<'a> Carry<'a> {
 
     fn document(&mut self, index: usize, document: &'a Document) -> Vec<Pool<'a>> {
         let root = &document.root;
-        if let Some(why) = self.excluded.get(&index) {
-            let reason = format!("the compiler refuses what it becomes: {why}");
+        if let Some(error) = self.excluded.get(&index) {
+            let reason = format!("the generated table does not compile: {error}");
             let hint = "write this table by hand, or in two parts";
-            self.marks().left_out(root, Effect::Odds, reason, hint);
+            self.marks().omitted(root, Effect::Odds, reason, hint);
             return Vec::new();
         }
         let kind = root.get("type").and_then(Node::text);
         if !root.get("pools").is_some_and(Node::is_list) && kind.is_none() {
-            let reason = "it is no loot table: there is no list `pools`";
+            let reason = "it is not a loot table: it has no `pools` list";
             let (effect, hint) = match root.get("Container") {
                 Some(_) => (Effect::Odds, "it is a Hytale drop list; use `cairn import hytale`"),
                 None => (Effect::Nothing, "nothing"),
             };
-            self.marks().left_out(root, effect, reason, hint);
+            self.marks().omitted(root, effect, reason, hint);
             return Vec::new();
         }
         let name = self.names[index].clone();
         self.table(root, &name, &[])
     }
 
-    /// Draws whose chance follows a level.
+    /// Returns the draws whose chance depends on a level.
     fn level_draws(&self, cond: &Cond) -> Vec<usize> {
-        let follows = |draw: &usize| matches!(self.draws.get(*draw), Some(Chance::Levelled { .. }));
+        let follows = |draw: &usize| matches!(self.draws.get(*draw), Some(Chance::ByLevel { .. }));
         cond.draws().into_iter().filter(follows).collect()
     }
 
-    /// Whether one table says all that the rules of a document say.
-    fn can_be_whole(&self, plan: &[Pool<'a>]) -> bool {
-        plan.iter().all(|pool| {
+    /// Returns whether a single table can express all of a document's pools.
+    fn fits_one_table(&self, pools: &[Pool<'a>]) -> bool {
+        pools.iter().all(|pool| {
             self.level_draws(&pool.cond).len() <= 1 && pool.cond.draws().len() <= ATOM_COUNT_MAX
         })
     }
 
-    /// A condition without chances that follow a level: one for each level when one does, `None` when several do.
+    /// Expands a level-dependent chance into one condition per level. Returns `None` if there are several
+    /// such chances.
     fn by_level(&mut self, cond: &Cond) -> Option<Vec<Cond>> {
         let draw = match self.level_draws(cond)[..] {
             [] => return Some(vec![cond.clone()]),
             [draw] => draw,
             _ => return None,
         };
-        let Some(Chance::Levelled { field, levels, .. }) = self.draws.get(draw).cloned() else {
+        let Some(Chance::ByLevel { field, levels, .. }) = self.draws.get(draw).cloned() else {
             return None;
         };
-        let ways = (0..=LEVEL_MAX).zip(levels).map(|(level, odds)| {
+        let cases = (0..=LEVEL_MAX).zip(levels).map(|(level, odds)| {
             let chance = self.draw_of(odds);
-            Cond::all([Cond::Level(field.clone(), level), cond.with(draw, &chance)])
+            Cond::all([Cond::Level(field.clone(), level), cond.substitute(draw, &chance)])
         });
-        Some(ways.filter(|way| *way != Cond::Never).collect())
+        Some(cases.filter(|way| *way != Cond::Never).collect())
     }
 
-    /// One table that gives all pools, for games and entries that roll on a whole table.
-    fn whole_table(&mut self, plan: &[Pool<'a>], name: &str) -> Gives {
-        match plan {
-            [] => return Gives::Item(NOTHING.to_owned()),
-            [Pool { cond: Cond::Always, gives, .. }] => return gives.clone(),
+    /// Builds the table that combines all pools, for games and entries that roll the whole document.
+    fn root_table(&mut self, pools: &[Pool<'a>], name: &str) -> Payout {
+        match pools {
+            [] => return Payout::Item(NOTHING.to_owned()),
+            [Pool { cond: Cond::Always, payout, .. }] => return payout.clone(),
             _ => {}
         }
-        let mut parts: Vec<(Cond, Gives, &'a Node)> = Vec::new();
-        for pool in plan {
+        let mut parts: Vec<(Cond, Payout, &'a Node)> = Vec::new();
+        for pool in pools {
             match self.by_level(&pool.cond) {
-                Some(ways) => {
-                    parts.extend(ways.into_iter().map(|cond| (cond, pool.gives.clone(), pool.node)));
+                Some(cases) => {
+                    parts.extend(cases.into_iter().map(|cond| (cond, pool.payout.clone(), pool.node)));
                 }
-                None => self.marks().left_out(
+                None => self.marks().omitted(
                     pool.node,
                     Effect::Odds,
-                    "as a part of its table it cannot have several chances that follow an enchantment's level",
+                    "a pool inside a table can have only one chance that depends on an enchantment level",
                     "write a loot table for this pool by hand",
                 ),
             }
         }
-        // A document's own name is free when it has several pools, which are numbered.
-        let taken = plan.iter().any(|pool| pool.gives == Gives::Table(name.to_owned()));
+        // With several pools, their tables are numbered, which leaves the document's name free.
+        let taken = pools.iter().any(|pool| pool.payout == Payout::Table(name.to_owned()));
         let name = if taken { self.tables.fresh(&format!("{name}_all")) } else { name.to_owned() };
-        let before = self.made.len();
-        match self.together(name.clone(), &parts) {
-            Ok(()) => Gives::Table(name),
+        let before = self.generated.len();
+        match self.all_of(name.clone(), &parts) {
+            Ok(()) => Payout::Table(name),
             Err(reason) => {
-                self.made.truncate(before);
+                self.generated.truncate(before);
                 for (_, _, node) in parts {
-                    let hint = "write what rolls on it by hand";
-                    self.marks().left_out(node, Effect::Odds, reason.clone(), hint);
+                    let hint = "write the table that combines these pools by hand";
+                    self.marks().omitted(node, Effect::Odds, reason.clone(), hint);
                 }
-                Gives::Item(NOTHING.to_owned())
+                Payout::Item(NOTHING.to_owned())
             }
         }
     }
 
-    /// The rules of one document: pools without a condition together, each other one for itself.
-    fn rules(&mut self, plan: &[Pool<'a>], naming: &mut Naming) -> Vec<(Rule, BTreeSet<String>)> {
-        let base = self.names[self.at].clone();
-        let free: Vec<Gives> = (plan.iter())
+    /// Builds a document's rules. Unconditional pools share rules, and each conditional pool gets its own.
+    fn rules(&mut self, pools: &[Pool<'a>], naming: &mut Naming) -> Vec<(Rule, BTreeSet<String>)> {
+        let base = self.names[self.current].clone();
+        let unconditional: Vec<Payout> = (pools.iter())
             .filter(|pool| pool.cond == Cond::Always)
-            .map(|pool| pool.gives.clone())
+            .map(|pool| pool.payout.clone())
             .collect();
         let mut rules = Vec::new();
-        for tables in free.chunks(OUTCOME_COUNT_MAX) {
+        for tables in unconditional.chunks(OUTCOME_COUNT_MAX) {
             let name = naming.fresh(&base);
             rules.push((Rule { name, when: None, tables: tables.to_vec() }, BTreeSet::new()));
         }
-        for pool in plan.iter().filter(|pool| pool.cond != Cond::Always) {
-            let (mut cond, mut gives) = (pool.cond.clone(), pool.gives.clone());
-            if !self.sayable(&cond) {
-                // As a weight, a chance of more than six decimals is exact.
-                let before = self.made.len();
-                match self.gate(&format!("{base}_chance"), &cond, &gives, pool.node) {
-                    Ok(inner) => (cond, gives) = (Cond::Always, inner),
+        for pool in pools.iter().filter(|pool| pool.cond != Cond::Always) {
+            let (mut cond, mut payout) = (pool.cond.clone(), pool.payout.clone());
+            if !self.fits_decimals(&cond) {
+                // Weights can express a chance with more than six decimals exactly.
+                let before = self.generated.len();
+                match self.gate(&format!("{base}_chance"), &cond, &payout, pool.node) {
+                    Ok(inner) => (cond, payout) = (Cond::Always, inner),
                     Err(reason) => {
-                        self.made.truncate(before);
+                        self.generated.truncate(before);
                         let hint = "write this chance with at most six decimals";
-                        self.marks().left_out(pool.node, Effect::Odds, reason, hint);
+                        self.marks().omitted(pool.node, Effect::Odds, reason, hint);
                         continue;
                     }
                 }
             }
             let mut fields = cond.fields();
             for draw in cond.draws() {
-                if let Some(Chance::Levelled { field, .. }) = self.draws.get(draw) {
+                if let Some(Chance::ByLevel { field, .. }) = self.draws.get(draw) {
                     fields.insert(field.clone());
                 }
             }
             let when = (cond != Cond::Always).then(|| cond.text(&|draw| self.chance_text(draw)));
-            rules.push((Rule { name: naming.fresh(&base), when, tables: vec![gives] }, fields));
+            rules.push((Rule { name: naming.fresh(&base), when, tables: vec![payout] }, fields));
         }
         rules
     }
 
     /// Whether all chances of a condition have at most six decimals.
-    fn sayable(&self, cond: &Cond) -> bool {
+    fn fits_decimals(&self, cond: &Cond) -> bool {
         let mut draws = cond.draws().into_iter();
         draws.all(|draw| match self.draws.get(draw) {
             Some(Chance::Share(share)) => 1_000_000 % share.whole == 0,
@@ -534,23 +537,24 @@ impl<'a> Carry<'a> {
                 let millionths = u128::from(*part) * 1_000_000 / u128::from(*whole);
                 format!("chance({})", crate::data::number::decimal(millionths as i128))
             }
-            Some(Chance::Levelled { text, .. }) => text.clone(),
+            Some(Chance::ByLevel { text, .. }) => text.clone(),
             None => "false".to_owned(),
         }
     }
 
     fn report(&self, rule_count: usize) -> Report {
-        let mut report = Report { table_count: self.made.len(), rule_count, ..Report::default() };
-        let made: BTreeSet<usize> = self.made.iter().map(|(of, _)| *of).collect();
+        let mut report =
+            Report { table_count: self.generated.len(), rule_count, ..Report::default() };
+        let converted: BTreeSet<usize> = self.generated.iter().map(|(source, _)| *source).collect();
         for (index, (document, marks)) in self.documents.iter().zip(&self.marks).enumerate() {
             let before = report.items.len();
             items(document, marks, UNKNOWN, &mut report.items);
             let is_lost = report.items[before..].iter().any(|i| i.effect == Some(Effect::Odds));
-            if is_lost && !made.contains(&index) {
+            if is_lost && !converted.contains(&index) {
                 report.missing.push(document.path.clone());
             }
         }
-        report.arrange();
+        report.sort();
         report
     }
 }

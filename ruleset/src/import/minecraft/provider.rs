@@ -1,23 +1,23 @@
 //! Number providers: constant, uniform and binomial.
 
-use super::Carry;
+use super::Converter;
 use crate::data::number::Exact;
 use crate::import::document::{Node, Value};
 use crate::import::naming::bare;
 
-/// Largest number that is looked at, either side of zero.
+/// Maximum absolute value of a supported number.
 const NUMBER_MAX: i64 = 1_000_000;
-/// Decimals of a chance that are kept; weights hold them exactly.
+/// Maximum number of decimals kept in a chance. Weights represent these exactly.
 const SHARE_SCALE_MAX: u32 = 9;
 
-/// `part` of `whole`, reduced; strictly between never and always.
+/// The reduced fraction `part / whole`, strictly between 0 and 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Share {
     pub(super) part: u64,
     pub(super) whole: u64,
 }
 
-/// A chance as it was written.
+/// A constant probability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Odds {
     Never,
@@ -26,7 +26,7 @@ pub(super) enum Odds {
 }
 
 impl Odds {
-    /// The chance, and whether it is exactly what was written.
+    /// Returns the probability and whether it is exact.
     pub(super) fn of(number: Exact) -> Option<(Odds, bool)> {
         let scale = number.scale().min(SHARE_SCALE_MAX);
         let exact = number.scale() <= SHARE_SCALE_MAX;
@@ -49,84 +49,84 @@ pub(super) fn gcd(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
-/// How a whole number is drawn.
+/// A distribution over integers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Dist {
-    /// Evenly between two, both included.
+    /// Uniform over an inclusive range.
     Range(i64, i64),
-    /// Successes of so many tries, and what is there without them: evenly between two above 0, or nothing.
-    Tries { sure: (i64, i64), tries: u32, share: Share },
+    /// A binomial count plus the uniform range `offset`, which is positive or `(0, 0)`.
+    Binomial { offset: (i64, i64), trials: u32, share: Share },
 }
 
 impl Dist {
-    /// How many of so many tries succeed.
-    pub(super) fn successes(tries: u32, odds: Odds) -> Dist {
+    /// Returns the distribution of successes in independent trials.
+    pub(super) fn successes(trials: u32, odds: Odds) -> Dist {
         match odds {
-            Odds::Always => Dist::Range(tries.into(), tries.into()),
-            Odds::Share(share) if tries > 0 => Dist::Tries { sure: (0, 0), tries, share },
+            Odds::Always => Dist::Range(trials.into(), trials.into()),
+            Odds::Share(share) if trials > 0 => Dist::Binomial { offset: (0, 0), trials, share },
             _ => Dist::Range(0, 0),
         }
     }
 
-    /// The sum, when that can be said: at most one of the two is spread in each way.
+    /// Returns the sum of two distributions, if it has at most one uniform and one binomial component.
     pub(super) fn plus(self, other: Dist) -> Option<Dist> {
         let parts = |dist| match dist {
             Dist::Range(low, high) => ((low, high), None),
-            Dist::Tries { sure, tries, share } => (sure, Some((tries, share))),
+            Dist::Binomial { offset, trials, share } => (offset, Some((trials, share))),
         };
         let (((a, b), drawn), ((c, d), more)) = (parts(self), parts(other));
-        let sure = (a + c, b + d);
+        let offset = (a + c, b + d);
         match (drawn, more) {
             _ if a != b && c != d => None,
-            (None, None) => Some(Dist::Range(sure.0, sure.1)),
-            (Some((tries, share)), None) | (None, Some((tries, share)))
-                if sure.0 > 0 || sure == (0, 0) =>
+            (None, None) => Some(Dist::Range(offset.0, offset.1)),
+            (Some((trials, share)), None) | (None, Some((trials, share)))
+                if offset.0 > 0 || offset == (0, 0) =>
             {
-                Some(Dist::Tries { sure, tries, share })
+                Some(Dist::Binomial { offset, trials, share })
             }
             _ => None,
         }
     }
 }
 
-impl<'a> Carry<'a> {
-    /// A number of the document; `None` when it is none that is looked at.
+impl<'a> Converter<'a> {
+    /// Parses a number node. Returns `None` for other nodes and unsupported numbers.
     pub(super) fn exact(node: &Node) -> Option<Exact> {
         Exact::parse(node.number()?).ok()
     }
 
-    /// A number provider as whole numbers, each of its leaves marked with what it became. What
-    /// cannot be carried over is not marked at all.
+    /// Converts a number provider and marks its leaves as imported into `to`. An unsupported provider stays
+    /// unmarked.
     pub(super) fn dist(&mut self, node: &'a Node, to: &str) -> Option<Dist> {
         if node.number().is_some() {
-            let number = self.whole(node, to)?;
+            let number = self.integer(node, to)?;
             return Some(Dist::Range(number, number));
         }
         let kind = node.get("type");
-        let word = match kind {
+        let type_name = match kind {
             Some(kind) => bare(kind.text()?),
             None => "uniform",
         };
-        let dist = match word {
+        let dist = match type_name {
             "constant" => {
-                let number = self.whole(node.get("value")?, to)?;
+                let number = self.integer(node.get("value")?, to)?;
                 Dist::Range(number, number)
             }
             "uniform" => {
                 let (low, high) = (node.get("min")?, node.get("max")?);
-                // Before either is marked: both are there, and both can be carried over.
-                let _ = (Self::fixed(low)?, Self::fixed(high)?);
+                // Validate both bounds before marking either.
+                let _ = (Self::peek_constant(low)?, Self::peek_constant(high)?);
                 let (low, high) = (self.constant(low, to)?, self.constant(high, to)?);
-                // The game takes the least when there is nothing between the two.
+                // The game uses the minimum if the range is empty.
                 Dist::Range(low, high.max(low))
             }
             "binomial" => {
                 let (tries, chance) = (node.get("n")?, node.get("p")?);
-                let count = u32::try_from(Self::fixed(tries)?).ok()?;
+                let count = u32::try_from(Self::peek_constant(tries)?).ok()?;
                 let (odds, exact) = Odds::of(Self::exact(chance)?)?;
                 self.constant(tries, to)?;
                 match exact {
-                    true => self.marks().carried(chance, to),
+                    true => self.marks().imported(chance, to),
                     false => self.rounded(chance, to),
                 }
                 Dist::successes(count, odds)
@@ -134,19 +134,19 @@ impl<'a> Carry<'a> {
             _ => return None,
         };
         if let Some(kind) = kind {
-            self.marks().carried(kind, to);
+            self.marks().imported(kind, to);
         }
         Some(dist)
     }
 
-    /// A chance with more decimals than are kept.
+    /// Reports that a chance was rounded.
     pub(super) fn rounded(&mut self, node: &'a Node, to: &str) {
         let reason = format!("it has more than {SHARE_SCALE_MAX} decimals and is rounded");
-        self.marks().adapted(node, to, reason, "nothing, unless so little matters");
+        self.marks().adapted(node, to, reason, "check whether the difference matters");
     }
 
-    /// What [`Carry::constant`] will give.
-    fn fixed(node: &Node) -> Option<i64> {
+    /// Returns the value of [`Converter::constant`] without marking any node.
+    fn peek_constant(node: &Node) -> Option<i64> {
         let number = match &node.value {
             Value::Map(_) if node.get("type")?.text().map(bare)? == "constant" => {
                 node.get("value")?
@@ -157,29 +157,29 @@ impl<'a> Carry<'a> {
         Self::exact(number)?.nearest().filter(|number| number.abs() <= NUMBER_MAX)
     }
 
-    /// A number, or a provider of a fixed one.
+    /// Converts a number or a constant provider.
     fn constant(&mut self, node: &'a Node, to: &str) -> Option<i64> {
-        let number = Self::fixed(node)?;
+        let number = Self::peek_constant(node)?;
         match (node.get("type"), node.get("value")) {
             (Some(kind), Some(value)) => {
-                self.marks().carried(kind, to);
-                self.whole(value, to)?;
+                self.marks().imported(kind, to);
+                self.integer(value, to)?;
             }
             _ => {
-                self.whole(node, to)?;
+                self.integer(node, to)?;
             }
         }
         Some(number)
     }
 
-    /// A whole number, rounded as the game rounds it.
-    fn whole(&mut self, node: &'a Node, to: &str) -> Option<i64> {
+    /// Converts a number to an integer, with the game's rounding.
+    fn integer(&mut self, node: &'a Node, to: &str) -> Option<i64> {
         let exact = Self::exact(node)?;
         let number = exact.nearest().filter(|number| number.abs() <= NUMBER_MAX)?;
         match exact.scale() {
-            0 => self.marks().carried(node, to),
+            0 => self.marks().imported(node, to),
             _ => {
-                let reason = format!("the game rounds it to {number}, and so does this");
+                let reason = format!("the game rounds it to {number}, and so does the importer");
                 self.marks().adapted(node, to, reason, "nothing");
             }
         }

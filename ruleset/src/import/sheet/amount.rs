@@ -1,50 +1,50 @@
 //! The decimal mark of a loot sheet.
 
 use super::{Cell, Kind, Question};
-use crate::data::amount::{Mark, Says, says};
+use crate::data::amount::{Mark, MarkHint, detect_mark};
 use crate::import::ratio::split_fraction;
 
-/// What the numbers of a sheet have before their decimals.
-pub(super) fn mark(numbers: &[(String, &Cell)], said: Option<Mark>) -> Result<Mark, Question> {
-    if let Some(mark) = said {
+/// Infers the decimal mark from a sheet's numbers, unless it is explicit.
+pub(super) fn mark(numbers: &[(String, &Cell)], explicit: Option<Mark>) -> Result<Mark, Question> {
+    if let Some(mark) = explicit {
         return Ok(mark);
     }
-    let written = numbers.iter().filter(|(_, cell)| cell.kind != Kind::Number);
-    let (mut clear, mut open) = (None::<(Mark, &str, &str)>, None);
-    let sides = written.flat_map(|(place, cell)| {
+    let text_cells = numbers.iter().filter(|(_, cell)| cell.kind != Kind::Number);
+    let (mut certain, mut ambiguous) = (None::<(Mark, &str, &str)>, None);
+    let sides = text_cells.flat_map(|(location, cell)| {
         let (part, whole) = split_fraction(&cell.text).unwrap_or((&cell.text, ""));
-        [(place, part.trim()), (place, whole.trim())]
+        [(location, part.trim()), (location, whole.trim())]
     });
-    for (place, text) in sides {
-        match says(text) {
-            Says::Nothing => {}
-            Says::Either => open = open.or(Some((place.clone(), text))),
-            Says::Mark(mark) => match clear {
-                Some((other, first, shown)) if other != mark => {
+    for (location, text) in sides {
+        match detect_mark(text) {
+            MarkHint::Unknown => {}
+            MarkHint::Ambiguous => ambiguous = ambiguous.or(Some((location.clone(), text))),
+            MarkHint::Mark(mark) => match certain {
+                Some((other, first, example)) if other != mark => {
                     return Err(Question {
-                        place: place.clone(),
+                        place: location.clone(),
                         message: format!(
-                            "`{text}` and `{shown}` in {first} have different decimal marks"
+                            "`{text}` and `{example}` in {first} have different decimal marks"
                         ),
-                        choice: "write them alike".to_owned(),
+                        choice: "use the same mark in both".to_owned(),
                     });
                 }
-                _ => clear = clear.or(Some((mark, place.as_str(), text))),
+                _ => certain = certain.or(Some((mark, location.as_str(), text))),
             },
         }
     }
-    match (clear, open) {
+    match (certain, ambiguous) {
         (Some((mark, ..)), _) => Ok(mark),
         (None, None) => Ok(Mark::Point),
-        (None, Some((place, text))) => {
+        (None, Some((location, text))) => {
             let mark = if text.contains(',') { "comma" } else { "point" };
             let other = if mark == "comma" { "point" } else { "comma" };
             let joined: String = text.chars().filter(|c| !matches!(c, ',' | '.')).collect();
             Err(Question {
-                place,
+                place: location,
                 message: format!("`{text}` may be {joined}, or a number with three decimals"),
                 choice: format!(
-                    "say --decimal {other} for {joined}, --decimal {mark} for decimals"
+                    "pass --decimal {other} for {joined}, --decimal {mark} for decimals"
                 ),
             })
         }

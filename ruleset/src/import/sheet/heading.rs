@@ -2,33 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use super::{Question, Reading, Sheet, place};
+use super::{Question, Reading, Sheet, cell_ref};
 
-/// What a column says.
+/// The meaning of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Column {
-    /// What falls, as the game calls it.
+    /// The game's id for the dropped item.
     Item,
-    /// What the rules call the entry.
+    /// The entry's label in the rules.
     Entry,
-    /// The table that the entry rolls on instead.
+    /// A nested table to roll instead of dropping an item.
     Rolls,
-    /// A weight.
+    /// A relative weight.
     Weight,
-    /// A part of 1 or of 100 %.
+    /// A probability or percentage.
     Chance,
-    /// How many fall at least.
+    /// The minimum count.
     Min,
-    /// How many fall at most.
+    /// The maximum count.
     Max,
-    /// How many fall: a number or a range.
+    /// The count, as a number or a range.
     Count,
     /// The loot table that the row belongs to.
     Table,
 }
 
-/// Headings by column, without capitals and signs. The first is what `--column` calls it.
-const WORDS: [(Column, &[&str]); 9] = [
+/// Recognized headings, in lowercase without punctuation. The first of each is the name for `--column`.
+const HEADINGS: [(Column, &[&str]); 9] = [
     (
         Column::Item,
         &[
@@ -145,31 +145,31 @@ const WORDS: [(Column, &[&str]); 9] = [
     ),
 ];
 
-/// Headings of columns that are only for readers.
-const NOTE_WORDS: [&str; 7] =
+/// Headings of comment columns.
+const NOTE_HEADINGS: [&str; 7] =
     ["note", "notes", "comment", "comments", "description", "remark", "remarks"];
 
 impl Column {
-    /// Names for the command line.
+    /// Returns the column names that the command line accepts.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        WORDS.iter().filter_map(|(_, words)| words.first().copied())
+        HEADINGS.iter().filter_map(|(_, words)| words.first().copied())
     }
 
-    /// The column of such a name.
+    /// Looks up a column by its command-line name.
     #[must_use]
     pub fn named(name: &str) -> Option<Column> {
-        WORDS.iter().find(|(_, words)| words.first() == Some(&name)).map(|(column, _)| *column)
+        HEADINGS.iter().find(|(_, words)| words.first() == Some(&name)).map(|(column, _)| *column)
     }
 
     fn name(self) -> &'static str {
-        let found = WORDS.iter().find(|(column, _)| *column == self);
+        let found = HEADINGS.iter().find(|(column, _)| *column == self);
         found.and_then(|(_, words)| words.first()).copied().unwrap_or("")
     }
 }
 
-/// The row that names the columns.
+/// The header row.
 pub(super) struct Heading {
-    /// Its number.
+    /// The 1-based row number.
     pub(super) row: usize,
     columns: BTreeMap<Column, usize>,
     /// The number that means 100%, if the heading of the chances has a unit.
@@ -192,58 +192,59 @@ impl Heading {
         }
         first_cells.retain(|at, _| !self.columns.values().any(|known| known == at));
         let describe = |(at, (row, text)): (usize, (usize, &str))| {
-            let what = match row == self.row {
+            let subject = match row == self.row {
                 true => format!("the column `{text:.60}`"),
                 false => "a column without a heading".to_owned(),
             };
-            let effect = match NOTE_WORDS.contains(&tidy(text).as_str()) {
+            let effect = match NOTE_HEADINGS.contains(&normalize(text).as_str()) {
                 true => "nothing",
                 false => "odds, if it holds tables, counts, chances or conditions; see --column",
             };
-            format!("{} {}: {what} (effect: {effect})", sheet.name, place(row, at))
+            format!("{} {}: {subject} (effect: {effect})", sheet.name, cell_ref(row, at))
         };
         first_cells.into_iter().map(describe).collect()
     }
 }
 
-/// How many columns of a sheet are known: of several ways to cut a text into cells the right one has most.
+/// Returns the number of recognized columns. The delimiter with the highest score is the likeliest.
 #[must_use]
 pub fn score(sheet: &Sheet, reading: &Reading) -> usize {
     match find(sheet, reading) {
         Ok(found) => found.map_or(0, |heading| heading.columns.len()),
-        // Two columns of one kind are columns.
+        // An ambiguous header has at least two recognized columns.
         Err(_) => 2,
     }
 }
 
-/// The first row that names an item and how often it falls.
+/// Finds the first row with headings for both an item and its weight or chance.
 pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, Question> {
     for row in &sheet.rows {
-        let said: Vec<Option<Column>> =
+        let recognized: Vec<Option<Column>> =
             row.cells.iter().map(|cell| column(&cell.text, reading)).collect();
-        let has = |wanted: &[Column]| said.iter().flatten().any(|column| wanted.contains(column));
+        let has =
+            |kinds: &[Column]| recognized.iter().flatten().any(|column| kinds.contains(column));
         if !has(&[Column::Item, Column::Entry]) || !has(&[Column::Weight, Column::Chance]) {
             continue;
         }
         let mut heading = Heading { row: row.number, columns: BTreeMap::new(), per: None };
-        for (at, (cell, column)) in row.cells.iter().zip(&said).enumerate() {
+        for (at, (cell, column)) in row.cells.iter().zip(&recognized).enumerate() {
             let text = cell.text.trim();
-            // Another column says the same, and more exactly.
-            let is_said = |column: &Column| match column {
+            // Ignore a column if a more precise column has the same information.
+            let is_redundant = |column: &Column| match column {
                 Column::Chance => has(&[Column::Weight]),
                 Column::Count => has(&[Column::Min, Column::Max]),
                 _ => false,
             };
-            let Some(column) = column.filter(|column| !is_said(column)) else {
+            let Some(column) = column.filter(|column| !is_redundant(column)) else {
                 continue;
             };
             if let Some(other) = heading.columns.insert(column, at) {
                 let first = row.cells.get(other).map_or("", |cell| cell.text.trim());
                 return Err(Question {
-                    place: format!("{} {}", sheet.name, place(row.number, at)),
+                    place: format!("{} {}", sheet.name, cell_ref(row.number, at)),
                     message: format!("`{first}` and `{text}` may both be the {}", column.name()),
                     choice: format!(
-                        "say --column {0}={first} or --column {0}={text}",
+                        "pass --column {0}={first} or --column {0}={text}",
                         column.name()
                     ),
                 });
@@ -259,18 +260,19 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
 
 fn column(heading: &str, reading: &Reading) -> Option<Column> {
     let heading = heading.trim();
-    let given = reading.columns.iter().find(|(_, name)| name.trim().eq_ignore_ascii_case(heading));
-    if let Some((column, _)) = given {
+    let explicit =
+        reading.columns.iter().find(|(_, name)| name.trim().eq_ignore_ascii_case(heading));
+    if let Some((column, _)) = explicit {
         return Some(*column);
     }
     let (name, per) = unit(heading);
-    let (word, without_unit) = (tidy(heading), tidy(name));
-    let found = WORDS.iter().find(|(column, words)| {
+    let (word, without_unit) = (normalize(heading), normalize(name));
+    let found = HEADINGS.iter().find(|(column, words)| {
         let word = if *column == Column::Chance && per.is_some() { &without_unit } else { &word };
         words.iter().any(|known| known.chars().filter(|c| *c != ' ').eq(word.chars()))
     });
     let column = found.map(|(column, _)| *column).or((heading == "%").then_some(Column::Chance))?;
-    // Who said which column it is meant that one alone.
+    // An explicit `--column` disables detection for that column.
     let is_taken = reading.columns.iter().any(|(taken, _)| *taken == column);
     (!is_taken).then_some(column)
 }
@@ -279,7 +281,7 @@ fn column(heading: &str, reading: &Reading) -> Option<Column> {
 fn unit(heading: &str) -> (&str, Option<u64>) {
     if let Some((name, whole)) =
         ["1/", "/", "per ", "out of "].iter().find_map(|sign| heading.split_once(sign))
-        && let Ok(per @ 1..) = tidy(whole).parse::<u64>()
+        && let Ok(per @ 1..) = normalize(whole).parse::<u64>()
     {
         return (name, Some(per));
     }
@@ -289,6 +291,6 @@ fn unit(heading: &str) -> (&str, Option<u64>) {
 }
 
 /// Lowercase letters and digits: `Min_Count` and `MinCount` are `mincount`.
-pub(super) fn tidy(heading: &str) -> String {
+pub(super) fn normalize(heading: &str) -> String {
     heading.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }

@@ -1,11 +1,11 @@
-//! Decides which table of the rules each table of a sheet is.
+//! Matches a sheet's tables to the tables in the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Gives, Question, Table};
+use super::{Payout, Question, Table};
 use crate::import::table_names::{TableNames, table_name};
 use crate::import::word;
-use crate::lang::{Source, written};
+use crate::lang::{Source, scan_blocks};
 
 /// Whether a text differs from its name in the rules only in case and separators: true for `Crypt (rare)`,
 /// false for `PORING_` and `Сундук`.
@@ -14,49 +14,53 @@ pub(super) fn is_spelling(text: &str) -> bool {
     text.is_ascii() && text.starts_with(is_end) && text.ends_with(is_end)
 }
 
-/// The tables with their final names, also in references. A table is an existing one with the same id or name,
-/// or else one whose name it spells differently, unless that name was derived from another id.
+/// Assigns final names to tables and references. A table matches an existing table by id or name, or else by
+/// normalized name, unless the existing name was derived from a different id.
 pub(super) fn resolve(sources: &[Source], tables: &[Table]) -> Result<Vec<Table>, Question> {
     let mut names = TableNames::of(sources);
     let mut ids = BTreeMap::new();
     for source in sources {
-        let blocks = written(&source.text).into_iter().filter(|block| block.kind == "loot_table");
+        let blocks =
+            scan_blocks(&source.text).into_iter().filter(|block| block.kind == "loot_table");
         ids.extend(blocks.map(|block| (block.label.clone(), block.text(&source.text, "id"))));
     }
     let mut taken: BTreeSet<String> =
-        tables.iter().filter_map(|table| names.find(&table.called)).map(str::to_owned).collect();
-    tables.iter().for_each(|table| names.reserve(&table.called));
+        tables.iter().filter_map(|table| names.find(&table.raw_name)).map(str::to_owned).collect();
+    tables.iter().for_each(|table| names.reserve(&table.raw_name));
     let (mut resolved, mut owners) = (tables.to_vec(), BTreeMap::new());
-    let mut by_called: BTreeMap<String, String> = BTreeMap::new();
+    let mut by_raw_name: BTreeMap<String, String> = BTreeMap::new();
     for table in &mut resolved {
-        let is_respelled = is_spelling(&table.called)
+        let is_respelled = is_spelling(&table.raw_name)
             && ids
                 .get(&table.name)
                 .is_some_and(|id| id.as_ref().is_none_or(|id| word(id) != table.name));
-        let known = by_called.get(&table.called).map(String::as_str).or(names.find(&table.called));
+        let known =
+            by_raw_name.get(&table.raw_name).map(String::as_str).or(names.find(&table.raw_name));
         if let Some(name) = known {
             table.name = name.to_owned();
         } else if !(is_respelled && taken.insert(table.name.clone())) {
-            let (name, id) = names.claim(&table.called);
+            let (name, id) = names.claim(&table.raw_name);
             table.id = id.filter(|_| table.id.is_some() || name != table.name);
             table.name = name;
         }
-        if let Some(other) = owners.insert(table.name.clone(), table.called.clone()) {
-            let message =
-                format!("`{}` and `{other}` are both `{}` in the rules", table.called, table.name);
-            return Err(Question::new(table.place(), message, "rename one"));
+        if let Some(other) = owners.insert(table.name.clone(), table.raw_name.clone()) {
+            let message = format!(
+                "`{}` and `{other}` are both `{}` in the rules",
+                table.raw_name, table.name
+            );
+            return Err(Question::new(table.location(), message, "rename one"));
         }
-        by_called.insert(table.called.clone(), table.name.clone());
+        by_raw_name.insert(table.raw_name.clone(), table.name.clone());
     }
     for entry in resolved.iter_mut().flat_map(|table| &mut table.entries) {
-        if let Gives::Table(called) = &mut entry.gives {
-            let known = by_called.get(called).map(String::as_str).or(names.find(called));
+        if let Payout::Table(target) = &mut entry.payout {
+            let known = by_raw_name.get(target).map(String::as_str).or(names.find(target));
             let name = known
                 .map(str::to_owned)
-                .or_else(|| is_spelling(called).then(|| table_name(called)));
-            *called = name.ok_or_else(|| {
-                let message = format!("the row rolls on `{called:.40}`, which is not a loot table");
-                Question::new(&entry.place, message, "correct the name, or add that table")
+                .or_else(|| is_spelling(target).then(|| table_name(target)));
+            *target = name.ok_or_else(|| {
+                let message = format!("the row rolls on `{target:.40}`, which is not a loot table");
+                Question::new(&entry.location, message, "correct the name, or add that table")
             })?;
         }
     }

@@ -1,4 +1,4 @@
-//! Loot tables from spreadsheets: cells in, rules out.
+//! Imports loot tables from spreadsheets.
 //!
 //! The sheet alone determines a cell's meaning: headings identify the columns, and unambiguous numbers
 //! identify the decimal mark. The importer never guesses between two readings: a [`Question`] names the cell
@@ -22,7 +22,7 @@ use std::num::NonZeroU64;
 use heading::Heading;
 use odds::{Number, Unit};
 
-use super::naming::no_id;
+use super::naming::id_error;
 use super::ratio::split_range;
 use crate::data::amount::parse;
 use crate::data::cell::SPREADSHEET_ERRORS;
@@ -32,72 +32,72 @@ use crate::data::number::Exact;
 use crate::lang::limits::{ITEM_COUNT_MAX, NAME_BYTES_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
 use crate::loot::Chance;
 
-/// A sheet as its program saved it.
+/// The contents of one worksheet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sheet {
-    /// Its file, and its own name where there are several.
+    /// The file name, plus the sheet name if the file has several sheets.
     pub name: String,
-    /// In order; empty ones may be missing.
+    /// The rows in order. Empty rows may be absent.
     pub rows: Vec<Row>,
-    /// The encoding, where that was a guess.
+    /// The text encoding, if it had to be guessed.
     pub guessed: Option<String>,
 }
 
 /// A row of a sheet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// From 1, as spreadsheets count.
+    /// The 1-based row number.
     pub number: usize,
-    /// From column A on.
+    /// The cells, starting at column A.
     pub cells: Vec<Cell>,
 }
 
-/// What a cell holds.
+/// The content of a cell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// As written; a number that its program knows as one has a point.
+    /// The cell's text. A [`Kind::Number`] always uses a decimal point.
     pub text: String,
-    /// What the program takes it for.
+    /// The cell's type.
     pub kind: Kind,
 }
 
-/// What a program takes a cell for.
+/// The type that the spreadsheet application stored for a cell.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kind {
-    /// Text, and everything of a text file.
+    /// Text, including every cell of a text file.
     #[default]
     Text,
     /// A number.
     Number,
-    /// A day or a time, which may have been typed as `1-2` or `MAR1`.
+    /// A date or time, possibly auto-converted from input such as `1-2` or `MAR1`.
     Date,
 }
 
-/// What the sheet does not say.
+/// Options that resolve a sheet's ambiguities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
-    /// Columns whose headings are known to somebody else only.
+    /// Explicit assignments of headings to columns.
     pub columns: Vec<(Column, String)>,
-    /// What stands before decimals.
+    /// The decimal mark.
     pub decimal: Option<Mark>,
-    /// What chances mean that are not 100 % together.
+    /// The interpretation of chances that do not add up to 100%.
     pub rest: Option<Rest>,
-    /// Name of the table where no column says it.
+    /// The table name to use if no column provides one.
     pub table: String,
-    /// That name is the game's, and not only that of a file.
+    /// Whether `table` is the game's id for the table, rather than just a file name.
     pub is_id: bool,
 }
 
-/// What chances mean that are not 100 % together.
+/// The interpretation of chances that do not add up to 100%.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
-    /// The rest gives nothing.
+    /// The remainder drops nothing.
     Nothing,
-    /// They are shares of their sum.
+    /// The chances are normalized by their sum.
     Shared,
 }
 
-/// How to read a sheet's chances.
+/// Options for reading a sheet's chances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Chances {
@@ -107,21 +107,21 @@ pub struct Chances {
     pub is_independent: bool,
 }
 
-/// Something that only the author of a sheet knows.
+/// An error or ambiguity that the sheet's author must resolve.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {message}")]
 pub struct Question {
     /// The cell, as in `loot.csv C5`.
     pub place: String,
-    /// What it holds, and what that may mean.
+    /// A description of the problem.
     pub message: String,
-    /// What to say or to change.
+    /// A hint that names the option to pass or the edit to make.
     pub choice: String,
 }
 
 impl Question {
-    fn new(place: &str, message: impl Into<String>, choice: impl Into<String>) -> Question {
-        Question { place: place.to_owned(), message: message.into(), choice: choice.into() }
+    fn new(location: &str, message: impl Into<String>, hint: impl Into<String>) -> Question {
+        Question { place: location.to_owned(), message: message.into(), choice: hint.into() }
     }
 }
 
@@ -129,14 +129,14 @@ impl Question {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Table {
     name: String,
-    /// As the sheet calls it.
-    called: String,
-    /// The game's own name, where it cannot be one here.
+    /// The table's name in the sheet.
+    raw_name: String,
+    /// The game's id, if it is not a valid name in the rules.
     id: Option<String>,
     entries: Vec<Entry>,
-    /// Amounts are shares of a whole.
+    /// Whether the numbers are probabilities rather than weights.
     is_share: bool,
-    /// The whole of which they are shares.
+    /// The common denominator of the probabilities.
     denominator: u64,
     unit: Unit,
     /// The last entry was added to reach 100%.
@@ -145,44 +145,44 @@ pub struct Table {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
-    /// `loot.csv C5`: where its weight stands.
-    place: String,
-    /// What the rules call it, where the sheet says so.
+    /// The cell with the entry's weight, such as `loot.csv C5`.
+    location: String,
+    /// The entry's label, if the sheet provides one.
     label: Option<String>,
-    gives: Gives,
-    part: Part,
-    /// Absent where the sheet says nothing.
+    payout: Payout,
+    odds: Odds,
+    /// `None` if the sheet specifies no count.
     count: Option<(u32, u32)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Gives {
+enum Payout {
     Item(String),
     Table(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
+enum Odds {
     Guaranteed,
-    /// Above 0.
-    Of(Exact),
+    /// A positive weight or share.
+    Weighted(Exact),
     Independent(Chance),
     Never,
 }
 
-/// What was found in a sheet.
+/// The loot tables read from a sheet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tables {
-    /// In order of their first rows.
+    /// The tables, ordered by their first row.
     pub tables: Vec<Table>,
-    /// What of the sheet is not in them, a sentence each.
+    /// One message for each part of the sheet that was omitted.
     pub left_out: Vec<String>,
 }
 
-/// Reads the loot tables of a sheet; none where no row names the columns that it takes.
+/// Reads the loot tables of a sheet. Returns no tables if there is no recognizable header row.
 ///
 /// # Errors
-/// Everything that the sheet leaves open.
+/// Every error and ambiguity in the sheet.
 pub fn tables(sheet: &Sheet, reading: &Reading) -> Result<Tables, Vec<Question>> {
     tables_with(sheet, reading, Chances::default())
 }
@@ -205,36 +205,36 @@ pub fn tables_with(
         reading,
         chances,
         left_out: heading.omissions(sheet),
-        asked: Vec::new(),
+        errors: Vec::new(),
         mark: Mark::Point,
     };
     match amount::mark(&reader.numbers(), reading.decimal) {
         Ok(mark) => reader.mark = mark,
         Err(question) => return Err(vec![question]),
     }
-    let mut groups: Vec<(String, Vec<Drawn>)> = Vec::new();
+    let mut groups: Vec<(String, Vec<RawEntry>)> = Vec::new();
     let mut known: BTreeMap<String, usize> = BTreeMap::new();
     for (name, row) in reader.rows() {
-        let Some(drawn) = reader.row(row) else { continue };
+        let Some(parsed) = reader.row(row) else { continue };
         let at = *known.entry(name.clone()).or_insert(groups.len());
         if at == TABLE_COUNT_MAX {
             let message = format!("more than {TABLE_COUNT_MAX} loot tables");
-            reader.ask(row, Column::Table, message, "import them in several steps");
+            reader.reject(row, Column::Table, message, "import them in several steps");
             break;
         }
         match groups.get_mut(at) {
-            Some((_, rows)) => rows.push(drawn),
-            None => groups.push((name, vec![drawn])),
+            Some((_, rows)) => rows.push(parsed),
+            None => groups.push((name, vec![parsed])),
         }
     }
     // A row that could not be read would distort the unit and the sums.
-    if !reader.asked.is_empty() {
-        return Err(reader.asked);
+    if !reader.errors.is_empty() {
+        return Err(reader.errors);
     }
     let unit = reader.unit(&groups).map_err(|question| vec![question])?;
     let (mut tables, mut spellings) = (Vec::new(), BTreeMap::new());
     for (name, rows) in groups {
-        if let Some(other) = spellings.insert(heading::tidy(&name), name.clone()) {
+        if let Some(other) = spellings.insert(heading::normalize(&name), name.clone()) {
             reader.left_out.push(format!(
                 "{}: the rows of `{name}` are not part of `{other}` (effect: odds, if both mean the same table)",
                 sheet.name
@@ -242,20 +242,20 @@ pub fn tables_with(
         }
         match reader.table(name, rows, unit) {
             Ok(table) => tables.push(table),
-            Err(question) => reader.asked.push(question),
+            Err(question) => reader.errors.push(question),
         }
     }
-    let Reader { asked, left_out, .. } = reader;
-    if asked.is_empty() { Ok(Tables { tables, left_out }) } else { Err(asked) }
+    let Reader { errors, left_out, .. } = reader;
+    if errors.is_empty() { Ok(Tables { tables, left_out }) } else { Err(errors) }
 }
 
-/// `C5`.
-fn place(row: usize, column: usize) -> String {
+/// Formats a cell reference such as `C5`.
+fn cell_ref(row: usize, column: usize) -> String {
     format!("{}{row}", letters(column))
 }
 
-/// An entry whose amount is not yet one of a whole.
-struct Drawn {
+/// An entry whose number has not been normalized yet.
+struct RawEntry {
     entry: Entry,
     number: Option<Number>,
 }
@@ -267,7 +267,7 @@ struct Reader<'a> {
     chances: Chances,
     left_out: Vec<String>,
     mark: Mark,
-    asked: Vec<Question>,
+    errors: Vec<Question>,
 }
 
 impl<'a> Reader<'a> {
@@ -276,69 +276,69 @@ impl<'a> Reader<'a> {
         (!cell.text.trim().is_empty()).then_some(cell)
     }
 
-    fn place(&self, row: &Row, column: Column) -> String {
+    fn location(&self, row: &Row, column: Column) -> String {
         let at = self.heading.column(column).unwrap_or_default();
-        format!("{} {}", self.sheet.name, place(row.number, at))
+        format!("{} {}", self.sheet.name, cell_ref(row.number, at))
     }
 
-    fn ask(&mut self, row: &Row, column: Column, message: String, choice: impl Into<String>) {
-        let place = self.place(row, column);
-        self.asked.push(Question { place, message, choice: choice.into() });
+    fn reject(&mut self, row: &Row, column: Column, message: String, hint: impl Into<String>) {
+        let place = self.location(row, column);
+        self.errors.push(Question { place, message, choice: hint.into() });
     }
 
-    /// The column that says how often an entry falls.
-    fn amounts(&self) -> Column {
-        let has = self.heading.column(Column::Weight).is_some();
-        if has { Column::Weight } else { Column::Chance }
+    /// Returns the column with the weights or chances.
+    fn odds_column(&self) -> Column {
+        let has_weight = self.heading.column(Column::Weight).is_some();
+        if has_weight { Column::Weight } else { Column::Chance }
     }
 
-    fn below(&self) -> impl Iterator<Item = &'a Row> + use<'a> {
+    fn data_rows(&self) -> impl Iterator<Item = &'a Row> + use<'a> {
         let first = self.heading.row;
         self.sheet.rows.iter().filter(move |row| row.number > first)
     }
 
-    /// Every cell that should hold a number, with its place.
+    /// Returns every cell that should contain a number, with its location.
     fn numbers(&self) -> Vec<(String, &'a Cell)> {
-        let columns = [self.amounts(), Column::Min, Column::Max, Column::Count];
+        let columns = [self.odds_column(), Column::Min, Column::Max, Column::Count];
         let mut numbers = Vec::new();
-        for row in self.below() {
+        for row in self.data_rows() {
             for column in columns {
                 let cell = self.cell(row, column);
-                numbers.extend(cell.map(|cell| (self.place(row, column), cell)));
+                numbers.extend(cell.map(|cell| (self.location(row, column), cell)));
             }
         }
         numbers
     }
 
-    /// Whether a row is the sum of those above.
+    /// Returns whether a row is a totals row.
     fn is_sum(&self, row: &'a Row, is_last: bool) -> bool {
-        let says = |column| self.cell(row, column).map(|cell| is_total(&cell.text));
+        let total_in = |column| self.cell(row, column).map(|cell| is_total(&cell.text));
         if self.cell(row, Column::Rolls).is_some() {
             return false;
         }
-        match (says(Column::Item), says(Column::Entry)) {
-            // An export names its entries in both.
+        match (total_in(Column::Item), total_in(Column::Entry)) {
+            // Exported entries fill both columns.
             (Some(_), Some(_)) => false,
             (Some(is_sum), None) | (None, Some(is_sum)) => is_sum,
-            (None, None) => says(Column::Table).unwrap_or(is_last),
+            (None, None) => total_in(Column::Table).unwrap_or(is_last),
         }
     }
 
-    /// The rows of entries, each with its table: the last one named in its row or above.
+    /// Returns the entry rows with their table names. A row without a table name inherits the previous name.
     fn rows(&mut self) -> Vec<(String, &'a Row)> {
-        let says = [Column::Item, Column::Entry, Column::Rolls, self.amounts()];
-        let is_entry = |row| says.iter().any(|column| self.cell(row, *column).is_some());
-        let all: Vec<(&Row, bool)> = self.below().map(|row| (row, is_entry(row))).collect();
+        let columns = [Column::Item, Column::Entry, Column::Rolls, self.odds_column()];
+        let is_entry = |row| columns.iter().any(|column| self.cell(row, *column).is_some());
+        let all: Vec<(&Row, bool)> = self.data_rows().map(|row| (row, is_entry(row))).collect();
         let last = all.iter().rposition(|(_, is_entry)| *is_entry).unwrap_or(0);
         let (mut rows, mut name) = (Vec::new(), self.reading.table.as_str());
         for (at, (row, is_entry)) in all.into_iter().enumerate().take(last + 1) {
             if is_entry && !rows.is_empty() && self.is_sum(row, at == last) {
-                let place = self.place(row, self.amounts());
-                self.left_out.push(format!("{place}: the sum of the rows above"));
+                let location = self.location(row, self.odds_column());
+                self.left_out.push(format!("{location}: the sum of the rows above"));
                 continue;
             }
             name = self.cell(row, Column::Table).map_or(name, |cell| cell.text.trim());
-            if !self.is_lost(row) && is_entry {
+            if !self.has_garbled_name(row) && is_entry {
                 // Longer names are rejected later; this bounds the copies.
                 rows.push((name.chars().take(NAME_BYTES_MAX + 1).collect(), row));
             }
@@ -346,168 +346,186 @@ impl<'a> Reader<'a> {
         rows
     }
 
-    /// Asks about a name that may not be what somebody typed.
-    fn is_lost(&mut self, row: &'a Row) -> bool {
+    /// Reports a name that the spreadsheet or a guessed encoding may have corrupted. Returns whether it found
+    /// one.
+    fn has_garbled_name(&mut self, row: &'a Row) -> bool {
         for column in [Column::Table, Column::Entry, Column::Item, Column::Rolls] {
             let Some(cell) = self.cell(row, column) else { continue };
             let text = cell.text.trim();
             if cell.kind == Kind::Date {
                 let message =
-                    "it holds a date, which `1-2` or `MAR1` becomes when it is typed".to_owned();
-                self.ask(row, column, message, "format the cell as text, and write the name again");
+                    "the cell is a date; spreadsheets convert `1-2` or `MAR1` to dates".to_owned();
+                self.reject(
+                    row,
+                    column,
+                    message,
+                    "format the cell as text, and write the name again",
+                );
                 return true;
             }
             if SPREADSHEET_ERRORS.contains(&text) {
-                let message = format!("it holds the error {text} instead of a name");
-                self.ask(row, column, message, "mend its formula, or write the name");
+                let message = format!("the cell has the error {text} instead of a name");
+                self.reject(row, column, message, "fix the formula, or write the name");
                 return true;
             }
             if let Some(encoding) = self.sheet.guessed.as_ref().filter(|_| !text.is_ascii()) {
-                let message = format!(
-                    "it reads `{text}` if the file is in {encoding}, which it does not say"
-                );
-                let choice = format!(
-                    "say --encoding {encoding} if that is right, else the right one, such as windows-1251, \
+                let message =
+                    format!("the cell reads `{text}` in {encoding}, but that encoding is a guess");
+                let hint = format!(
+                    "pass --encoding {encoding} to confirm, or another encoding, such as windows-1251, \
                      shift_jis or gbk; or save the file as UTF-8"
                 );
-                self.ask(row, column, message, choice);
+                self.reject(row, column, message, hint);
                 return true;
             }
         }
         false
     }
 
-    fn row(&mut self, row: &'a Row) -> Option<Drawn> {
-        let gives = self.gives(row)?;
+    fn row(&mut self, row: &'a Row) -> Option<RawEntry> {
+        let payout = self.payout(row)?;
         let label = self.cell(row, Column::Entry).map(|cell| cell.text.trim().to_owned());
-        let column = self.amounts();
+        let column = self.odds_column();
         let Some(cell) = self.cell(row, column) else {
-            let what = match &gives {
-                Gives::Item(name) | Gives::Table(name) => name,
+            let item = match &payout {
+                Payout::Item(name) | Payout::Table(name) => name,
             };
-            let message = format!("it is empty, and `{what}` needs a number there");
-            self.ask(row, column, message, "write one, 0 for what never falls, or remove the row");
+            let message = format!("`{item}` has no weight or chance");
+            self.reject(row, column, message, "write a number (0 never drops), or remove the row");
             return None;
         };
         let count = self.count(row)?;
         let word = cell.text.trim().to_lowercase();
         let mut entry =
-            Entry { place: self.place(row, column), label, gives, part: Part::Never, count };
+            Entry { location: self.location(row, column), label, payout, odds: Odds::Never, count };
         if word == "guaranteed" || word == "always" {
-            entry.part = Part::Guaranteed;
-            return Some(Drawn { entry, number: None });
+            entry.odds = Odds::Guaranteed;
+            return Some(RawEntry { entry, number: None });
         }
         // `cairn export table` writes an independent entry as `chance 1/128`.
         let independent = word.strip_prefix("chance ");
         let Some(number) = Number::parse(independent.unwrap_or(&word), self.mark_of(cell)) else {
             let text = cell.text.trim();
-            let (message, choice) = match parse(text, self.mark_of(cell)) {
+            let (message, hint) = match parse(text, self.mark_of(cell)) {
                 Some(_) => (format!("{text} is below 0"), "write 0 or more"),
-                None => (format!("`{text:.40}` is no number"), "write a number, or `guaranteed`"),
+                None => {
+                    (format!("`{text:.40}` is not a number"), "write a number, or `guaranteed`")
+                }
             };
-            self.ask(row, column, message, choice);
+            self.reject(row, column, message, hint);
             return None;
         };
         if independent.is_some() {
-            let part = self.independent(number.share(1), &entry.place);
-            entry.part = part.map_err(|question| self.asked.push(question)).ok()?;
+            let part = self.independent(number.share(1), &entry.location);
+            entry.odds = part.map_err(|question| self.errors.push(question)).ok()?;
         }
-        Some(Drawn { entry, number: independent.is_none().then_some(number) })
+        Some(RawEntry { entry, number: independent.is_none().then_some(number) })
     }
 
     fn mark_of(&self, cell: &Cell) -> Mark {
         if cell.kind == Kind::Number { Mark::Point } else { self.mark }
     }
 
-    fn gives(&mut self, row: &'a Row) -> Option<Gives> {
+    fn payout(&mut self, row: &'a Row) -> Option<Payout> {
         if let Some(cell) = self.cell(row, Column::Rolls) {
-            return Some(Gives::Table(cell.text.trim().to_owned()));
+            return Some(Payout::Table(cell.text.trim().to_owned()));
         }
         let column =
             if self.heading.column(Column::Item).is_some() { Column::Item } else { Column::Entry };
         let Some(cell) = self.cell(row, column).or_else(|| self.cell(row, Column::Entry)) else {
-            let message = "it is empty, and the row has a number".to_owned();
-            self.ask(row, column, message, "name the item, or remove the row");
+            let message = "the row has a number but no item".to_owned();
+            self.reject(row, column, message, "name the item, or remove the row");
             return None;
         };
         let item = unguarded(cell.text.trim());
         let item = item.as_str();
-        if let Some(reason) = no_id(item) {
-            let shown: String = item.chars().take(40).collect();
-            let message = format!("`{shown}` cannot name an item: {reason}");
-            self.ask(row, column, message, "write what the game calls it");
+        if let Some(reason) = id_error(item) {
+            let excerpt: String = item.chars().take(40).collect();
+            let message = format!("`{excerpt}` is not a valid item id: {reason}");
+            self.reject(row, column, message, "write the game's id for the item");
             return None;
         }
-        Some(Gives::Item(item.to_owned()))
+        Some(Payout::Item(item.to_owned()))
     }
 
-    /// How many fall: a number, `10-50`, or two columns. The outer `None` is a mistake.
+    /// Reads the count from a number, a range such as `10-50`, or two columns. The outer `None` means an
+    /// error.
     fn count(&mut self, row: &'a Row) -> Option<Option<(u32, u32)>> {
-        let (few, many) = match self.cell(row, Column::Count) {
+        let (min, max) = match self.cell(row, Column::Count) {
             Some(cell) => {
-                let (few, many) = split_range(cell.text.trim());
+                let (min, max) = split_range(cell.text.trim());
                 (
-                    self.whole(row, Column::Count, few, cell)?,
-                    self.whole(row, Column::Count, many, cell)?,
+                    self.integer(row, Column::Count, min, cell)?,
+                    self.integer(row, Column::Count, max, cell)?,
                 )
             }
             None => {
                 let mut end = |column| match self.cell(row, column) {
-                    Some(cell) => self.whole(row, column, &cell.text, cell).map(Some),
+                    Some(cell) => self.integer(row, column, &cell.text, cell).map(Some),
                     None => Some(None),
                 };
                 let ends = (end(Column::Min)?, end(Column::Max)?);
                 let has = |column| self.heading.column(column).is_some();
                 match ends {
                     (None, None) => return Some(None),
-                    (few, many) if few.is_some() && many.is_some() => (few?, many?),
-                    (few, _) if has(Column::Min) && has(Column::Max) => {
-                        let column = if few.is_some() { Column::Max } else { Column::Min };
-                        let message = "it is empty, and the other end is not".to_owned();
-                        self.ask(row, column, message, "write both, or none for 1");
+                    (min, max) if min.is_some() && max.is_some() => (min?, max?),
+                    (min, _) if has(Column::Min) && has(Column::Max) => {
+                        let column = if min.is_some() { Column::Max } else { Column::Min };
+                        let message = "only one of minimum and maximum is set".to_owned();
+                        self.reject(
+                            row,
+                            column,
+                            message,
+                            "write both, or neither for a count of 1",
+                        );
                         return None;
                     }
-                    (few, many) => (few.or(many)?, many.or(few)?),
+                    (min, max) => (min.or(max)?, max.or(min)?),
                 }
             }
         };
-        if few > many {
+        if min > max {
             let column =
                 [Column::Count, Column::Min].into_iter().find(|c| self.cell(row, *c).is_some());
-            let message = format!("from {few} to {many} is no range");
-            self.ask(row, column.unwrap_or(Column::Min), message, "write the smaller number first");
+            let message = format!("the minimum {min} exceeds the maximum {max}");
+            self.reject(
+                row,
+                column.unwrap_or(Column::Min),
+                message,
+                "write the smaller number first",
+            );
             return None;
         }
-        Some(Some((few, many)))
+        Some(Some((min, max)))
     }
 
-    fn whole(&mut self, row: &Row, column: Column, text: &str, cell: &Cell) -> Option<u32> {
+    fn integer(&mut self, row: &Row, column: Column, text: &str, cell: &Cell) -> Option<u32> {
         let number = parse(text, self.mark_of(cell)).filter(|amount| !amount.is_percent);
-        let whole = number.and_then(|amount| amount.exact.whole());
+        let whole = number.and_then(|amount| amount.exact.to_i64());
         let count = whole.and_then(|n| u32::try_from(n).ok());
         let count = count.filter(|n| *n <= ITEM_COUNT_MAX);
         if count.is_none() {
             let message = match whole {
                 Some(whole) => format!("{whole} is outside 0 to {ITEM_COUNT_MAX}"),
-                None => format!("`{}` is no whole number", cell.text.trim()),
+                None => format!("`{}` is not a whole number", cell.text.trim()),
             };
-            self.ask(row, column, message, "write how many fall at once, such as 1 or 10-50");
+            self.reject(row, column, message, "write the number of items, such as 1 or 10-50");
         }
         count
     }
 }
 
-/// Where a spreadsheet may begin a cell within a text and take the rest for a formula: at its start, and behind
-/// what separates cells in some country.
+/// Returns the offsets at which a spreadsheet could see a formula: the start of the text, and after the cell
+/// separator of any locale.
 fn formulas(text: &str) -> impl Iterator<Item = usize> + '_ {
-    let behind = text.match_indices([';', ',', '\t']).map(|(at, _)| at + 1);
-    std::iter::once(0).chain(behind).filter(move |at| {
+    let starts = text.match_indices([';', ',', '\t']).map(|(at, _)| at + 1);
+    std::iter::once(0).chain(starts).filter(move |at| {
         let rest = text.get(*at..).unwrap_or("");
         rest.trim_start_matches(['\'', '"', ' ']).starts_with(['=', '+', '-', '@', '\t', '\r'])
     })
 }
 
-/// A text that no spreadsheet calculates: an apostrophe stands before each formula.
+/// Prevents formula injection by inserting an apostrophe before each potential formula.
 #[must_use]
 pub fn guarded(text: &str) -> String {
     let (mut safe, mut done) = (String::with_capacity(text.len() + 1), 0);
@@ -519,7 +537,7 @@ pub fn guarded(text: &str) -> String {
     safe + &text[done..]
 }
 
-/// The text that was [`guarded`].
+/// Reverses [`guarded`].
 fn unguarded(text: &str) -> String {
     let (mut plain, mut done) = (String::with_capacity(text.len()), 0);
     for at in formulas(text).filter(|at| text[*at..].starts_with('\'')) {
@@ -530,47 +548,46 @@ fn unguarded(text: &str) -> String {
 }
 
 impl Table {
-    /// What the rules call it.
+    /// Returns the table's name in the rules.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The cell of its first number.
-    fn place(&self) -> &str {
-        self.entries.first().map_or("", |entry| &entry.place)
+    /// Returns the cell with the table's first number.
+    fn location(&self) -> &str {
+        self.entries.first().map_or("", |entry| &entry.location)
     }
 
-    /// Whether its weights cannot hold all decimals of its numbers.
+    /// Returns whether converting to integer weights loses decimals.
     fn is_rounded(&self) -> bool {
         let Ok((_, unit)) = self.weights(None) else { return false };
-        let is_cut =
-            |entry: &Entry| matches!(entry.part, Part::Of(part) if part.scale() > unit.ilog10());
+        let is_cut = |entry: &Entry| matches!(entry.odds, Odds::Weighted(part) if part.scale() > unit.ilog10());
         self.entries.iter().any(is_cut)
     }
 
-    /// Whole weights of its entries, 0 for those that are not drawn, and what 1 is among them. Shares are parts
-    /// of `whole` where that is exact.
-    fn weights(&self, whole: Option<u64>) -> Result<(Vec<u64>, u64), Question> {
+    /// Returns the integer weights (0 for unweighted entries) and the weight that corresponds to 1.
+    /// Probabilities are scaled to `total` if that is exact.
+    fn weights(&self, total: Option<u64>) -> Result<(Vec<u64>, u64), Question> {
         let parts: Vec<Option<Exact>> = (self.entries.iter())
-            .map(|entry| match entry.part {
-                Part::Of(part) => Some(part),
-                Part::Guaranteed | Part::Independent(_) | Part::Never => None,
+            .map(|entry| match entry.odds {
+                Odds::Weighted(part) => Some(part),
+                Odds::Guaranteed | Odds::Independent(_) | Odds::Never => None,
             })
             .collect();
-        let of_whole = whole.filter(|_| self.is_share).and_then(|whole| {
+        let scaled = total.filter(|_| self.is_share).and_then(|total| {
             let share = |part: Exact| {
-                let product = part.times(whole)?;
+                let product = part.times(total)?;
                 product.is_multiple_of(self.denominator).then(|| product / self.denominator)
             };
             let one = |part: &Option<Exact>| part.map_or(Some(0), share);
-            Some((parts.iter().map(one).collect::<Option<Vec<u64>>>()?, whole))
+            Some((parts.iter().map(one).collect::<Option<Vec<u64>>>()?, total))
         });
-        if let Some(weights) = of_whole {
+        if let Some(weights) = scaled {
             return Ok(weights);
         }
-        let most = parts.iter().flatten().map(|part| part.scale()).max().unwrap_or(0);
-        for scale in (0..=most).rev() {
+        let max_scale = parts.iter().flatten().map(|part| part.scale()).max().unwrap_or(0);
+        for scale in (0..=max_scale).rev() {
             let unit = |part: &Option<Exact>| match part {
                 Some(part) => {
                     part.rounded(scale).and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0)
@@ -588,7 +605,7 @@ impl Table {
             }
         }
         Err(Question {
-            place: self.place().to_owned(),
+            place: self.location().to_owned(),
             message: format!(
                 "the numbers of `{}` do not fit whole weights up to {WEIGHT_SUM_MAX}",
                 self.name

@@ -1,13 +1,13 @@
 //! Converts the numbers of a sheet to weights and chances. A column has one unit for all of its tables.
 
-use super::{Column, Drawn, Entry, Gives, Part, Question, Reader, Rest, Table};
+use super::{Column, Entry, Odds, Payout, Question, RawEntry, Reader, Rest, Table};
 use crate::data::amount::{Mark, parse};
 use crate::data::number::Exact;
-use crate::import::naming::no_id;
+use crate::import::naming::id_error;
 use crate::import::ratio::{Ratio, common_denominator, split_fraction};
 use crate::import::table_names::table_name;
 
-pub(super) const STATE_UNIT: &str = "pass --per with the number that means 100%, such as --per 100 for \
+pub(super) const UNIT_HINT: &str = "pass --per with the number that means 100%, such as --per 100 for \
                                      percentages, --per 1 or --per 10000";
 
 /// A number in the column of weights or chances.
@@ -32,7 +32,7 @@ impl Number {
         })
     }
 
-    /// As a part of 1, where the bare number `per` means 100%.
+    /// Returns the probability, where the bare number `per` means 100%.
     pub(super) fn share(self, per: u64) -> Option<Ratio> {
         match self {
             Number::Bare(exact) => Ratio::of(exact)?.over(Ratio::whole(per)),
@@ -60,27 +60,27 @@ impl Number {
 pub(super) struct Unit {
     /// The number that means 100%.
     pub(super) per: u64,
-    /// It follows from the size of the numbers alone.
+    /// Whether the unit was inferred only from the magnitude of the numbers.
     pub(super) is_inferred: bool,
 }
 
-fn numbers(rows: &[Drawn]) -> impl Iterator<Item = (&str, Number)> + Clone {
-    rows.iter().filter_map(|row| Some((row.entry.place.as_str(), row.number?)))
+fn numbers(rows: &[RawEntry]) -> impl Iterator<Item = (&str, Number)> + Clone {
+    rows.iter().filter_map(|row| Some((row.entry.location.as_str(), row.number?)))
 }
 
 /// The first number without a unit, other than 0. It is an error if other numbers have one.
 fn first_bare<'r>(
     mut all: impl Iterator<Item = (&'r str, Number)> + Clone,
 ) -> Result<Option<(&'r str, Exact)>, Question> {
-    let bare = all.clone().find_map(|(place, number)| match number {
-        Number::Bare(exact) if exact.whole() != Some(0) => Some((place, exact)),
+    let bare = all.clone().find_map(|(location, number)| match number {
+        Number::Bare(exact) if exact.to_i64() != Some(0) => Some((location, exact)),
         _ => None,
     });
     match (bare, all.find(|(_, number)| number.has_unit())) {
-        (Some((place, exact)), Some((_, other))) => {
+        (Some((location, exact)), Some((_, other))) => {
             let sign = if matches!(other, Number::Percent(_)) { '%' } else { '/' };
-            let message = format!("`{exact}` has no {sign}, as others of its column have");
-            Err(Question::new(place, message, format!("write it with a {sign}, or none with one")))
+            let message = format!("`{exact}` has no {sign}, unlike others in its column");
+            Err(Question::new(location, message, format!("use {sign} in all cells or in none")))
         }
         _ => Ok(bare),
     }
@@ -89,12 +89,12 @@ fn first_bare<'r>(
 impl Reader<'_> {
     /// Whether every table of the sheet holds chances.
     fn has_chances(&self) -> bool {
-        self.amounts() == Column::Chance
+        self.odds_column() == Column::Chance
             || self.chances.is_independent
             || self.chances.per.is_some()
     }
 
-    pub(super) fn unit(&self, groups: &[(String, Vec<Drawn>)]) -> Result<Unit, Question> {
+    pub(super) fn unit(&self, groups: &[(String, Vec<RawEntry>)]) -> Result<Unit, Question> {
         let stated = |per| Ok(Unit { per, is_inferred: false });
         let inferred = |per| Ok(Unit { per, is_inferred: true });
         if !self.has_chances() {
@@ -110,35 +110,35 @@ impl Reader<'_> {
             return stated(per);
         }
         let all = groups.iter().flat_map(|(_, rows)| numbers(rows));
-        let Some((place, first)) = first_bare(all.clone())? else { return stated(1) };
+        let Some((location, first)) = first_bare(all.clone())? else { return stated(1) };
         let above =
             |per| all.clone().find(|(_, one)| one.share(per).is_none_or(Ratio::exceeds_one));
-        let is_whole = |(_, rows): &(String, Vec<Drawn>)| {
+        let sums_to_one = |(_, rows): &(String, Vec<RawEntry>)| {
             let shares = numbers(rows).filter_map(|(_, number)| number.share(1));
             let sum: f64 = shares.map(Ratio::approximate).sum();
             sum == 0.0 || (sum - 1.0).abs() < 0.010_001
         };
         let rest = self.reading.rest;
         let may_fall_short = self.chances.is_independent || rest == Some(Rest::Nothing);
-        let ask = |place, message| Err(Question::new(place, message, STATE_UNIT));
+        let ambiguous = |location, message| Err(Question::new(location, message, UNIT_HINT));
         match (self.heading.per.is_some(), above(1)) {
-            // Shares of their sum are the same in every unit.
+            // Normalizing by the sum makes the unit irrelevant.
             (_, large) if rest == Some(Rest::Shared) && !may_fall_short => {
                 stated(large.map_or(1, |_| 100))
             }
             (true, Some(_)) => stated(100),
-            (true, None) if !may_fall_short && groups.iter().all(is_whole) => stated(1),
-            (true, None) => ask(
-                place,
-                format!("below a % `{first}` may be {first} % or {} %", first.hundredfold()),
+            (true, None) if !may_fall_short && groups.iter().all(sums_to_one) => stated(1),
+            (true, None) => ambiguous(
+                location,
+                format!("in a % column, `{first}` may be {first} % or {} %", first.hundredfold()),
             ),
             (false, _) if self.chances.is_independent => {
-                ask(place, format!("`{first}` has no unit"))
+                ambiguous(location, format!("`{first}` has no unit"))
             }
             (false, None) => inferred(1),
             (false, Some(_)) => match above(100) {
-                Some((place, _)) => {
-                    ask(place, "the chance exceeds 100, and has no unit".to_owned())
+                Some((location, _)) => {
+                    ambiguous(location, "the chance exceeds 100, and has no unit".to_owned())
                 }
                 None => inferred(100),
             },
@@ -147,19 +147,19 @@ impl Reader<'_> {
 
     pub(super) fn table(
         &mut self,
-        called: String,
-        rows: Vec<Drawn>,
+        raw_name: String,
+        rows: Vec<RawEntry>,
         unit: Unit,
     ) -> Result<Table, Question> {
-        let place = rows.first().map_or_else(String::new, |row| row.entry.place.clone());
-        let name = table_name(&called);
-        let is_id = name != called
+        let location = rows.first().map_or_else(String::new, |row| row.entry.location.clone());
+        let name = table_name(&raw_name);
+        let is_id = name != raw_name
             && (self.reading.is_id
-                || called != self.reading.table
-                || !super::identity::is_spelling(&called));
-        if let Some(reason) = no_id(&called).filter(|_| is_id) {
-            let message = format!("`{called:.40}` cannot name its table: {reason}");
-            return Err(Question::new(&place, message, "rename it"));
+                || raw_name != self.reading.table
+                || !super::identity::is_spelling(&raw_name));
+        if let Some(reason) = id_error(&raw_name).filter(|_| is_id) {
+            let message = format!("`{raw_name:.40}` is not a valid table id: {reason}");
+            return Err(Question::new(&location, message, "rename it"));
         }
         let all: Vec<Number> = numbers(&rows).map(|(_, number)| number).collect();
         let is_drawn = !all.is_empty() && !self.chances.is_independent;
@@ -168,37 +168,40 @@ impl Reader<'_> {
             let message =
                 "the fractions of this table have no common denominator that fits its weights";
             Question::new(
-                &place,
+                &location,
                 message,
                 "pass --independent if each row drops by itself, or write weights",
             )
         };
         let (parts, denominator) =
             parts(if is_drawn { &all } else { &[] }, unit.per).ok_or_else(too_fine)?;
-        let remainder = if is_share { self.remainder(&parts, denominator, &place)? } else { None };
+        let remainder =
+            if is_share { self.remainder(&parts, denominator, &location)? } else { None };
         let (mut entries, mut parts) = (Vec::new(), parts.into_iter());
-        for Drawn { mut entry, number } in rows {
+        for RawEntry { mut entry, number } in rows {
             if let Some(number) = number {
-                entry.part = match parts.next() {
-                    Some(part) if part.whole() == Some(0) => Part::Never,
-                    Some(part) => Part::Of(part),
-                    None => self.independent(number.share(unit.per), &entry.place)?,
+                entry.odds = match parts.next() {
+                    Some(part) if part.to_i64() == Some(0) => Odds::Never,
+                    Some(part) => Odds::Weighted(part),
+                    None => self.independent(number.share(unit.per), &entry.location)?,
                 };
             }
             entries.push(entry);
         }
         entries.extend(remainder.map(|part| Entry {
-            place: self.sheet.name.clone(),
+            location: self.sheet.name.clone(),
             label: None,
-            gives: Gives::Item("nothing".to_owned()),
-            part: Part::Of(part),
+            payout: Payout::Item("nothing".to_owned()),
+            odds: Odds::Weighted(part),
             count: None,
         }));
-        let (id, has_remainder) = (is_id.then(|| called.clone()), remainder.is_some());
-        let table = Table { name, called, id, entries, is_share, denominator, unit, has_remainder };
+        let (id, has_remainder) = (is_id.then(|| raw_name.clone()), remainder.is_some());
+        let table =
+            Table { name, raw_name, id, entries, is_share, denominator, unit, has_remainder };
         if table.is_rounded() {
-            self.left_out
-                .push(format!("{place}: the last decimals of this table's numbers (effect: odds)"));
+            self.left_out.push(format!(
+                "{location}: the last decimals of this table's numbers (effect: odds)"
+            ));
         }
         Ok(table)
     }
@@ -206,17 +209,21 @@ impl Reader<'_> {
     pub(super) fn independent(
         &mut self,
         share: Option<Ratio>,
-        place: &str,
-    ) -> Result<Part, Question> {
+        location: &str,
+    ) -> Result<Odds, Question> {
         let Some(share) = share.filter(|share| !share.exceeds_one()) else {
-            return Err(Question::new(place, "the chance exceeds 100%", "correct it, or its unit"));
+            return Err(Question::new(
+                location,
+                "the chance exceeds 100%",
+                "correct it, or its unit",
+            ));
         };
-        let Some((chance, is_rounded)) = share.chance() else { return Ok(Part::Never) };
+        let Some((chance, is_rounded)) = share.chance() else { return Ok(Odds::Never) };
         if is_rounded {
             self.left_out
-                .push(format!("{place}: the chance beyond nine decimal places (effect: odds)"));
+                .push(format!("{location}: the chance beyond nine decimal places (effect: odds)"));
         }
-        Ok(Part::Independent(chance))
+        Ok(Odds::Independent(chance))
     }
 
     /// The part that drops nothing. Without `--rest`, only rounding may explain a difference from 100%.
@@ -224,7 +231,7 @@ impl Reader<'_> {
         &mut self,
         parts: &[Exact],
         denominator: u64,
-        place: &str,
+        location: &str,
     ) -> Result<Option<Exact>, Question> {
         let scale = parts.iter().map(|part| part.scale()).max().unwrap_or(0);
         let one = 10_i128.pow(scale) * i128::from(denominator);
@@ -242,21 +249,21 @@ impl Reader<'_> {
             Some(Rest::Nothing) if missing > 0 => Ok(Some(Exact::of(missing, scale))),
             _ if is_rounding => {
                 self.left_out.push(format!(
-                    "{place}: what {percent} % together differ from 100 %, taken for rounding"
+                    "{location}: the difference between {percent} % and 100 %, treated as rounding"
                 ));
                 Ok(None)
             }
             _ => {
                 let nothing =
                     if missing > 0 { "--rest nothing if the rest gives nothing, " } else { "" };
-                let choice = format!(
-                    "say {nothing}--rest shared if they are parts of their sum, --independent if each row \
+                let hint = format!(
+                    "pass {nothing}--rest shared to scale them to 100 %, --independent if each row \
                      drops by itself"
                 );
                 Err(Question::new(
-                    place,
-                    format!("from here on the chances are {percent} % together"),
-                    choice,
+                    location,
+                    format!("this table's chances add up to {percent} %"),
+                    hint,
                 ))
             }
         }
@@ -277,15 +284,15 @@ fn parts(numbers: &[Number], per: u64) -> Option<(Vec<Exact>, u64)> {
 
 /// Rejects a workbook in which 0.5 would be 0.5% on one sheet and 50% on another.
 pub(super) fn check_units(tables: &[Table]) -> Result<(), Question> {
-    let is_open =
+    let is_ambiguous =
         |table: &&Table| table.has_remainder && table.unit == Unit { per: 1, is_inferred: true };
-    match (tables.iter().find(is_open), tables.iter().find(|table| table.unit.per != 1)) {
-        (Some(open), Some(other)) => {
+    match (tables.iter().find(is_ambiguous), tables.iter().find(|table| table.unit.per != 1)) {
+        (Some(ambiguous), Some(other)) => {
             let message = format!(
-                "these chances may be parts of 1, or have the unit of those in {}",
-                other.place()
+                "these chances may be fractions of 1, or use the same unit as {}",
+                other.location()
             );
-            Err(Question::new(open.place(), message, STATE_UNIT))
+            Err(Question::new(ambiguous.location(), message, UNIT_HINT))
         }
         _ => Ok(()),
     }

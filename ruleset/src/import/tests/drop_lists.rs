@@ -1,4 +1,4 @@
-//! Drop lists and settings as games write them, through the suggested mapping.
+//! Imports typical drop lists and settings using the suggested mapping.
 
 use super::*;
 
@@ -66,7 +66,7 @@ fn each_monster_gets_its_own_table() {
 }
 
 #[test]
-fn an_rathena_database_needs_no_edits() {
+fn rathena_database_needs_no_edits() {
     let text = "
 Header: {Type: MOB_DB, Version: 3}
 Body:
@@ -110,7 +110,7 @@ fn an_unknown_unit_must_be_stated() {
 }
 
 #[test]
-fn whatever_affects_the_odds_is_applied_or_reported() {
+fn fields_that_affect_odds_are_applied_or_reported() {
     let list = "drops: [{item: a, weight: 3}, {item: b, weight: 1}]";
     for (text, expected, omitted) in [
         (format!("rolls: 1-3\n{list}"), "x: a 1.5, b 0.5", &[][..]),
@@ -141,7 +141,7 @@ fn whatever_affects_the_odds_is_applied_or_reported() {
 }
 
 #[test]
-fn what_is_not_loot_becomes_parameters_and_data() {
+fn non_loot_values_become_parameters_and_data() {
     let text = r#"
 loot:
   crypt: {time_crystal: 3, dragon_scale: 1}

@@ -17,7 +17,7 @@ fn convert(lists: &[(&str, Value)]) -> Imported {
     let inputs = inputs(lists);
     let imported = hytale(&inputs, &target(), &[]).unwrap();
     for input in inputs {
-        random::accounted(&imported, &input.path, &input.text.parse().unwrap()).unwrap();
+        random::check_coverage(&imported, &input.path, &input.text.parse().unwrap()).unwrap();
     }
     imported
 }
@@ -100,7 +100,7 @@ fn metadata_and_repeated_references_are_reported() {
 }
 
 #[test]
-fn a_list_over_a_compiler_limit_is_left_out_alone() {
+fn only_the_list_over_a_compiler_limit_is_omitted() {
     let nest =
         |inner, _| json!({"Type": "Choice", "RollsMin": 0, "RollsMax": 2, "Containers": [inner]});
     let deep = |inner| (0..10).fold(inner, nest);

@@ -26,7 +26,7 @@ fn import(files: &[(&str, &str)]) -> Imported {
     loot_tables(&inputs, &target(), &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// What was made, compiled; laid out as it should be.
+/// Asserts that the generated rules are formatted, and compiles them.
 fn program(imported: &Imported) -> Program {
     let mut rules = imported.files.clone();
     rules.retain(|file| file.name.ends_with(crate::lang::SUFFIX));

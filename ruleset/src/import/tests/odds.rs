@@ -1,5 +1,5 @@
-//! The odds of what was imported against those of the document, computed from its JSON by other
-//! means: by enumerating every draw of every roll.
+//! A test oracle that computes a document's odds directly from its JSON, by enumerating every draw of every
+//! roll, for comparison with the imported rules.
 
 use std::collections::BTreeMap;
 
@@ -11,49 +11,49 @@ use crate::ir::{Expr, FragmentDef, Loot, On, Program};
 use crate::meta::FragmentMeta;
 use crate::sim::{Plan, odds};
 
-/// Yes-or-no questions with their answers; anything else is no.
+/// The values of game predicates. A missing predicate is false.
 pub(super) type World<'w> = &'w BTreeMap<String, bool>;
 
-/// What one generation of a table gives of one item: how many on average, and the chance of none.
+/// The mean count of one item per table roll, and the probability of getting none.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Fall {
-    pub(super) items: f64,
+pub(super) struct Yield {
+    pub(super) mean: f64,
     pub(super) none: f64,
 }
 
-pub(super) type Falls = BTreeMap<String, Fall>;
+pub(super) type Yields = BTreeMap<String, Yield>;
 
-const NO: Fall = Fall { items: 0.0, none: 1.0 };
+const NO_DROP: Yield = Yield { mean: 0.0, none: 1.0 };
 
-/// Both happen, independently.
-fn both(a: &mut Falls, b: &Falls) {
-    for (item, fall) in b {
-        let sum = a.entry(item.clone()).or_insert(NO);
-        *sum = Fall { items: sum.items + fall.items, none: sum.none * fall.none };
+/// Adds the independent yields `b` to `a`.
+fn combine(a: &mut Yields, b: &Yields) {
+    for (item, stats) in b {
+        let sum = a.entry(item.clone()).or_insert(NO_DROP);
+        *sum = Yield { mean: sum.mean + stats.mean, none: sum.none * stats.none };
     }
 }
 
-/// One of several happens, with these chances; the rest gives nothing.
-fn one_of(ways: &[(f64, Falls)]) -> Falls {
-    let mut all = Falls::new();
-    for (_, falls) in ways {
-        for item in falls.keys() {
-            all.entry(item.clone()).or_insert(Fall { items: 0.0, none: 1.0 });
+/// Mixes exclusive cases by their probabilities. The remaining probability drops nothing.
+fn one_of(cases: &[(f64, Yields)]) -> Yields {
+    let mut all = Yields::new();
+    for (_, yields) in cases {
+        for item in yields.keys() {
+            all.entry(item.clone()).or_insert(Yield { mean: 0.0, none: 1.0 });
         }
     }
-    for (item, fall) in &mut all {
-        let at = |falls: &Falls| falls.get(item).copied().unwrap_or(NO);
-        fall.items = ways.iter().map(|(chance, falls)| chance * at(falls).items).sum();
-        fall.none = 1.0 - ways.iter().map(|(p, falls)| p * (1.0 - at(falls).none)).sum::<f64>();
+    for (item, stats) in &mut all {
+        let at = |yields: &Yields| yields.get(item).copied().unwrap_or(NO_DROP);
+        stats.mean = cases.iter().map(|(chance, yields)| chance * at(yields).mean).sum();
+        stats.none = 1.0 - cases.iter().map(|(p, yields)| p * (1.0 - at(yields).none)).sum::<f64>();
     }
     all
 }
 
-/// The document's side.
+/// The reference model, which evaluates Minecraft JSON.
 pub(super) struct Document<'d> {
     pub(super) tables: &'d BTreeMap<String, Value>,
     pub(super) world: World<'d>,
-    /// Level of looting.
+    /// The looting enchantment level.
     pub(super) looting: f64,
 }
 
@@ -66,7 +66,7 @@ fn list<'v>(value: &'v Value, key: &str) -> &'v [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whole numbers with their chances.
+/// Returns the values of a number provider with their probabilities.
 fn numbers(value: &Value) -> Vec<(i64, f64)> {
     let round = |value: &Value| (value.as_f64().unwrap() + 0.5).floor() as i64;
     if value.is_number() {
@@ -89,80 +89,79 @@ fn numbers(value: &Value) -> Vec<(i64, f64)> {
     (low..=high).map(|n| (n, 1.0 / (high - low + 1) as f64)).collect()
 }
 
-/// What the entries of a pool draw: chances by the address of their condition.
+/// The result of each random condition, keyed by its address.
 type Draws = BTreeMap<*const Value, bool>;
 
 impl Document<'_> {
-    pub(super) fn table(&self, id: &str) -> Falls {
-        let mut all = Falls::new();
+    pub(super) fn table(&self, id: &str) -> Yields {
+        let mut all = Yields::new();
         for pool in list(&self.tables[id], "pools") {
-            both(&mut all, &self.pool(pool));
+            combine(&mut all, &self.pool(pool));
         }
         all
     }
 
-    fn pool(&self, pool: &Value) -> Falls {
+    fn pool(&self, pool: &Value) -> Yields {
         let roll = self.roll(pool);
-        let mut ways = Vec::new();
+        let mut cases = Vec::new();
         for (rolls, chance) in numbers(&pool["rolls"]) {
-            let mut falls = Falls::new();
+            let mut yields = Yields::new();
             for _ in 0..rolls {
-                both(&mut falls, &roll);
+                combine(&mut yields, &roll);
             }
-            ways.push((chance, falls));
+            cases.push((chance, yields));
         }
-        let rolled = one_of(&ways);
-        let mut ways = Vec::new();
+        let rolled = one_of(&cases);
+        let mut cases = Vec::new();
         self.each_draw(list(pool, "conditions"), &mut |chance, draws| {
             if list(pool, "conditions").iter().all(|cond| self.holds(cond, draws)) {
-                ways.push((chance, rolled.clone()));
+                cases.push((chance, rolled.clone()));
             }
         });
-        one_of(&ways)
+        one_of(&cases)
     }
 
-    /// One roll.
-    fn roll(&self, pool: &Value) -> Falls {
-        let mut ways = Vec::new();
+    fn roll(&self, pool: &Value) -> Yields {
+        let mut cases = Vec::new();
         self.each_draw(list(pool, "entries"), &mut |chance, draws| {
-            let mut open = Vec::new();
+            let mut eligible = Vec::new();
             for entry in list(pool, "entries") {
-                self.expand(entry, draws, &mut open);
+                self.expand(entry, draws, &mut eligible);
             }
             let weight = |entry: &Value| entry["weight"].as_f64().unwrap_or(1.0);
-            let sum: f64 = open.iter().map(|entry| weight(entry)).sum();
-            for entry in open.into_iter().filter(|entry| weight(entry) > 0.0) {
-                ways.push((chance * weight(entry) / sum, self.gives(entry)));
+            let sum: f64 = eligible.iter().map(|entry| weight(entry)).sum();
+            for entry in eligible.into_iter().filter(|entry| weight(entry) > 0.0) {
+                cases.push((chance * weight(entry) / sum, self.entry_yields(entry)));
             }
         });
-        one_of(&ways)
+        one_of(&cases)
     }
 
-    fn expand<'v>(&self, entry: &'v Value, draws: &Draws, open: &mut Vec<&'v Value>) -> bool {
+    fn expand<'v>(&self, entry: &'v Value, draws: &Draws, eligible: &mut Vec<&'v Value>) -> bool {
         if !list(entry, "conditions").iter().all(|cond| self.holds(cond, draws)) {
             return false;
         }
         match bare(&entry["type"]) {
             "group" => {
                 for child in list(entry, "children") {
-                    self.expand(child, draws, open);
+                    self.expand(child, draws, eligible);
                 }
                 true
             }
             "alternatives" => {
-                list(entry, "children").iter().any(|child| self.expand(child, draws, open))
+                list(entry, "children").iter().any(|child| self.expand(child, draws, eligible))
             }
             "sequence" => {
-                list(entry, "children").iter().all(|child| self.expand(child, draws, open))
+                list(entry, "children").iter().all(|child| self.expand(child, draws, eligible))
             }
             _ => {
-                open.push(entry);
+                eligible.push(entry);
                 true
             }
         }
     }
 
-    fn gives(&self, entry: &Value) -> Falls {
+    fn entry_yields(&self, entry: &Value) -> Yields {
         let name = entry.get("name").or(entry.get("value")).map_or("", bare);
         match bare(&entry["type"]) {
             "loot_table" => self.table(name),
@@ -174,16 +173,16 @@ impl Document<'_> {
                     }
                 }
                 let some = |n: i64| if n > 0 { n as f64 } else { 0.0 };
-                let items = counts.iter().map(|(n, p)| p * some(*n)).sum();
+                let mean = counts.iter().map(|(n, p)| p * some(*n)).sum();
                 let none = counts.iter().filter(|(n, _)| *n <= 0).map(|(_, p)| p).sum();
-                Falls::from([(name.to_owned(), Fall { items, none })])
+                Yields::from([(name.to_owned(), Yield { mean, none })])
             }
-            _ => Falls::new(),
+            _ => Yields::new(),
         }
     }
 
-    /// Every combination of the chances below, with its own chance.
-    fn each_draw(&self, values: &[Value], see: &mut dyn FnMut(f64, &Draws)) {
+    /// Visits every combination of results of the random conditions in `values`, with its probability.
+    fn each_draw(&self, values: &[Value], visit: &mut dyn FnMut(f64, &Draws)) {
         fn find<'v>(value: &'v Value, found: &mut Vec<&'v Value>) {
             if bare(&value["condition"]).starts_with("random_chance") {
                 found.push(value);
@@ -207,7 +206,7 @@ impl Document<'_> {
                 chance *= if yes { p } else { 1.0 - p };
                 draws.insert(std::ptr::from_ref(*condition), yes);
             }
-            see(chance, &draws);
+            visit(chance, &draws);
         }
     }
 
@@ -222,21 +221,26 @@ impl Document<'_> {
     }
 }
 
-/// Our side: the rules on one trigger, with the odds that the tables declare.
-pub(super) fn ours(program: &Program, trigger: &str, world: World<'_>, looting: i64) -> Falls {
-    let mut all = Falls::new();
+/// Returns the yields of the imported rules for one trigger.
+pub(super) fn by_trigger(
+    program: &Program,
+    trigger: &str,
+    world: World<'_>,
+    looting: i64,
+) -> Yields {
+    let mut all = Yields::new();
     let Some(index) = program.triggers.iter().position(|def| def.name == trigger) else {
         return all;
     };
     let fields = fields(program, index, world, looting);
     for fragment in program.fragments.iter().filter(|def| def.on == On::Trigger(index as u16)) {
-        let asked = Asked::new(program, fragment, index, &fields);
+        let evaluator = Evaluator::new(program, fragment, index, &fields);
         for rule in &fragment.rules {
-            let fires = asked.chance(&rule.when);
+            let fires = evaluator.chance(&rule.when);
             for outcome in &rule.outcomes {
                 let loot = outcome.loot.as_ref().unwrap();
-                assert_eq!(asked.value(&loot.count), 1);
-                both(&mut all, &one_of(&[(fires, asked.falls(loot.table))]));
+                assert_eq!(evaluator.value(&loot.count), 1);
+                combine(&mut all, &one_of(&[(fires, evaluator.yields(loot.table))]));
             }
         }
     }
@@ -244,66 +248,66 @@ pub(super) fn ours(program: &Program, trigger: &str, world: World<'_>, looting: 
     all
 }
 
-/// Our side: one roll of the table that a game knows by this id, with the context of a trigger.
-pub(super) fn rolled(
+/// Returns the yields of one direct roll of the imported table `id`, in a trigger's context.
+pub(super) fn by_table_id(
     program: &Program,
     id: &str,
     trigger: &str,
     world: World<'_>,
     looting: i64,
-) -> Falls {
+) -> Yields {
     let Some(table) = program.tables.iter().position(|def| def.id.as_deref() == Some(id)) else {
-        return Falls::new();
+        return Yields::new();
     };
     let trigger = program.triggers.iter().position(|def| def.name == trigger).unwrap();
     let fields = fields(program, trigger, world, looting);
     let on = On::Trigger(trigger as u16);
     let fragment = program.fragments.iter().find(|def| def.on == on).unwrap();
-    let mut all = Asked::new(program, fragment, trigger, &fields).falls(table as u16);
+    let mut all = Evaluator::new(program, fragment, trigger, &fields).yields(table as u16);
     all.remove("nothing");
     all
 }
 
-/// What the game says for each field of a trigger.
+/// Returns the value of each field of a trigger.
 fn fields(program: &Program, trigger: usize, world: World<'_>, looting: i64) -> Vec<i64> {
     let fields = program.triggers[trigger].fields.iter();
-    let said = fields.map(|field| match field.name.as_str() {
+    let values = fields.map(|field| match field.name.as_str() {
         "looting" => looting,
         name => i64::from(world.get(name).copied().unwrap_or(false)),
     });
-    said.collect()
+    values.collect()
 }
 
-/// Items as documents may write them.
-fn plain(item: &str) -> &str {
+fn strip_namespace(item: &str) -> &str {
     item.strip_prefix("minecraft:").unwrap_or(item)
 }
 
-struct Asked<'p> {
+struct Evaluator<'p> {
     program: &'p Program,
     meta: FragmentMeta,
     context: Vec<u8>,
     masks: Vec<u64>,
 }
 
-impl<'p> Asked<'p> {
+impl<'p> Evaluator<'p> {
     fn new(
         program: &'p Program,
         fragment: &FragmentDef,
         trigger: usize,
         fields: &[i64],
-    ) -> Asked<'p> {
+    ) -> Evaluator<'p> {
         let mut context = Vec::new();
         context::write(&mut context, trigger as u32, 0, 0, 0, fields);
         let meta = FragmentMeta::of(program, fragment);
-        let mut asked =
-            Asked { program, meta, context, masks: vec![u64::MAX; program.tables.len()] };
+        let mut evaluator =
+            Evaluator { program, meta, context, masks: vec![u64::MAX; program.tables.len()] };
         for mask in &fragment.masks {
             let bits = mask.entries.iter().enumerate();
-            let bits = bits.fold(0, |bits, (at, entry)| bits | (asked.value(entry) as u64) << at);
-            asked.masks[usize::from(mask.table)] = bits;
+            let bits =
+                bits.fold(0, |bits, (at, entry)| bits | (evaluator.value(entry) as u64) << at);
+            evaluator.masks[usize::from(mask.table)] = bits;
         }
-        asked
+        evaluator
     }
 
     fn value(&self, expr: &Expr) -> i64 {
@@ -311,7 +315,7 @@ impl<'p> Asked<'p> {
         interp::value(expr, &self.meta, &view, &[]).unwrap()
     }
 
-    /// The chance that an expression holds, over all its draws.
+    /// Returns the probability that an expression is true.
     fn chance(&self, expr: &Expr) -> f64 {
         let mut draws = Vec::new();
         chances(expr, &mut draws);
@@ -331,8 +335,8 @@ impl<'p> Asked<'p> {
         sum
     }
 
-    /// One request for one roll of a table. Averages are those that `sim` declares.
-    fn falls(&self, table: u16) -> Falls {
+    /// Returns the yields of one roll of a table. The means are those that `sim` reports as declared.
+    fn yields(&self, table: u16) -> Yields {
         let plan = Plan {
             table,
             hash: 0,
@@ -344,15 +348,15 @@ impl<'p> Asked<'p> {
         let tables = self.program.tables.as_slice();
         let rows = plan.rows(tables).unwrap();
         let declared = odds::declared(tables, &plan, &rows).unwrap().unwrap();
-        let mut all = Falls::new();
+        let mut all = Yields::new();
         for ((of, entry), declared) in rows.iter().zip(declared) {
             let entry = &self.program.tables[usize::from(*of)].entries[usize::from(*entry)];
             let Loot::Item(item) = &entry.loot else { continue };
-            let item = plain(item).to_owned();
-            all.entry(item).or_insert(Fall { items: 0.0, none: 1.0 }).items += declared.items;
+            let item = strip_namespace(item).to_owned();
+            all.entry(item).or_insert(Yield { mean: 0.0, none: 1.0 }).mean += declared.items;
         }
-        for (item, fall) in &mut all {
-            fall.none = self.none(table, 1, item);
+        for (item, stats) in &mut all {
+            stats.none = self.none(table, 1, item);
         }
         all
     }
@@ -360,30 +364,31 @@ impl<'p> Asked<'p> {
     /// The chance that a request gives none of an item.
     fn none(&self, table: u16, rolls: u32, item: &str) -> f64 {
         let def = &self.program.tables[usize::from(table)];
-        let open = |at: &usize| self.masks[usize::from(table)] >> at & 1 == 1;
+        let eligible = |at: &usize| self.masks[usize::from(table)] >> at & 1 == 1;
         let entry = |at: usize| -> f64 {
             let entry = &def.entries[at];
             match &entry.loot {
-                Loot::Item(name) => f64::from(u8::from(plain(name) != item)),
+                Loot::Item(name) => f64::from(u8::from(strip_namespace(name) != item)),
                 Loot::Table(inner) => {
-                    let (few, many) = entry.count;
-                    let each = 1.0 / f64::from(many - few + 1);
-                    (few..=many).map(|rolls| each * self.none(*inner, rolls, item)).sum()
+                    let (min, max) = entry.count;
+                    let each = 1.0 / f64::from(max - min + 1);
+                    (min..=max).map(|rolls| each * self.none(*inner, rolls, item)).sum()
                 }
             }
         };
-        let indices = || (0..def.entries.len()).filter(open);
-        let sure: f64 = indices().filter(|at| def.entries[*at].guaranteed).map(entry).product();
+        let indices = || (0..def.entries.len()).filter(eligible);
+        let guaranteed: f64 =
+            indices().filter(|at| def.entries[*at].guaranteed).map(entry).product();
         let weight = |at: &usize| f64::from(def.entries[*at].weight);
         let sum: f64 = indices().map(|at| weight(&at)).sum();
         if sum == 0.0 {
-            return sure;
+            return guaranteed;
         }
         let draw: f64 = indices().map(|at| weight(&at) / sum * entry(at)).sum();
-        let (few, many) = def.rolls;
-        let each = 1.0 / f64::from(many - few + 1);
-        let roll: f64 = (few..=many).map(|n| each * draw.powi(n as i32)).sum();
-        sure * roll.powi(rolls as i32)
+        let (min, max) = def.rolls;
+        let each = 1.0 / f64::from(max - min + 1);
+        let roll: f64 = (min..=max).map(|n| each * draw.powi(n as i32)).sum();
+        guaranteed * roll.powi(rolls as i32)
     }
 }
 
@@ -399,27 +404,29 @@ fn chances<'e>(expr: &'e Expr, found: &mut Vec<(u32, &'e Expr)>) {
     }
 }
 
-fn fixed(expr: &Expr, of: &impl Fn(u32) -> bool) -> Expr {
+fn fixed(expr: &Expr, result_of: &impl Fn(u32) -> bool) -> Expr {
     match expr {
-        Expr::Chance { draw, .. } => Expr::Const(of(*draw).into()),
-        Expr::Not(inner) => Expr::Not(Box::new(fixed(inner, of))),
-        Expr::Binary(op, a, b) => Expr::Binary(*op, Box::new(fixed(a, of)), Box::new(fixed(b, of))),
+        Expr::Chance { draw, .. } => Expr::Const(result_of(*draw).into()),
+        Expr::Not(inner) => Expr::Not(Box::new(fixed(inner, result_of))),
+        Expr::Binary(op, a, b) => {
+            Expr::Binary(*op, Box::new(fixed(a, result_of)), Box::new(fixed(b, result_of)))
+        }
         other => other.clone(),
     }
 }
 
-/// Whether two sides say the same; how they differ when not.
-pub(super) fn differ(ours: &Falls, theirs: &Falls) -> Option<String> {
-    let names = ours.keys().chain(theirs.keys());
+/// Describes the first difference beyond floating-point tolerance, if any.
+pub(super) fn differ(actual: &Yields, expected: &Yields) -> Option<String> {
+    let names = actual.keys().chain(expected.keys());
     names.into_iter().find_map(|item| {
-        let (a, b) = (ours.get(item).unwrap_or(&NO), theirs.get(item).unwrap_or(&NO));
+        let (a, b) = (actual.get(item).unwrap_or(&NO_DROP), expected.get(item).unwrap_or(&NO_DROP));
         let far = |a: f64, b: f64| (a - b).abs() > 1e-9 * (1.0 + a.abs());
-        (far(a.items, b.items) || far(a.none, b.none))
+        (far(a.mean, b.mean) || far(a.none, b.none))
             .then(|| format!("{item}: {a:?} instead of {b:?}"))
     })
 }
 
-/// How many of each item one roll of a table gives.
+/// Returns the mean count of each item in one roll of a table.
 pub(super) fn declared(program: &Program, table: u16) -> BTreeMap<String, f64> {
     let masks = vec![u64::MAX; program.tables.len()];
     let plan = Plan { table, hash: 0, runs: 1, rolls_per_player: 1, seed: 0, masks };

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
-use super::odds::{Document, differ, ours, rolled};
+use super::odds::{Document, by_table_id, by_trigger, differ};
 use super::{import, program};
 use crate::import::{Effect, Fate, Imported, Input, Target, loot_tables};
 
@@ -32,22 +32,24 @@ pub(super) fn leaves(value: &Value, pointer: &str, found: &mut BTreeMap<String, 
     }
 }
 
-/// Each leaf has exactly one item: its own, or that of a part that was left out or adapted whole.
-pub(super) fn accounted(imported: &Imported, path: &str, value: &Value) -> Result<(), String> {
+/// Checks that exactly one report item covers each leaf: its own, or that of an omitted or adapted ancestor.
+pub(super) fn check_coverage(imported: &Imported, path: &str, value: &Value) -> Result<(), String> {
     let mut found = BTreeMap::new();
     leaves(value, "", &mut found);
     let items: Vec<_> = imported.report.items.iter().filter(|item| item.path == path).collect();
     for (leaf, value) in &found {
-        let of: Vec<_> = items
+        let covering: Vec<_> = items
             .iter()
             .filter(|item| *leaf == item.pointer || leaf.starts_with(&format!("{}/", item.pointer)))
             .collect();
-        let [item] = &of[..] else { return Err(format!("{path}{leaf} = {value}: {of:#?}")) };
+        let [item] = &covering[..] else {
+            return Err(format!("{path}{leaf} = {value}: {covering:#?}"));
+        };
         if item.fate == Fate::Carried && item.pointer != *leaf {
-            return Err(format!("{path}{leaf} is said to be carried with all of {}", item.pointer));
+            return Err(format!("{path}{leaf} is only marked as imported via {}", item.pointer));
         }
-        let shown = value.to_string();
-        if item.pointer == *leaf && (value.is_boolean() || value.is_i64()) && item.value != shown {
+        let text = value.to_string();
+        if item.pointer == *leaf && (value.is_boolean() || value.is_i64()) && item.value != text {
             return Err(format!("{path}{leaf} = {value} is reported as {}", item.value));
         }
         if item.fate != Fate::Carried && (item.reason.is_none() || item.hint.is_none()) {
@@ -57,7 +59,7 @@ pub(super) fn accounted(imported: &Imported, path: &str, value: &Value) -> Resul
     Ok(())
 }
 
-/// The same document in the spelling of 26.3: `condition`, `modifier`, and `type` inside them.
+/// Converts a document to Minecraft 26.3 syntax: `condition` and `modifier`, each with a `type`.
 fn newer(value: &Value) -> Value {
     match value {
         Value::Array(values) => values.iter().map(newer).collect(),
@@ -67,7 +69,7 @@ fn newer(value: &Value) -> Value {
                 ("conditions" | "functions", Value::Array(all)) => {
                     let key = if key == "conditions" { "condition" } else { "modifier" };
                     let all: Vec<Value> = all.iter().map(newer).collect();
-                    // One stands alone.
+                    // A single element needs no list.
                     let value = if all.len() == 1 { all[0].clone() } else { Value::Array(all) };
                     (key.to_owned(), value)
                 }
@@ -79,8 +81,8 @@ fn newer(value: &Value) -> Value {
     }
 }
 
-/// What was made, without remarks.
-fn made(imported: &Imported) -> String {
+/// Returns the generated source without comments.
+fn generated(imported: &Imported) -> String {
     let lines = imported.files.iter().flat_map(|file| file.text.lines());
     let lines = lines.filter(|line| !line.trim_start().starts_with('#'));
     lines.collect::<Vec<_>>().join("\n")
@@ -122,7 +124,7 @@ fn conditions() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// An entry of document `at` of three; it may roll on those behind it.
+/// Generates an entry for document `at` of three, which may reference the next document.
 fn entry(at: usize) -> impl Strategy<Value = Value> {
     let item = (
         prop_oneof![Just("coin"), Just("minecraft:gem"), Just("crown"), Just("ring")],
@@ -165,8 +167,8 @@ fn table(at: usize) -> impl Strategy<Value = Value> {
     prop::collection::vec(pool, 0..3).prop_map(|pools| json!({"type": "chest", "pools": pools}))
 }
 
-/// Any JSON, with the words of the format in it.
-fn chaos() -> impl Strategy<Value = Value> {
+/// Generates arbitrary JSON from the format's keywords.
+fn arbitrary_json() -> impl Strategy<Value = Value> {
     let word = || {
         prop::sample::select(vec![
             "pools",
@@ -243,9 +245,9 @@ fn chaos() -> impl Strategy<Value = Value> {
     })
 }
 
-/// A sound table in which one value was replaced by anything.
+/// Generates a valid table and replaces one value with arbitrary JSON.
 fn broken() -> impl Strategy<Value = Value> {
-    (table(0), any::<prop::sample::Index>(), chaos()).prop_map(|(mut table, at, other)| {
+    (table(0), any::<prop::sample::Index>(), arbitrary_json()).prop_map(|(mut table, at, other)| {
         let mut found = BTreeMap::new();
         leaves(&table, "", &mut found);
         let pointers: Vec<String> = found.into_keys().collect();
@@ -276,32 +278,32 @@ fn odds_are_kept() {
             .collect();
         let again: Vec<(&str, &str)> =
             again.iter().map(|(id, text)| (id.as_str(), text.as_str())).collect();
-        let (one, other) = (made(&imported), made(&import(&again)));
+        let (one, other) = (generated(&imported), generated(&import(&again)));
         prop_assert!(one == other, "the newer spelling gives other rules:\n{one}\n\n{other}");
         for (id, table) in &tables {
-            accounted(&imported, &format!("{id}.json"), table).map_err(TestCaseError::fail)?;
+            check_coverage(&imported, &format!("{id}.json"), table).map_err(TestCaseError::fail)?;
         }
-        // What changes the odds is said; then there is nothing to compare.
+        // Skip the comparison if the report lists an omission that changes the odds.
         if imported.report.items.iter().any(|item| item.effect == Some(Effect::Odds)) {
             return Ok(());
         }
         compared.set(compared.get() + 1);
         let program = program(&imported);
-        let questions = ["killed_by_player", "rain", "night"].into_iter().enumerate();
+        let predicates = ["killed_by_player", "rain", "night"].into_iter().enumerate();
         let world: BTreeMap<String, bool> =
-            questions.map(|(at, name)| (name.to_owned(), bits >> at & 1 == 1)).collect();
+            predicates.map(|(at, name)| (name.to_owned(), bits >> at & 1 == 1)).collect();
         let document = Document { tables: &tables, world: &world, looting: 0.0 };
         for id in tables.keys() {
-            let (ours, theirs) = (ours(&program, id, &world, 0), document.table(id));
-            if let Some(error) = differ(&ours, &theirs) {
-                let shown: Vec<&str> = imported.files.iter().map(|f| f.text.as_str()).collect();
-                let error = format!("{id}: {error}\n{}\n{:#}", shown.concat(), tables[id]);
+            let (actual, expected) = (by_trigger(&program, id, &world, 0), document.table(id));
+            if let Some(error) = differ(&actual, &expected) {
+                let sources: Vec<&str> = imported.files.iter().map(|f| f.text.as_str()).collect();
+                let error = format!("{id}: {error}\n{}\n{:#}", sources.concat(), tables[id]);
                 return Err(TestCaseError::fail(error));
             }
             if program.triggers.iter().any(|trigger| trigger.name == *id) {
-                let by_id = rolled(&program, &format!("minecraft:{id}"), id, &world, 0);
-                let differ = differ(&by_id, &theirs);
-                prop_assert!(differ.is_none(), "{id} by id: {differ:?}\n{}", made(&imported));
+                let by_id = by_table_id(&program, &format!("minecraft:{id}"), id, &world, 0);
+                let differ = differ(&by_id, &expected);
+                prop_assert!(differ.is_none(), "{id} by id: {differ:?}\n{}", generated(&imported));
             }
         }
         Ok(())
@@ -314,16 +316,16 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) })]
 
     #[test]
-    fn nothing_is_dropped_and_all_compiles(table in prop_oneof![broken(), chaos()]) {
+    fn every_leaf_is_reported_and_output_compiles(table in prop_oneof![broken(), arbitrary_json()]) {
         let imported = import(&[("minecraft:a", &table.to_string())]);
         program(&imported);
-        if let Err(error) = accounted(&imported, "a.json", &table) {
+        if let Err(error) = check_coverage(&imported, "a.json", &table) {
             prop_assert!(false, "{error}\n{table:#}");
         }
     }
 
     #[test]
-    fn no_text_panics(text in "\\PC{0,200}", at in any::<prop::sample::Index>(), table in table(0)) {
+    fn arbitrary_text_never_panics(text in "\\PC{0,200}", at in any::<prop::sample::Index>(), table in table(0)) {
         let target = Target { ruleset: "imported".to_owned(), context: "imported@1".to_owned() };
         let mut cut = table.to_string();
         let at = (0..=at.index(cut.len() + 1)).rev().find(|at| cut.is_char_boundary(*at)).unwrap_or(0);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::odds::{Document, Fall, differ, ours, rolled};
+use super::odds::{Document, Yield, by_table_id, by_trigger, differ};
 use super::*;
 
 /// A chest: two pools, ranges, an empty entry.
@@ -43,7 +43,7 @@ const GHOUL: &str = r#"{
   ]
 }"#;
 
-/// Fishing: tables inside tables, a place that matters, a chance of seven decimals.
+/// Fishing: nested tables, a location condition and a chance with seven decimals.
 const FISHING: &str = r#"{
   "type": "minecraft:fishing",
   "pools": [{"rolls": 1, "bonus_rolls": 0, "entries": [
@@ -82,46 +82,55 @@ fn realistic_tables_keep_their_odds() {
         ("gameplay/fishing/junk".to_owned(), parsed(JUNK)),
         ("gameplay/fishing/treasure".to_owned(), parsed(TREASURE)),
     ]);
-    let questions = ["killed_by_player", "entity_properties", "location_check"];
+    let predicates = ["killed_by_player", "entity_properties", "location_check"];
     for bits in 0..8 {
-        let answers = questions.into_iter().enumerate();
+        let answers = predicates.into_iter().enumerate();
         let world: BTreeMap<String, bool> =
             answers.map(|(at, name)| (name.to_owned(), bits >> at & 1 == 1)).collect();
         for looting in [0, 3, 255] {
             let document = Document { tables: &tables, world: &world, looting: looting as f64 };
             for id in tables.keys() {
                 let trigger = id.replace('/', "_");
-                let theirs = document.table(id);
-                let ours = ours(&program, &trigger, &world, looting);
-                assert_eq!(differ(&ours, &theirs), None, "{id}, {world:?}, looting {looting}");
-                // By its id a table knows levels up to 3.
+                let expected = document.table(id);
+                let actual = by_trigger(&program, &trigger, &world, looting);
+                assert_eq!(differ(&actual, &expected), None, "{id}, {world:?}, looting {looting}");
+                // Direct rolls distinguish levels only up to 3.
                 if looting <= 3 {
-                    let ours =
-                        rolled(&program, &format!("minecraft:{id}"), &trigger, &world, looting);
-                    assert_eq!(differ(&ours, &theirs), None, "{id} by id, {world:?}, {looting}");
+                    let actual = by_table_id(
+                        &program,
+                        &format!("minecraft:{id}"),
+                        &trigger,
+                        &world,
+                        looting,
+                    );
+                    assert_eq!(
+                        differ(&actual, &expected),
+                        None,
+                        "{id} by id, {world:?}, {looting}"
+                    );
                 }
             }
         }
     }
     // By hand: 2 to 5 rolls, half of them nuggets, 4.5 each; 3 tries of 1/8, 1 in 4 a diamond.
-    let crypt = ours(&program, "chests_crypt", &BTreeMap::new(), 0);
+    let crypt = by_trigger(&program, "chests_crypt", &BTreeMap::new(), 0);
     let near = |a: f64, b: f64| (a - b).abs() < 1e-12;
-    assert!(near(crypt["gold_nugget"].items, 3.5 * 0.5 * 4.5), "{crypt:?}");
+    assert!(near(crypt["gold_nugget"].mean, 3.5 * 0.5 * 4.5), "{crypt:?}");
     assert!(near(crypt["diamond"].none, (1.0 - 0.125 * 0.25_f64).powi(3)), "{crypt:?}");
-    let Fall { items, none } = ours(&program, "entities_ghoul", &BTreeMap::new(), 0)["bone"];
-    assert!(near(items, 1.0) && near(none, 1.0 / 3.0), "{items} {none}");
+    let Yield { mean, none } = by_trigger(&program, "entities_ghoul", &BTreeMap::new(), 0)["bone"];
+    assert!(near(mean, 1.0) && near(none, 1.0 / 3.0), "{mean} {none}");
 }
 
 #[test]
-fn what_is_left_out_has_its_place_and_its_effect() {
+fn omissions_have_position_and_effect() {
     let imported = realistic();
-    let left: Vec<String> = (imported.report.with(Fate::LeftOut))
+    let omitted: Vec<String> = (imported.report.with(Fate::LeftOut))
         .map(|i| {
             format!("{}:{}:{} {} {}", i.path, i.line, i.column, i.pointer, i.effect.unwrap().word())
         })
         .collect();
     assert_eq!(
-        left,
+        omitted,
         [
             "fishing.json:4:63 /pools/0/entries/0/quality odds",
             "fishing.json:5:62 /pools/0/entries/1/quality odds",
@@ -135,8 +144,8 @@ fn single(text: &str) -> Imported {
     import(&[("minecraft:a", text)])
 }
 
-/// Pointers of what was left out of one document.
-fn left(imported: &Imported) -> Vec<&str> {
+/// Returns the JSON pointers of the omitted values.
+fn omitted(imported: &Imported) -> Vec<&str> {
     imported.report.with(Fate::LeftOut).map(|item| item.pointer.as_str()).collect()
 }
 
@@ -178,35 +187,35 @@ fn nothing_is_dropped_silently() {
     ] {
         let imported = single(&text);
         program(&imported);
-        assert!(left(&imported).contains(&expected), "{text}: {:#?}", imported.report.items);
+        assert!(omitted(&imported).contains(&expected), "{text}: {:#?}", imported.report.items);
     }
 }
 
 #[test]
-fn counts_and_functions_are_joined_as_the_game_joins_them() {
+fn count_functions_compose_as_in_the_game() {
     let with = |functions: &str| {
         let text = format!(
             r#"{{"functions": [{{"function": "set_count", "count": 1, "add": true}}],
             "pools": [{{"rolls": 1, "entries": [{{"type": "item", "name": "x", "functions": [{functions}]}}]}}]}}"#
         );
         let imported = single(&text);
-        assert_eq!(left(&imported), [""; 0], "{text}");
-        let falls = ours(&program(&imported), "a", &BTreeMap::new(), 0);
-        falls.get("x").copied().unwrap_or(Fall { items: 0.0, none: 1.0 })
+        assert_eq!(omitted(&imported), [""; 0], "{text}");
+        let yields = by_trigger(&program(&imported), "a", &BTreeMap::new(), 0);
+        yields.get("x").copied().unwrap_or(Yield { mean: 0.0, none: 1.0 })
     };
-    for (functions, items, none) in [
+    for (functions, mean, none) in [
         ("", 2.0, 0.0),
         (r#"{"function": "set_count", "count": {"min": 1.4, "max": 2.5}}"#, 3.0, 0.0),
         (r#"{"function": "limit_count", "limit": {"min": 4}}"#, 5.0, 0.0),
         (r#"{"function": "set_count", "count": -3}"#, 0.0, 1.0),
         (r#"{"function": "set_count", "count": {"min": -2, "max": 1}}"#, 3.0 / 4.0, 0.5),
     ] {
-        assert_eq!(with(functions), Fall { items, none }, "{functions}");
+        assert_eq!(with(functions), Yield { mean, none }, "{functions}");
     }
 }
 
 #[test]
-fn names_stay_apart() {
+fn similar_item_ids_get_distinct_labels() {
     let text = r#"{"pools": [{"rolls": 1, "entries": [
         {"type": "item", "name": "mod:gold_pile"}, {"type": "item", "name": "mod_gold:pile"},
         {"type": "item", "name": "modgold_pile"}, {"type": "item", "name": "Nothing"},
@@ -231,7 +240,7 @@ fn names_stay_apart() {
 }
 
 #[test]
-fn circles_end_and_are_listed() {
+fn reference_cycles_are_broken_and_reported() {
     let on = |name: &str| {
         format!(
             r#"{{"pools": [{{"rolls": 1, "entries": [{{"type": "item", "name": "x"}}, {{"type": "loot_table", "value": "{name}"}}]}}]}}"#
@@ -244,17 +253,17 @@ fn circles_end_and_are_listed() {
         ("minecraft:d", &on("d")),
     ]);
     program(&imported);
-    let left: Vec<String> = imported
+    let omitted: Vec<String> = imported
         .report
         .with(Fate::LeftOut)
         .map(|item| format!("{}{}", item.path, item.pointer))
         .collect();
-    assert_eq!(left, ["c.json/pools/0/entries/1/value", "d.json/pools/0/entries/1/value"]);
+    assert_eq!(omitted, ["c.json/pools/0/entries/1/value", "d.json/pools/0/entries/1/value"]);
 }
 
 #[test]
-fn a_table_that_the_compiler_refuses_is_left_out_with_its_words() {
-    // Seventeen tables inside one another, limit 16.
+fn rejected_table_is_omitted_with_the_compiler_error() {
+    // Seventeen nested tables exceed the limit of 16.
     let chain = |length: usize| {
         let texts: Vec<(String, String)> = (0..length)
             .map(|at| (format!("minecraft:t{at}x"), format!(r#"{{"pools": [{{"rolls": 1, "entries": [{{"type": "loot_table", "value": "t{}x"}}, {{"type": "item", "name": "x"}}]}}]}}"#, at + 1)))
@@ -267,7 +276,7 @@ fn a_table_that_the_compiler_refuses_is_left_out_with_its_words() {
             files.iter().map(|(id, text)| (*id, text.as_str())).collect();
         import(&files)
     };
-    assert_eq!(left(&chain(15)), [""; 0]);
+    assert_eq!(omitted(&chain(15)), [""; 0]);
     let imported = chain(16);
     program(&imported);
     let reason = imported.report.with(Fate::LeftOut).next().unwrap().reason.clone().unwrap();
@@ -288,25 +297,25 @@ fn many_entries_and_conditions_are_bounded() {
             .collect();
         single(&format!(r#"{{"pools": [{{"rolls": 1, "entries": [{}]}}]}}"#, all.join(",")))
     };
-    // More entries than a table may have go to tables inside it, with the same odds.
+    // Entries beyond the limit move to nested tables, with the same odds.
     for count in [64, 65, 200] {
         let imported = entries(count, "");
-        assert_eq!(left(&imported), [""; 0]);
-        let falls = ours(&program(&imported), "a", &BTreeMap::new(), 0);
+        assert_eq!(omitted(&imported), [""; 0]);
+        let yields = by_trigger(&program(&imported), "a", &BTreeMap::new(), 0);
         let sum = (count * (count + 1) / 2) as f64;
-        assert_eq!(falls.len(), count);
-        assert!((falls["i9x"].items - 10.0 / sum).abs() < 1e-12);
+        assert_eq!(yields.len(), count);
+        assert!((yields["i9x"].mean - 10.0 / sum).abs() < 1e-12);
     }
-    let drawing = r#", "conditions": [{"condition": "random_chance", "chance": 0.5}]"#;
-    assert_eq!(left(&entries(ATOM_COUNT_MAX, drawing)), [""; 0]);
-    assert_eq!(left(&entries(ATOM_COUNT_MAX + 1, drawing)), ["/pools/0"]);
-    let asking = r#", "conditions": [{"condition": "askN"}]"#;
-    assert_eq!(left(&entries(CASE_COUNT_MAX, asking)), [""; 0]);
-    assert_eq!(left(&entries(CASE_COUNT_MAX + 1, asking)), ["/pools/0"]);
+    let random = r#", "conditions": [{"condition": "random_chance", "chance": 0.5}]"#;
+    assert_eq!(omitted(&entries(ATOM_COUNT_MAX, random)), [""; 0]);
+    assert_eq!(omitted(&entries(ATOM_COUNT_MAX + 1, random)), ["/pools/0"]);
+    let external = r#", "conditions": [{"condition": "askN"}]"#;
+    assert_eq!(omitted(&entries(CASE_COUNT_MAX, external)), [""; 0]);
+    assert_eq!(omitted(&entries(CASE_COUNT_MAX + 1, external)), ["/pools/0"]);
 }
 
 #[test]
-fn documents_that_cannot_be_read_are_all_named() {
+fn unreadable_documents_are_all_reported() {
     let input = |id: &str, text: &str| Input {
         path: format!("{id}.json"),
         id: format!("minecraft:{id}"),
@@ -319,7 +328,7 @@ fn documents_that_cannot_be_read_are_all_named() {
     );
     assert_eq!(
         error.unwrap_err().to_string(),
-        "a.json:3:1: a value belongs here, not `}`\nb.json:1:1: `nope` is not a value of JSON"
+        "a.json:3:1: expected a value, found `}`\nb.json:1:1: `nope` is not a JSON value"
     );
     let padded = |length: usize| {
         loot_tables(&[input("a", &format!("{{}}{}", " ".repeat(length - 2)))], &target(), &[])
@@ -365,7 +374,7 @@ fn the_same_documents_give_the_same_files_in_any_order() {
 }
 
 #[test]
-fn references_find_the_only_table_that_can_be_meant() {
+fn references_resolve_by_unique_suffix() {
     let on = |name: &str| {
         format!(
             r#"{{"pools": [{{"rolls": 1, "entries": [{{"type": "loot_table", "value": "{name}"}}]}}]}}"#
@@ -373,8 +382,8 @@ fn references_find_the_only_table_that_can_be_meant() {
     };
     let fate = |name: &str, ids: &[&str]| {
         let from = on(name);
-        let gives = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "x"}]}]}"#;
-        let mut files: Vec<(&str, &str)> = ids.iter().map(|id| (*id, gives)).collect();
+        let table_json = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "x"}]}]}"#;
+        let mut files: Vec<(&str, &str)> = ids.iter().map(|id| (*id, table_json)).collect();
         files.push(("minecraft:from", &from));
         let imported = import(&files);
         program(&imported);
@@ -393,7 +402,7 @@ fn references_find_the_only_table_that_can_be_meant() {
 }
 
 #[test]
-fn functions_hold_for_all_that_stands_below_them() {
+fn count_functions_apply_to_nested_tables() {
     let inner = r#"{"pools": [
         {"rolls": 2, "entries": [{"type": "item", "name": "pearl", "functions": [{"function": "set_count", "count": 9}]}]},
         {"rolls": 1, "entries": [{"type": "loot_table", "value": "deep"}]}]}"#;
@@ -411,10 +420,12 @@ fn functions_hold_for_all_that_stands_below_them() {
             ("minecraft:inner", inner),
             ("minecraft:deep", deep),
         ]);
-        assert_eq!(left(&imported), [""; 0], "{text}");
+        assert_eq!(omitted(&imported), [""; 0], "{text}");
         let program = program(&imported);
         let items = |trigger: &str, item: &str| {
-            ours(&program, trigger, &BTreeMap::new(), 0).get(item).map_or(0.0, |fall| fall.items)
+            by_trigger(&program, trigger, &BTreeMap::new(), 0)
+                .get(item)
+                .map_or(0.0, |stats| stats.mean)
         };
         for (item, expected) in [
             ("pearl", 10.0 / 3.0),
@@ -425,13 +436,13 @@ fn functions_hold_for_all_that_stands_below_them() {
             let found = items("reef", item);
             assert!((found - expected).abs() < 1e-9, "{item}: {found} instead of {expected}");
         }
-        // By itself the table is as it was.
+        // The referenced table itself is unchanged.
         assert!((items("inner", "pearl") - 18.0).abs() < 1e-9);
     }
 }
 
 #[test]
-fn crops_give_seeds_without_an_enchantment_and_counts_may_depend_on_the_world() {
+fn imports_bonus_trials_and_conditional_counts() {
     let bonus = r#"{"function": "apply_bonus", "enchantment": "fortune", "formula": "binomial_with_bonus_count",
         "parameters": {"extra": 3, "probability": 0.5}}"#;
     let grown = |age: u8, count: u8| {
@@ -447,7 +458,7 @@ fn crops_give_seeds_without_an_enchantment_and_counts_may_depend_on_the_world() 
         grown(3, 5)
     );
     let imported = single(&text);
-    assert_eq!(left(&imported), ["/pools/0/entries/0/functions/0/enchantment"]);
+    assert_eq!(omitted(&imported), ["/pools/0/entries/0/functions/0/enchantment"]);
     let program = program(&imported);
     for (one, other, berries) in
         [(false, false, 1.0), (true, false, 2.0), (false, true, 5.0), (true, true, 5.0)]
@@ -456,26 +467,26 @@ fn crops_give_seeds_without_an_enchantment_and_counts_may_depend_on_the_world() 
             ("block_state_property".to_owned(), one),
             ("block_state_property_2".to_owned(), other),
         ]);
-        let falls = ours(&program, "a", &world, 0);
-        assert_eq!(falls["seed"], Fall { items: 2.5, none: 0.0 });
-        assert_eq!(falls["berry"].items, berries, "{one} {other}");
-        assert_eq!(differ(&rolled(&program, "minecraft:a", "a", &world, 0), &falls), None);
+        let yields = by_trigger(&program, "a", &world, 0);
+        assert_eq!(yields["seed"], Yield { mean: 2.5, none: 0.0 });
+        assert_eq!(yields["berry"].mean, berries, "{one} {other}");
+        assert_eq!(differ(&by_table_id(&program, "minecraft:a", "a", &world, 0), &yields), None);
     }
 }
 
 #[test]
-fn many_documents_are_rolled_by_their_ids_alone() {
+fn large_imports_generate_ids_without_rules() {
     let plain = |at: usize| {
         format!(
             r#"{{"type": "block", "pools": [{{"rolls": 1, "entries": [{{"type": "item", "name": "stone_{at}"}}]}}]}}"#
         )
     };
-    let asks = r#"{"pools": [{"rolls": 1, "conditions": [{"condition": "killed_by_player"}], "entries": [{"type": "item", "name": "beef"}]}]}"#;
+    let conditional = r#"{"pools": [{"rolls": 1, "conditions": [{"condition": "killed_by_player"}], "entries": [{"type": "item", "name": "beef"}]}]}"#;
     let mut texts: Vec<(String, String)> = (0..TRIGGERED_COUNT_MAX)
         .map(|at| (format!("isles:blocks/{}/stone_{at}", at / 100), plain(at)))
         .collect();
-    texts.push(("isles:entities/cow".to_owned(), asks.to_owned()));
-    texts.push(("isles:entities/pig".to_owned(), asks.to_owned()));
+    texts.push(("isles:entities/cow".to_owned(), conditional.to_owned()));
+    texts.push(("isles:entities/pig".to_owned(), conditional.to_owned()));
     texts.push(("isles:empty".to_owned(), r#"{"type": "empty"}"#.to_owned()));
     let files: Vec<(&str, &str)> =
         texts.iter().map(|(id, text)| (id.as_str(), text.as_str())).collect();
@@ -489,18 +500,18 @@ fn many_documents_are_rolled_by_their_ids_alone() {
     assert_eq!((triggers, program.fragments.len()), (vec!["killed_by_player"], 1));
     assert!(imported.files.len() < 50, "{}", imported.files.len());
     let world = BTreeMap::from([("killed_by_player".to_owned(), true)]);
-    let falls = rolled(&program, "isles:entities/pig", "killed_by_player", &world, 0);
-    assert_eq!(falls["beef"], Fall { items: 1.0, none: 0.0 });
+    let yields = by_table_id(&program, "isles:entities/pig", "killed_by_player", &world, 0);
+    assert_eq!(yields["beef"], Yield { mean: 1.0, none: 0.0 });
 }
 
 #[test]
-fn a_rule_set_that_is_there_keeps_its_names_and_its_head() {
+fn existing_rule_set_keeps_its_names_and_header() {
     let source = |name: &str, text: &str| Source { name: name.to_owned(), text: text.to_owned() };
     let head = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n\n";
-    let mine = format!("{head}loot_table \"a\" {{\n  entry \"x\" {{ weight = 1 }}\n}}\n");
-    let found = [source("a.rules.hcl", &mine)];
-    let gives = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "x"}]}]}"#;
-    let input = Input { path: "a.json".into(), id: "minecraft:a".into(), text: gives.into() };
+    let existing = format!("{head}loot_table \"a\" {{\n  entry \"x\" {{ weight = 1 }}\n}}\n");
+    let found = [source("a.rules.hcl", &existing)];
+    let table_json = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "x"}]}]}"#;
+    let input = Input { path: "a.json".into(), id: "minecraft:a".into(), text: table_json.into() };
     let hunt = Target { ruleset: "hunt".to_owned(), context: "hunt@1".to_owned() };
     let run = |found: &[Source], target: &Target| {
         loot_tables(std::slice::from_ref(&input), target, found)
@@ -510,19 +521,19 @@ fn a_rule_set_that_is_there_keeps_its_names_and_its_head() {
     assert_eq!(names, ["a_2.rules.hcl"]);
     let all: Vec<Source> = found.iter().chain(&first.files).cloned().collect();
     assert!(check(&all).program.is_some(), "{:#?}", check(&all).diagnostics);
-    // Again: what the first import wrote is replaced, not doubled.
+    // A second import replaces the output of the first.
     assert_eq!(run(&all, &hunt).unwrap(), first);
     assert!(matches!(run(&found, &target()), Err(ImportError::OtherRuleset { .. })));
-    let broken = [source("a.rules.hcl", &format!("{mine}rule \"r\" {{ on = gone }}\n"))];
+    let broken = [source("a.rules.hcl", &format!("{existing}rule \"r\" {{ on = gone }}\n"))];
     let error = run(&broken, &hunt).unwrap_err();
     assert!(matches!(&error, ImportError::Beside { file, .. } if file == "a.rules.hcl"), "{error}");
 }
 
 #[test]
-fn a_document_that_is_lost_whole_is_told_first() {
+fn fully_omitted_document_is_reported_first() {
     let lost = r#"{"pools": [{"rolls": 1, "entries": [{"type": "zenith:portal"}]}]}"#;
-    let looks = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "sword", "functions": [{"function": "enchant_randomly"}]}]}]}"#;
-    let imported = import(&[("minecraft:attic", looks), ("minecraft:vault", lost)]);
+    let cosmetic = r#"{"pools": [{"rolls": 1, "entries": [{"type": "item", "name": "sword", "functions": [{"function": "enchant_randomly"}]}]}]}"#;
+    let imported = import(&[("minecraft:attic", cosmetic), ("minecraft:vault", lost)]);
     program(&imported);
     assert_eq!(imported.report.missing, ["vault.json"]);
     let order: Vec<&str> =

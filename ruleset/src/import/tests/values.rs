@@ -1,4 +1,4 @@
-//! Values by a mapping: exact, or listed.
+//! Imports with a mapping: every value is converted exactly or reported.
 
 use proptest::prelude::*;
 
@@ -41,7 +41,7 @@ fn file(path: &str, text: &str) -> Input {
     Input { path: path.to_owned(), id: String::new(), text: text.to_owned() }
 }
 
-fn carried(text: &str, mapping: &str) -> Imported {
+fn import_with(text: &str, mapping: &str) -> Imported {
     crate::import::values(&file("game.yaml", text), &file("map.yaml", mapping), &target(), &[])
         .unwrap_or_else(|error| panic!("{error}"))
 }
@@ -52,8 +52,8 @@ fn param(program: &Program, name: &str) -> (Type, i64, i64, i64) {
 }
 
 #[test]
-fn parameters_weights_and_conditions_are_carried_over() {
-    let imported = carried(GAME, MAPPING);
+fn imports_parameters_weights_and_conditions() {
+    let imported = import_with(GAME, MAPPING);
     let program = program(&imported);
     assert_eq!(param(&program, "wolf_rate"), (Type::Decimal, 250_000, 0, 10_000_000));
     assert_eq!(param(&program, "bear_rate"), (Type::Decimal, 1_500, 0, 10_000_000));
@@ -76,16 +76,16 @@ fn parameters_weights_and_conditions_are_carried_over() {
         text.contains("one_of(trigger.zone, \"crypt\", \"tomb\") || !(trigger.elite)"),
         "{text}"
     );
-    let left: Vec<&str> =
+    let omitted: Vec<&str> =
         imported.report.with(Fate::LeftOut).map(|item| item.pointer.as_str()).collect();
-    assert_eq!(left, ["/notes"], "{:#?}", imported.report.items);
-    let made =
+    assert_eq!(omitted, ["/notes"], "{:#?}", imported.report.items);
+    let counts =
         (imported.report.param_count, imported.report.table_count, imported.report.condition_count);
-    assert_eq!(made, (7, 2, 2));
+    assert_eq!(counts, (7, 2, 2));
 }
 
 #[test]
-fn numbers_are_exact_or_listed() {
+fn numbers_are_exact_or_reported() {
     for (value, outcome) in [
         ("0.000001", "0.000001"),
         ("1e-6", "0.000001"),
@@ -95,28 +95,28 @@ fn numbers_are_exact_or_listed() {
         ("9007199254740993", "9007199254740993.0"),
         ("99999999999999999999", "is too large for a decimal"),
         ("1000000000000000000000000000000000000000", "more than 30 digits"),
-        (".nan", "is no decimal"),
-        (".inf", "is no decimal"),
-        ("yes", "is no decimal"),
-        ("1_000", "is no decimal"),
+        (".nan", "is not a valid decimal"),
+        (".inf", "is not a valid decimal"),
+        ("yes", "is not a valid decimal"),
+        ("1_000", "is not a valid decimal"),
         ("0x10", "16.0"),
     ] {
         let mapping =
             "map: [{path: a, param: a, type: decimal, range: [-9200000000000, 9200000000000]}]";
         let wide = "map: [{path: a, param: a, type: decimal, range: [-1, 9007199254740.993]}]";
         let mapping = if value.starts_with("9007") { wide } else { mapping };
-        let imported = carried(&format!("a: {value}"), mapping);
+        let imported = import_with(&format!("a: {value}"), mapping);
         program(&imported);
         let item = &imported.report.items[0];
-        let said = item.to.as_ref().or(item.reason.as_ref()).unwrap();
+        let message = item.to.as_ref().or(item.reason.as_ref()).unwrap();
         if value == "9007199254740993" {
-            assert!(said.contains("is outside") || said.contains("too large"), "{said}");
+            assert!(message.contains("is outside") || message.contains("too large"), "{message}");
         } else {
-            assert!(said.contains(outcome), "{value}: {said}");
+            assert!(message.contains(outcome), "{value}: {message}");
         }
     }
     let int = |value: &str| {
-        let imported = carried(
+        let imported = import_with(
             &format!("a: {value}"),
             "map: [{path: a, param: a, type: int, range: [0, 9223372036854775807]}]",
         );
@@ -133,7 +133,7 @@ fn numbers_are_exact_or_listed() {
 }
 
 #[test]
-fn what_cannot_be_carried_over_has_its_place() {
+fn unsupported_values_are_reported_with_their_pointer() {
     let mapping = "\
 trigger: {name: kill, fields: {level: \"int(1, 100)\"}}
 map:
@@ -143,41 +143,41 @@ map:
   - {path: c.*, condition: \"{name}\"}
   - {path: nowhere, ignore: x}
 ";
-    for (text, pointer, says) in [
+    for (text, pointer, expected) in [
         ("p: {a: 11}", "/p/a", "11 is outside 0 to 10"),
-        ("p: {goldpile: 1, gold_pile: 2}", "/p/gold_pile", "is taken, or cannot be a name"),
-        ("p: {金币: 1}", "/p/金币", "is taken, or cannot be a name"),
-        ("p: {\"${SEASON}\": 1}", "/p/${SEASON}", "nobody filled in"),
-        ("w: {\"{{ season }}\": 1, b: 1}", "/w/{{ season }}", "nobody filled in"),
-        ("p: {a: 1, a: 2}", "/p/a", "given again"),
-        ("p: {a: [1]}", "/p/a/0", "no line of the mapping fits it"),
+        ("p: {goldpile: 1, gold_pile: 2}", "/p/gold_pile", "is taken, or is not a valid name"),
+        ("p: {金币: 1}", "/p/金币", "is taken, or is not a valid name"),
+        ("p: {\"${SEASON}\": 1}", "/p/${SEASON}", "unexpanded placeholder"),
+        ("w: {\"{{ season }}\": 1, b: 1}", "/w/{{ season }}", "unexpanded placeholder"),
+        ("p: {a: 1, a: 2}", "/p/a", "duplicate key"),
+        ("p: {a: [1]}", "/p/a/0", "no line of the mapping matches it"),
         ("on: yes", "/on", "text in YAML 1.2"),
-        ("other: 1", "/other", "no line of the mapping fits it"),
-        ("w: {a: 0, b: 1}", "/w/a", "is no weight"),
-        ("w: {a: -1, b: 1}", "/w/a", "is no weight"),
+        ("other: 1", "/other", "no line of the mapping matches it"),
+        ("w: {a: 0, b: 1}", "/w/a", "is not a weight"),
+        ("w: {a: -1, b: 1}", "/w/a", "is not a weight"),
         ("w: {a: 2147483648, b: 1}", "/w/a", "exceed 2147483648"),
         (
             "c: [{name: x, field: nobody, op: '>', value: 1}]",
             "/c/0",
-            "is no field of the mapping's trigger",
+            "is not a field of the mapping's trigger",
         ),
-        ("c: [{name: x, field: level, op: '~', value: 1}]", "/c/0", "is no comparison"),
-        ("c: [{name: x, all: []}]", "/c/0", "decides nothing"),
-        ("c: [{name: x, script: y}]", "/c/0", "is one of all, any, not"),
+        ("c: [{name: x, field: level, op: '~', value: 1}]", "/c/0", "is not a comparison"),
+        ("c: [{name: x, all: []}]", "/c/0", "needs at least one condition"),
+        ("c: [{name: x, script: y}]", "/c/0", "must be one of all, any, not"),
         (
             "c: [{name: x, field: level, op: '>', value: 1, extra: 2}]",
             "/c/0/extra",
             "no line of the mapping",
         ),
     ] {
-        let imported = carried(text, mapping);
+        let imported = import_with(text, mapping);
         program(&imported);
         let items: Vec<&Item> =
             imported.report.items.iter().filter(|item| item.pointer == pointer).collect();
-        let said = items
+        let is_reported = items
             .iter()
-            .any(|item| item.reason.as_deref().is_some_and(|reason| reason.contains(says)));
-        assert!(said, "{text}: {:#?}", imported.report.items);
+            .any(|item| item.reason.as_deref().is_some_and(|reason| reason.contains(expected)));
+        assert!(is_reported, "{text}: {:#?}", imported.report.items);
         let unused =
             imported.report.items.iter().any(|item| item.path == "map.yaml" && item.line == 7);
         assert!(unused, "{text}");
@@ -185,7 +185,7 @@ map:
 }
 
 #[test]
-fn items_keep_the_games_own_names_however_many() {
+fn items_keep_their_game_ids_in_split_tables() {
     let keys = ["Goldmünze", "金币", "GoldCoin_01", "goldcoin_01", "mod:ruby", "a b"];
     let more: Vec<String> = (0..200).map(|at| format!("Item {at}")).collect();
     let all: Vec<&str> = keys.iter().copied().chain(more.iter().map(String::as_str)).collect();
@@ -199,21 +199,21 @@ fn items_keep_the_games_own_names_however_many() {
     let program = program(&imported);
     let table =
         program.tables.iter().position(|table| table.id.as_deref() == Some("Truhe 1")).unwrap();
-    let falls = super::odds::declared(&program, table as u16);
-    assert_eq!(falls.keys().map(String::as_str).collect::<Vec<_>>(), {
+    let means = super::odds::declared(&program, table as u16);
+    assert_eq!(means.keys().map(String::as_str).collect::<Vec<_>>(), {
         let mut sorted = all.clone();
         sorted.sort_unstable();
         sorted
     });
-    assert!(falls.values().all(|items| (items * all.len() as f64 - 1.0).abs() < 1e-9), "{falls:?}");
+    assert!(means.values().all(|items| (items * all.len() as f64 - 1.0).abs() < 1e-9), "{means:?}");
 }
 
 #[test]
-fn values_go_into_a_rule_set_that_is_there() {
+fn imports_into_an_existing_rule_set() {
     let head = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n\n";
-    let mine =
+    let existing =
         format!("{head}param \"wolf_max\" {{\n  type = int\n  default = 1\n  range = [0, 9]\n}}\n");
-    let found = [Source { name: "params.rules.hcl".to_owned(), text: mine }];
+    let found = [Source { name: "params.rules.hcl".to_owned(), text: existing }];
     let hunt = Target { ruleset: "hunt".to_owned(), context: "hunt@1".to_owned() };
     let run = |found: &[Source]| {
         crate::import::values(&file("game.yaml", GAME), &file("map.yaml", MAPPING), &hunt, found)
@@ -232,7 +232,7 @@ fn values_go_into_a_rule_set_that_is_there() {
 }
 
 #[test]
-fn names_that_a_mapping_cannot_fill_are_refused() {
+fn unknown_placeholders_are_rejected() {
     for name in ["{creature}_rate", "{2}_rate", "{0}", "{", "{{1}}"] {
         let mapping =
             format!("map: [{{path: \"a.*\", param: {name:?}, type: int, range: [0, 9]}}]");
@@ -243,14 +243,14 @@ fn names_that_a_mapping_cannot_fill_are_refused() {
             &[],
         );
         assert!(
-            result.is_err_and(|error| error.to_string().contains("nothing stands for")),
+            result.is_err_and(|error| error.to_string().contains("unknown placeholder")),
             "{name}"
         );
     }
 }
 
 #[test]
-fn a_mapping_says_all_that_is_wrong_with_it() {
+fn all_mapping_errors_are_reported() {
     let refused = |mapping: &str| {
         let result = crate::import::values(
             &file("g.yaml", "a: 1"),
@@ -279,7 +279,7 @@ fn a_mapping_says_all_that_is_wrong_with_it() {
     );
     assert!(
         refused("map: []\ntrigger: {name: kill, fields: {zone: gone}}")
-            .contains("its trigger or enums do not hold")
+            .contains("its trigger or enums are invalid")
     );
     let lines = |count: usize| {
         let line = "  - {path: a, ignore: x}\n".repeat(count);
@@ -295,23 +295,23 @@ fn a_mapping_says_all_that_is_wrong_with_it() {
 }
 
 #[test]
-fn a_suggested_mapping_keeps_what_the_game_calls_a_table() {
+fn suggested_mapping_keeps_table_ids() {
     let text = "loot:\n  \"crypt:Rare\": {gold: 9, crown: 1}\n";
     let suggested = suggest(&file("game.yaml", text)).unwrap();
     assert!(suggested.contains("weight: \"crypt:Rare.{1}\""), "{suggested}");
-    let imported = carried(text, &suggested);
+    let imported = import_with(text, &suggested);
     let has_id = |file: &Source| file.text.contains("id = \"crypt:Rare\"");
     assert!(imported.files.iter().any(has_id), "{:?}", imported.files);
 }
 
 #[test]
-fn a_suggested_mapping_carries_the_document_over() {
+fn suggested_mapping_imports_the_whole_document() {
     let suggested = suggest(&file("game.yaml", GAME)).unwrap();
-    let imported = carried(GAME, &suggested);
+    let imported = import_with(GAME, &suggested);
     program(&imported);
-    let left: Vec<&str> =
+    let omitted: Vec<&str> =
         imported.report.with(Fate::LeftOut).map(|item| item.pointer.as_str()).collect();
-    assert!(left.is_empty(), "{suggested}\n{:#?}", imported.report.items);
+    assert!(omitted.is_empty(), "{suggested}\n{:#?}", imported.report.items);
     assert_eq!(imported.report.condition_count, 2, "{suggested}");
     assert!(
         suggested.contains("{ path: \"spawn.*.rate\", param: \"{1}_rate\", type: decimal"),
@@ -321,7 +321,7 @@ fn a_suggested_mapping_carries_the_document_over() {
     assert!(suggested.contains("# such as loot.crypt.gold\n"), "{suggested}");
 }
 
-/// Documents of the words that mappings know.
+/// Generates documents from keys that mappings recognize.
 fn document() -> impl Strategy<Value = serde_json::Value> {
     use serde_json::{Value, json};
     let word = || {
@@ -352,7 +352,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
     #[test]
-    fn nothing_is_dropped_with_a_suggested_mapping_or_any(document in document()) {
+    fn every_leaf_is_reported_for_any_mapping(document in document()) {
         let input = file("game.json", &document.to_string());
         let suggested = suggest(&input).unwrap_or_else(|error| {
             assert!(error.reason.contains("no value to import"), "{error}");
@@ -365,14 +365,14 @@ proptest! {
                 Err(error) => return Err(TestCaseError::fail(format!("{error}\n{mapping}"))),
             };
             program(&imported);
-            if let Err(error) = super::random::accounted(&imported, "game.json", &document) {
+            if let Err(error) = super::random::check_coverage(&imported, "game.json", &document) {
                 return Err(TestCaseError::fail(format!("{error}\n{mapping}")));
             }
         }
     }
 
     #[test]
-    fn no_text_panics(text in "[-a-c:{}\\[\\],&*!|>'\"#%@ \\n0-9.<]{0,80}", other in "\\PC{0,60}") {
+    fn arbitrary_text_never_panics(text in "[-a-c:{}\\[\\],&*!|>'\"#%@ \\n0-9.<]{0,80}", other in "\\PC{0,60}") {
         for text in [text, other] {
             let _ = suggest(&file("game.yaml", &text));
             let one = crate::import::values(&file("g.yaml", &text), &file("m.yaml", MAPPING), &target(), &[]);

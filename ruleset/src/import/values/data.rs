@@ -2,47 +2,48 @@
 
 use std::collections::BTreeSet;
 
-use super::{Carry, DATA};
+use super::{Converter, DATA};
 use crate::import::document::{Node, Value, yaml};
 use crate::import::{declaration, records};
-use crate::lang::{Source, written};
+use crate::lang::{Source, scan_blocks};
 
 const HINT: &str = "map it separately, or distribute the file unchanged with `cairn init --files`";
 
 /// A record's values by heading.
 type Row<'a> = Vec<(String, &'a Node)>;
 
-impl<'a> Carry<'a> {
-    pub(super) fn data(&mut self, list: &'a Node, wanted: &str, keys: &mut Vec<String>) {
+impl<'a> Converter<'a> {
+    pub(super) fn data(&mut self, list: &'a Node, preferred: &str, keys: &mut Vec<String>) {
         let mut rows = Vec::new();
-        self.each_child(list, keys, |carry, key, record, keys| {
-            if record.is_map() && carry.line(record, keys).is_none() {
+        self.each_child(list, keys, |converter, key, record, keys| {
+            if record.is_map() && converter.line(record, keys).is_none() {
                 let mut row = Row::new();
-                carry.cells(record, "", keys, &mut row);
+                converter.cells(record, "", keys, &mut row);
                 rows.push((key.to_owned(), row));
             } else {
-                carry.node(record, keys);
+                converter.node(record, keys);
             }
         });
-        let name = self.names.entry(DATA).or_default().fresh(wanted);
+        let name = self.names.entry(DATA).or_default().fresh(preferred);
         let headings = self.declare(&name, &rows, list.is_map());
         let to = format!("data_table {name}");
         for (heading, cell) in rows.iter().flat_map(|(_, row)| row) {
             match &headings {
-                Ok(headings) if headings.contains(heading) => self.marks.carried_leaves(cell, &to),
-                Ok(_) => self.left(cell, format!("it fits no column of {to}"), HINT),
-                Err(reason) => self.left(cell, format!("{to} is left out: {reason}"), HINT),
+                Ok(headings) if headings.contains(heading) => self.marks.imported_leaves(cell, &to),
+                Ok(_) => self.omit(cell, format!("it fits no column of {to}"), HINT),
+                Err(reason) => self.omit(cell, format!("{to} is left out: {reason}"), HINT),
             }
         }
     }
 
     /// Collects the fields that no other line of the mapping matches.
     fn cells(&mut self, record: &'a Node, prefix: &str, keys: &mut Vec<String>, row: &mut Row<'a>) {
-        self.each_child(record, keys, |carry, key, value, keys| {
-            if carry.line(value, keys).is_some() || value.list().iter().any(Node::is_container) {
-                carry.node(value, keys);
+        self.each_child(record, keys, |converter, key, value, keys| {
+            if converter.line(value, keys).is_some() || value.list().iter().any(Node::is_container)
+            {
+                converter.node(value, keys);
             } else if value.is_map() {
-                carry.cells(value, &format!("{prefix}{key}."), keys, row);
+                converter.cells(value, &format!("{prefix}{key}."), keys, row);
             } else {
                 row.push((format!("{prefix}{key}"), value));
             }
@@ -56,7 +57,7 @@ impl<'a> Carry<'a> {
         rows: &[(String, Row<'_>)],
         is_keyed: bool,
     ) -> Result<BTreeSet<String>, String> {
-        if let Some(error) = self.refused.get(&(DATA, name.to_owned())) {
+        if let Some(error) = self.rejected.get(&(DATA, name.to_owned())) {
             return Err(error.clone());
         }
         let file = format!("{name}.data.yaml");
@@ -67,16 +68,16 @@ impl<'a> Carry<'a> {
         };
         // Without a unique column, the position in the list is the key.
         let (text, block) = attempt(is_keyed).or_else(|_| attempt(true))?;
-        let columns = written(&block).into_iter().flat_map(|table| table.blocks);
+        let columns = scan_blocks(&block).into_iter().flat_map(|table| table.blocks);
         let headings =
             columns.map(|column| column.text(&block, "heading").unwrap_or(column.label)).collect();
-        self.make(DATA, block + "\n");
+        self.emit(DATA, block + "\n");
         self.data_sources.push(Source { name: file, text });
         Ok(headings)
     }
 }
 
-/// YAML with one record a line.
+/// Renders YAML with one record per line.
 fn table_source(rows: &[(String, Row<'_>)], is_keyed: bool) -> String {
     // A column has one type, so a single word or a code such as `02` makes all of it text.
     let text_columns: BTreeSet<&String> = (rows.iter().flat_map(|(_, row)| row))

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::fields::{self, field};
 use super::mapping::{Draw, DropFields};
-use super::{Carry, TABLE};
+use super::{Converter, TABLE};
 use crate::import::DocumentError;
 use crate::import::document::{Node, Value};
 use crate::import::drops::{self, Candidate, Count, Drops};
-use crate::import::naming::no_id;
+use crate::import::naming::id_error;
 use crate::import::ratio::{Ratio, split_range};
 use crate::import::source::Table;
 use crate::lang::limits::{
@@ -17,12 +17,12 @@ use crate::lang::limits::{
 
 const HINT: &str = "correct the value or its line in the mapping";
 
-/// A drop list that waits for its name.
+/// A converted drop list whose table has no name yet.
 pub(super) struct DropList<'a> {
     pub(super) id: String,
     drops: Result<Drops, String>,
     records: Vec<&'a Node>,
-    /// The values that it was made from.
+    /// The source nodes that the conversion read.
     used: Vec<&'a Node>,
 }
 
@@ -35,30 +35,30 @@ struct Group<'a> {
     has_loss: bool,
 }
 
-impl<'a> Carry<'a> {
+impl<'a> Converter<'a> {
     /// Reads a list of records, a map from item to record, or a single record.
-    pub(super) fn drop_list(&mut self, list: &'a Node, spec: &DropFields, held: &[String]) {
+    pub(super) fn drop_list(&mut self, list: &'a Node, spec: &DropFields, captures: &[String]) {
         let is_single = spec.item.as_ref().is_some_and(|item| field(list, item).is_some());
         let records = if is_single { vec![(String::new(), list)] } else { list.children() };
         let mut groups: BTreeMap<String, Group<'a>> = BTreeMap::new();
         if list.is_empty() {
             let mut used = vec![list];
-            match self.table_id(&spec.name, held, list, &mut used) {
+            match self.table_id(&spec.name, captures, list, &mut used) {
                 Ok(id) => groups.entry(id).or_default().used = used,
-                Err(reason) => self.left(list, reason, HINT),
+                Err(reason) => self.omit(list, reason, HINT),
             }
         } else if records.is_empty() || (list.is_list() && spec.item.is_none()) {
-            return self.left(list, "`drops` needs a map, or a list and the field `item`", HINT);
+            return self.omit(list, "`drops` needs a map, or a list and the field `item`", HINT);
         }
         for (key, record) in records {
             let mut used = Vec::new();
-            let read = self.table_id(&spec.name, held, record, &mut used).and_then(|id| {
+            let read = self.table_id(&spec.name, captures, record, &mut used).and_then(|id| {
                 let group = groups.entry(id).or_default();
                 group.used.append(&mut used);
                 group.add(&key, record, spec).inspect_err(|_| group.has_loss = true)
             });
             if let Err(reason) = read {
-                self.left(record, reason, HINT);
+                self.omit(record, reason, HINT);
             }
         }
         for (id, mut group) in groups {
@@ -72,7 +72,7 @@ impl<'a> Carry<'a> {
     fn table_id(
         &self,
         template: &str,
-        held: &[String],
+        captures: &[String],
         record: &'a Node,
         used: &mut Vec<&'a Node>,
     ) -> Result<String, String> {
@@ -80,7 +80,7 @@ impl<'a> Carry<'a> {
         let mut id = parts.next().unwrap_or("").to_owned();
         for part in parts {
             let (key, rest) = part.split_once('}').unwrap_or((part, ""));
-            let wildcard = key.parse::<usize>().ok().and_then(|n| held.get(n.checked_sub(1)?));
+            let wildcard = key.parse::<usize>().ok().and_then(|n| captures.get(n.checked_sub(1)?));
             let value = wildcard.map(String::as_str).or_else(|| {
                 let node = match key.strip_prefix('.') {
                     Some(key) => field(record, key)?,
@@ -92,7 +92,8 @@ impl<'a> Carry<'a> {
             id += value.ok_or_else(|| format!("no field `{key}` names its table"))?;
             id += rest;
         }
-        no_id(&id).map_or(Ok(id), |reason| Err(format!("its table has an invalid name: {reason}")))
+        id_error(&id)
+            .map_or(Ok(id), |reason| Err(format!("its table has an invalid name: {reason}")))
     }
 
     fn combine(&mut self, group: &mut Group<'a>, spec: &DropFields) -> Result<Drops, String> {
@@ -109,7 +110,8 @@ impl<'a> Carry<'a> {
                 let all: Vec<Ratio> = candidates.iter().map(|one| one.odds).collect();
                 let sum =
                     Ratio::sum(&all).ok_or("the chances have too many different denominators")?;
-                let odds = sum.rest().ok_or("with `draw: one`, the list's chances exceed 100%")?;
+                let odds =
+                    sum.complement().ok_or("with `draw: one`, the list's chances exceed 100%")?;
                 let last = candidates.last().map(|last| last.node);
                 candidates.extend(last.map(|node| Candidate { odds, drops: Drops::Nothing, node }));
                 Drops::weighted(candidates, &mut self.marks)
@@ -140,7 +142,8 @@ impl<'a> Carry<'a> {
     pub(super) fn check_ids(&self) -> Result<(), DocumentError> {
         let taken = self.lists.iter().find(|list| self.table_names.find(&list.id).is_some());
         let Some(list) = taken else { return Ok(()) };
-        let place = list.records.first().map_or(self.document.root.place, |record| record.place);
+        let position =
+            list.records.first().map_or(self.document.root.position, |record| record.position);
         let reason = format!(
             "the rule set already has a loot table `{}`; to replace it, pass the path in the first \
              line of its file, or remove it",
@@ -148,8 +151,8 @@ impl<'a> Carry<'a> {
         );
         Err(DocumentError {
             path: self.document.path.clone(),
-            line: place.line,
-            column: place.column,
+            line: position.line,
+            column: position.column,
             reason,
         })
     }
@@ -161,29 +164,29 @@ impl<'a> Carry<'a> {
             let (name, own_id) = self.table_names.claim(&id);
             let tables = drops.map(|drops| drops.tables(&name, own_id, &mut self.table_names));
             if let Err(reason) = tables.and_then(|tables| self.add_tables(&tables)) {
-                records.iter().chain(&used).for_each(|node| self.left(node, &reason, HINT));
+                records.iter().chain(&used).for_each(|node| self.omit(node, &reason, HINT));
                 continue;
             }
             let to = format!("loot_table {name}");
-            used.iter().for_each(|node| self.marks.carried_leaves(node, &to));
+            used.iter().for_each(|node| self.marks.imported_leaves(node, &to));
             if let Some(first) = used.first().filter(|_| is_taken) {
                 let reason =
                     format!("another loot table is called `{id}`, so this one is `{name}`");
-                self.left(first, reason, "give each list its own name in the mapping");
+                self.omit(first, reason, "give each list its own name in the mapping");
             }
         }
     }
 
     /// Adds all of the tables or none.
     pub(super) fn add_tables(&mut self, tables: &[Table]) -> Result<(), String> {
-        let error = |table: &Table| self.refused.get(&(TABLE, table.name.clone()));
+        let error = |table: &Table| self.rejected.get(&(TABLE, table.name.clone()));
         if let Some(error) = tables.iter().find_map(error) {
             return Err(format!("its loot table does not compile: {error}"));
         }
         if self.counts.get(TABLE).unwrap_or(&0) + tables.len() > TABLE_COUNT_MAX {
             return Err(format!("a rule set has at most {TABLE_COUNT_MAX} loot tables"));
         }
-        tables.iter().for_each(|table| self.make(TABLE, table.text()));
+        tables.iter().for_each(|table| self.emit(TABLE, table.text()));
         Ok(())
     }
 }
@@ -214,7 +217,7 @@ impl<'a> Group<'a> {
                     .ok_or_else(|| format!("no `{name}` names an item"))?,
             },
         };
-        no_id(item).map_or(Ok(()), Err)?;
+        id_error(item).map_or(Ok(()), Err)?;
         Ok(Drops::Item(item.to_owned(), count))
     }
 

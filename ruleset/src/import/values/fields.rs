@@ -1,10 +1,10 @@
 //! The names and notations that games use in the records of a drop list.
 
-use crate::data::amount::{self, Mark, Says};
+use crate::data::amount::{self, Mark, MarkHint};
 use crate::import::document::Node;
 use crate::import::ratio::{Ratio, split_fraction};
 
-/// A field's probable meaning, judging by its name.
+/// A field's probable meaning, based on its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Item,
@@ -17,7 +17,7 @@ pub(super) enum Role {
     MinRolls,
     MaxRolls,
     Unique,
-    /// The owner of a record, in a list that holds the drops of many.
+    /// The owner of a record, in a list that combines several tables.
     Owner,
 }
 
@@ -100,7 +100,7 @@ pub(super) fn with_unit(text: &str) -> Option<Ratio> {
     }
     let (part, whole) = split_fraction(text)?;
     // `1/10.000` may be a tenth or a ten-thousandth.
-    if whole.contains('.') && matches!(amount::says(whole), Says::Either) {
+    if whole.contains('.') && matches!(amount::detect_mark(whole), MarkHint::Ambiguous) {
         return None;
     }
     Ratio::parse(part)?.over(Ratio::of(amount::parse(whole, Mark::Point)?.exact)?)

@@ -1,4 +1,4 @@
-//! The mapping file: which path of a document is which parameter, drop list, table or condition.
+//! The mapping file, which assigns a document's paths to parameters, drop lists, tables and conditions.
 
 use super::path::Path;
 use crate::data::number::Exact;
@@ -7,18 +7,18 @@ use crate::import::ratio::Ratio;
 use crate::import::{DocumentError, Effect};
 use crate::lang::is_name;
 
-/// Lines of one mapping.
+/// Maximum number of lines in a mapping.
 pub const LINE_COUNT_MAX: usize = 1_000;
 
-/// What a line makes of the values that its path fits.
+/// The conversion that a mapping line applies to matching values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum Action {
     Param {
         name: String,
         ty: Ty,
         is_list: bool,
         range: Option<(Exact, Exact)>,
-        ends: Option<(String, String)>,
+        duration_range: Option<(String, String)>,
         unit: Option<String>,
         doc: Option<String>,
     },
@@ -31,7 +31,7 @@ pub(super) enum What {
         name: String,
     },
     Ignore {
-        why: String,
+        note: String,
         effect: Option<Effect>,
     },
     Drops(Box<DropFields>),
@@ -61,7 +61,7 @@ pub(super) struct DropFields {
     pub(super) unique: Option<String>,
 }
 
-/// How a roll selects entries.
+/// The way a roll selects entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Draw {
     Weighted,
@@ -87,25 +87,25 @@ pub(super) enum Ty {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) path: Path,
-    pub(super) what: What,
-    /// Its number in the list, from 0.
+    pub(super) action: Action,
+    /// The 0-based index in the list.
     pub(super) index: usize,
     pub(super) node: Node,
 }
 
-/// A mapping that was read.
+/// A parsed mapping.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mapping {
     pub(super) path: String,
-    /// Where the trigger stands, its name, its fields with their types.
+    /// The trigger's name, and its fields with their types.
     pub(super) trigger: Option<(String, Vec<(String, String)>)>,
     pub(super) enums: Vec<(String, Vec<String>)>,
     pub(super) lines: Vec<Line>,
 }
 
-/// Reads a mapping, or says everything that is wrong with it.
+/// Parses a mapping, or returns all of its errors.
 pub(super) fn read(path: &str, text: &str) -> Result<Mapping, Vec<DocumentError>> {
-    let document = Document::any(path, text).map_err(|error| vec![error])?;
+    let document = Document::by_extension(path, text).map_err(|error| vec![error])?;
     let mut reader = Reader { path, errors: Vec::new() };
     let mapping = reader.mapping(&document.root);
     match reader.errors.is_empty() {
@@ -120,38 +120,38 @@ struct Reader<'p> {
 }
 
 impl Reader<'_> {
-    fn wrong(&mut self, node: &Node, reason: impl Into<String>) {
-        let (path, place) = (self.path.to_owned(), node.place);
-        let (line, column, reason) = (place.line, place.column, reason.into());
+    fn report(&mut self, node: &Node, reason: impl Into<String>) {
+        let (path, position) = (self.path.to_owned(), node.position);
+        let (line, column, reason) = (position.line, position.column, reason.into());
         self.errors.push(DocumentError { path, line, column, reason });
     }
 
-    fn only(&mut self, node: &Node, known: &[&str]) {
+    fn check_keys(&mut self, node: &Node, known: &[&str]) {
         if !node.is_map() {
-            self.wrong(node, format!("a map with {} belongs here", known.join(", ")));
+            self.report(node, format!("expected a map with {}", known.join(", ")));
         }
         for (key, value) in node.entries() {
             if !known.contains(&key.as_str()) {
                 let key: String = key.chars().take(40).collect();
-                self.wrong(value, format!("`{key}` is not one of {}", known.join(", ")));
+                self.report(value, format!("`{key}` is not one of {}", known.join(", ")));
             }
         }
     }
 
-    /// The text of a key that need not be there.
+    /// Reads an optional string field.
     fn text(&mut self, node: &Node, key: &str) -> Option<String> {
         let value = node.get(key)?;
         match value.text() {
             Some(text) if text.len() <= 200 => Some(text.to_owned()),
             _ => {
-                self.wrong(value, format!("`{key}` is a text of at most 200 bytes"));
+                self.report(value, format!("`{key}` must be text of at most 200 bytes"));
                 None
             }
         }
     }
 
     fn mapping(&mut self, root: &Node) -> Mapping {
-        self.only(root, &["trigger", "enums", "map"]);
+        self.check_keys(root, &["trigger", "enums", "map"]);
         let mut mapping = Mapping {
             path: self.path.to_owned(),
             trigger: None,
@@ -159,17 +159,17 @@ impl Reader<'_> {
             lines: Vec::new(),
         };
         if let Some(trigger) = root.get("trigger") {
-            self.only(trigger, &["name", "fields"]);
+            self.check_keys(trigger, &["name", "fields"]);
             let name = self.text(trigger, "name").unwrap_or_default();
             if !is_name(&name) {
-                self.wrong(trigger, "a trigger has a `name` of a-z, 0-9 and `_`");
+                self.report(trigger, "a trigger needs a `name` of a-z, 0-9 and `_`");
             }
             let mut fields = Vec::new();
             for (field, ty) in trigger.get("fields").map_or(&[][..], Node::entries) {
                 match ty.text().filter(|_| is_name(field)) {
-                    Some(ty) if sound_type(ty) => fields.push((field.clone(), ty.to_owned())),
+                    Some(ty) if is_safe_type(ty) => fields.push((field.clone(), ty.to_owned())),
                     _ => {
-                        self.wrong(ty, "a field is a name and its type, such as level: int(1, 100)")
+                        self.report(ty, "a field needs a name and type, such as level: int(1, 100)")
                     }
                 }
             }
@@ -182,7 +182,7 @@ impl Reader<'_> {
                 .filter(|all| is_name(name) && !all.is_empty() && all.iter().all(|v| is_name(v)))
             {
                 Some(all) => mapping.enums.push((name.clone(), all)),
-                None => self.wrong(values, "an enum is a name and a list of names"),
+                None => self.report(values, "an enum needs a name and a list of names"),
             }
         }
         match root.get("map") {
@@ -192,9 +192,9 @@ impl Reader<'_> {
                 }
             }
             Some(list) => {
-                self.wrong(list, format!("`map` is a list of at most {LINE_COUNT_MAX} lines"))
+                self.report(list, format!("`map` must be a list of at most {LINE_COUNT_MAX} lines"))
             }
-            None => self.wrong(root, "a mapping has a list `map`"),
+            None => self.report(root, "a mapping needs a `map` list"),
         }
         mapping
     }
@@ -202,70 +202,76 @@ impl Reader<'_> {
     fn line(&mut self, index: usize, node: &Node) -> Option<Line> {
         let text = self.text(node, "path").unwrap_or_default();
         let Some(path) = Path::parse(&text).filter(|path| path.any_count() <= 1) else {
-            let form = "a line has a `path` such as spawn.*.rate, with at most one `**`";
-            self.wrong(node, form);
+            let form = "a line needs a `path` such as spawn.*.rate, with at most one `**`";
+            self.report(node, form);
             return None;
         };
         // In a `drops` line, `weight` names a field.
         let loot = if node.get("drops").is_some() { "drops" } else { "weight" };
         let kinds = ["param", loot, "data", "condition", "ignore"];
-        let given: Vec<&str> = kinds.into_iter().filter(|kind| node.get(kind).is_some()).collect();
-        let [kind] = given[..] else {
-            self.wrong(node, "a line says one of param, weight, drops, data, condition, ignore");
+        let present: Vec<&str> =
+            kinds.into_iter().filter(|kind| node.get(kind).is_some()).collect();
+        let [kind] = present[..] else {
+            self.report(node, "a line needs one of param, weight, drops, data, condition, ignore");
             return None;
         };
         let name = self.text(node, kind)?;
         if kind != "ignore" {
-            self.fills(node, &name, path.wildcard_count(), matches!(kind, "condition" | "drops"));
+            self.check_placeholders(
+                node,
+                &name,
+                path.wildcard_count(),
+                matches!(kind, "condition" | "drops"),
+            );
         }
-        let what = match kind {
+        let action = match kind {
             "param" => {
-                self.only(node, &["path", "param", "type", "range", "unit", "doc"]);
+                self.check_keys(node, &["path", "param", "type", "range", "unit", "doc"]);
                 self.param(node, name)?
             }
             "weight" => {
-                self.only(node, &["path", "weight"]);
+                self.check_keys(node, &["path", "weight"]);
                 let Some((table, entry)) = name.split_once('.') else {
-                    self.wrong(node, "`weight` names a table and an entry, such as \"{1}.{2}\"");
+                    self.report(node, "`weight` needs a table and an entry, such as \"{1}.{2}\"");
                     return None;
                 };
-                What::Weight { table: table.to_owned(), entry: entry.to_owned() }
+                Action::Weight { table: table.to_owned(), entry: entry.to_owned() }
             }
             "condition" => {
-                self.only(node, &["path", "condition"]);
-                What::Condition { name }
+                self.check_keys(node, &["path", "condition"]);
+                Action::Condition { name }
             }
-            "drops" => What::Drops(Box::new(self.drops(node, name)?)),
+            "drops" => Action::Drops(Box::new(self.drops(node, name)?)),
             "data" => {
-                self.only(node, &["path", "data"]);
-                What::Data { name }
+                self.check_keys(node, &["path", "data"]);
+                Action::Data { name }
             }
             _ => {
-                self.only(node, &["path", "ignore", "effect"]);
+                self.check_keys(node, &["path", "ignore", "effect"]);
                 let word = self.text(node, "effect");
                 let mut effects = [Effect::Nothing, Effect::Item, Effect::Odds].into_iter();
                 let effect = effects.find(|effect| Some(effect.word()) == word.as_deref());
                 if word.is_some() && effect.is_none() {
-                    self.wrong(node, "`effect` is nothing, item or odds");
+                    self.report(node, "`effect` must be nothing, item or odds");
                 }
-                What::Ignore { why: name, effect }
+                Action::Ignore { note: name, effect }
             }
         };
-        Some(Line { path, what, index, node: node.clone() })
+        Some(Line { path, action, index, node: node.clone() })
     }
 
     fn drops(&mut self, node: &Node, name: String) -> Option<DropFields> {
         let (count, rolls) = (["count", "min", "max"], ["rolls", "min_rolls", "max_rolls"]);
         let is_weighted = node.get("weight").is_some();
         let odds: &[&str] = if is_weighted { &["weight"] } else { &["chance", "per", "draw"] };
-        self.only(
+        self.check_keys(
             node,
             &[&["path", "drops", "item", "default", "unique"], odds, &count, &rolls].concat(),
         );
         let per = node.get("per").and_then(|value| {
             let per = value.scalar().and_then(Ratio::parse).filter(|per| *per != Ratio::ZERO);
             if per.is_none() {
-                self.wrong(
+                self.report(
                     value,
                     "set `per` to the number that means 100%, such as 1, 100 or 10000",
                 );
@@ -279,7 +285,10 @@ impl Reader<'_> {
             _ => is_weighted.then_some(Draw::Weighted),
         };
         let (Some(odds), Some(draw)) = (self.text(node, odds[0]), draw) else {
-            self.wrong(node, "`drops` needs `weight`, or `chance` and `draw` (each, one or first)");
+            self.report(
+                node,
+                "`drops` needs `weight`, or `chance` and `draw` (each, one or first)",
+            );
             return None;
         };
         Some(DropFields {
@@ -295,25 +304,31 @@ impl Reader<'_> {
         })
     }
 
-    /// Whether something stands for every placeholder of a name.
-    fn fills(&mut self, node: &Node, name: &str, wildcard_count: usize, has_keys: bool) {
+    /// Reports every placeholder in `name` that cannot be expanded.
+    fn check_placeholders(
+        &mut self,
+        node: &Node,
+        name: &str,
+        wildcard_count: usize,
+        has_keys: bool,
+    ) {
         for part in name.split('{').skip(1) {
-            let held = part.split('}').next().unwrap_or("");
-            let is_filled = match held.parse::<usize>() {
+            let key = part.split('}').next().unwrap_or("");
+            let is_filled = match key.parse::<usize>() {
                 Ok(number) => (1..=wildcard_count).contains(&number),
                 Err(_) => has_keys,
             };
             if !is_filled {
-                let held: String = held.chars().take(40).collect();
+                let key: String = key.chars().take(40).collect();
                 let reason = format!(
-                    "nothing stands for `{{{held}}}`: the path has {wildcard_count} wildcards, from `{{1}}` on"
+                    "unknown placeholder `{{{key}}}`: the path has {wildcard_count} wildcards, from `{{1}}` on"
                 );
-                self.wrong(node, reason);
+                self.report(node, reason);
             }
         }
     }
 
-    fn param(&mut self, node: &Node, name: String) -> Option<What> {
+    fn param(&mut self, node: &Node, name: String) -> Option<Action> {
         let ty = self.text(node, "type").unwrap_or_default();
         let item = ty.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
         let is_list = item.is_some();
@@ -324,39 +339,40 @@ impl Reader<'_> {
             "duration" => Ty::Duration,
             "text" => Ty::Text,
             _ => {
-                self.wrong(
+                self.report(
                     node,
-                    "a param has a `type`: bool, int, decimal, duration, text or list(…) of one",
+                    "a param needs a `type`: bool, int, decimal, duration, text or list(…) of one",
                 );
                 return None;
             }
         };
-        let ends: Option<Vec<&Node>> = node.get("range").map(|range| range.list().iter().collect());
-        let (mut range, mut written) = (None, None);
-        match (ty, ends.as_deref()) {
+        let bounds: Option<Vec<&Node>> =
+            node.get("range").map(|range| range.list().iter().collect());
+        let (mut range, mut durations) = (None, None);
+        match (ty, bounds.as_deref()) {
             (Ty::Bool | Ty::Text, None) => {}
             (_, None) if is_list => {}
             (Ty::Int | Ty::Decimal, Some([low, high])) => {
                 let exact = |node: &Node| Exact::parse(node.number()?).ok();
                 match (exact(low), exact(high)) {
                     (Some(low), Some(high)) => range = Some((low, high)),
-                    _ => self.wrong(node, "the ends of a range are numbers"),
+                    _ => self.report(node, "the bounds of a range must be numbers"),
                 }
             }
             (Ty::Duration, Some([low, high])) => match (low.text(), high.text()) {
-                (Some(low), Some(high)) => written = Some((low.to_owned(), high.to_owned())),
-                _ => self.wrong(node, "the ends of a duration's range are texts such as \"90s\""),
+                (Some(low), Some(high)) => durations = Some((low.to_owned(), high.to_owned())),
+                _ => self.report(node, "the bounds must be durations such as \"90s\""),
             },
-            (Ty::Bool | Ty::Text, Some(_)) => self.wrong(node, "a bool or a text has no range"),
-            _ => self.wrong(node, "an int, decimal or duration has a `range` of two ends"),
+            (Ty::Bool | Ty::Text, Some(_)) => self.report(node, "a bool or a text has no range"),
+            _ => self.report(node, "an int, decimal or duration needs `range: [min, max]`"),
         }
         let (unit, doc) = (self.text(node, "unit"), self.text(node, "doc"));
-        Some(What::Param { name, ty, is_list, range, ends: written, unit, doc })
+        Some(Action::Param { name, ty, is_list, range, duration_range: durations, unit, doc })
     }
 }
 
-/// Of the characters that types are written in: nothing that could end the line it stands on.
-fn sound_type(text: &str) -> bool {
+/// Returns whether `text` has only the characters of a type, so that it cannot escape its generated line.
+fn is_safe_type(text: &str) -> bool {
     (1..=100).contains(&text.len())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || " _(),.-\"".contains(c))
 }

@@ -1,12 +1,12 @@
-//! Paths of a mapping: `spawn.*.rate`, or `/a.b/*/c` where a key holds a dot.
+//! Path patterns in a mapping: `spawn.*.rate`, or `/a.b/*/c` if a key contains a dot.
 
-/// One part of a path.
+/// A path segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Key(String),
     /// Any one key or index.
     One,
-    /// Any number of them.
+    /// Any number of keys or indices.
     Any,
 }
 
@@ -34,56 +34,55 @@ impl Path {
         parts.filter(|parts| parts.len() <= 64).map(|parts| Path { parts })
     }
 
-    /// What the wildcards stand for, when the path fits. At most the product of the lengths.
-    pub(super) fn fits(&self, keys: &[String]) -> Option<Vec<String>> {
-        let mut held = Vec::new();
-        fits(&self.parts, keys, &mut held).then_some(held)
+    /// Returns the wildcard captures if `keys` matches. The cost is at most the product of both lengths.
+    pub(super) fn captures(&self, keys: &[String]) -> Option<Vec<String>> {
+        let mut captured = Vec::new();
+        match_parts(&self.parts, keys, &mut captured).then_some(captured)
     }
 }
 
-fn fits(parts: &[Part], keys: &[String], held: &mut Vec<String>) -> bool {
+fn match_parts(parts: &[Part], keys: &[String], captured: &mut Vec<String>) -> bool {
     let Some((part, parts)) = parts.split_first() else { return keys.is_empty() };
     match part {
         Part::Any if parts.is_empty() => {
-            held.push(keys.join("_"));
+            captured.push(keys.join("_"));
             true
         }
         Part::Any => {
-            // Only one `**` may have something behind it; see the mapping's reader.
+            // The mapping parser allows only one `**`, which bounds this backtracking.
             (0..=keys.len()).any(|taken| {
-                let before = held.len();
-                held.push(keys[..taken].join("_"));
-                let fit = fits(parts, &keys[taken..], held);
-                if !fit {
-                    held.truncate(before);
+                let before = captured.len();
+                captured.push(keys[..taken].join("_"));
+                let matched = match_parts(parts, &keys[taken..], captured);
+                if !matched {
+                    captured.truncate(before);
                 }
-                fit
+                matched
             })
         }
         _ => {
             let Some((key, keys)) = keys.split_first() else { return false };
             match part {
-                Part::Key(wanted) if wanted != key => return false,
-                Part::One => held.push(key.clone()),
+                Part::Key(expected) if expected != key => return false,
+                Part::One => captured.push(key.clone()),
                 _ => {}
             }
-            let before = held.len();
-            let fit = fits(parts, keys, held);
-            if !fit {
-                held.truncate(before);
+            let before = captured.len();
+            let matched = match_parts(parts, keys, captured);
+            if !matched {
+                captured.truncate(before);
             }
-            fit
+            matched
         }
     }
 }
 
 impl Path {
-    /// How many parts stand for something else.
     pub(super) fn wildcard_count(&self) -> usize {
         self.parts.iter().filter(|part| matches!(part, Part::One | Part::Any)).count()
     }
 
-    /// How many `**` stand in it; more than one would take too long to try.
+    /// Returns the number of `**` segments. More than one would make matching too slow.
     pub(super) fn any_count(&self) -> usize {
         self.parts.iter().filter(|part| **part == Part::Any).count()
     }
@@ -94,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcards_hold_what_they_stand_for() {
-        let fit = |path: &str, keys: &str| {
+    fn wildcards_capture_matched_keys() {
+        let capture = |path: &str, keys: &str| {
             let keys: Vec<String> = keys.split('.').map(str::to_owned).collect();
-            Path::parse(path).unwrap().fits(&keys).map(|held| held.join("|"))
+            Path::parse(path).unwrap().captures(&keys).map(|captured| captured.join("|"))
         };
         for (path, keys, expected) in [
             ("spawn.*.rate", "spawn.wolf.rate", Some("wolf")),
@@ -108,7 +107,7 @@ mod tests {
             ("a.**", "a.b.c", Some("b_c")),
             ("a.**", "b", None),
         ] {
-            assert_eq!(fit(path, keys).as_deref(), expected, "{path} {keys}");
+            assert_eq!(capture(path, keys).as_deref(), expected, "{path} {keys}");
         }
         assert_eq!(Path::parse("a..b"), None);
         assert_eq!(Path::parse(""), None);

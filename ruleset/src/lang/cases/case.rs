@@ -1,4 +1,4 @@
-//! A test of a rule set as data: what is given, and what is expected.
+//! Compiled test cases: inputs and expectations.
 
 use std::collections::BTreeMap;
 
@@ -6,23 +6,23 @@ use crate::ir::On;
 use crate::lang::Span;
 use crate::scope::Scope;
 
-/// Tests of one rule set.
+/// Maximum number of tests in a rule set.
 pub const TEST_COUNT_MAX: usize = 4_096;
-/// Rows of one test's `cases`.
+/// Maximum number of rows in a test's `cases`.
 pub const ROW_COUNT_MAX: usize = 1_024;
-/// Cases of one rule set, rows counted.
+/// Maximum number of cases in a rule set, including rows.
 pub const CASE_COUNT_MAX: usize = 16_384;
-/// What all cases of one rule set say, counted by [`Case::size`].
+/// Maximum total [`Case::size`] of a rule set.
 pub const CASES_SIZE_MAX: usize = 1 << 20;
-/// Most outcomes that `expect` blocks could mean, times the values that they name, in one run; those of
-/// tests with a mistake count as well.
+/// Limit on the work of resolving all `expect` blocks: candidate outcomes times expected values. Tests with
+/// errors count too.
 pub const CASES_READ_MAX: usize = 16 * CASES_SIZE_MAX;
-/// `expect` blocks of one test.
+/// Maximum number of `expect` blocks in a test.
 pub const EXPECT_COUNT_MAX: usize = 32;
-/// Bytes of a test's name.
+/// Maximum length of a test name, in bytes.
 pub const TEST_NAME_BYTES_MAX: usize = 128;
 
-/// One input with what should come out of it.
+/// The inputs and expected results of one evaluation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Case {
     /// The test's name.
@@ -31,34 +31,34 @@ pub struct Case {
     pub row: Option<String>,
     /// The test's first line, or the row.
     pub span: Span,
-    /// What happens.
+    /// The trigger or timer to evaluate.
     pub on: On,
-    /// With which inputs.
+    /// The inputs of the evaluation.
     pub given: Given,
-    /// What should follow.
+    /// The expected results.
     pub expect: Expect,
 }
 
 impl Case {
-    /// How much the case says: parameters, timers and misses that it gives, rules that should fire or
-    /// not, and for each outcome that it expects every outcome of the program that could be meant, with
-    /// its values. A row says again what its test says. Linear in the number of outcomes.
+    /// Returns the size of the case: its parameters, timers, miss counts, expected rules, and candidate
+    /// outcomes with their values. A row includes everything inherited from its test. Linear in the number of
+    /// outcomes.
     #[must_use]
     pub fn size(&self) -> usize {
         let (given, expect) = (&self.given, &self.expect);
         let rules = expect.fired.len()
             + expect.not_fired.len()
             + expect.exactly.as_ref().map_or(0, |(rules, _)| rules.len());
-        let options = expect.outcomes.iter().flat_map(|wanted| &wanted.options);
-        let values = options.map(|meant| {
-            let (payload, loot) = (meant.payload.len(), meant.loot.len());
-            1 + payload + loot + meant.eligible.len() + meant.misses.len()
+        let options = expect.outcomes.iter().flat_map(|expected| &expected.options);
+        let values = options.map(|candidate| {
+            let (payload, loot) = (candidate.payload.len(), candidate.loot.len());
+            1 + payload + loot + candidate.eligible.len() + candidate.misses.len()
         });
         let inputs = given.params.len() + given.active.len() + given.pity.len();
         inputs + rules + values.sum::<usize>()
     }
 
-    /// `test`, or `test › row`.
+    /// Returns the display name: `test`, or `test › row`.
     #[must_use]
     pub fn name(&self) -> String {
         match &self.row {
@@ -71,77 +71,76 @@ impl Case {
 /// The inputs of one evaluation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Given {
-    /// The trigger's fields in slot order; what the test leaves out is at its smallest.
+    /// The trigger's fields in slot order. Omitted fields have their minimum value.
     pub fields: Vec<i64>,
-    /// Fields that the test leaves out, by slot.
+    /// Slots of the omitted fields.
     pub left_out: Vec<u16>,
-    /// Parameters that differ from what they are where the game runs, by slot, each once.
+    /// Parameter values that replace those of `scope`, at most one per slot.
     pub params: Vec<(u16, i64)>,
-    /// Every counter's count, 0 where the test says nothing.
+    /// The value of every counter; 0 if omitted.
     pub rates: Vec<i64>,
-    /// Timers that the test opens or closes, by index; the others follow their schedule at `now`.
+    /// Timers forced active or inactive, by index. Other timers follow their schedule at `now`.
     pub active: Vec<(u16, bool)>,
-    /// The seed.
+    /// The seed for random draws.
     pub seed: u64,
-    /// The player.
+    /// The player id, which `bucket` uses.
     pub player: u64,
-    /// Where the game runs.
+    /// The game's zone and shard.
     pub scope: Scope,
-    /// Misses before the evaluation, by slot of [`crate::loot::Tables::pity`]; 0 where the test says
-    /// nothing.
+    /// Miss counts before the evaluation, by slot of [`crate::loot::Tables::pity`]; 0 if omitted.
     pub pity: Vec<(usize, u32)>,
-    /// The time in milliseconds; without one, no timer is active unless the test says so.
+    /// The time in milliseconds. If `None`, only timers forced by `active` are active.
     pub now_ms: Option<i64>,
 }
 
-/// One rule of the program.
+/// The position of a rule in the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleAt {
-    /// Index of its fragment.
+    /// Index of the fragment.
     pub fragment: usize,
-    /// Its index there.
+    /// Index of the rule within the fragment.
     pub rule: usize,
 }
 
-/// What should follow.
+/// The expected results of a case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expect {
-    /// Rules that fire.
+    /// Rules that must fire.
     pub fired: Vec<(RuleAt, Span)>,
-    /// Rules that do not.
+    /// Rules that must not fire.
     pub not_fired: Vec<(RuleAt, Span)>,
-    /// All rules that fire, and no other.
+    /// The exact set of rules that must fire.
     pub exactly: Option<(Vec<RuleAt>, Span)>,
-    /// Outcomes that come out.
+    /// Outcomes that must be produced.
     pub outcomes: Vec<Wanted>,
 }
 
-/// One outcome that should come out.
+/// An expected outcome: one `expect` block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// Its label.
+    /// The outcome's name.
     pub label: String,
-    /// Where it is expected.
+    /// The span of the block's label.
     pub span: Span,
-    /// The outcomes of the program that could be meant; one of them must come out as expected.
+    /// The candidate outcomes with this name. At least one must be produced with the expected values.
     pub options: Vec<Meant>,
 }
 
-/// An outcome of the program, with the values that are expected of it.
+/// A candidate outcome for an `expect` block, with its expected values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Meant {
-    /// The rule.
+    /// The rule that produces the outcome.
     pub at: RuleAt,
     /// Index of the outcome in its rule.
     pub outcome: usize,
     /// Payload values by their index.
     pub payload: Vec<(usize, i64, Span)>,
-    /// How often its table is rolled.
+    /// Expected number of rolls of the outcome's table.
     pub rolls: Option<(i64, Span)>,
-    /// How many of an item fall in all.
+    /// Expected total count of each dropped item.
     pub loot: BTreeMap<String, (u64, Span)>,
-    /// Whether entries, by table and index, may fall.
+    /// Expected eligibility of entries, by table and entry index.
     pub eligible: BTreeMap<(u16, usize), (bool, Span)>,
-    /// Misses after its rolls, by slot of [`crate::loot::Tables::pity`].
+    /// Expected miss counts after the rolls, by slot of [`crate::loot::Tables::pity`].
     pub misses: BTreeMap<usize, (u32, Span)>,
 }

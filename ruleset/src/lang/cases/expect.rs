@@ -1,10 +1,10 @@
-//! What a test expects: rules that fire, outcomes with their values, loot.
+//! A test's expectations: fired rules, outcomes with their values, and loot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::{Expect, Meant, RuleAt, Wanted};
-use super::{Reach, Reader};
+use super::{Reader, TableSet};
 use crate::ir::{Loot, On, OutcomeDef, Slot, Type};
 use crate::lang::index::Symbol;
 use crate::lang::limits::LOOT_COUNT_MAX;
@@ -21,15 +21,15 @@ pub(in crate::lang) const EXPECT: Schema = Schema {
     blocks: &[],
 };
 
-/// Entries that a misspelt one is compared with.
+/// Maximum number of entry names searched for a spelling suggestion.
 const KNOWN_COUNT_MAX: usize = 4_096;
 
-/// Most items of one name that one outcome may give: rolls × items of an entry, nested.
+/// Maximum count of one item per outcome: rolls × items per entry, including nested tables.
 const ITEMS_MAX: i64 = 100_000_000_000;
 
 impl<'c> Reader<'c, '_> {
-    /// `fired`, `not_fired` and `fired_exactly` of a test or a row.
-    pub(super) fn rules_of(&mut self, block: &Block, on: On, expect: &mut Expect) {
+    /// Reads `fired`, `not_fired` and `fired_exactly` of a test or row.
+    pub(super) fn read_fired(&mut self, block: &Block, on: On, expect: &mut Expect) {
         if let Some((names, _)) = self.names(block, "fired") {
             let rules: Vec<_> = names.into_iter().filter_map(|at| self.rule(at, on)).collect();
             expect.fired.extend(rules);
@@ -45,7 +45,7 @@ impl<'c> Reader<'c, '_> {
         }
     }
 
-    /// A rule that can fire in this test.
+    /// Resolves a rule name, and checks that the rule is on the test's trigger or timer.
     fn rule(&mut self, at: At, on: On) -> Option<(RuleAt, Span)> {
         let name = self.session.text(at);
         let Some(rule) = self.rules.get(name).copied() else {
@@ -53,7 +53,7 @@ impl<'c> Reader<'c, '_> {
             self.unknown(at, "rule", name, rules.keys().copied());
             return None;
         };
-        self.session.refers(at, self.scope.rule_names.find(name).map(Symbol::Rule));
+        self.session.record_use(at, self.scope.rule_names.find(name).map(Symbol::Rule));
         let own = self.program.fragments.get(rule.fragment).map(|def| def.on);
         if own != Some(on) {
             let (own, on) =
@@ -81,7 +81,7 @@ impl<'c> Reader<'c, '_> {
     }
 
     /// Reads an `expect` block.
-    pub(super) fn wanted(&mut self, at: At, on: On) -> Option<Wanted> {
+    pub(super) fn read_expect(&mut self, at: At, on: On) -> Option<Wanted> {
         let block = shape::read(self.session, at, &EXPECT);
         let label_at = *block.labels.first()?;
         let label = self.session.string(label_at);
@@ -90,13 +90,13 @@ impl<'c> Reader<'c, '_> {
             Some(at) => Some(self.rule(at, on)?.0),
         };
         let by_name = self.outcomes.get(&on).map(Rc::clone).unwrap_or_default();
-        let ours = |at: &RuleAt| rule.is_none_or(|rule| rule == *at);
-        let meant = by_name.get(label.as_str()).map_or(&[][..], Vec::as_slice);
-        let meant = meant.iter().filter(|(at, _)| ours(at));
-        if !self.affords(label_at, meant.clone().count()) {
+        let in_rule = |at: &RuleAt| rule.is_none_or(|rule| rule == *at);
+        let candidate = by_name.get(label.as_str()).map_or(&[][..], Vec::as_slice);
+        let candidate = candidate.iter().filter(|(at, _)| in_rule(at));
+        if !self.try_reserve(label_at, candidate.clone().count()) {
             return None;
         }
-        let options: Vec<Meant> = meant
+        let candidates: Vec<Meant> = candidate
             .map(|(at, outcome)| Meant {
                 at: *at,
                 outcome: *outcome,
@@ -107,28 +107,29 @@ impl<'c> Reader<'c, '_> {
                 misses: BTreeMap::new(),
             })
             .collect();
-        if options.is_empty() {
-            let known = by_name.iter().filter(|(_, meant)| meant.iter().any(|(at, _)| ours(at)));
-            let what = match rule {
+        if candidates.is_empty() {
+            let known =
+                by_name.iter().filter(|(_, candidate)| candidate.iter().any(|(at, _)| in_rule(at)));
+            let subject = match rule {
                 Some(_) => "outcome of this rule called".to_owned(),
                 None => format!("outcome of a rule on {} called", self.on_text(on)),
             };
-            self.unknown(label_at, &what, &label, known.map(|(name, _)| *name));
+            self.unknown(label_at, &subject, &label, known.map(|(name, _)| *name));
             return None;
         }
-        let mut wanted = Wanted { label, span: self.session.span(label_at), options };
-        self.values(&block, &mut wanted).then_some(wanted)
+        let mut expected = Wanted { label, span: self.session.span(label_at), options: candidates };
+        self.values(&block, &mut expected).then_some(expected)
     }
 
-    /// What a row adds to the test's only `expect` block; false when there is no such block.
-    pub(super) fn complete(&mut self, row: &Block, expect: &mut Expect) -> bool {
-        let adds = ["payload", "rolls", "loot", "eligible", "not_eligible", "misses"];
-        let Some(first) = adds.iter().find_map(|name| row.value(name)) else { return true };
-        if !self.whole {
-            // It may be the block that is meant which could not be read.
+    /// Merges a row's values into the test's `expect` block. Returns false unless there is exactly one.
+    pub(super) fn merge_row(&mut self, row: &Block, expect: &mut Expect) -> bool {
+        let attributes = ["payload", "rolls", "loot", "eligible", "not_eligible", "misses"];
+        let Some(first) = attributes.iter().find_map(|name| row.value(name)) else { return true };
+        if !self.expects_valid {
+            // The block that the row refers to may be the invalid one.
             return true;
         }
-        let [wanted] = &mut expect.outcomes[..] else {
+        let [expected] = &mut expect.outcomes[..] else {
             if !self.failed() {
                 let count = expect.outcomes.len();
                 self.session.error(
@@ -143,76 +144,78 @@ impl<'c> Reader<'c, '_> {
             }
             return false;
         };
-        let mut completed = wanted.clone();
+        let mut completed = expected.clone();
         if self.values(row, &mut completed) {
-            *wanted = completed;
+            *expected = completed;
         }
         true
     }
 
-    /// Puts expected values on every outcome that can have them; those that cannot are no longer
-    /// meant. False when none is left, which is reported.
-    fn values(&mut self, block: &Block, wanted: &mut Wanted) -> bool {
+    /// Sets the expected values on each candidate, and drops candidates that cannot have them. Reports an
+    /// error and returns false if none remains.
+    fn values(&mut self, block: &Block, expected: &mut Wanted) -> bool {
         let lists = ["payload", "loot", "eligible", "not_eligible", "misses"];
         let lists = lists.iter().filter_map(|name| block.value(name));
         let count = lists.map(|at| self.session.children(at).len()).sum::<usize>();
         if let Some((at, _)) = block.attributes.first()
-            && !self.affords(*at, count.saturating_mul(wanted.options.len()))
+            && !self.try_reserve(*at, count.saturating_mul(expected.options.len()))
         {
             return false;
         }
         for (name_at, value_at) in self.pairs(block, "payload") {
             let name = self.session.text(name_at);
-            let has = |reader: &Self, meant: &Meant| {
-                reader.def(meant)?.payload.iter().position(|value| value.name == name)
+            let index_in = |reader: &Self, candidate: &Meant| {
+                reader.def(candidate)?.payload.iter().position(|value| value.name == name)
             };
             let mut known: Vec<&str> = Vec::new();
-            for def in wanted.options.iter().filter_map(|meant| self.def(meant)) {
+            for def in expected.options.iter().filter_map(|candidate| self.def(candidate)) {
                 known.extend(def.payload.iter().map(|value| value.name.as_str()));
             }
-            wanted.options.retain(|meant| has(self, meant).is_some());
-            let Some(first) = wanted.options.first() else {
+            expected.options.retain(|candidate| index_in(self, candidate).is_some());
+            let Some(first) = expected.options.first() else {
                 known.sort_unstable();
                 known.dedup();
-                let what = format!("payload value of {} called", wanted.label);
-                self.unknown(name_at, &what, name, known.into_iter());
+                let subject = format!("payload value of {} called", expected.label);
+                self.unknown(name_at, &subject, name, known.into_iter());
                 return false;
             };
-            // Rules may give one name different types: the first one's is what a test may say.
-            let ty = has(self, first).and_then(|at| self.def(first)?.payload.get(at)).map(|v| v.ty);
+            // Rules may use different types for one payload name. The first candidate's type applies.
+            let ty =
+                index_in(self, first).and_then(|at| self.def(first)?.payload.get(at)).map(|v| v.ty);
             let Some(ty) = ty else { return false };
             let Some(value) = self.literal(value_at, ty, name) else { return false };
             let span = self.session.span(value_at);
-            let mut options = std::mem::take(&mut wanted.options);
-            options.retain_mut(|meant| {
-                let Some(at) = has(self, meant) else { return false };
-                let own = self.def(meant).and_then(|def| def.payload.get(at)).map(|v| v.ty);
-                meant.payload.retain(|(of, ..)| *of != at);
-                meant.payload.push((at, value, span));
+            let mut candidates = std::mem::take(&mut expected.options);
+            candidates.retain_mut(|candidate| {
+                let Some(at) = index_in(self, candidate) else { return false };
+                let own = self.def(candidate).and_then(|def| def.payload.get(at)).map(|v| v.ty);
+                candidate.payload.retain(|(index, ..)| *index != at);
+                candidate.payload.push((at, value, span));
                 own == Some(ty)
             });
-            wanted.options = options;
+            expected.options = candidates;
         }
-        self.loot(block, wanted)
+        self.loot(block, expected)
     }
 
-    fn def(&self, meant: &Meant) -> Option<&'c OutcomeDef> {
-        let rules = &self.program.fragments.get(meant.at.fragment)?.rules;
-        rules.get(meant.at.rule)?.outcomes.get(meant.outcome)
+    fn def(&self, candidate: &Meant) -> Option<&'c OutcomeDef> {
+        let rules = &self.program.fragments.get(candidate.at.fragment)?.rules;
+        rules.get(candidate.at.rule)?.outcomes.get(candidate.outcome)
     }
 
-    fn loot(&mut self, block: &Block, wanted: &mut Wanted) -> bool {
-        let asks = ["rolls", "loot", "eligible", "not_eligible", "misses"];
-        let Some(first) = asks.iter().find_map(|name| block.value(name)) else { return true };
-        let rolls = |reader: &Self, meant: &Meant| {
-            reader.def(meant).and_then(|def| def.loot.as_ref()).map(|loot| loot.table)
+    fn loot(&mut self, block: &Block, expected: &mut Wanted) -> bool {
+        let attributes = ["rolls", "loot", "eligible", "not_eligible", "misses"];
+        let Some(first) = attributes.iter().find_map(|name| block.value(name)) else { return true };
+        let rolls = |reader: &Self, candidate: &Meant| {
+            reader.def(candidate).and_then(|def| def.loot.as_ref()).map(|loot| loot.table)
         };
-        wanted.options.retain(|meant| rolls(self, meant).is_some());
-        let Some(table) = wanted.options.first().and_then(|meant| rolls(self, meant)) else {
+        expected.options.retain(|candidate| rolls(self, candidate).is_some());
+        let Some(table) = expected.options.first().and_then(|candidate| rolls(self, candidate))
+        else {
             self.session.error(
                 Code::NotOfThisTest,
                 first,
-                format!("the outcome {} rolls no loot table", wanted.label),
+                format!("the outcome {} rolls no loot table", expected.label),
                 "an outcome rolls a table when it has `table = …`",
                 "expect `payload` values, or name the outcome that rolls",
             );
@@ -220,57 +223,60 @@ impl<'c> Reader<'c, '_> {
         };
         if let Some(at) = block.value("rolls") {
             let slot = Slot { ty: Type::Int, min: 0, max: LOOT_COUNT_MAX };
-            let Some(value) = self.ranged(at, &slot, "rolls") else { return false };
+            let Some(value) = self.literal_in_range(at, &slot, "rolls") else { return false };
             let span = self.session.span(at);
-            wanted.options.iter_mut().for_each(|meant| meant.rolls = Some((value, span)));
+            expected.options.iter_mut().for_each(|candidate| candidate.rolls = Some((value, span)));
         }
         for (name_at, value_at) in self.pairs(block, "loot") {
-            let givers = self.givers();
-            let written = self.session.text(name_at);
-            let name = match givers.contains_key(written) {
-                true => written,
-                false => self.item_of(table, written).unwrap_or(written),
+            let item_tables = self.item_tables();
+            let key = self.session.text(name_at);
+            let name = match item_tables.contains_key(key) {
+                true => key,
+                false => self.item_of(table, key).unwrap_or(key),
             };
-            let gives =
-                |reach: &Reach, tables: &BTreeSet<u16>| tables.iter().any(|t| reach.has(*t));
-            let mut options = std::mem::take(&mut wanted.options);
-            options.retain(|meant| {
-                let Some(table) = rolls(self, meant) else { return false };
-                givers.get(name).is_some_and(|tables| gives(&self.reach(table), tables))
+            let intersects = |reachable: &TableSet, tables: &BTreeSet<u16>| {
+                tables.iter().any(|t| reachable.contains(*t))
+            };
+            let mut candidates = std::mem::take(&mut expected.options);
+            candidates.retain(|candidate| {
+                let Some(table) = rolls(self, candidate) else { return false };
+                item_tables
+                    .get(name)
+                    .is_some_and(|tables| intersects(&self.reachable(table), tables))
             });
-            wanted.options = options;
-            if wanted.options.is_empty() {
-                let reach = self.reach(table);
-                let known = givers.iter().filter(|(_, tables)| gives(&reach, tables));
+            expected.options = candidates;
+            if expected.options.is_empty() {
+                let reachable = self.reachable(table);
+                let known = item_tables.iter().filter(|(_, tables)| intersects(&reachable, tables));
                 let known: Vec<&str> = known.map(|(item, _)| *item).collect();
-                // An entry is named where its item belongs.
+                // The author may have written an entry's name instead of its item.
                 let entries = self.program.tables.get(usize::from(table));
                 let entry = entries.and_then(|def| def.entries.iter().find(|e| e.name == name));
                 let item = entry.and_then(|entry| match &entry.loot {
                     Loot::Item(item) => Some(item.as_str()),
                     Loot::Table(_) => None,
                 });
-                let what = format!("item in {} called", self.table(table));
-                self.unknown_but(name_at, &what, name, item, known.into_iter());
+                let subject = format!("item in {} called", self.table(table));
+                self.unknown_with_hint(name_at, &subject, name, item, known.into_iter());
                 return false;
             }
             let slot = Slot { ty: Type::Int, min: 0, max: ITEMS_MAX };
-            let Some(count) = self.ranged(value_at, &slot, name) else { return false };
+            let Some(count) = self.literal_in_range(value_at, &slot, name) else { return false };
             let span = self.session.span(value_at);
-            for meant in &mut wanted.options {
-                meant.loot.insert(name.to_owned(), (count.unsigned_abs(), span));
+            for candidate in &mut expected.options {
+                candidate.loot.insert(name.to_owned(), (count.unsigned_abs(), span));
             }
         }
         for (slot, count, at) in self.misses(block, "misses") {
             let span = self.session.span(at);
-            for meant in &mut wanted.options {
-                meant.misses.insert(slot, (count, span));
+            for candidate in &mut expected.options {
+                candidate.misses.insert(slot, (count, span));
             }
         }
-        for (attribute, may) in [("eligible", true), ("not_eligible", false)] {
+        for (attribute, is_eligible) in [("eligible", true), ("not_eligible", false)] {
             let Some((names, _)) = self.names(block, attribute) else { continue };
             for at in names {
-                if !self.entry(at, table, may, wanted) {
+                if !self.entry(at, table, is_eligible, expected) {
                     return false;
                 }
             }
@@ -278,10 +284,11 @@ impl<'c> Reader<'c, '_> {
         true
     }
 
-    /// What an entry gives that goes by a name of the game's, which no key can be: its entry stands for it.
+    /// Resolves an entry name to its item, for item ids that are not valid object keys.
     fn item_of(&mut self, table: u16, entry: &str) -> Option<&'c str> {
-        let reach = self.reach(table);
-        let tables = (0..).zip(&self.program.tables).filter(|(of, _)| reach.has(*of));
+        let reachable = self.reachable(table);
+        let tables =
+            (0..).zip(&self.program.tables).filter(|(index, _)| reachable.contains(*index));
         let mut entries = tables.flat_map(|(_, def)| &def.entries);
         entries.find_map(|known| match &known.loot {
             Loot::Item(item) if known.name == entry && !is_name(item) => Some(item.as_str()),
@@ -289,8 +296,8 @@ impl<'c> Reader<'c, '_> {
         })
     }
 
-    /// `entry` of the outcome's table, or `table.entry` of one that it leads to.
-    fn entry(&mut self, at: At, table: u16, may: bool, wanted: &mut Wanted) -> bool {
+    /// Records the expected eligibility of `entry` in the outcome's table, or of a nested `table.entry`.
+    fn entry(&mut self, at: At, table: u16, is_eligible: bool, expected: &mut Wanted) -> bool {
         let text = self.session.text(at);
         let (inner, name) = match text.split_once('.') {
             Some((inner, name)) => (Some(inner), name),
@@ -299,40 +306,44 @@ impl<'c> Reader<'c, '_> {
         let program = self.program;
         let span = self.session.span(at);
         let mut named = None;
-        let mut options = std::mem::take(&mut wanted.options);
-        options.retain_mut(|meant| {
-            let Some(own) = self.def(meant).and_then(|def| def.loot.as_ref()) else { return false };
-            let of = match inner {
+        let mut candidates = std::mem::take(&mut expected.options);
+        candidates.retain_mut(|candidate| {
+            let Some(own) = self.def(candidate).and_then(|def| def.loot.as_ref()) else {
+                return false;
+            };
+            let owner = match inner {
                 None => Some(own.table),
                 Some(inner) => (self.scope.table_names.find(inner))
                     .and_then(|index| u16::try_from(index).ok())
-                    .filter(|inner| self.reach(own.table).has(*inner)),
+                    .filter(|inner| self.reachable(own.table).contains(*inner)),
             };
-            let found = of.and_then(|of| {
-                let entries = &program.tables.get(usize::from(of))?.entries;
-                Some((of, entries.iter().position(|entry| entry.name == name)?))
+            let found = owner.and_then(|owner| {
+                let entries = &program.tables.get(usize::from(owner))?.entries;
+                Some((owner, entries.iter().position(|entry| entry.name == name)?))
             });
-            if let Some((of, entry)) = found {
-                meant.eligible.insert((of, entry), (may, span));
+            if let Some((owner, entry)) = found {
+                candidate.eligible.insert((owner, entry), (is_eligible, span));
             }
             named = found.or(named);
             found.is_some()
         });
-        wanted.options = options;
+        expected.options = candidates;
         if let Some((table, entry)) = named {
             let table = usize::from(table);
-            self.session.refers(at, Symbol::Entry(table, entry));
+            self.session.record_use(at, Symbol::Entry(table, entry));
             if inner.is_some() {
-                self.session.refers_part(at, 0, Symbol::Table(table));
+                self.session.record_segment_use(at, 0, Symbol::Table(table));
             }
         }
-        if wanted.options.is_empty() {
-            let reach = self.reach(table);
-            let mut reached: Vec<_> =
-                (0..).zip(&program.tables).filter(|(of, _)| reach.has(*of)).collect();
-            reached.sort_by_key(|(of, _)| *of != table);
-            let known: Vec<String> = (reached.into_iter().flat_map(|(of, def)| {
-                def.entries.iter().map(move |entry| match of == table {
+        if expected.options.is_empty() {
+            let reachable = self.reachable(table);
+            let mut reached: Vec<_> = (0..)
+                .zip(&program.tables)
+                .filter(|(owner, _)| reachable.contains(*owner))
+                .collect();
+            reached.sort_by_key(|(owner, _)| *owner != table);
+            let known: Vec<String> = (reached.into_iter().flat_map(|(owner, def)| {
+                def.entries.iter().map(move |entry| match owner == table {
                     true => entry.name.clone(),
                     false => format!("{}.{}", def.name, entry.name),
                 })
@@ -340,11 +351,11 @@ impl<'c> Reader<'c, '_> {
             .take(KNOWN_COUNT_MAX)
             .collect();
             let def = program.tables.get(usize::from(table));
-            let gives = |entry: &&crate::ir::EntryDef| matches!(&entry.loot, Loot::Item(item) if item == text);
-            let meant = def.and_then(|def| def.entries.iter().find(gives));
-            let meant = meant.map(|entry| entry.name.as_str());
-            let what = format!("entry in {} called", self.table(table));
-            self.unknown_but(at, &what, text, meant, known.iter().map(String::as_str));
+            let drops_item = |entry: &&crate::ir::EntryDef| matches!(&entry.loot, Loot::Item(item) if item == text);
+            let candidate = def.and_then(|def| def.entries.iter().find(drops_item));
+            let candidate = candidate.map(|entry| entry.name.as_str());
+            let subject = format!("entry in {} called", self.table(table));
+            self.unknown_with_hint(at, &subject, text, candidate, known.iter().map(String::as_str));
             return false;
         }
         true
@@ -354,81 +365,82 @@ impl<'c> Reader<'c, '_> {
         self.program.tables.get(usize::from(index)).map_or("?", |table| &table.name)
     }
 
-    /// What a table leads to; looked for once. Editors ask while tables lead back to themselves, too.
-    fn reach(&mut self, table: u16) -> Rc<Reach> {
+    /// Returns the tables reachable from `table`, including itself (cached). Tolerates cycles, because
+    /// editors analyze invalid programs too.
+    fn reachable(&mut self, table: u16) -> Rc<TableSet> {
         let program = self.program;
         let find = || {
-            let mut reach = Reach::default();
-            let mut open = vec![table];
-            while let Some(next) = open.pop() {
+            let mut reachable = TableSet::default();
+            let mut stack = vec![table];
+            while let Some(next) = stack.pop() {
                 let entries = program.tables.get(usize::from(next)).map(|def| &def.entries);
-                let entries = entries.filter(|_| reach.insert(next)).into_iter().flatten();
-                open.extend(entries.filter_map(|entry| match entry.loot {
+                let entries = entries.filter(|_| reachable.insert(next)).into_iter().flatten();
+                stack.extend(entries.filter_map(|entry| match entry.loot {
                     Loot::Table(inner) => Some(inner),
                     Loot::Item(_) => None,
                 }));
             }
-            Rc::new(reach)
+            Rc::new(reachable)
         };
-        Rc::clone(self.reached.entry(table).or_insert_with(find))
+        Rc::clone(self.reachable.entry(table).or_insert_with(find))
     }
 
-    /// The tables that give each item, by its name; looked for once.
-    fn givers(&mut self) -> Rc<BTreeMap<&'c str, BTreeSet<u16>>> {
+    /// Returns the tables that drop each item, by item name (cached).
+    fn item_tables(&mut self) -> Rc<BTreeMap<&'c str, BTreeSet<u16>>> {
         let program = self.program;
         let find = || {
-            let mut givers: BTreeMap<&str, BTreeSet<u16>> = BTreeMap::new();
+            let mut item_tables: BTreeMap<&str, BTreeSet<u16>> = BTreeMap::new();
             for (index, def) in (0..).zip(&program.tables) {
                 for entry in &def.entries {
                     if let Loot::Item(item) = &entry.loot {
-                        givers.entry(item).or_default().insert(index);
+                        item_tables.entry(item).or_default().insert(index);
                     }
                 }
             }
-            Rc::new(givers)
+            Rc::new(item_tables)
         };
-        Rc::clone(self.givers.get_or_insert_with(find))
+        Rc::clone(self.item_tables.get_or_insert_with(find))
     }
 
-    /// Reports rules that should both fire and not fire.
-    pub(super) fn contrary(&mut self, expect: &Expect) {
+    /// Reports a rule that is expected both to fire and not to fire.
+    pub(super) fn check_contradictions(&mut self, expect: &Expect) {
         if self.failed() {
-            // What was left out may be what would agree.
+            // After an error the expectations are incomplete, so a contradiction may be spurious.
             return;
         }
-        // The first of several counts.
-        let silent: BTreeMap<RuleAt, Span> = expect.not_fired.iter().rev().copied().collect();
+        // Reversed, so that the first duplicate wins.
+        let excluded: BTreeMap<RuleAt, Span> = expect.not_fired.iter().rev().copied().collect();
         let exactly = expect.exactly.iter().flat_map(|(rules, _)| rules);
         let exactly: BTreeSet<RuleAt> = exactly.copied().collect();
         let is_exactly = |rule: &RuleAt| exactly.contains(rule);
-        let quiet = |rule: &RuleAt| -> Option<Span> {
-            let named = silent.get(rule).copied();
+        let excluded_by = |rule: &RuleAt| -> Option<Span> {
+            let named = excluded.get(rule).copied();
             let outside = expect.exactly.as_ref().filter(|_| !is_exactly(rule));
             named.or(outside.map(|(_, span)| *span))
         };
-        let mut contrary = None;
+        let mut conflict = None;
         for (rule, span) in &expect.fired {
-            contrary = contrary.or_else(|| quiet(rule).map(|other| (*span, other)));
+            conflict = conflict.or_else(|| excluded_by(rule).map(|other| (*span, other)));
         }
         for (rule, span) in &expect.not_fired {
             let exactly = expect.exactly.as_ref().filter(|_| is_exactly(rule));
-            contrary = contrary.or(exactly.map(|(_, other)| (*span, *other)));
+            conflict = conflict.or(exactly.map(|(_, other)| (*span, *other)));
         }
-        for wanted in &expect.outcomes {
-            let silent: Option<Vec<Span>> =
-                wanted.options.iter().map(|meant| quiet(&meant.at)).collect();
-            let silent = silent.and_then(|spans| spans.first().copied());
-            contrary = contrary.or(silent.map(|other| (wanted.span, other)));
+        for expected in &expect.outcomes {
+            let excluded: Option<Vec<Span>> =
+                expected.options.iter().map(|candidate| excluded_by(&candidate.at)).collect();
+            let excluded = excluded.and_then(|spans| spans.first().copied());
+            conflict = conflict.or(excluded.map(|other| (expected.span, other)));
         }
-        if let Some((span, other)) = contrary {
+        if let Some((span, other)) = conflict {
             let cause = "no decision can meet both, so the test could never pass";
             self.session.report(
                 Diagnostic::error(
                     Code::ContraryTest,
                     span,
-                    "a rule should fire here and stay silent",
+                    "a rule is expected both to fire and not to fire",
                 )
-                .label(other, "it should not fire, says this")
+                .label(other, "this expectation contradicts it")
                 .cause(cause)
                 .help("remove one of the two"),
             );

@@ -1,11 +1,11 @@
-//! `test` blocks to cases: names resolved, values in their ranges, errors reported.
+//! Compiles `test` blocks to cases: resolves names and checks values against their ranges.
 //!
-//! A row of `cases` starts from what the test gives and expects, and changes it. All of it is read
-//! after the program, so a test can neither change the program nor fail its build.
+//! Each row of `cases` inherits and overrides its test's inputs and expectations. Tests are read after the
+//! program is built, so they can neither change it nor fail its build.
 
 mod case;
 pub(super) mod expect;
-mod given;
+mod inputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -76,20 +76,20 @@ pub(super) const ROW: Schema = Schema {
     blocks: &[],
 };
 
-/// Whether a node stands in a file of tests.
+/// Whether the node is in a test file.
 pub(super) fn is_test_file(session: &Session<'_>, at: At) -> bool {
     session.files.get(at.file as usize).is_some_and(|file| file.is_test())
 }
 
-/// Reports a declaration of the rule set in a file of tests.
-pub(super) fn not_a_test(session: &mut Session<'_>, at: At) {
+/// Reports a declaration other than `test` in a test file.
+pub(super) fn report_non_test(session: &mut Session<'_>, at: At) {
     let name = session.text(at);
     session.error(
         Code::NotATest,
         at,
         format!("`{name}` in a test file"),
         format!(
-            "files that end in {TEST_SUFFIX} are left out of the build, so they hold tests alone"
+            "files that end in {TEST_SUFFIX} are left out of the build, so they may contain only tests"
         ),
         format!("move it to a file that ends in {}", super::SUFFIX),
     );
@@ -129,29 +129,29 @@ pub(super) struct Reader<'c, 'a> {
     /// The outcomes of the rules on each trigger and timer.
     outcomes: BTreeMap<On, Rc<ByName<'c>>>,
     cases: Vec<Case>,
-    /// See [`Case::size`].
+    /// Total [`Case::size`] of `cases`.
     size: usize,
-    /// Most that the `expect` blocks of the test or the row that is read may come to.
-    open: usize,
-    /// The same of all tests so far.
-    read: usize,
-    /// Every `expect` block of the test could be read.
-    whole: bool,
+    /// Upper bound on the size of the `expect` blocks of the current test or row.
+    pending: usize,
+    /// Sum of `pending` over all tests so far.
+    scanned: usize,
+    /// Whether all `expect` blocks of the current test are valid.
+    expects_valid: bool,
     full: bool,
-    /// What tables lead to.
-    reached: BTreeMap<u16, Rc<Reach>>,
-    /// The tables that give each item.
-    givers: Option<Rc<BTreeMap<&'c str, BTreeSet<u16>>>>,
-    /// Errors that were found before the test or the row that is read.
-    before: usize,
+    /// Cache of the tables reachable from each table.
+    reachable: BTreeMap<u16, Rc<TableSet>>,
+    /// Cache of the tables that drop each item.
+    item_tables: Option<Rc<BTreeMap<&'c str, BTreeSet<u16>>>>,
+    /// Error count before the current test or row.
+    errors_before: usize,
 }
 
-/// The loot tables that a table leads to, itself included: one bit each.
+/// A bit set of loot table indices.
 #[derive(Default)]
-struct Reach(Vec<u64>);
+struct TableSet(Vec<u64>);
 
-impl Reach {
-    /// False when it was there.
+impl TableSet {
+    /// Returns false if `table` was already present.
     fn insert(&mut self, table: u16) -> bool {
         let (word, bit) = (usize::from(table / 64), 1 << (table % 64));
         if self.0.len() <= word {
@@ -161,7 +161,7 @@ impl Reach {
         word.is_some_and(|word| std::mem::replace(word, *word | bit) & bit == 0)
     }
 
-    fn has(&self, table: u16) -> bool {
+    fn contains(&self, table: u16) -> bool {
         self.0.get(usize::from(table / 64)).is_some_and(|word| word >> (table % 64) & 1 == 1)
     }
 }
@@ -169,13 +169,14 @@ impl Reach {
 /// Outcomes of the program by their name.
 type ByName<'c> = BTreeMap<&'c str, Vec<(RuleAt, usize)>>;
 
-fn said(size: usize) -> String {
-    format!("with this all cases name {size} rules, outcomes and values, limit {CASES_SIZE_MAX}")
+fn size_message(size: usize) -> String {
+    format!(
+        "the test cases together name {size} rules, outcomes and values, limit {CASES_SIZE_MAX}"
+    )
 }
 
-/// The cases are as many, or say as much, as they may, or as many errors are known as are told; that
-/// is reported, and no more are read.
-struct Full;
+/// The limit on case count, total size or errors was reached and reported. No more tests are read.
+struct LimitReached;
 
 impl<'c, 'a> Reader<'c, 'a> {
     fn new(session: &'c mut Session<'a>, scope: &'c Scope, program: &'c Program) -> Self {
@@ -193,8 +194,8 @@ impl<'c, 'a> Reader<'c, 'a> {
         }
         let outcomes = outcomes.into_iter().map(|(on, by_name)| (on, Rc::new(by_name))).collect();
         let rules = Rc::new(rules);
-        let (size, open, full, givers, before) = (0, 0, false, None, 0);
-        let (cases, reached) = (Vec::new(), BTreeMap::new());
+        let (size, pending, full, item_tables, errors_before) = (0, 0, false, None, 0);
+        let (cases, reachable) = (Vec::new(), BTreeMap::new());
         Reader {
             session,
             scope,
@@ -203,37 +204,37 @@ impl<'c, 'a> Reader<'c, 'a> {
             outcomes,
             cases,
             size,
-            open,
-            read: 0,
-            whole: true,
+            pending,
+            scanned: 0,
+            expects_valid: true,
             full,
-            reached,
-            givers,
-            before,
+            reachable,
+            item_tables,
+            errors_before,
         }
     }
 
-    /// Whether the test or the row has a mistake: what follows from it is not reported.
+    /// Whether the current test or row has an error, so that follow-on errors are suppressed.
     fn failed(&self) -> bool {
-        self.session.error_count() > self.before
+        self.session.error_count() > self.errors_before
     }
 
-    fn too_many(&mut self, at: At, what: &str, limit: usize) {
+    fn too_many(&mut self, at: At, subject: &str, limit: usize) {
         self.session.error(
             Code::TooMany,
             at,
-            format!("one {what} more than the limit of {limit}"),
-            "what one run of the tests costs is bounded",
+            format!("one {subject} more than the limit of {limit}"),
+            "the cost of a test run is limited",
             "remove some, or split the rule set",
         );
     }
 
-    fn test(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Result<(), Full> {
+    fn test(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Result<(), LimitReached> {
         if self.session.is_full() {
-            return Err(Full);
+            return Err(LimitReached);
         }
-        self.before = self.session.error_count();
-        (self.open, self.whole) = (0, true);
+        self.errors_before = self.session.error_count();
+        (self.pending, self.expects_valid) = (0, true);
         let block = shape::read(self.session, at, &TEST);
         let name = block.labels.first().and_then(|label| self.name(*label, seen));
         let Some(on) =
@@ -241,26 +242,26 @@ impl<'c, 'a> Reader<'c, 'a> {
         else {
             return Ok(());
         };
-        let mut given = self.blank(on);
-        self.given(&block, on, &mut given);
+        let mut given = self.default_inputs(on);
+        self.read_inputs(&block, on, &mut given);
         let mut expect = Expect::default();
-        self.rules_of(&block, on, &mut expect);
-        if let Some((_, over)) = block.blocks.get(EXPECT_COUNT_MAX) {
-            self.too_many(*over, "`expect` of this test", EXPECT_COUNT_MAX);
+        self.read_fired(&block, on, &mut expect);
+        if let Some((_, excess)) = block.blocks.get(EXPECT_COUNT_MAX) {
+            self.too_many(*excess, "`expect` of this test", EXPECT_COUNT_MAX);
         }
         for (_, inner) in block.blocks.iter().take(EXPECT_COUNT_MAX) {
-            let wanted = self.wanted(*inner, on);
-            self.whole &= wanted.is_some();
-            expect.outcomes.extend(wanted);
+            let expected = self.read_expect(*inner, on);
+            self.expects_valid &= expected.is_some();
+            expect.outcomes.extend(expected);
             if self.full {
-                return Err(Full);
+                return Err(LimitReached);
             }
         }
         let test = name.unwrap_or_default();
         match block.value("cases") {
             None => {
-                self.contrary(&expect);
-                if block.damaged {
+                self.check_contradictions(&expect);
+                if block.incomplete {
                     return Ok(());
                 }
                 self.push(Case { test, row: None, span: block.header, on, given, expect })
@@ -276,7 +277,7 @@ impl<'c, 'a> Reader<'c, 'a> {
         on: On,
         given: &Given,
         expect: &Expect,
-    ) -> Result<(), Full> {
+    ) -> Result<(), LimitReached> {
         let rows = self.session.children(at);
         let is_table = self.session.kind(at) == NodeKind::List
             && !rows.is_empty()
@@ -286,38 +287,38 @@ impl<'c, 'a> Reader<'c, 'a> {
                 Code::WrongShape,
                 at,
                 "`cases` is not a list of rows",
-                "each row changes what the test gives and expects",
+                "each row overrides the test's inputs and expectations",
                 "write `cases = [ { trigger = { level = 50 }, fired = [crypt_drop] } ]`",
             );
             return Ok(());
         }
-        if let Some(over) = rows.get(ROW_COUNT_MAX) {
-            self.too_many(*over, "row of this test", ROW_COUNT_MAX);
+        if let Some(excess) = rows.get(ROW_COUNT_MAX) {
+            self.too_many(*excess, "row of this test", ROW_COUNT_MAX);
         }
         let mut names: BTreeMap<String, At> = BTreeMap::new();
         let failed = self.failed();
-        let mut clear = true;
+        let mut unambiguous = true;
         for (number, row_at) in rows.into_iter().take(ROW_COUNT_MAX).enumerate() {
             if self.session.is_full() {
-                return Err(Full);
+                return Err(LimitReached);
             }
-            // What is missing from the test may be missing from its rows.
-            if clear && !failed {
-                self.before = self.session.error_count();
+            // An error in the test itself also suppresses follow-on errors in its rows.
+            if unambiguous && !failed {
+                self.errors_before = self.session.error_count();
             }
             let row = shape::object(self.session, row_at, &ROW);
             let (mut given, mut expect) = (given.clone(), expect.clone());
-            self.given(&row, on, &mut given);
-            self.rules_of(&row, on, &mut expect);
-            // How many blocks there are is one mistake, however many rows meet it.
-            if clear {
-                self.open = 0;
-                clear = self.complete(&row, &mut expect);
+            self.read_inputs(&row, on, &mut given);
+            self.read_fired(&row, on, &mut expect);
+            // A wrong number of `expect` blocks is reported for the first row only.
+            if unambiguous {
+                self.pending = 0;
+                unambiguous = self.merge_row(&row, &mut expect);
                 if self.full {
-                    return Err(Full);
+                    return Err(LimitReached);
                 }
             }
-            self.contrary(&expect);
+            self.check_contradictions(&expect);
             let name = match row.value("name") {
                 Some(at) => self.name(at, &mut names),
                 None => None,
@@ -329,13 +330,13 @@ impl<'c, 'a> Reader<'c, 'a> {
         Ok(())
     }
 
-    fn push(&mut self, case: Case) -> Result<(), Full> {
+    fn push(&mut self, case: Case) -> Result<(), LimitReached> {
         let expect = &case.expect;
-        let nothing = expect.fired.is_empty()
+        let is_empty = expect.fired.is_empty()
             && expect.not_fired.is_empty()
             && expect.exactly.is_none()
             && expect.outcomes.is_empty();
-        if nothing && !self.failed() {
+        if is_empty && !self.failed() {
             self.session.report(
                 Diagnostic::error(Code::NoExpectation, case.span, "this test expects nothing")
                     .cause("it would pass whatever the rules do")
@@ -343,39 +344,38 @@ impl<'c, 'a> Reader<'c, 'a> {
             );
         }
         self.size = self.size.saturating_add(case.size());
-        let over = if self.cases.len() == CASE_COUNT_MAX {
+        let message = if self.cases.len() == CASE_COUNT_MAX {
             format!("one case more than the limit of {CASE_COUNT_MAX}")
         } else if self.size > CASES_SIZE_MAX {
-            said(self.size)
+            size_message(self.size)
         } else {
             self.cases.push(case);
             return Ok(());
         };
-        self.over(case.span, over);
-        Err(Full)
+        self.report_limit(case.span, message);
+        Err(LimitReached)
     }
 
-    fn over(&mut self, span: Span, message: String) {
+    fn report_limit(&mut self, span: Span, message: String) {
         self.session.report(
             Diagnostic::error(Code::TooMany, span, message)
-                .cause("what one run of the tests costs is bounded")
-                .help(
-                    "say with `rule = …` which rule's outcome an `expect` means, or split the rule set",
-                ),
+                .cause("the cost of a test run is limited")
+                .help("restrict each `expect` to one rule with `rule = …`, or split the rule set"),
         );
     }
 
-    /// Whether `more` may still be said in all, before any of it is kept; reported when not.
-    fn affords(&mut self, at: At, more: usize) -> bool {
-        self.open = self.open.saturating_add(more);
-        self.read = self.read.saturating_add(more);
-        let size = self.size.saturating_add(self.open);
-        let over = if size > CASES_SIZE_MAX {
-            said(size)
-        } else if self.read > CASES_READ_MAX {
-            let read = self.read;
+    /// Charges `extra` against the size limits before allocating. Reports an error and returns false if a
+    /// limit is exceeded.
+    fn try_reserve(&mut self, at: At, extra: usize) -> bool {
+        self.pending = self.pending.saturating_add(extra);
+        self.scanned = self.scanned.saturating_add(extra);
+        let size = self.size.saturating_add(self.pending);
+        let message = if size > CASES_SIZE_MAX {
+            size_message(size)
+        } else if self.scanned > CASES_READ_MAX {
+            let read = self.scanned;
             format!(
-                "with this all cases could mean {read} outcomes and values, limit {CASES_READ_MAX}"
+                "the test cases together could match {read} outcomes and values, limit {CASES_READ_MAX}"
             )
         } else {
             return !self.full;
@@ -383,27 +383,27 @@ impl<'c, 'a> Reader<'c, 'a> {
         if !self.full {
             self.full = true;
             let span = self.session.span(at);
-            self.over(span, over);
+            self.report_limit(span, message);
         }
         !self.full
     }
 
-    /// A name in a person's words, once.
+    /// Validates the name of a test or row, and reports duplicates.
     fn name(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Option<String> {
         let name = constant::text(self.session, at, "the name")?;
-        let plain = name.trim() == name && !name.is_empty() && !name.chars().any(char::is_control);
-        if !plain || name.len() > TEST_NAME_BYTES_MAX {
-            let message = if plain {
+        let valid = name.trim() == name && !name.is_empty() && !name.chars().any(char::is_control);
+        if !valid || name.len() > TEST_NAME_BYTES_MAX {
+            let message = if valid {
                 format!("a test name of {} bytes, limit {TEST_NAME_BYTES_MAX}", name.len())
             } else {
-                format!("\"{}\" is no name for a test", constant::shorten(&name))
+                format!("\"{}\" is not a valid test name", constant::shorten(&name))
             };
             self.session.error(
                 Code::TestName,
                 at,
                 message,
-                "the name is the line that a person reads when the test fails",
-                "say in a few words what holds, for example \"a lich outside the crypt gives nothing\"",
+                "the name is printed on one line when the test fails",
+                "describe the expected behavior, for example \"a lich outside the crypt gives nothing\"",
             );
             return None;
         }
@@ -416,8 +416,8 @@ impl<'c, 'a> Reader<'c, 'a> {
                     format!("a second test is called \"{}\"", constant::shorten(&name)),
                 )
                 .label(first, "the first one is here")
-                .cause("a report could not say which of them failed")
-                .help("say in the name in what they differ"),
+                .cause("a failure report could not distinguish them")
+                .help("rename one of them to show how they differ"),
             );
         }
         seen.insert(name.clone(), at);
@@ -427,28 +427,28 @@ impl<'c, 'a> Reader<'c, 'a> {
     fn unknown<'n>(
         &mut self,
         at: At,
-        what: &str,
+        subject: &str,
         name: &str,
         known: impl Iterator<Item = &'n str> + Clone,
     ) {
-        self.unknown_but(at, what, name, None, known);
+        self.unknown_with_hint(at, subject, name, None, known);
     }
 
-    /// Reports an unknown name; what is `meant` by it may be known.
-    fn unknown_but<'n>(
+    /// Reports an unknown name. `suggestion` takes precedence over a spelling search in `known`.
+    fn unknown_with_hint<'n>(
         &mut self,
         at: At,
-        what: &str,
+        subject: &str,
         name: &str,
-        meant: Option<&str>,
+        suggestion: Option<&str>,
         known: impl Iterator<Item = &'n str> + Clone,
     ) {
-        // `chest.gem`, where `gem` is meant, is a guess that lies near.
+        // Suggest `gem` for `chest.gem`.
         let last = name.rsplit('.').next().unwrap_or(name);
-        // And so is `gem` for `chest.gem`.
+        // Suggest `chest.gem` for `gem`.
         let within = |known: &&str| known.rsplit_once('.').is_some_and(|(_, own)| own == name);
         let near = known.clone().find(|known| *known == last);
-        let meant = match meant.or(near).or_else(|| known.clone().find(within)) {
+        let suggestion = match suggestion.or(near).or_else(|| known.clone().find(within)) {
             Some(known) => Some(known.to_owned()),
             None => self.session.similar(name, known.clone()),
         };
@@ -457,17 +457,17 @@ impl<'c, 'a> Reader<'c, 'a> {
         self.session.error(
             Code::UnknownInTest,
             at,
-            match what.strip_prefix("field of ") {
+            match subject.strip_prefix("field of ") {
                 Some(owner) => format!("there is no field `{name}` of {owner}"),
-                None => format!("there is no {what} `{name}`"),
+                None => format!("there is no {subject} `{name}`"),
             },
             match (all.is_empty(), known.count() > all.len()) {
-                (true, _) => "there is none at all here".to_owned(),
-                (false, true) => format!("there is for example {}", shape::list(&all)),
-                (false, false) => format!("there is {}", shape::list(&all)),
+                (true, _) => "none is available here".to_owned(),
+                (false, true) => format!("available names include {}", shape::list(&all)),
+                (false, false) => format!("available: {}", shape::list(&all)),
             },
-            match meant {
-                Some(meant) => format!("did you mean `{meant}`?"),
+            match suggestion {
+                Some(suggestion) => format!("did you mean `{suggestion}`?"),
                 None => "correct the name, or remove it".to_owned(),
             },
         );
@@ -483,12 +483,12 @@ impl<'c, 'a> Reader<'c, 'a> {
 
     fn pairs_of(&mut self, at: At, name: &str) -> Vec<(At, At)> {
         if self.session.kind(at) != NodeKind::Object {
-            let shown = constant::shorten(self.session.text(at));
+            let snippet = constant::shorten(self.session.text(at));
             self.session.error(
                 Code::WrongShape,
                 at,
-                format!("`{name}` is `{shown}`, not a set of names with values"),
-                "each name stands beside its value, between braces",
+                format!("`{name}` is `{snippet}`, not an object"),
+                "an object is a set of `name = value` pairs in braces",
                 format!("write `{name} = {{ name = value }}`"),
             );
             return Vec::new();
@@ -510,7 +510,7 @@ impl<'c, 'a> Reader<'c, 'a> {
                         format!("`{text}` is given twice"),
                     )
                     .label(first, "given here first")
-                    .cause("only one of the values could hold")
+                    .cause("only one of the values can apply")
                     .help("remove one of them"),
                 );
                 continue;
@@ -526,26 +526,29 @@ impl<'c, 'a> Reader<'c, 'a> {
         let elements = self.session.children(at);
         let bare = elements.iter().all(|at| self.session.kind(*at) == NodeKind::Path);
         if self.session.kind(at) != NodeKind::List || !bare {
-            let shown = constant::shorten(self.session.text(at));
-            let meant = match self.session.kind(at) {
-                NodeKind::List => self.meant_names(&elements),
-                _ => self.meant_names(&[at]),
+            let snippet = constant::shorten(self.session.text(at));
+            let suggestion = match self.session.kind(at) {
+                NodeKind::List => self.suggest_names(&elements),
+                _ => self.suggest_names(&[at]),
             };
             self.session.error(
                 Code::WrongShape,
                 at,
-                format!("`{name}` is `{shown}`, not a list of names"),
-                "what is named here stands between brackets, without quotes",
-                format!("write `{name} = [{}]`", meant.unwrap_or_else(|| "crypt_drop".to_owned())),
+                format!("`{name}` is `{snippet}`, not a list of names"),
+                "the names go in square brackets, without quotes",
+                format!(
+                    "write `{name} = [{}]`",
+                    suggestion.unwrap_or_else(|| "crypt_drop".to_owned())
+                ),
             );
             return None;
         }
         Some((elements.into_vec(), at))
     }
 
-    /// The names that are written there, some of them as strings; `None` where there is none, or too
-    /// much to show.
-    fn meant_names(&self, elements: &[At]) -> Option<String> {
+    /// Formats possibly quoted names as a list of bare names. Returns `None` if an element is not a name, or
+    /// the list is empty or too long.
+    fn suggest_names(&self, elements: &[At]) -> Option<String> {
         let name = |at: &At| {
             let kind = self.session.kind(*at);
             let name = match kind {
@@ -553,11 +556,11 @@ impl<'c, 'a> Reader<'c, 'a> {
                 NodeKind::Text => self.session.string(*at),
                 _ => return None,
             };
-            let yes_or_no = match kind {
-                NodeKind::Path => names::meant_bool(&name).is_some(),
+            let is_bool = match kind {
+                NodeKind::Path => names::suggest_bool(&name).is_some(),
                 _ => matches!(name.as_str(), "true" | "false"),
             };
-            (names::is_dotted(&name) && !yes_or_no).then_some(name)
+            (names::is_dotted(&name) && !is_bool).then_some(name)
         };
         let named: Option<Vec<String>> = elements.iter().map(name).collect();
         let all = named.filter(|all| !all.is_empty())?.join(", ");

@@ -1,14 +1,12 @@
-//! The canonical layout of a source file. Layout alone changes: the syntax tree and the comments
-//! are compared before the result is handed out.
+//! The source formatter. Only layout changes: the syntax tree and comments of the result are compared with
+//! the original's before it is returned.
 //!
-//! - Two spaces for each level. No blanks at the ends of lines, `\n` between them and one at the
-//!   end of the file.
-//! - Consecutive attributes of one line each align their `=`, and their comments. Blocks of one
-//!   line inside another block align their `{`.
-//! - At the top of a file one blank line separates every multi-line block from its neighbours.
-//!   Elsewhere blank lines are the author's, at most one in a row.
-//! - Where the author broke lines inside brackets they stay broken: the brackets end their lines,
-//!   lists and calls get a trailing comma, braces one pair a line.
+//! - Indentation is two spaces. Every line ends with `\n`, without trailing whitespace.
+//! - Consecutive one-line attributes align their `=` and comments. Nested one-line blocks align their `{`.
+//! - One blank line surrounds each multi-line top-level block. Other blank lines are preserved, at most one
+//!   in a row.
+//! - Line breaks inside brackets are preserved. The brackets then end their lines, lists and calls get a
+//!   trailing comma, and objects have one pair per line.
 
 mod read;
 mod write;
@@ -18,38 +16,38 @@ use super::limits::SOURCE_BYTES_MAX;
 use super::parser::{Parse, parse};
 use super::{Code, Diagnostic, Span};
 
-/// Why a file has no canonical layout. The file is left as it is.
+/// The reason that a file cannot be formatted. The file is left unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// It does not parse, so nobody knows what belongs together; spans point into file 0.
-    #[error("the file has {} in its syntax", if .0.len() == 1 { "a mistake" } else { "mistakes" })]
+    /// The file has syntax errors. Spans point into file 0.
+    #[error("the file has {}", if .0.len() == 1 { "a syntax error" } else { "syntax errors" })]
     Syntax(Vec<Diagnostic>),
-    /// Indented as it should be, it would be over the limit of a source file.
+    /// The formatted file would exceed the source size limit.
     #[error("formatted, the file would be {actual_bytes} bytes, limit {SOURCE_BYTES_MAX}")]
     TooLarge {
-        /// How large it would be.
+        /// Size of the formatted file.
         actual_bytes: usize,
     },
-    /// A bug in the formatter: the result would not mean the same.
+    /// A bug in the formatter: the result has a different syntax tree or different comments.
     #[error("the formatted file would not mean the same; please report this file")]
     Unfaithful,
 }
 
-/// The canonical layout of `text`; equal to `text` when it is formatted already.
+/// Returns `text` in the canonical layout. Formatting is idempotent.
 ///
-/// Linear in the text, which is at most [`SOURCE_BYTES_MAX`] bytes. Names and types are not
-/// looked at: a file that means nothing is formatted as long as it parses.
+/// Linear in the text, which is at most [`SOURCE_BYTES_MAX`] bytes. Names and types are not checked, so any
+/// file that parses can be formatted.
 ///
 /// # Errors
-/// [`FormatError`].
+/// Fails if `text` has syntax errors, or if it or the result is too large.
 pub fn format(text: &str) -> Result<String, FormatError> {
     if text.len() > SOURCE_BYTES_MAX {
         let message = format!("the file is {} bytes, limit {SOURCE_BYTES_MAX}", text.len());
-        let found =
+        let diagnostic =
             Diagnostic::error(Code::SourceTooLarge, Span { file: 0, start: 0, end: 0 }, message)
                 .cause("the compiler's memory and time are bounded")
                 .help("split it: all files of a folder make one rule set");
-        return Err(FormatError::Syntax(vec![found]));
+        return Err(FormatError::Syntax(vec![diagnostic]));
     }
     let Parse { tree, errors, .. } = parse(text, 0);
     if !errors.is_empty() {
@@ -59,8 +57,8 @@ pub fn format(text: &str) -> Result<String, FormatError> {
     if result.len() > SOURCE_BYTES_MAX {
         return Err(FormatError::TooLarge { actual_bytes: result.len() });
     }
-    let Parse { tree: again, errors, .. } = parse(&result, 0);
-    let same = errors.is_empty() && tree.same(text, &again, &result);
+    let Parse { tree: reparsed, errors, .. } = parse(&result, 0);
+    let same = errors.is_empty() && tree.is_equivalent(text, &reparsed, &result);
     if same && comments(text).eq(comments(&result)) {
         Ok(result)
     } else {
@@ -68,7 +66,7 @@ pub fn format(text: &str) -> Result<String, FormatError> {
     }
 }
 
-/// The comments of a file in order, without what layout may change in them.
+/// Returns a file's comments in order, with normalized whitespace.
 fn comments(text: &str) -> impl Iterator<Item = String> + '_ {
     let mut lexer = Lexer::with_comments(text);
     std::iter::from_fn(move || {

@@ -1,36 +1,36 @@
-//! Tokens to the parts that a layout arranges: statements, brackets, comments.
+//! Builds the formatter's tree of statements, brackets and comments from tokens.
 //!
 //! The text has already parsed without errors, so brackets pair and statements end at line ends.
 //! Anything unexpected is skipped, and the comparison of the syntax trees catches it.
 
 use crate::lang::lexer::{Lexer, Token, TokenKind};
 
-/// What stands between two braces, or in a file.
+/// The contents of a file, block or object.
 #[derive(Debug, Default)]
 pub(super) struct Body<'a> {
     /// Comments on the line of the opening brace.
     pub(super) head: Vec<String>,
     pub(super) items: Vec<Item<'a>>,
-    /// The author broke a line in it.
-    pub(super) broken: bool,
+    /// Whether the source has a line break in this body.
+    pub(super) multiline: bool,
 }
 
 /// A statement, or comments on a line of their own.
 #[derive(Debug)]
 pub(super) struct Item<'a> {
-    /// A blank line stands before it.
+    /// Whether a blank line precedes the item.
     pub(super) blank: bool,
     pub(super) kind: ItemKind<'a>,
-    /// Comments after it on its last line.
+    /// Comments at the end of the item's last line.
     pub(super) trailing: Vec<String>,
 }
 
 #[derive(Debug)]
 pub(super) enum ItemKind<'a> {
     Comments(Vec<String>),
-    /// What stands before `=`, and the value.
+    /// Key and value.
     Attribute(Vec<Piece<'a>>, Vec<Piece<'a>>),
-    /// What stands before `{`, and what inside.
+    /// Header and body.
     Block(Vec<Piece<'a>>, Body<'a>),
 }
 
@@ -39,7 +39,7 @@ pub(super) enum ItemKind<'a> {
 pub(super) enum Piece<'a> {
     Token(TokenKind, &'a str),
     Comment(String),
-    /// The author went to a new line; true when one was left blank.
+    /// A line break in the source; true if it includes a blank line.
     Break(bool),
     /// Elements of a list or arguments of a call, brackets left out.
     Elements(Bracket, Vec<Piece<'a>>),
@@ -54,7 +54,7 @@ pub(super) enum Bracket {
     Group,
 }
 
-/// A comment without blanks at its end and with `\n` as line end.
+/// Normalizes a comment: trims trailing whitespace and converts CRLF to LF.
 pub(super) fn comment(text: &str) -> String {
     text.trim_end().replace("\r\n", "\n")
 }
@@ -92,7 +92,7 @@ impl<'a> Reader<'a> {
             .unwrap_or("")
     }
 
-    /// Comments from here to something else.
+    /// Consumes consecutive comments.
     fn comments(&mut self) -> Vec<String> {
         let mut comments = Vec::new();
         while self.kind() == TokenKind::Comment {
@@ -105,7 +105,7 @@ impl<'a> Reader<'a> {
         matches!(self.kind(), TokenKind::Newline | TokenKind::End | TokenKind::BraceClose)
     }
 
-    /// Statements up to the closing brace or the end of the file, which is not taken.
+    /// Reads statements up to, but not including, the closing brace or the end of the file.
     fn body(&mut self) -> Body<'a> {
         let mut body = Body::default();
         let mut newlines = 0;
@@ -115,15 +115,15 @@ impl<'a> Reader<'a> {
                 TokenKind::Newline => {
                     self.take();
                     newlines += 1;
-                    body.broken = true;
+                    body.multiline = true;
                 }
                 TokenKind::Comment => {
                     let comments = self.comments();
-                    let alone = self.at_line_end() || comments.iter().any(|c| c.contains('\n'));
-                    let first = body.items.is_empty() && !body.broken;
+                    let own_line = self.at_line_end() || comments.iter().any(|c| c.contains('\n'));
+                    let first = body.items.is_empty() && !body.multiline;
                     if first && self.kind() == TokenKind::Newline {
                         body.head = comments;
-                    } else if alone {
+                    } else if own_line {
                         let blank = newlines > 1;
                         let (kind, trailing) = (ItemKind::Comments(comments), Vec::new());
                         body.items.push(Item { blank, kind, trailing });
@@ -166,7 +166,7 @@ impl<'a> Reader<'a> {
         if let ItemKind::Attribute(_, value) = &mut kind {
             trailing.splice(0..0, trailing_comments(value));
         }
-        // The comma between the pairs of an object; a comment after it is about the pair before.
+        // A comma separates the pairs of an object. A comment after it belongs to the preceding pair.
         if self.kind() == TokenKind::Comma {
             self.take();
             let at = self.at;
@@ -180,28 +180,27 @@ impl<'a> Reader<'a> {
         body.items.push(Item { blank, kind, trailing });
     }
 
-    /// An expression; inside brackets it goes over lines and commas.
-    fn pieces(&mut self, inside: bool) -> Vec<Piece<'a>> {
+    /// Reads an expression. Inside brackets, it continues across line breaks and commas.
+    fn pieces(&mut self, in_brackets: bool) -> Vec<Piece<'a>> {
         use TokenKind::*;
         let mut pieces: Vec<Piece<'a>> = Vec::new();
         let mut newlines = 0;
         loop {
             let kind = self.kind();
-            if kind == Newline && inside {
+            if kind == Newline && in_brackets {
                 self.take();
                 newlines += 1;
                 continue;
             }
             if matches!(kind, End | ParenClose | BracketClose | BraceClose)
-                || (!inside && matches!(kind, Newline | Comma))
+                || (!in_brackets && matches!(kind, Newline | Comma))
             {
                 if newlines > 0 {
                     pieces.push(Piece::Break(false));
                 }
                 return pieces;
             }
-            // A comma at the start of a line goes to the end of the one before, unless a comment
-            // would swallow it.
+            // A leading comma moves to the end of the previous line, unless that ends in a line comment.
             let line_comment =
                 matches!(pieces.last(), Some(Piece::Comment(c)) if !c.starts_with("/*"));
             if newlines > 0 && (kind != Comma || line_comment) {
@@ -241,7 +240,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Takes the comments off the end of a value.
+/// Removes and returns the comments at the end of a value.
 fn trailing_comments(value: &mut Vec<Piece<'_>>) -> Vec<String> {
     let mut comments = Vec::new();
     while let Some(Piece::Comment(_)) = value.last() {

@@ -1,14 +1,13 @@
-//! The parts of a file to its text.
+//! Prints the formatter's tree.
 
 use super::read::{Body, Bracket, Item, ItemKind, Piece};
 use crate::lang::lexer::TokenKind;
 
 const INDENT: &str = "  ";
-/// Widest padding that alignment adds. One long line must not push its neighbours out of sight,
-/// and what is added to a file stays in proportion to it.
+/// Maximum alignment padding. It keeps one long line from pushing its neighbors off screen, and keeps the
+/// output proportional to the input.
 const PADDING_MAX: usize = 64;
 
-/// The text of a file.
 pub(super) fn file(body: &Body<'_>) -> String {
     let mut lines: Vec<String> = Vec::new();
     if !body.head.is_empty() {
@@ -26,32 +25,33 @@ fn indent(level: usize) -> String {
     INDENT.repeat(level)
 }
 
-/// A statement of one line whose neighbours it aligns with.
+/// A one-line statement that is aligned with its neighbors.
 struct Row {
     level: usize,
-    /// Before the padding: a name, or a block's header.
+    /// The text before the padding: an attribute name or a block header.
     key: String,
-    /// After it: `= value`, or the block from its `{`.
+    /// The text after the padding: `= value` or `{ … }`.
     rest: String,
     comment: String,
 }
 
-/// One entry of a body: what it takes to lay it out beside its neighbours.
-enum Laid {
+/// A rendered item: a row to align on `=` or `{`, or final text.
+enum Rendered {
     Row(&'static str, Row),
     Lines(String),
 }
 
-/// The lines of a body's statements, indentation included.
+/// Renders a body's statements as indented lines.
 fn items(items: &[Item<'_>], level: usize, head: &[String]) -> Vec<String> {
-    let laid: Vec<Laid> = items.iter().map(|item| lay(item, level)).collect();
+    let rendered: Vec<Rendered> = items.iter().map(|item| render(item, level)).collect();
     let mut lines = Vec::new();
     let mut run: Vec<&Row> = Vec::new();
     let mut run_kind = "";
-    for (index, (item, part)) in items.iter().zip(&laid).enumerate() {
+    for (index, (item, part)) in items.iter().zip(&rendered).enumerate() {
         let first = index == 0 && head.is_empty();
-        let blank = !first && (item.blank || (level == 0 && apart(items, &laid, index)));
-        let same = matches!(part, Laid::Row(kind, _) if *kind == run_kind);
+        let blank =
+            !first && (item.blank || (level == 0 && needs_blank_line(items, &rendered, index)));
+        let same = matches!(part, Rendered::Row(kind, _) if *kind == run_kind);
         if blank || !same {
             flush(&mut run, &mut lines);
         }
@@ -59,23 +59,23 @@ fn items(items: &[Item<'_>], level: usize, head: &[String]) -> Vec<String> {
             lines.push(String::new());
         }
         match part {
-            Laid::Row(kind, row) => {
+            Rendered::Row(kind, row) => {
                 run_kind = kind;
                 run.push(row);
             }
-            Laid::Lines(text) => lines.push(text.clone()),
+            Rendered::Lines(text) => lines.push(text.clone()),
         }
     }
     flush(&mut run, &mut lines);
     lines
 }
 
-/// Whether a blank line belongs before the statement at `index` of a file: beside every block of
-/// several lines. Comments above a block belong to it.
-fn apart(items: &[Item<'_>], laid: &[Laid], index: usize) -> bool {
-    let tall = |at: usize| {
+/// Whether the top-level item at `index` needs a preceding blank line. Multi-line blocks are set off by blank
+/// lines, and leading comments count as part of their block.
+fn needs_blank_line(items: &[Item<'_>], rendered: &[Rendered], index: usize) -> bool {
+    let multiline = |at: usize| {
         let block = items.get(at).is_some_and(|item| matches!(item.kind, ItemKind::Block(..)));
-        block && matches!(laid.get(at), Some(Laid::Lines(text)) if text.contains('\n'))
+        block && matches!(rendered.get(at), Some(Rendered::Lines(text)) if text.contains('\n'))
     };
     let block =
         |at: usize| items.get(at).is_some_and(|item| matches!(item.kind, ItemKind::Block(..)));
@@ -86,10 +86,10 @@ fn apart(items: &[Item<'_>], laid: &[Laid], index: usize) -> bool {
     {
         next += 1;
     }
-    tall(before) || tall(next)
+    multiline(before) || multiline(next)
 }
 
-/// Writes rows that stand together, aligned.
+/// Aligns and writes a run of consecutive rows.
 fn flush(run: &mut Vec<&Row>, lines: &mut Vec<String>) {
     let column = column(run.iter().map(|row| width(&row.key)));
     let code: Vec<String> = run
@@ -100,7 +100,7 @@ fn flush(run: &mut Vec<&Row>, lines: &mut Vec<String>) {
             format!("{start}{}{gap}{}", row.key, row.rest)
         })
         .collect();
-    // Comments align as long as no line without one stands between them.
+    // Trailing comments are aligned across consecutive commented lines.
     let mut at = 0;
     while at < run.len() {
         let length = run[at..].iter().take_while(|row| !row.comment.is_empty()).count();
@@ -120,62 +120,62 @@ fn flush(run: &mut Vec<&Row>, lines: &mut Vec<String>) {
     run.clear();
 }
 
-/// The column that all reach; `None` when they are too different to align.
+/// Returns the column to align to, or `None` if that needs too much padding.
 fn column(widths: impl Iterator<Item = usize> + Clone) -> Option<usize> {
-    let (least, most) = (widths.clone().min()?, widths.max()?);
-    (most - least <= PADDING_MAX).then_some(most)
+    let (min, max) = (widths.clone().min()?, widths.max()?);
+    (max - min <= PADDING_MAX).then_some(max)
 }
 
 fn width(text: &str) -> usize {
     text.chars().count()
 }
 
-fn lay(item: &Item<'_>, level: usize) -> Laid {
+fn render(item: &Item<'_>, level: usize) -> Rendered {
     let comment = item.trailing.join(" ");
     match &item.kind {
         ItemKind::Comments(comments) => {
-            Laid::Lines(format!("{}{}", indent(level), comments.join(" ")))
+            Rendered::Lines(format!("{}{}", indent(level), comments.join(" ")))
         }
         ItemKind::Attribute(key, value) => {
-            let plain = matches!(key[..], [Piece::Token(..)]);
+            let alignable = matches!(key[..], [Piece::Token(..)]);
             let row = Row {
                 level,
                 key: pieces(key, level),
                 rest: format!("= {}", pieces(value, level)),
                 comment,
             };
-            row_or_lines("=", plain, row)
+            row_or_lines("=", alignable, row)
         }
         ItemKind::Block(header, body) => {
-            // Only these come in long lists of one line each.
+            // Only `entry` blocks occur in long lists of one-liners.
             let entry = matches!(header.first(), Some(Piece::Token(_, "entry")));
-            let plain =
+            let alignable =
                 level > 0 && entry && header.iter().all(|piece| matches!(piece, Piece::Token(..)));
             let (key, rest) = (pieces(header, level), braces(body, level, false));
-            row_or_lines("{", plain, Row { level, key, rest, comment })
+            row_or_lines("{", alignable, Row { level, key, rest, comment })
         }
     }
 }
 
-fn row_or_lines(kind: &'static str, plain: bool, row: Row) -> Laid {
-    let tall = row.rest.contains('\n') || row.comment.contains('\n');
-    if plain && !tall {
-        return Laid::Row(kind, row);
+fn row_or_lines(kind: &'static str, alignable: bool, row: Row) -> Rendered {
+    let multiline = row.rest.contains('\n') || row.comment.contains('\n');
+    if alignable && !multiline {
+        return Rendered::Row(kind, row);
     }
     let mut text = format!("{}{} {}", indent(row.level), row.key, row.rest);
     if !row.comment.is_empty() {
         text.push(' ');
         text.push_str(&row.comment);
     }
-    Laid::Lines(text)
+    Rendered::Lines(text)
 }
 
-/// `{ … }` of a block, or of an object, where commas stand between pairs of one line.
+/// Renders the `{ … }` of a block or object. Pairs of a one-line object are separated by commas.
 fn braces(body: &Body<'_>, level: usize, object: bool) -> String {
     if body.items.is_empty() && body.head.is_empty() {
         return "{}".to_owned();
     }
-    if !body.broken {
+    if !body.multiline {
         let parts: Vec<String> = body.items.iter().map(|item| inline(item, level)).collect();
         if !parts.iter().any(|part| part.contains('\n')) {
             return format!("{{ {} }}", join(body, &parts, object));
@@ -192,7 +192,7 @@ fn braces(body: &Body<'_>, level: usize, object: bool) -> String {
     lines.join("\n")
 }
 
-/// Pairs of an object on one line: a comma after each but the last.
+/// Joins items on one line, with commas between the pairs of an object.
 fn join(body: &Body<'_>, parts: &[String], object: bool) -> String {
     let is_pair = |item: &Item<'_>| !matches!(item.kind, ItemKind::Comments(_));
     let last = body.items.iter().rposition(is_pair);
@@ -209,7 +209,7 @@ fn join(body: &Body<'_>, parts: &[String], object: bool) -> String {
     text
 }
 
-/// A statement as a part of a line.
+/// Renders a statement without indentation or alignment.
 fn inline(item: &Item<'_>, level: usize) -> String {
     let mut text = match &item.kind {
         ItemKind::Comments(comments) => comments.join(" "),
@@ -227,14 +227,13 @@ fn inline(item: &Item<'_>, level: usize) -> String {
     text
 }
 
-/// An expression, or what stands before `=` or `{`. Lines after the first are indented for
-/// `level`, the level of the line that it begins on.
+/// Renders an expression, key or block header. Continuation lines are indented to `level`.
 fn pieces(pieces: &[Piece<'_>], level: usize) -> String {
     use TokenKind::*;
     let mut text = String::new();
-    // No blank before the next piece: at the start, after a sign, after a dot.
+    // Omit the space before the next piece: at the start, after a unary operator and after a dot.
     let mut tight = true;
-    // The next operator is a sign: nothing stands before it that it could join.
+    // An operand is expected, so the next operator is unary.
     let mut operand = true;
     for piece in pieces {
         match piece {
@@ -259,7 +258,7 @@ fn pieces(pieces: &[Piece<'_>], level: usize) -> String {
             }
             Piece::Elements(Bracket::Call, _) => tight = true,
             Piece::Comment(_) if !text.is_empty() && !text.ends_with([' ', '\n']) => tight = false,
-            // Two signs that touch begin a comment elsewhere, and are refused.
+            // The lexer rejects `--` as a comment from another language.
             Piece::Token(Minus, _) if text.ends_with('-') => tight = false,
             _ => {}
         }
@@ -279,8 +278,8 @@ fn pieces(pieces: &[Piece<'_>], level: usize) -> String {
             }
             Piece::Token(kind, word) => {
                 text.push_str(word);
-                let sign = operand && matches!(kind, Minus | Not);
-                tight = sign;
+                let unary = operand && matches!(kind, Minus | Not);
+                tight = unary;
                 operand = !matches!(kind, Name | Text | Number);
             }
             Piece::Break(_) => {}
@@ -289,17 +288,17 @@ fn pieces(pieces: &[Piece<'_>], level: usize) -> String {
     text
 }
 
-/// A list, the arguments of a call, or an expression in parentheses, brackets included.
+/// Renders a list, an argument list or a parenthesized expression, including the brackets.
 fn elements(bracket: Bracket, inner: &[Piece<'_>], level: usize) -> String {
     let (open, close) = if bracket == Bracket::List { ("[", "]") } else { ("(", ")") };
     let is_comma = |piece: &Piece<'_>| matches!(piece, Piece::Token(TokenKind::Comma, _));
     let is_layout = |piece: &Piece<'_>| matches!(piece, Piece::Break(_) | Piece::Comment(_));
-    let broken = inner.iter().any(|piece| matches!(piece, Piece::Break(_)));
+    let multiline = inner.iter().any(|piece| matches!(piece, Piece::Break(_)));
     let last = inner.iter().rposition(|piece| !is_layout(piece));
     let ends_in_comma = last.is_some_and(|last| is_comma(&inner[last]));
-    if !broken {
+    if !multiline {
         let text = match last.filter(|_| ends_in_comma) {
-            // Nothing but a comment can follow the comma that is left out.
+            // Only comments can follow the dropped trailing comma.
             Some(last) => {
                 let (before, after) = (pieces(&inner[..last], level), &inner[last + 1..]);
                 let after = pieces(after, level);

@@ -1,7 +1,7 @@
 //! Completions at a position.
 
-use super::cursor::{self, Around, Cursor, Place};
-use super::{Analysis, words};
+use super::cursor::{self, Context, Cursor, EnclosingBlock};
+use super::{Analysis, keywords};
 use crate::ir::Type;
 use crate::lang::builtins::BUILTINS;
 use crate::lang::names::Names;
@@ -10,11 +10,11 @@ use crate::lang::scope::Trigger;
 use crate::lang::{Edit, Span};
 use crate::schedule;
 
-/// Most proposals of one answer. Editors filter what they are given by what is typed; there are
-/// more only in rule sets with thousands of names.
+/// Maximum number of completions per response. Editors filter the list themselves, and only rule sets with
+/// thousands of names exceed it.
 const COMPLETION_COUNT_MAX: usize = 1_000;
 
-/// What a proposal is.
+/// The kind of a completion item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CompletionKind {
     /// A kind of block, with its body.
@@ -33,29 +33,29 @@ pub enum CompletionKind {
     Root,
 }
 
-/// One proposal.
+/// A completion item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Completion {
-    /// What is shown.
+    /// The text shown in the completion list.
     pub label: String,
-    /// What it is.
+    /// The kind of item.
     pub kind: CompletionKind,
     /// A type or a usage, on one line.
     pub detail: String,
-    /// Markdown.
+    /// Documentation, in Markdown.
     pub doc: String,
-    /// What is written, and over what.
+    /// The edit that accepting the item applies.
     pub edit: Edit,
     /// Whether the edit's text is a snippet with `$1`, `${2:word}`.
     pub snippet: bool,
 }
 
-struct Proposals {
+struct Completions {
     span: Span,
-    found: Vec<Completion>,
+    items: Vec<Completion>,
 }
 
-impl Proposals {
+impl Completions {
     fn add(&mut self, kind: CompletionKind, label: &str, detail: &str, doc: &str) {
         self.push(kind, label, detail, doc, label.to_owned(), false);
     }
@@ -80,8 +80,8 @@ impl Proposals {
         text: String,
         snippet: bool,
     ) {
-        if self.found.len() < COMPLETION_COUNT_MAX {
-            self.found.push(Completion {
+        if self.items.len() < COMPLETION_COUNT_MAX {
+            self.items.push(Completion {
                 label: label.to_owned(),
                 kind,
                 detail: detail.to_owned(),
@@ -94,28 +94,27 @@ impl Proposals {
 }
 
 impl Analysis {
-    /// Proposals for a place, best first. The text may be broken there; what the rest of the rule
-    /// set declares is known all the same.
+    /// Returns the completions at a position, best first. Syntax errors at the position are tolerated.
     pub fn complete(&self, file: u32, offset: u32) -> Vec<Completion> {
         let cursor = cursor::read(self.text(file), offset);
         let (start, end) = cursor.replace;
-        let mut out = Proposals { span: Span { file, start, end }, found: Vec::new() };
-        match &cursor.place {
-            Place::Nothing => {}
-            Place::Statement => self.statement(&cursor, &mut out),
-            Place::Key { object } => self.keys(&cursor, object, &mut out),
-            Place::Text { attribute, object, beside } => {
-                self.texts(&cursor, (attribute, *object, *beside), &mut out);
+        let mut out = Completions { span: Span { file, start, end }, items: Vec::new() };
+        match &cursor.context {
+            Context::Nothing => {}
+            Context::Statement => self.statement(&cursor, &mut out),
+            Context::Key { object } => self.keys(&cursor, object, &mut out),
+            Context::Text { attribute, object, operand } => {
+                self.strings(&cursor, (attribute, *object, *operand), &mut out);
             }
-            Place::Value { attribute, object, call } => {
+            Context::Value { attribute, object, call } => {
                 self.values(&cursor, (attribute, *object, *call), &mut out);
             }
         }
-        out.found
+        out.items
     }
 
-    fn statement(&self, cursor: &Cursor<'_>, out: &mut Proposals) {
-        let Some(block) = cursor.around.last() else {
+    fn statement(&self, cursor: &Cursor<'_>, out: &mut Completions) {
+        let Some(block) = cursor.enclosing.last() else {
             for kind in TOP_BLOCKS {
                 if kind != "ruleset" || self.scope.ruleset.is_empty() {
                     self.block(kind, "", out);
@@ -123,19 +122,19 @@ impl Analysis {
             }
             return;
         };
-        let Some(schema) = words::schema(block.kind) else { return };
+        let Some(schema) = keywords::schema(block.kind) else { return };
         let payload: &[&str] = if schema.open { &["table", "count"] } else { &[] };
         for name in schema.required.iter().chain(schema.optional).chain(payload) {
             if block.value(name).is_some() {
                 continue;
             }
-            let (takes, doc) = words::attribute(block.kind, name).unwrap_or(("value", ""));
+            let (syntax, doc) = keywords::attribute(block.kind, name).unwrap_or(("value", ""));
             let detail = if schema.required.contains(name) {
-                format!("{takes}, required")
+                format!("{syntax}, required")
             } else {
-                takes.into()
+                syntax.into()
             };
-            let text = if takes.starts_with('"') {
+            let text = if syntax.starts_with('"') {
                 format!("{name} = \"$1\"")
             } else {
                 format!("{name} = $1")
@@ -147,11 +146,11 @@ impl Analysis {
         }
     }
 
-    fn block(&self, kind: &str, indent: &str, out: &mut Proposals) {
-        let doc = words::block_doc(kind).unwrap_or("");
+    fn block(&self, kind: &str, indent: &str, out: &mut Completions) {
+        let doc = keywords::block_doc(kind).unwrap_or("");
         let body: String =
-            words::block_body(kind).lines().map(|line| format!("{indent}{line}\n")).collect();
-        let schema = words::schema(kind);
+            keywords::block_body(kind).lines().map(|line| format!("{indent}{line}\n")).collect();
+        let schema = keywords::schema(kind);
         let label =
             if schema.is_some_and(|schema| schema.labels == 0) { "" } else { " \"${1:name}\"" };
         let text = format!("{kind}{label} {{\n{body}{indent}}}");
@@ -162,24 +161,24 @@ impl Analysis {
         &self,
         cursor: &Cursor<'_>,
         (attribute, object, call): (&str, Option<&str>, Option<&str>),
-        out: &mut Proposals,
+        out: &mut Completions,
     ) {
-        let kind = cursor.around.last().map_or("", |block| block.kind);
+        let kind = cursor.enclosing.last().map_or("", |block| block.kind);
         let scope = &self.scope;
-        let dotted = cursor.word.rsplit_once('.').map(|(root, _)| root);
+        let prefix = cursor.word.rsplit_once('.').map(|(root, _)| root);
         match (kind, attribute) {
             ("trigger", _) if object == Some("fields") => self.types(&[], out),
             ("test", _) if matches!(object, Some("trigger" | "params" | "active")) => {
-                self.truths(out);
+                self.booleans(out);
             }
             ("rule" | "counter" | "test" | "loot_table", "on") => {
                 let timers = matches!(kind, "rule" | "test");
-                if dotted.is_none() {
+                if prefix.is_none() {
                     self.names(&scope.trigger_names, "trigger", out);
                 }
-                if timers && dotted == Some("timer") {
+                if timers && prefix == Some("timer") {
                     self.names(&scope.timer_names, "timer", out);
-                } else if timers && dotted.is_none() {
+                } else if timers && prefix.is_none() {
                     self.root("timer", out);
                 }
             }
@@ -192,48 +191,48 @@ impl Analysis {
             }
             ("param", "type") => self.types(&["text", "list"], out),
             ("column", "type") => self.types(&["text", "list", "symbol"], out),
-            ("column", "optional") => self.truths(out),
-            ("column", "references") if dotted == Some("data") => {
+            ("column", "optional") => self.booleans(out),
+            ("column", "references") if prefix == Some("data") => {
                 self.names(&scope.content.table_names, "data_table", out);
             }
-            ("column", "references") if dotted.is_none() => {
+            ("column", "references") if prefix.is_none() => {
                 self.root("data", out);
                 self.choices(&["loot"], out);
             }
             ("param", "default") => {
-                match cursor.around.last().and_then(|block| block.value("type")) {
-                    Some("bool") => self.truths(out),
+                match cursor.enclosing.last().and_then(|block| block.value("type")) {
+                    Some("bool") => self.booleans(out),
                     Some(name) => self.enum_values(scope.enum_names.find(name), true, out),
                     None => {}
                 }
             }
-            ("override", "value") => match overridden(cursor) {
-                Some("bool") => self.truths(out),
+            ("override", "value") => match overridden_type(cursor) {
+                Some("bool") => self.booleans(out),
                 Some(name) => self.enum_values(scope.enum_names.find(name), true, out),
                 None => {}
             },
             ("rule" | "condition" | "entry", "when") | ("emit" | "broadcast", _) => {
-                self.expression_words(cursor, call, dotted, out);
+                self.expression_items(cursor, call, prefix, out);
             }
             _ => {}
         }
     }
 
-    fn expression_words(
+    fn expression_items(
         &self,
         cursor: &Cursor<'_>,
         call: Option<&str>,
-        dotted: Option<&str>,
-        out: &mut Proposals,
+        prefix: Option<&str>,
+        out: &mut Completions,
     ) {
         let scope = &self.scope;
-        match (dotted, call) {
+        match (prefix, call) {
             (Some("trigger"), _) => {
-                for trigger in self.triggers(&cursor.around) {
+                for trigger in self.triggers(&cursor.enclosing) {
                     for (name, slot) in &trigger.fields {
                         let detail = slot.map_or(String::new(), |slot| self.slot(slot));
                         let from = format!("field of `{}`", trigger.name);
-                        if !out.found.iter().any(|known| known.label == *name) {
+                        if !out.items.iter().any(|known| known.label == *name) {
                             out.add(CompletionKind::Reference, name, &detail, &from);
                         }
                     }
@@ -256,21 +255,21 @@ impl Analysis {
                 if call == Some("lookup") {
                     self.root("data", out);
                 }
-                for (name, least, _, usage) in BUILTINS {
-                    let doc = words::function(name).map_or("", |(_, doc)| doc);
+                for (name, min_args, _, usage) in BUILTINS {
+                    let doc = keywords::function(name).map_or("", |(_, doc)| doc);
                     let arguments: Vec<String> =
-                        (1..=least).map(|argument| format!("${argument}")).collect();
+                        (1..=min_args).map(|argument| format!("${argument}")).collect();
                     let text = format!("{name}({})", arguments.join(", "));
                     out.snippet(CompletionKind::Function, name, usage, doc, text);
                 }
-                self.truths(out);
+                self.booleans(out);
             }
         }
     }
 
-    /// The triggers that the rule or the condition around the cursor may run for.
-    fn triggers(&self, around: &[Around<'_>]) -> Vec<&Trigger> {
-        let on = around.first().and_then(|block| block.value("on"));
+    /// Returns the triggers that the enclosing rule or condition can be evaluated for.
+    fn triggers(&self, enclosing: &[EnclosingBlock<'_>]) -> Vec<&Trigger> {
+        let on = enclosing.first().and_then(|block| block.value("on"));
         match on.and_then(|on| self.scope.trigger_names.find(on)) {
             Some(index) => self.scope.triggers.get(index).into_iter().collect(),
             None if on.is_some_and(|on| on.starts_with("timer.")) => Vec::new(),
@@ -278,13 +277,13 @@ impl Analysis {
         }
     }
 
-    /// Names between the braces of an attribute.
-    fn keys(&self, cursor: &Cursor<'_>, object: &str, out: &mut Proposals) {
+    /// Completes the keys of an object.
+    fn keys(&self, cursor: &Cursor<'_>, object: &str, out: &mut Completions) {
         let scope = &self.scope;
-        let kind = cursor.around.last().map_or("", |block| block.kind);
+        let kind = cursor.enclosing.last().map_or("", |block| block.kind);
         match (kind, object) {
             ("test", "trigger") => {
-                for trigger in self.triggers(&cursor.around) {
+                for trigger in self.triggers(&cursor.enclosing) {
                     for (name, slot) in &trigger.fields {
                         let detail = slot.map_or(String::new(), |slot| self.slot(slot));
                         self.key(name, &detail, out);
@@ -312,35 +311,36 @@ impl Analysis {
                 }
             }
             ("test", "cases") => {
-                let Some(schema) = words::schema("cases") else { return };
+                let Some(schema) = keywords::schema("cases") else { return };
                 for name in schema.required.iter().chain(schema.optional) {
-                    let takes = words::attribute("cases", name).map_or("", |(takes, _)| takes);
-                    self.key(name, takes, out);
+                    let syntax =
+                        keywords::attribute("cases", name).map_or("", |(syntax, _)| syntax);
+                    self.key(name, syntax, out);
                 }
             }
             _ => {}
         }
     }
 
-    fn key(&self, name: &str, detail: &str, out: &mut Proposals) {
-        if !out.found.iter().any(|known| known.label == name) {
+    fn key(&self, name: &str, detail: &str, out: &mut Completions) {
+        if !out.items.iter().any(|known| known.label == name) {
             let text = format!("{name} = $1");
             out.snippet(CompletionKind::Attribute, name, detail, "", text);
         }
     }
 
-    /// Inside quotes.
-    fn texts(
+    /// Completes the contents of a string literal.
+    fn strings(
         &self,
         cursor: &Cursor<'_>,
-        (attribute, object, beside): (&str, Option<&str>, Option<&str>),
-        out: &mut Proposals,
+        (attribute, object, operand): (&str, Option<&str>, Option<&str>),
+        out: &mut Completions,
     ) {
-        let block = cursor.around.last();
+        let block = cursor.enclosing.last();
         match (block.map_or("", |block| block.kind), attribute) {
             ("test", name) if matches!(object, Some("trigger" | "params")) => {
                 let root = if object == Some("params") { "param" } else { "trigger" };
-                let ty = self.type_of(&format!("{root}.{name}"), &cursor.around);
+                let ty = self.type_of(&format!("{root}.{name}"), &cursor.enclosing);
                 if let Some(Type::Enum(index)) = ty {
                     self.enum_values(Some(index.into()), false, out);
                 }
@@ -358,21 +358,21 @@ impl Analysis {
                 self.enum_values(self.scope.enum_names.find(ty), false, out);
             }
             ("override", "value") => {
-                let ty = overridden(cursor).unwrap_or("");
+                let ty = overridden_type(cursor).unwrap_or("");
                 self.enum_values(self.scope.enum_names.find(ty), false, out);
             }
             ("override" | "test", word @ ("zone" | "shard")) => {
-                let places = self.scope.places.iter();
-                let names = places.filter_map(|place| match word {
-                    "zone" => place.zone.as_deref(),
-                    _ => place.shard.as_deref(),
+                let scopes = self.scope.override_scopes.iter();
+                let names = scopes.filter_map(|scope| match word {
+                    "zone" => scope.zone.as_deref(),
+                    _ => scope.shard.as_deref(),
                 });
                 for name in names.collect::<std::collections::BTreeSet<_>>() {
                     out.add(CompletionKind::Value, name, word, "");
                 }
             }
             _ => {
-                let ty = beside.and_then(|path| self.type_of(path, &cursor.around));
+                let ty = operand.and_then(|path| self.type_of(path, &cursor.enclosing));
                 if let Some(Type::Enum(index)) = ty {
                     self.enum_values(Some(index.into()), false, out);
                 }
@@ -380,11 +380,11 @@ impl Analysis {
         }
     }
 
-    /// The type of `trigger.x` or `param.x` as written.
-    fn type_of(&self, path: &str, around: &[Around<'_>]) -> Option<Type> {
+    /// Returns the type of the path `trigger.x` or `param.x`.
+    fn type_of(&self, path: &str, enclosing: &[EnclosingBlock<'_>]) -> Option<Type> {
         let (root, name) = path.split_once('.')?;
         match root {
-            "trigger" => self.triggers(around).into_iter().find_map(|trigger| {
+            "trigger" => self.triggers(enclosing).into_iter().find_map(|trigger| {
                 let (_, slot) = trigger.fields.get(trigger.names.find(name)?)?;
                 slot.map(|slot| slot.ty)
             }),
@@ -396,17 +396,17 @@ impl Analysis {
         }
     }
 
-    fn choices(&self, values: &[&str], out: &mut Proposals) {
+    fn choices(&self, values: &[&str], out: &mut Completions) {
         for value in values {
             out.add(CompletionKind::Value, value, "", "");
         }
     }
 
-    fn truths(&self, out: &mut Proposals) {
+    fn booleans(&self, out: &mut Completions) {
         self.choices(&["true", "false"], out);
     }
 
-    fn enum_values(&self, index: Option<usize>, quoted: bool, out: &mut Proposals) {
+    fn enum_values(&self, index: Option<usize>, quoted: bool, out: &mut Completions) {
         let Some(def) = index.and_then(|index| self.scope.enums.get(index)) else { return };
         for value in &def.values {
             let label = if quoted { format!("\"{value}\"") } else { value.clone() };
@@ -414,8 +414,8 @@ impl Analysis {
         }
     }
 
-    /// The columns of a data table.
-    fn columns(&self, table: &str, out: &mut Proposals) {
+    /// Completes the columns of a data table.
+    fn columns(&self, table: &str, out: &mut Completions) {
         let content = &self.scope.content;
         let table = content.table_names.find(table).and_then(|index| content.tables.get(index));
         for column in table.iter().flat_map(|table| &table.columns) {
@@ -428,10 +428,10 @@ impl Analysis {
         }
     }
 
-    /// The types of rules, the named content types, and the enums.
-    fn types(&self, content: &[&str], out: &mut Proposals) {
-        let content = words::CONTENT_TYPES.iter().filter(|(name, ..)| content.contains(name));
-        for (name, text, doc) in words::TYPES.iter().chain(content) {
+    /// Completes the built-in types, the content types listed in `content`, and the enums.
+    fn types(&self, content: &[&str], out: &mut Completions) {
+        let content = keywords::CONTENT_TYPES.iter().filter(|(name, ..)| content.contains(name));
+        for (name, text, doc) in keywords::TYPES.iter().chain(content) {
             out.snippet(CompletionKind::Type, name, "type", doc, (*text).to_owned());
         }
         for name in self.scope.enum_names.iter() {
@@ -439,12 +439,13 @@ impl Analysis {
         }
     }
 
-    fn root(&self, root: &str, out: &mut Proposals) {
-        let doc = words::ROOTS.iter().find(|(name, _)| *name == root).map_or("", |(_, doc)| *doc);
+    fn root(&self, root: &str, out: &mut Completions) {
+        let doc =
+            keywords::ROOTS.iter().find(|(name, _)| *name == root).map_or("", |(_, doc)| *doc);
         out.push(CompletionKind::Root, root, "", doc, format!("{root}."), false);
     }
 
-    fn names(&self, names: &Names, kind: &str, out: &mut Proposals) {
+    fn names(&self, names: &Names, kind: &str, out: &mut Completions) {
         for name in names.iter() {
             let param = (kind == "param")
                 .then(|| self.scope.params.iter().find(|param| param.name == name))
@@ -460,7 +461,7 @@ impl Analysis {
     }
 }
 
-/// The type, as written, of the parameter whose override the cursor is in.
-fn overridden<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
-    cursor.around.iter().rev().nth(1)?.value("type")
+/// Returns the source text of the type of the parameter whose override contains the cursor.
+fn overridden_type<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
+    cursor.enclosing.iter().rev().nth(1)?.value("type")
 }

@@ -3,22 +3,22 @@
 use std::fmt::Write as _;
 
 use super::Analysis;
-use super::describe::{LISTED_MAX, more, plain};
-use crate::lang::content_params::{ContentParam, shown};
+use super::describe::{LISTED_MAX, append_omitted, sanitize};
+use crate::lang::content_params::{ContentParam, display_value};
 use crate::lang::data_tables::{Column, DataTable, Target};
 use crate::lang::value_type::{Item, ValueType};
 
 impl Analysis {
     pub(super) fn content_param(&self, param: &ContentParam) -> String {
         let mut text = format!("```hcl\nparam.{}: {}\n```", param.name, self.value_type(param.ty));
-        let value = |value| plain(&shown(&self.scope, param.ty, value));
+        let value = |value| sanitize(&display_value(&self.scope, param.ty, value));
         if let Some(default) = &param.default {
             let _ = writeln!(text, "\ndefault `{}`", value(default));
         }
         for (scope, known) in param.overrides.iter().take(LISTED_MAX) {
-            let _ = write!(text, "\n- in {}: `{}`", plain(&scope.to_string()), value(known));
+            let _ = write!(text, "\n- in {}: `{}`", sanitize(&scope.to_string()), value(known));
         }
-        more(&mut text, param.overrides.len());
+        append_omitted(&mut text, param.overrides.len());
         with_doc(&text, param.def.as_ref().map_or("", |def| &def.doc))
     }
 
@@ -28,7 +28,7 @@ impl Analysis {
             let key = if table.key == Some(index) { " (key)" } else { "" };
             let _ = write!(text, "\n- `{}`: {}{key}", column.name, self.column_type(column));
         }
-        more(&mut text, table.columns.len());
+        append_omitted(&mut text, table.columns.len());
         with_doc(&text, table.spec.as_ref().map_or("", |spec| &spec.def.doc))
     }
 
@@ -70,5 +70,5 @@ impl Analysis {
 }
 
 fn with_doc(text: &str, doc: &str) -> String {
-    format!("{}\n\n{}", text.trim_end(), plain(doc)).trim_end().to_owned()
+    format!("{}\n\n{}", text.trim_end(), sanitize(doc)).trim_end().to_owned()
 }

@@ -5,66 +5,65 @@ use super::lines::floor;
 use crate::lang::lexer::{Lexer, Token, TokenKind};
 use crate::lang::parser::TOP_BLOCKS;
 
-/// A block around the cursor.
+/// A block that encloses the cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Around<'a> {
+pub(super) struct EnclosingBlock<'a> {
     pub(super) kind: &'a str,
     pub(super) label: &'a str,
-    /// Attributes and the tokens of their values, wherever they stand in the block.
+    /// Name and value text of each attribute, including those after the cursor.
     pub(super) attributes: Vec<(&'a str, &'a str)>,
 }
 
-impl<'a> Around<'a> {
-    /// What is written after `name =`, up to the end of its line.
+impl<'a> EnclosingBlock<'a> {
+    /// Returns the source text of the value of the attribute `name`.
     pub(super) fn value(&self, name: &str) -> Option<&'a str> {
         self.attributes.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
     }
 }
 
-/// What may be written at the cursor.
+/// The syntactic context of the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place<'a> {
+pub(super) enum Context<'a> {
     /// The name of an attribute or of a block.
     Statement,
-    /// A name between the braces of an attribute.
+    /// A key of an object.
     Key { object: &'a str },
     /// A value of an attribute.
     Value {
         attribute: &'a str,
-        /// The attribute whose braces are open around it, such as a trigger's `fields`.
+        /// The attribute of the enclosing object, such as a trigger's `fields`.
         object: Option<&'a str>,
         /// The innermost call.
         call: Option<&'a str>,
     },
-    /// Inside quotes.
+    /// The inside of a string literal.
     Text {
-        /// Of the attribute; empty for the label of a block.
+        /// The attribute's name; empty in a block label.
         attribute: &'a str,
         /// As in `Value`.
         object: Option<&'a str>,
-        /// What the text is compared with, if that can be seen.
-        beside: Option<&'a str>,
+        /// The path that the string is compared with, if any.
+        operand: Option<&'a str>,
     },
-    /// Nothing: a comment, a number.
+    /// A position without completions, such as a comment or a number.
     Nothing,
 }
 
-/// The cursor with its surroundings.
+/// The enclosing blocks and context of a cursor position.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor<'a> {
     /// Outermost first.
-    pub(super) around: Vec<Around<'a>>,
-    pub(super) place: Place<'a>,
-    /// The word before the cursor, dots included: `trigger.le`. In a text, its part before the
-    /// cursor.
+    pub(super) enclosing: Vec<EnclosingBlock<'a>>,
+    pub(super) context: Context<'a>,
+    /// The path before the cursor, such as `trigger.le`, or the part of a string before the cursor.
     pub(super) word: &'a str,
-    /// The bytes that a completion replaces: the last part of the word, and what follows of it.
+    /// The byte range that a completion replaces: the whole path segment at the cursor.
     pub(super) replace: (u32, u32),
 }
 
 #[derive(Clone, Copy)]
 enum Frame<'a> {
-    /// Index into the blocks seen.
+    /// Index into `Reader::blocks`.
     Block(usize),
     Object {
         attribute: &'a str,
@@ -73,7 +72,7 @@ enum Frame<'a> {
     Paren {
         callee: Option<&'a str>,
         first: Option<&'a str>,
-        /// Where its first argument begins.
+        /// Offset of the first argument.
         start: u32,
     },
 }
@@ -90,20 +89,20 @@ struct Statement<'a> {
 
 struct Reader<'a> {
     text: &'a str,
-    blocks: Vec<Around<'a>>,
+    blocks: Vec<EnclosingBlock<'a>>,
     stack: Vec<Frame<'a>>,
     statement: Statement<'a>,
-    /// Statements of the blocks and objects around.
+    /// Suspended statements of the enclosing blocks and objects.
     outer: Vec<Statement<'a>>,
     previous: Option<Token>,
-    /// Where the path that ends at the previous token begins.
+    /// Start offset of the path that ends at the previous token.
     path_start: u32,
 }
 
-/// Deepest stack that is followed; what lies deeper is not compiled either.
+/// Maximum nesting depth tracked. The compiler rejects deeper nesting too.
 const DEPTH_MAX: usize = 64;
 
-/// Reads what is around `offset`. Linear in the text.
+/// Determines the context at `offset`. Linear in the text.
 pub(super) fn read(text: &str, offset: u32) -> Cursor<'_> {
     let at = floor(text, offset as usize);
     let mut lexer = Lexer::new(text);
@@ -118,33 +117,36 @@ pub(super) fn read(text: &str, offset: u32) -> Cursor<'_> {
     };
     let mut token = lexer.next();
     while token.kind != TokenKind::End && token.end as usize <= at {
-        // A word that ends at the cursor is the one that is being written.
+        // A token that ends at the cursor is still being typed.
         let touches = token.end as usize == at
             && (token.kind == TokenKind::Name
                 || token.kind == TokenKind::Number
-                || is_open_text(text, token));
+                || is_unterminated(text, token));
         if touches {
             break;
         }
         reader.feed(token);
         token = lexer.next();
     }
-    let (place, word, replace) = reader.place(at, token);
+    let (context, word, replace) = reader.context(at, token);
     let open = reader.open();
-    // The rest of the outermost block: `on` may stand below what is being written.
-    while token.kind != TokenKind::End && !reader.stack.is_empty() && !reader.restarts(token) {
+    // Scan the rest of the outermost block, because `on` may come after the cursor.
+    while token.kind != TokenKind::End
+        && !reader.stack.is_empty()
+        && !reader.starts_top_block(token)
+    {
         reader.feed(token);
         token = lexer.next();
     }
     reader.end_statement();
-    let around = open.into_iter().filter_map(|index| reader.blocks.get(index).cloned());
-    Cursor { around: around.collect(), place, word, replace }
+    let enclosing = open.into_iter().filter_map(|index| reader.blocks.get(index).cloned());
+    Cursor { enclosing: enclosing.collect(), context, word, replace }
 }
 
-/// A string without its closing quote: the cursor at its end is inside.
-fn is_open_text(text: &str, token: Token) -> bool {
-    let written = text.get(token.start as usize..token.end as usize).unwrap_or("");
-    token.kind == TokenKind::Text && (written.len() < 2 || !written.ends_with('"'))
+/// Whether `token` is an unterminated string, so that a cursor at its end is inside it.
+fn is_unterminated(text: &str, token: Token) -> bool {
+    let source = text.get(token.start as usize..token.end as usize).unwrap_or("");
+    token.kind == TokenKind::Text && (source.len() < 2 || !source.ends_with('"'))
 }
 
 impl<'a> Reader<'a> {
@@ -165,20 +167,20 @@ impl<'a> Reader<'a> {
         self.stack.iter().filter_map(index).collect()
     }
 
-    /// `rule "…` at the start of a line: whatever was open before is not any more.
-    fn restarts(&self, token: Token) -> bool {
-        let fresh = token.start == 0 || self.slice(token.start - 1, token.start) == "\n";
+    /// Whether `token` starts a top-level block in the first column, which discards all open frames.
+    fn starts_top_block(&self, token: Token) -> bool {
+        let line_start = token.start == 0 || self.slice(token.start - 1, token.start) == "\n";
         let labelled = || {
             let rest = self.slice(token.end, self.text.len() as u32);
             rest.trim_start_matches([' ', '\t']).starts_with(['"', '{'])
         };
-        fresh
+        line_start
             && token.kind == TokenKind::Name
             && TOP_BLOCKS.contains(&self.word(token))
             && labelled()
     }
 
-    fn quiet(&self) -> bool {
+    fn in_brackets(&self) -> bool {
         matches!(self.stack.last(), Some(Frame::List | Frame::Paren { .. }))
     }
 
@@ -202,7 +204,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Closes frames up to the innermost that braces close.
+    /// Pops frames up to and including the innermost block or object.
     fn close_braces(&mut self, end: u32) {
         self.end_statement();
         while let Some(frame) = self.stack.pop() {
@@ -219,20 +221,20 @@ impl<'a> Reader<'a> {
 
     fn feed(&mut self, token: Token) {
         use TokenKind::*;
-        if self.restarts(token) {
+        if self.starts_top_block(token) {
             self.stack.clear();
             self.outer.clear();
             self.statement = Statement::default();
         }
-        let begins = match self.previous {
+        let starts_path = match self.previous {
             Some(previous) => !(previous.kind == Dot || token.kind == Dot),
             None => true,
         };
-        if begins {
+        if starts_path {
             self.path_start = token.start;
         }
         match token.kind {
-            Newline if !self.quiet() => self.end_statement(),
+            Newline if !self.in_brackets() => self.end_statement(),
             Comma if matches!(self.stack.last(), Some(Frame::Object { .. })) => {
                 self.end_statement();
             }
@@ -243,7 +245,7 @@ impl<'a> Reader<'a> {
             BraceOpen => {
                 let (kind, label) = (self.statement.name.unwrap_or(""), self.statement.label);
                 let label = label.trim_matches('"');
-                self.blocks.push(Around { kind, label, attributes: Vec::new() });
+                self.blocks.push(EnclosingBlock { kind, label, attributes: Vec::new() });
                 self.push(Frame::Block(self.blocks.len() - 1));
             }
             BraceClose => self.close_braces(token.end),
@@ -288,10 +290,10 @@ impl<'a> Reader<'a> {
         self.previous = Some(token);
     }
 
-    /// What may be written at `at`, which lies before the end of `token` or at it.
-    fn place(&mut self, at: usize, token: Token) -> (Place<'a>, &'a str, (u32, u32)) {
+    /// Returns the context, prefix and replacement range for `at`, which is at most the end of `token`.
+    fn context(&mut self, at: usize, token: Token) -> (Context<'a>, &'a str, (u32, u32)) {
         let here = at as u32;
-        let nothing = (Place::Nothing, "", (here, here));
+        let nothing = (Context::Nothing, "", (here, here));
         let inside = (token.start as usize) < at;
         if !inside && self.in_comment(at) {
             return nothing;
@@ -302,7 +304,7 @@ impl<'a> Reader<'a> {
         if inside && token.kind != TokenKind::Name {
             return nothing;
         }
-        if self.restarts(token) && inside {
+        if self.starts_top_block(token) && inside {
             self.stack.clear();
             self.statement = Statement::default();
         }
@@ -322,18 +324,18 @@ impl<'a> Reader<'a> {
         }
         let word = self.slice(start, here);
         let attribute = self.statement.name.unwrap_or("");
-        let place = if self.statement.assigned || self.quiet() {
-            Place::Value { attribute, object: self.object(), call: self.call() }
+        let context = if self.statement.assigned || self.in_brackets() {
+            Context::Value { attribute, object: self.object(), call: self.call() }
         } else if self.statement.name.is_some() {
-            // What follows a name: nobody but the author knows it.
-            Place::Nothing
+            // A block label follows, which cannot be completed.
+            Context::Nothing
         } else {
-            self.object().map_or(Place::Statement, |object| Place::Key { object })
+            self.object().map_or(Context::Statement, |object| Context::Key { object })
         };
-        (place, word, replace)
+        (context, word, replace)
     }
 
-    /// The innermost braces, when they are an attribute's.
+    /// Returns the attribute of the innermost braces, if they are an object.
     fn object(&self) -> Option<&'a str> {
         self.stack.iter().rev().find_map(|frame| match frame {
             Frame::Object { attribute } => Some(Some(*attribute)),
@@ -349,19 +351,19 @@ impl<'a> Reader<'a> {
         })?
     }
 
-    fn text(&self, at: u32, token: Token) -> (Place<'a>, &'a str, (u32, u32)) {
-        let written = self.word(token);
+    fn text(&self, at: u32, token: Token) -> (Context<'a>, &'a str, (u32, u32)) {
+        let source = self.word(token);
         let start = token.start + 1;
-        let closed = written.len() >= 2 && written.ends_with('"');
+        let closed = source.len() >= 2 && source.ends_with('"');
         let end = if closed { token.end - 1 } else { at };
         if at < start || at > end {
-            return (Place::Nothing, "", (at, at));
+            return (Context::Nothing, "", (at, at));
         }
         let attribute = if self.statement.assigned { self.statement.name } else { None };
         let compared = self.previous.is_some_and(|previous| {
             matches!(previous.kind, TokenKind::Equal | TokenKind::NotEqual)
         });
-        let beside = if compared {
+        let operand = if compared {
             // The path before the operator.
             let operator = self.previous.map_or(0, |previous| previous.start);
             let before = self.slice(0, operator).trim_end();
@@ -373,12 +375,12 @@ impl<'a> Reader<'a> {
                 _ => None,
             }
         };
-        let place =
-            Place::Text { attribute: attribute.unwrap_or(""), object: self.object(), beside };
-        (place, self.slice(start, at), (start, end))
+        let context =
+            Context::Text { attribute: attribute.unwrap_or(""), object: self.object(), operand };
+        (context, self.slice(start, at), (start, end))
     }
 
-    /// Between tokens stand blanks and comments alone.
+    /// Whether `at` is in a comment. Only whitespace and comments occur between tokens.
     fn in_comment(&self, at: usize) -> bool {
         let from = self.previous.map_or(0, |previous| previous.end as usize);
         let mut gap = self.text.get(from..at).unwrap_or("");
@@ -397,21 +399,21 @@ impl<'a> Reader<'a> {
 mod tests {
     use super::*;
 
-    /// The cursor at `$0`.
+    /// Formats the cursor context at the `$0` marker.
     fn at(marked: &str) -> String {
         let offset = marked.find("$0").unwrap();
         let text = marked.replacen("$0", "", 1);
         let cursor = read(&text, offset as u32);
-        let around: Vec<String> = cursor
-            .around
+        let enclosing: Vec<String> = cursor
+            .enclosing
             .iter()
             .map(|block| format!("{} {} on={:?}", block.kind, block.label, block.value("on")))
             .collect();
-        format!("{} | {:?} | {}", around.join(", "), cursor.place, cursor.word)
+        format!("{} | {:?} | {}", enclosing.join(", "), cursor.context, cursor.word)
     }
 
     #[test]
-    fn half_a_statement_says_where_it_is() {
+    fn incomplete_statements_have_context() {
         for (marked, expected) in [
             ("ru$0", " | Statement | ru"),
             ("rule \"a\" {\n  on = kill\n  wh$0\n}", "rule a on=Some(\"kill\") | Statement | wh"),
@@ -429,11 +431,11 @@ mod tests {
             ),
             (
                 "rule \"a\" {\n  when = trigger.zone == \"cr$0\"\n}",
-                "rule a on=None | Text { attribute: \"when\", object: None, beside: Some(\"trigger.zone\") } | cr",
+                "rule a on=None | Text { attribute: \"when\", object: None, operand: Some(\"trigger.zone\") } | cr",
             ),
             (
                 "rule \"a\" {\n  when = one_of(trigger.zone, \"a\", \"$0\n}",
-                "rule a on=None | Text { attribute: \"when\", object: None, beside: Some(\"trigger.zone\") } | ",
+                "rule a on=None | Text { attribute: \"when\", object: None, operand: Some(\"trigger.zone\") } | ",
             ),
             (
                 "rule \"a\" {\n  on = kill\n  emit \"x\" {\n    ta$0\n  }\n}",

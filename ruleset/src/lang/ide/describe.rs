@@ -1,4 +1,4 @@
-//! Symbols in Markdown: what was declared, with its values resolved.
+//! Markdown descriptions of symbols, with their resolved values.
 
 use std::fmt::Write as _;
 
@@ -12,13 +12,13 @@ use crate::lang::literal;
 use crate::lang::scope::{Entry, Table, Trigger};
 use crate::schedule::{Clockwork, Zone};
 
-/// Values of an enum, and fields of a trigger, that are listed; more are counted.
+/// Maximum number of enum values or trigger fields listed. The rest are only counted.
 pub(super) const LISTED_MAX: usize = 32;
-/// Instants of a timer that are listed.
+/// Number of upcoming firing times listed for a timer.
 const INSTANT_COUNT: usize = 3;
 
 impl Analysis {
-    /// Everything there is to say about a symbol; `now_ms` is where a timer's instants begin.
+    /// Describes a symbol. A timer's firing times are listed from `now_ms` onward.
     pub(super) fn describe(&self, symbol: Symbol, now_ms: i64) -> Option<String> {
         let scope = &self.scope;
         Some(match symbol {
@@ -64,26 +64,26 @@ impl Analysis {
                 let entry = table.entries.get(entry)?;
                 let odds = odds(table, entry);
                 let is_first = table.draws.is_unique() && entry.is_weighted();
-                let whole = if is_first { "first draws" } else { "rolls" };
+                let unit = if is_first { "first draws" } else { "rolls" };
                 format!(
-                    "`{}`: {odds} of the {whole} on `{}`{}",
+                    "`{}`: {odds} of the {unit} on `{}`{}",
                     entry.name,
                     table.name,
-                    self.gives(entry)
+                    self.drops(entry)
                 )
             }
             Symbol::Rule(at) => format!("```hcl\nrule \"{}\"\n```", scope.rules.get(at)?.name),
         })
     }
 
-    /// A type with its range: `int, 1 to 100`.
+    /// Formats a type with its range: `int, 1 to 100`.
     pub(super) fn slot(&self, slot: Slot) -> String {
-        self.typed(slot.ty, Interval::new(slot.min, slot.max))
+        self.type_with_range(slot.ty, Interval::new(slot.min, slot.max))
     }
 
-    /// A type and the values that an expression of it may take.
-    pub(super) fn typed(&self, ty: Type, range: Interval) -> String {
-        let name = self.scope.type_word(ty).to_owned();
+    /// Formats the type and value range of an expression.
+    pub(super) fn type_with_range(&self, ty: Type, range: Interval) -> String {
+        let name = self.scope.type_keyword(ty).to_owned();
         let value = |value: i64| self.value_text(ty, value);
         if let Some(single) = range.single().filter(|_| ty != Type::Symbol) {
             return format!("{name}, always {}", value(single));
@@ -109,7 +109,7 @@ impl Analysis {
             let slot = slot.map_or("of unknown type".to_owned(), |slot| self.slot(slot));
             let _ = writeln!(text, "- `{name}`: {slot}");
         }
-        more(&mut text, trigger.fields.len());
+        append_omitted(&mut text, trigger.fields.len());
         text
     }
 
@@ -117,7 +117,7 @@ impl Analysis {
         let param = self.scope.params.get(at)?;
         let unit = param.unit.as_deref().map_or(String::new(), |unit| format!(" {unit}"));
         let slot = match param.slot.ty {
-            // The placeholder of a parameter whose type is wrong.
+            // Placeholder for a parameter with an invalid type.
             Type::Symbol => "of unknown type".to_owned(),
             Type::Instant => {
                 let [low, high] = [param.slot.min, param.slot.max];
@@ -132,13 +132,13 @@ impl Analysis {
         for (index, known) in param.overrides.iter().take(LISTED_MAX).enumerate() {
             text.push_str(if index == 0 { "\n\n" } else { "\n" });
             let value = self.value_text(param.slot.ty, known.value);
-            let _ = write!(text, "- in {}: **{value}{unit}**", plain(&known.scope.to_string()));
+            let _ = write!(text, "- in {}: **{value}{unit}**", sanitize(&known.scope.to_string()));
         }
         if param.overrides.len() > LISTED_MAX {
             let _ = write!(text, "\n- and {} more", param.overrides.len() - LISTED_MAX);
         }
         if !param.doc.is_empty() {
-            let _ = write!(text, "\n\n{}", plain(&param.doc));
+            let _ = write!(text, "\n\n{}", sanitize(&param.doc));
         }
         Some(text)
     }
@@ -161,11 +161,11 @@ impl Analysis {
         text.push_str("| entry | odds |");
         text.push_str(if conditional { " when | \n|---|---:|---|\n" } else { "\n|---|---:|\n" });
         for entry in &table.entries {
-            let gives = self.gives(entry);
-            let _ = write!(text, "| `{}`{gives} | {} |", entry.name, odds(table, entry));
+            let drops = self.drops(entry);
+            let _ = write!(text, "| `{}`{drops} | {} |", entry.name, odds(table, entry));
             if conditional {
                 let when = entry.when.map_or(String::new(), |at| {
-                    format!("`{}`", plain(self.node_text(at)).replace('|', "\\|"))
+                    format!("`{}`", sanitize(self.node_text(at)).replace('|', "\\|"))
                 });
                 let _ = write!(text, " {when} |");
             }
@@ -176,11 +176,11 @@ impl Analysis {
         }
         match table.draws.range() {
             (1, 1) => {}
-            (few, many) if few == many => {
-                let _ = write!(text, "\n{many} draws for each roll\n");
+            (min, max) if min == max => {
+                let _ = write!(text, "\n{max} draws for each roll\n");
             }
-            (few, many) => {
-                let _ = write!(text, "\n{few} to {many} draws for each roll\n");
+            (min, max) => {
+                let _ = write!(text, "\n{min} to {max} draws for each roll\n");
             }
         }
         if table.draws.is_unique() {
@@ -195,12 +195,12 @@ impl Analysis {
         text
     }
 
-    fn gives(&self, entry: &Entry) -> String {
-        let (few, many) = entry.count;
-        let count = match (few, many) {
+    fn drops(&self, entry: &Entry) -> String {
+        let (min, max) = entry.count;
+        let count = match (min, max) {
             (1, 1) => String::new(),
-            (few, many) if few == many => format!(" × {few}"),
-            (few, many) => format!(" × {few} to {many}"),
+            (min, max) if min == max => format!(" × {min}"),
+            (min, max) => format!(" × {min} to {max}"),
         };
         match (entry.table.and_then(|at| self.scope.tables.get(at)), &entry.item) {
             (Some(table), _) => format!(" rolls `{}`{count}", table.name),
@@ -217,14 +217,14 @@ impl Analysis {
 }
 
 fn enumeration(def: &EnumDef) -> String {
-    let shown: Vec<String> =
+    let listed: Vec<String> =
         def.values.iter().take(LISTED_MAX).map(|value| format!("`\"{value}\"`")).collect();
-    let mut text = format!("```hcl\nenum \"{}\"\n```\n{}", def.name, shown.join(", "));
-    more(&mut text, def.values.len());
+    let mut text = format!("```hcl\nenum \"{}\"\n```\n{}", def.name, listed.join(", "));
+    append_omitted(&mut text, def.values.len());
     text
 }
 
-pub(super) fn more(text: &mut String, count: usize) {
+pub(super) fn append_omitted(text: &mut String, count: usize) {
     if count > LISTED_MAX {
         let _ = write!(text, " and {} more", count - LISTED_MAX);
     }
@@ -249,11 +249,11 @@ fn timer(ruleset: &str, timer: &TimerDef, now_ms: i64) -> String {
         Missed::Fire => ", missed instants are fired late\n",
         Missed::Skip => ", missed instants are skipped\n",
     });
-    let Ok(clockwork) = Clockwork::new(ruleset, timer) else { return text };
+    let Ok(clock) = Clockwork::new(ruleset, timer) else { return text };
     let zone = Zone::named(zone).unwrap_or(Zone::UTC);
     let mut at = now_ms;
     for _ in 0..INSTANT_COUNT {
-        let Some(next) = clockwork.next_after(at) else { break };
+        let Some(next) = clock.next_after(at) else { break };
         at = next;
         if let Some(local) = zone.local(next) {
             let (local, name) = (local.format("%a %Y-%m-%d %H:%M:%S"), zone.abbreviation(next));
@@ -263,7 +263,7 @@ fn timer(ruleset: &str, timer: &TimerDef, now_ms: i64) -> String {
     text
 }
 
-/// The share of an entry while all are eligible, in percent with four significant decimals.
+/// Formats an entry's probability as a percentage, assuming that all entries are eligible.
 fn odds(table: &Table, entry: &Entry) -> String {
     if let Some(chance) = entry.chance {
         let (numerator, denominator) = chance.fraction();
@@ -280,9 +280,9 @@ pub(super) fn percent(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "?".to_owned();
     }
-    // Millionths of a percent: exact for the eye, and no float decides a digit.
+    // Integer millionths of a percent are precise enough, and avoid floating-point rounding.
     let millionths = (u128::from(part) * 100_000_000 + u128::from(whole) / 2) / u128::from(whole);
-    // Four digits from the first that is not zero, two after the point at least.
+    // Keep four significant digits, and at least two decimal places.
     let digits = millionths.to_string().len();
     let keep = digits.saturating_sub(4).min(4) as u32;
     let unit = 10_u128.pow(keep);
@@ -293,8 +293,8 @@ pub(super) fn percent(part: u64, whole: u64) -> String {
     if decimals.is_empty() { format!("{whole} %") } else { format!("{whole}.{decimals} %") }
 }
 
-/// One line that cannot end a fence or a table.
-pub(super) fn plain(text: &str) -> String {
+/// Collapses `text` to one line without backticks, so that it cannot break a code fence or table.
+pub(super) fn sanitize(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "'")
 }
 

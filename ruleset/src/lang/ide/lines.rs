@@ -1,11 +1,11 @@
-//! Byte offsets to lines and columns as editors count them, and back.
+//! Conversion between byte offsets and editor positions (line and column).
 
-/// In what an editor counts the columns of a line.
+/// The unit in which an editor counts columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
     /// Bytes.
     Utf8,
-    /// 16-bit units: what an editor counts that negotiates nothing.
+    /// UTF-16 code units, the LSP default.
     Utf16,
     /// Characters.
     Utf32,
@@ -21,9 +21,8 @@ impl Encoding {
     }
 }
 
-/// Where the lines of a text start. A line ends at `\n`, `\r\n` or a lone `\r`, as the protocol
-/// has it. The text is handed in with every question, so that it can be edited in between: whoever
-/// edits it says so with [`LineStarts::replaced`].
+/// The start offsets of a text's lines. As in LSP, a line ends at `\n`, `\r\n` or a lone `\r`. Each query
+/// takes the text, so that the caller can edit it; call [`LineStarts::replaced`] after each edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LineStarts(Vec<u32>);
 
@@ -35,22 +34,21 @@ impl LineStarts {
         LineStarts(starts)
     }
 
-    /// Follows an edit that is made already: the bytes from `start` to `end` of the old text are
-    /// now the `fresh_bytes` bytes after `start` of `text`. Looks at those bytes alone and moves
-    /// the starts behind them.
-    pub fn replaced(&mut self, text: &str, start: usize, end: usize, fresh_bytes: usize) {
+    /// Updates the offsets after bytes `start..end` were replaced by `new_bytes` bytes. `text` is the edited
+    /// text. Only the new bytes are scanned; later offsets are shifted.
+    pub fn replaced(&mut self, text: &str, start: usize, end: usize, new_bytes: usize) {
         // Whether a line starts at an offset depends on the bytes on both sides of it.
         let from = self.0.partition_point(|at| (*at as usize) < start.max(1));
         let to = self.0.partition_point(|at| *at as usize <= end).max(from);
-        let fresh_end = start + fresh_bytes;
+        let new_end = start + new_bytes;
         for at in self.0.iter_mut().skip(to) {
-            *at = (*at as usize - end + fresh_end) as u32;
+            *at = (*at as usize - end + new_end) as u32;
         }
-        let fresh = (start.max(1)..=fresh_end).filter(|at| starts_line(text, *at));
-        self.0.splice(from..to, fresh.map(|at| at as u32));
+        let inserted = (start.max(1)..=new_end).filter(|at| starts_line(text, *at));
+        self.0.splice(from..to, inserted.map(|at| at as u32));
     }
 
-    /// Bytes of a line, with its end.
+    /// Returns the length of a line in bytes, including its terminator.
     pub fn line_bytes(&self, text: &str, line: u32) -> usize {
         self.line(text, line).map_or(0, |(_, content)| content.len())
     }
@@ -86,7 +84,7 @@ impl LineStarts {
     }
 }
 
-/// Whether a line starts at an offset behind the first byte.
+/// Whether a line starts at `at`, which must be positive.
 fn starts_line(text: &str, at: usize) -> bool {
     let bytes = text.as_bytes();
     match bytes.get(at - 1) {
@@ -109,20 +107,18 @@ impl<'a> Lines<'a> {
         Lines { text, starts: LineStarts::new(text) }
     }
 
-    /// Line and column, both from 0. An offset past the end or inside a character counts as the
-    /// nearest place before it.
+    /// Returns the 0-based line and column. An offset past the end or inside a character is rounded down.
     pub fn position(&self, offset: u32, encoding: Encoding) -> (u32, u32) {
         self.starts.position(self.text, offset, encoding)
     }
 
-    /// The byte at a line and column; a column past the end of its line is the end, a line past
-    /// the last one is the end of the text.
+    /// Returns the byte offset of a position, clamped to the end of its line and of the text.
     pub fn offset(&self, line: u32, column: u32, encoding: Encoding) -> u32 {
         self.starts.offset(self.text, line, column, encoding)
     }
 }
 
-/// The nearest border of a character at or before `at`.
+/// Returns the nearest character boundary at or before `at`.
 pub(super) fn floor(text: &str, at: usize) -> usize {
     let mut at = at.min(text.len());
     while !text.is_char_boundary(at) {
@@ -155,10 +151,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn there_and_back(text in "[ab\né𝄞\r]{0,40}", at in 0_usize..200) {
+        fn positions_round_trip(text in "[ab\né𝄞\r]{0,40}", at in 0_usize..200) {
             let lines = Lines::new(&text);
             let at = floor(&text, at);
-            // Inside `\r\n` the line's end is meant.
+            // An offset inside `\r\n` maps to the end of the line.
             prop_assume!(!(at > 0 && text[..at].ends_with('\r') && text[at..].starts_with('\n')));
             for encoding in ALL {
                 let (line, column) = lines.position(at as u32, encoding);
@@ -172,17 +168,17 @@ mod tests {
             edits in prop::collection::vec((0_usize..200, 0_usize..20, "[a\né\r]{0,5}"), 1..8),
         ) {
             let mut starts = LineStarts::new(&text);
-            for (at, length, fresh) in edits {
+            for (at, length, inserted) in edits {
                 let start = floor(&text, at);
                 let end = floor(&text, start + length);
-                text.replace_range(start..end, &fresh);
-                starts.replaced(&text, start, end, fresh.len());
+                text.replace_range(start..end, &inserted);
+                starts.replaced(&text, start, end, inserted.len());
                 prop_assert_eq!(&starts, &LineStarts::new(&text), "{:?}", text);
             }
         }
 
         #[test]
-        fn any_place_is_a_place(text in ".{0,40}", line in 0_u32..9, column: u32, at: u32) {
+        fn any_position_maps_to_a_char_boundary(text in ".{0,40}", line in 0_u32..9, column: u32, at: u32) {
             let lines = Lines::new(&text);
             for encoding in ALL {
                 let offset = lines.offset(line, column, encoding);

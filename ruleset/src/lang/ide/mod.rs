@@ -10,6 +10,7 @@ mod content;
 mod cursor;
 mod describe;
 mod hover;
+mod keywords;
 mod lines;
 mod navigate;
 mod outline;
@@ -17,14 +18,13 @@ mod recorded;
 #[cfg(test)]
 mod reference;
 mod rename;
-mod words;
 
 pub use complete::{Completion, CompletionKind};
 pub use hover::Hover;
+pub use keywords::{Vocabulary, vocabulary};
 pub use lines::{Encoding, LineStarts, Lines};
 pub use outline::{Fold, Outline};
 pub use rename::RenameError;
-pub use words::{Vocabulary, vocabulary};
 
 use super::content::Access;
 use super::index::Index;
@@ -36,7 +36,7 @@ use crate::ir::Program;
 use crate::lang::cases::Case;
 use recorded::{Recorded, Recorder};
 
-/// A whole rule set, checked, with all that tools ask about it.
+/// A checked rule set, with the data needed to answer editor queries.
 pub struct Analysis {
     sources: Vec<Source>,
     trees: Vec<Tree>,
@@ -50,8 +50,8 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// Checks a rule set. Costs what [`super::check`] costs, and a record per name and expression.
-    /// `files` and `data_table` blocks are errors; see [`Analysis::with_inputs`].
+    /// Checks a rule set like [`super::check`], and also indexes every name and expression. `files` and
+    /// `data_table` blocks are errors; see [`Analysis::with_inputs`].
     pub fn new(sources: Vec<Source>) -> Analysis {
         Analysis::of(sources, Access::Refuse)
     }
@@ -71,13 +71,13 @@ impl Analysis {
             &sorted,
             access,
             super::Record { index: true, trace: false },
-            |session, scope, program, sound| {
-                // Names in tests count while the rules are broken, too; what is wrong with the tests
-                // is not known then.
-                let found = session.found_count();
+            |session, scope, program, valid| {
+                // Index the names in tests even if the rules have errors, but then discard the tests'
+                // diagnostics, which are unreliable.
+                let count = session.diagnostic_count();
                 cases = super::cases::read(session, scope, program);
-                if !sound {
-                    session.forget_after(found);
+                if !valid {
+                    session.truncate_diagnostics(count);
                 }
                 scope.content.drop_data();
             },
@@ -96,38 +96,38 @@ impl Analysis {
         &self.problems
     }
 
-    /// The sources, in order of names: [`Span::file`] is an index into them.
+    /// Returns the sources, sorted by name. [`Span::file`] is an index into them.
     pub fn sources(&self) -> &[Source] {
         &self.sources
     }
 
-    /// Everything found.
+    /// Returns all errors and warnings.
     pub fn diagnostics(&self) -> &[Diagnostic] {
         &self.checked.diagnostics
     }
 
-    /// The program, when there is no error.
+    /// Returns the program, or `None` if there are errors.
     pub fn program(&self) -> Option<&Program> {
         self.checked.program.as_ref()
     }
 
-    /// Every case of every test; none while there is an error.
+    /// Returns all test cases; empty if there are errors.
     pub fn cases(&self) -> &[Case] {
         &self.cases
     }
 
-    /// The number of a file.
+    /// Returns the index of the file called `name`.
     pub fn file(&self, name: &str) -> Option<u32> {
         let at = self.sources.iter().position(|source| source.name == name)?;
         u32::try_from(at).ok()
     }
 
-    /// The text of a file; empty when there is none.
+    /// Returns the text of a file; empty for an unknown index.
     pub fn text(&self, file: u32) -> &str {
         self.sources.get(file as usize).map_or("", |source| source.text.as_str())
     }
 
-    /// What stands at a span; empty when it is none of ours.
+    /// Returns the text at `span`; empty for an invalid span.
     pub fn slice(&self, span: Span) -> &str {
         self.text(span.file).get(span.start as usize..span.end as usize).unwrap_or("")
     }

@@ -1,4 +1,4 @@
-//! From a name to its declaration and to all its uses.
+//! Go to definition and find references.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,14 @@ use crate::lang::Span;
 use crate::lang::index::Symbol;
 
 impl Analysis {
-    /// Where the name at a place is declared. Several places only where a condition reads a field
-    /// that several triggers have.
+    /// Returns the declaration of the name at a position. There are several only if a condition reads a field
+    /// of several triggers.
     pub fn definition(&self, file: u32, offset: u32) -> Vec<Span> {
         let Some((_, symbols)) = self.index.at(file, offset) else { return Vec::new() };
         symbols.into_iter().filter_map(|symbol| self.index.declaration(symbol)).collect()
     }
 
-    /// Every use of the name at a place, in order; with its declaration if `declaration`.
+    /// Returns all uses of the name at a position, in order, and its declaration if `declaration` is set.
     pub fn references(&self, file: u32, offset: u32, declaration: bool) -> Vec<Span> {
         match self.index.at(file, offset) {
             Some((_, symbols)) => {
@@ -25,7 +25,7 @@ impl Analysis {
         }
     }
 
-    /// Every occurrence in the same file.
+    /// Returns all occurrences, within `file`, of the name at a position.
     pub fn highlights(&self, file: u32, offset: u32) -> Vec<Span> {
         let mut found = self.references(file, offset, true);
         found.retain(|span| span.file == file);
@@ -41,16 +41,16 @@ impl Analysis {
         found
     }
 
-    /// What must be renamed together with `symbols`: a condition that reads `trigger.level` for two
-    /// triggers ties their fields to each other.
-    pub(super) fn tied(&self, symbols: Vec<Symbol>) -> BTreeSet<Symbol> {
+    /// Returns all symbols that must be renamed together with `symbols`. A condition that reads
+    /// `trigger.level` for two triggers links their fields.
+    pub(super) fn linked_symbols(&self, symbols: Vec<Symbol>) -> BTreeSet<Symbol> {
         let mut all: BTreeSet<Symbol> = symbols.into_iter().collect();
         loop {
-            let places = self.occurrences(&all, false);
-            let more = self.index.uses().filter(|(span, _)| places.contains(span));
+            let spans = self.occurrences(&all, false);
+            let more = self.index.uses().filter(|(span, _)| spans.contains(span));
             let before = all.len();
             all.extend(more.map(|(_, symbol)| symbol).collect::<Vec<_>>());
-            // At least one symbol more each time, of finitely many.
+            // Terminates because the set only grows and the symbols are finite.
             if all.len() == before {
                 return all;
             }

@@ -1,4 +1,4 @@
-//! The shape of a file: its declarations, and what can be folded away.
+//! Document outline and folding ranges.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,24 @@ use crate::lang::tree::{NodeId, NodeKind, Tree};
 /// A block, with the blocks and fields in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outline {
-    /// Its label, or its kind when it has none.
+    /// The block's label, or its kind if it has no label.
     pub name: String,
     /// The kind of block, or `field` or `value`.
     pub kind: String,
-    /// The whole of it.
+    /// The span of the whole item.
     pub span: Span,
-    /// Its name.
+    /// The span of the name.
     pub name_span: Span,
-    /// What is inside.
+    /// Nested blocks and fields.
     pub children: Vec<Outline>,
 }
 
-/// A piece of text that an editor can fold.
+/// A folding range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fold {
     /// From the line that stays visible to the last byte that is folded.
     pub span: Span,
-    /// Whether it is comments.
+    /// Whether the range is a run of comments.
     pub comment: bool,
 }
 
@@ -51,14 +51,14 @@ impl Analysis {
         if tree.kind(node) != NodeKind::Block {
             return None;
         }
-        let place = |node: NodeId| {
+        let span_of = |node: NodeId| {
             let (start, end) = tree.bytes(node);
             Span { file, start, end }
         };
         let kind_node = tree.child(node, 0)?;
-        let kind = self.slice(place(kind_node)).to_owned();
+        let kind = self.slice(span_of(kind_node)).to_owned();
         let label = tree.children(node).find(|child| tree.kind(*child) == NodeKind::Text);
-        let name_span = place(label.unwrap_or(kind_node));
+        let name_span = span_of(label.unwrap_or(kind_node));
         let name = self.slice(name_span).trim_matches('"').to_owned();
         let mut children = Vec::new();
         for child in tree.children(node) {
@@ -68,11 +68,11 @@ impl Analysis {
                     let object = tree.child(child, 1);
                     let fields = object.into_iter().flat_map(|object| tree.children(object));
                     children.extend(fields.filter_map(|field| {
-                        let name = place(tree.child(field, 0)?);
+                        let name = span_of(tree.child(field, 0)?);
                         Some(Outline {
                             name: self.slice(name).to_owned(),
                             kind: "field".to_owned(),
-                            span: place(field),
+                            span: span_of(field),
                             name_span: name,
                             children: Vec::new(),
                         })
@@ -81,14 +81,14 @@ impl Analysis {
                 _ => {}
             }
         }
-        // A block's node is its header alone, up to the brace.
-        let header = place(node);
+        // A block's node spans only its header, up to the brace.
+        let header = span_of(node);
         let end = braces.get(&header.end.saturating_sub(1)).copied().unwrap_or(header.end);
         let span = Span { end: end.max(header.end), ..header };
         Some(Outline { name, kind, span, name_span, children })
     }
 
-    /// What can be folded: blocks, objects and lists over several lines, and runs of comments.
+    /// Returns the folding ranges: multi-line blocks, objects, lists and runs of comments.
     pub fn folds(&self, file: u32) -> Vec<Fold> {
         let text = self.text(file);
         let mut found: Vec<Fold> = brackets(text)
@@ -105,7 +105,7 @@ impl Analysis {
     }
 }
 
-/// Where each brace or bracket opens, and one past where it closes.
+/// Maps the offset of each opening brace or bracket to the end of its closing one.
 fn brackets(text: &str) -> BTreeMap<u32, u32> {
     let mut pairs = BTreeMap::new();
     let mut open = Vec::new();
@@ -125,7 +125,7 @@ fn brackets(text: &str) -> BTreeMap<u32, u32> {
     }
 }
 
-/// Runs of lines that are comments, line breaks between them included.
+/// Returns the byte range of each run of comment lines.
 fn comments(text: &str) -> impl Iterator<Item = (u32, u32)> + '_ {
     let mut lines = text.split_inclusive('\n').scan(0, |at, line| {
         let start = *at;

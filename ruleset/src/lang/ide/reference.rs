@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use super::words::{CONTENT_TYPES, SCHEMAS, TYPES, attribute, function, vocabulary};
+use super::keywords::{CONTENT_TYPES, SCHEMAS, TYPES, attribute, function, vocabulary};
 use crate::lang::cases::*;
 use crate::lang::limits::*;
 
@@ -14,7 +14,7 @@ fn tables() -> [(&'static str, Vec<String>); 4] {
         ("### Types", types()),
         ("### Functions", functions()),
         ("## Every attribute", attributes()),
-        ("## Limits", LIMITS.iter().map(|(what, max)| row(&[what, &grouped(*max)])).collect()),
+        ("## Limits", LIMITS.iter().map(|(name, max)| row(&[name, &grouped(*max)])).collect()),
     ]
 }
 
@@ -42,21 +42,21 @@ fn functions() -> Vec<String> {
 
 fn attributes() -> Vec<String> {
     let mut rows = Vec::new();
-    // A row of `cases` takes what its test takes.
+    // Rows of `cases` have the same attributes as their test.
     for schema in SCHEMAS.into_iter().filter(|schema| schema.kind != "cases") {
         let payload: &[&str] = if schema.open { &["table", "count"] } else { &[] };
         let required = schema.required.iter().map(|name| (name, "required"));
         let optional = schema.optional.iter().chain(payload).map(|name| (name, "optional"));
-        for (name, need) in required.chain(optional) {
-            let (takes, doc) = attribute(schema.kind, name).expect("words about every attribute");
+        for (name, presence) in required.chain(optional) {
+            let (syntax, doc) = attribute(schema.kind, name).expect("attribute is documented");
             let (kind, name) = (format!("`{}`", schema.kind), format!("`{name}`"));
-            rows.push(row(&[&kind, &name, need, takes, doc]));
+            rows.push(row(&[&kind, &name, presence, syntax, doc]));
         }
     }
     rows
 }
 
-/// Digits in groups of three.
+/// Formats a number with thousands separators.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -73,8 +73,8 @@ fn path() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference.md"))
 }
 
-/// The page with its tables as they should be.
-fn current(page: &str) -> String {
+/// Returns `page` with regenerated tables.
+fn regenerate(page: &str) -> String {
     let mut lines: Vec<String> = page.lines().map(str::to_owned).collect();
     for (heading, rows) in tables() {
         let from = lines.iter().position(|line| line == heading).expect(heading);
@@ -87,10 +87,10 @@ fn current(page: &str) -> String {
 }
 
 #[test]
-fn the_reference_is_what_the_compiler_knows() {
+fn reference_is_up_to_date() {
     let page = std::fs::read_to_string(path()).expect("docs/reference.md");
-    let expected = current(&page);
-    let differs = page.lines().zip(expected.lines()).find(|(is, should)| is != should);
+    let expected = regenerate(&page);
+    let differs = page.lines().zip(expected.lines()).find(|(old, new)| old != new);
     assert!(page == expected, "run the command above; first difference: {differs:?}");
 }
 
@@ -98,7 +98,7 @@ fn the_reference_is_what_the_compiler_knows() {
 #[ignore = "writes docs/reference.md"]
 fn write_the_reference() {
     let page = std::fs::read_to_string(path()).expect("docs/reference.md");
-    std::fs::write(path(), current(&page)).expect("a writable page");
+    std::fs::write(path(), regenerate(&page)).expect("a writable page");
 }
 
 #[rustfmt::skip]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Analysis;
-use crate::drawn::drawn_by;
+use crate::draw_keys::draw_keys;
 use crate::lang::content::Access;
 use crate::lang::index::Symbol;
 use crate::lang::limits::NAME_BYTES_MAX;
@@ -14,37 +14,37 @@ use crate::lang::{
     Checked, Code, Diagnostic, Edit, Options, Severity, Source, Span, compile, names,
 };
 
-/// Why nothing is renamed.
+/// The reason that a rename was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenameError {
-    /// No name that a rule set declares stands there.
+    /// There is no declared name at the position.
     #[error("nothing here can be renamed: put the cursor on the name of a declaration")]
     Nothing,
-    /// The new name is none.
+    /// The new name is not a valid name.
     #[error(
-        "`{name}` is no name: names are a to z, 0 to 9 and `_`, begin with a letter, and have at most {NAME_BYTES_MAX} bytes"
+        "`{name}` is not a valid name: names are a to z, 0 to 9 and `_`, begin with a letter, and have at most {NAME_BYTES_MAX} bytes"
     )]
     Malformed {
-        /// Its beginning.
+        /// The first 60 characters of the new name.
         name: String,
     },
-    /// The rule set would have a mistake that it does not have now.
+    /// The rename would introduce a compile error.
     #[error("renaming to `{name}` is refused: {message} ({code})")]
     Refused {
         /// The new name.
         name: String,
-        /// The mistake.
+        /// The message of the new error.
         message: String,
-        /// Its code.
+        /// The code of the new error.
         code: Code,
     },
 }
 
 impl Analysis {
-    /// What a rename at this place would change: the place of the name, and the name.
+    /// Returns the span and text of the name that a rename at this position would change.
     ///
     /// # Errors
-    /// [`RenameError::Nothing`].
+    /// [`RenameError::Nothing`] if there is no declared name at the position.
     pub fn prepare_rename(&self, file: u32, offset: u32) -> Result<(Span, String), RenameError> {
         let (span, symbols) = self.index.at(file, offset).ok_or(RenameError::Nothing)?;
         let declared = symbols.iter().any(|symbol| self.index.declaration(*symbol).is_some());
@@ -54,11 +54,10 @@ impl Analysis {
         Ok((span, self.slice(span).to_owned()))
     }
 
-    /// The edits that give another name to what stands at a place, in all files, in order. Costs
-    /// one check of the whole rule set.
+    /// Returns the sorted edits that rename the symbol at a position in all files. Rechecks the rule set.
     ///
     /// # Errors
-    /// [`RenameError`]; nothing is edited then.
+    /// Fails if there is no symbol, `name` is invalid, or the rename would introduce an error.
     pub fn rename(&self, file: u32, offset: u32, name: &str) -> Result<Vec<Edit>, RenameError> {
         let (_, old) = self.prepare_rename(file, offset)?;
         let edit = |span| Edit { span, text: name.to_owned() };
@@ -67,17 +66,17 @@ impl Analysis {
         Ok(if old == name { Vec::new() } else { edits })
     }
 
-    /// Every place that a rename at this place edits, in order; none where nothing can be renamed.
+    /// Returns the spans that a rename at this position would edit; empty if nothing can be renamed.
     pub fn renamed(&self, file: u32, offset: u32) -> BTreeSet<Span> {
         if self.prepare_rename(file, offset).is_err() {
             return BTreeSet::new();
         }
         let symbols = self.index.at(file, offset).map(|(_, symbols)| symbols).unwrap_or_default();
-        self.occurrences(&self.tied(symbols), true)
+        self.occurrences(&self.linked_symbols(symbols), true)
     }
 
-    /// Whether these edits, in order and apart, may rename `old` to `name`. Costs one check of the
-    /// whole rule set.
+    /// Validates renaming `old` to `name` with `edits`, which must be sorted and disjoint. Rechecks the rule
+    /// set.
     ///
     /// # Errors
     /// [`RenameError::Malformed`], [`RenameError::Refused`].
@@ -89,24 +88,23 @@ impl Analysis {
             return Ok(());
         }
         let after = self.check_edited(edits, Options::CASES);
-        match added(self.diagnostics(), &after.diagnostics) {
+        match new_error(self.diagnostics(), &after.diagnostics) {
             None => Ok(()),
-            Some(mistake) => Err(RenameError::Refused {
+            Some(error) => Err(RenameError::Refused {
                 name: name.to_owned(),
-                message: mistake.message.clone(),
-                code: mistake.code,
+                message: error.message.clone(),
+                code: error.code,
             }),
         }
     }
 
-    /// Whether these edits of the name at a place change what is drawn: `chance`, `pick` and loot
-    /// follow the name of their rule, `bucket` that of what holds it, a timer's jitter that of the
-    /// timer. Costs one check of the whole rule set. While that has errors nobody knows, and a name
-    /// of a kind that draws can follow counts as one that they do.
+    /// Whether a rename changes random results. `chance`, `pick` and loot are seeded by the rule's name,
+    /// `bucket` by the enclosing declaration's, and jitter by the timer's. Rechecks the rule set. If that has
+    /// errors, returns true for any rule, condition, loot table or timer.
     pub fn redraws(&self, file: u32, offset: u32, edits: &[Edit]) -> bool {
         let after = self.check_edited(edits, Options::default()).program;
         if let (Some(before), Some(after)) = (self.program(), after) {
-            return drawn_by(before) != drawn_by(&after);
+            return draw_keys(before) != draw_keys(&after);
         }
         let symbols = self.index.at(file, offset).map(|(_, symbols)| symbols).unwrap_or_default();
         symbols.iter().any(|symbol| {
@@ -123,7 +121,7 @@ impl Analysis {
         compile::run(&self.edited(edits), access, options).tested.checked
     }
 
-    /// The sources with edits made, which must be in order and apart.
+    /// Returns the sources after applying `edits`, which must be sorted and disjoint.
     pub fn edited(&self, edits: &[Edit]) -> Vec<Source> {
         let mut sources = self.sources.clone();
         for edit in edits.iter().rev() {
@@ -138,9 +136,9 @@ impl Analysis {
     }
 }
 
-/// An error of a kind of which there are more than before. Messages quote names, so they cannot be
-/// compared.
-fn added<'d>(before: &[Diagnostic], after: &'d [Diagnostic]) -> Option<&'d Diagnostic> {
+/// Returns an error whose code occurs more often in `after` than in `before`. Comparing messages is not
+/// enough, because they quote names.
+fn new_error<'d>(before: &[Diagnostic], after: &'d [Diagnostic]) -> Option<&'d Diagnostic> {
     let mut known: BTreeMap<Code, usize> = BTreeMap::new();
     let errors = |found: &&Diagnostic| found.severity == Severity::Error;
     for found in before.iter().filter(errors) {

@@ -51,9 +51,9 @@ rule "claims" {
 /// 2026-01-01T00:00:00Z.
 const NOW_MS: i64 = 1_767_225_600_000;
 
-/// The rule set with `marked` beside it, the marked file's number, and the place of the mark.
+/// Analyzes `BASE` plus the file `marked`. Also returns that file's index and the marker's offset.
 fn at(marked: &str) -> (Analysis, u32, u32) {
-    let offset = marked.find("$0").expect("a mark") as u32;
+    let offset = marked.find("$0").expect("a `$0` marker") as u32;
     let source = |name: &str, text: &str| Source { name: name.into(), text: text.into() };
     let analysis = Analysis::new(vec![
         source("a_base.rules.hcl", BASE),
@@ -62,10 +62,10 @@ fn at(marked: &str) -> (Analysis, u32, u32) {
     (analysis, 1, offset)
 }
 
-/// The whole of the base with one mark put in front of the first `before`.
-fn base_at(before: &str) -> (Analysis, u32, u32) {
+/// Analyzes `BASE`, with the cursor at the first occurrence of `needle`.
+fn base_at(needle: &str) -> (Analysis, u32, u32) {
     let (analysis, ..) = at("$0");
-    (analysis, 0, BASE.find(before).expect("the place") as u32)
+    (analysis, 0, BASE.find(needle).expect("a match in BASE") as u32)
 }
 
 fn labels((analysis, file, offset): (Analysis, u32, u32)) -> String {
@@ -73,7 +73,7 @@ fn labels((analysis, file, offset): (Analysis, u32, u32)) -> String {
     found.iter().map(|found| found.label.as_str()).collect::<Vec<_>>().join(" ")
 }
 
-fn places(analysis: &Analysis, spans: &[crate::lang::Span]) -> String {
+fn locations(analysis: &Analysis, spans: &[crate::lang::Span]) -> String {
     let show = |span: &crate::lang::Span| {
         let (line, column) = line_col(&analysis.sources()[span.file as usize].text, span.start);
         format!("{}:{line}:{column}={}", span.file, analysis.slice(*span))
@@ -81,9 +81,9 @@ fn places(analysis: &Analysis, spans: &[crate::lang::Span]) -> String {
     spans.iter().map(show).collect::<Vec<_>>().join(" ")
 }
 
-/// Tests are read while the rules are broken, too.
+/// Editors analyze tests even if the rules have errors.
 #[test]
-fn a_table_that_leads_to_itself_is_asked_for_its_items() {
+fn expecting_loot_of_a_cyclic_table_terminates() {
     let text = r#"loot_table "a" {
   entry "e" {
     weight = 1
@@ -113,7 +113,7 @@ test "t" {
 }
 
 #[test]
-fn completion_knows_what_belongs() {
+fn completions_depend_on_context() {
     for (marked, expected) in [
         ("rule \"r\" {\n  on = $0\n}", "claim kill timer"),
         ("rule \"r\" {\n  on = timer.$0\n}", "night"),
@@ -244,36 +244,36 @@ fn hover_shows_resolved_values() {
 }
 
 #[test]
-fn names_lead_to_their_declaration_and_uses() {
+fn finds_definitions_and_references() {
     let (analysis, file, offset) = at("condition \"c\" { when = condition.vet$0eran }");
-    assert_eq!(places(&analysis, &analysis.definition(file, offset)), "0:29:12=veteran");
+    assert_eq!(locations(&analysis, &analysis.definition(file, offset)), "0:29:12=veteran");
     assert_eq!(
-        places(&analysis, &analysis.references(file, offset, true)),
+        locations(&analysis, &analysis.references(file, offset, true)),
         "0:29:12=veteran 0:34:24=veteran 0:39:20=veteran 1:1:34=veteran"
     );
-    assert_eq!(places(&analysis, &analysis.highlights(file, offset)), "1:1:34=veteran");
+    assert_eq!(locations(&analysis, &analysis.highlights(file, offset)), "1:1:34=veteran");
     let (analysis, file, offset) = base_at("crypt\"");
-    assert_eq!(places(&analysis, &analysis.definition(file, offset)), "0:5:36=crypt");
+    assert_eq!(locations(&analysis, &analysis.definition(file, offset)), "0:5:36=crypt");
 }
 
 #[test]
-fn a_broken_file_is_known_as_far_as_it_parses() {
+fn navigation_survives_syntax_errors() {
     let (analysis, file, offset) = at(
         "rule \"r\" {\n  on = kil$0l\n  when = trigger.\n  emit \"x\" { v = param.factor }\n}\nrule \"",
     );
-    assert_eq!(places(&analysis, &analysis.definition(file, offset)), "0:6:10=kill");
+    assert_eq!(locations(&analysis, &analysis.definition(file, offset)), "0:6:10=kill");
     let (analysis, file, offset) = (analysis, 0, BASE.find("factor").unwrap() as u32);
-    assert_eq!(places(&analysis, &analysis.references(file, offset, false)), "1:4:24=factor");
+    assert_eq!(locations(&analysis, &analysis.references(file, offset, false)), "1:4:24=factor");
 }
 
 #[test]
-fn a_rename_changes_all_files_or_says_why_not() {
+fn rename_edits_all_files_or_is_rejected() {
     let rename = |marked: &str, name: &str| {
         let (analysis, file, offset) = at(marked);
         analysis.rename(file, offset, name).map_err(|error| error.to_string()).map(|edits| {
             let after = Analysis::new(analysis.edited(&edits));
             assert_eq!(after.diagnostics().len(), analysis.diagnostics().len());
-            places(&analysis, &edits.iter().map(|edit| edit.span).collect::<Vec<_>>())
+            locations(&analysis, &edits.iter().map(|edit| edit.span).collect::<Vec<_>>())
         })
     };
     let mark = "rule \"r\" {\n  on = kill\n  when = chance(0.1 * param.$0factor) && trigger.zone == \"crypt\"\n  emit \"x\" {}\n}";
@@ -295,13 +295,13 @@ fn a_rename_changes_all_files_or_says_why_not() {
     assert!(taken.contains("C0403"), "{taken}");
     let malformed =
         rename("condition \"c$0\" { when = condition.veteran }", "Vet-eran").unwrap_err();
-    assert!(malformed.starts_with("`Vet-eran` is no name"), "{malformed}");
+    assert!(malformed.starts_with("`Vet-eran` is not a valid name"), "{malformed}");
     assert!(rename("# co$0mment", "x").unwrap_err().starts_with("nothing here"));
     assert_eq!(rename(both, "level").as_deref(), Ok(""));
 }
 
 #[test]
-fn a_fix_that_is_a_plain_replacement_mends_its_mistake() {
+fn quick_fixes_resolve_their_errors() {
     for (text, expected) in [
         ("rule \"r\" {\n  on = kil\n  emit \"x\" {}\n}", "kill"),
         ("rule \"r\" {\n  on = nigth\n  broadcast \"x\" {}\n}", ""),
@@ -321,8 +321,8 @@ fn a_fix_that_is_a_plain_replacement_mends_its_mistake() {
         let (analysis, ..) = at(&format!("{text}$0"));
         let fixes: Vec<_> =
             analysis.diagnostics().iter().filter_map(|found| found.fix.clone()).collect();
-        let written: Vec<&str> = fixes.iter().map(|edit| edit.text.as_str()).collect();
-        assert_eq!(written.concat(), expected, "{text}\n{:#?}", analysis.diagnostics());
+        let texts: Vec<&str> = fixes.iter().map(|edit| edit.text.as_str()).collect();
+        assert_eq!(texts.concat(), expected, "{text}\n{:#?}", analysis.diagnostics());
         if !fixes.is_empty() {
             let after = Analysis::new(analysis.edited(&fixes));
             let errors = after.diagnostics().iter().filter(|d| d.severity == Severity::Error);
@@ -332,24 +332,24 @@ fn a_fix_that_is_a_plain_replacement_mends_its_mistake() {
 }
 
 #[test]
-fn tests_use_names_like_rules_do() {
+fn references_and_rename_include_tests() {
     let test =
         "test \"t\" {\n  on      = claim\n  trigger = { level = 55 }\n  fired   = [cla$0ims]\n}";
     for text in [test.to_owned(), format!("{test}\ncondition \"c\" {{ when = missing }}")] {
         let (analysis, file, offset) = at(&text);
         assert_eq!(
-            places(&analysis, &analysis.references(file, offset, true)),
+            locations(&analysis, &analysis.references(file, offset, true)),
             "0:37:7=claims 1:4:14=claims"
         );
         let edits =
             analysis.rename(0, BASE.find("level = int(50").unwrap() as u32, "rank").unwrap();
         let spans: Vec<_> = edits.iter().map(|edit| edit.span).collect();
-        assert!(places(&analysis, &spans).ends_with("1:3:15=level"), "{spans:?}");
+        assert!(locations(&analysis, &spans).ends_with("1:3:15=level"), "{spans:?}");
     }
 }
 
 #[test]
-fn the_outline_and_the_folds_show_the_shape() {
+fn outline_and_folding_ranges() {
     let (analysis, ..) =
         at("# one\n# two\nrule \"r\" {\n  on = kill\n  emit \"x\" {}\n}\nrule \"open\" {$0");
     let shape = |file| {
@@ -369,8 +369,8 @@ fn the_outline_and_the_folds_show_the_shape() {
     assert_eq!(folds, [("# one\n# two", true), ("{\n  on = kill\n  emit \"x\" {}\n", false)]);
 }
 
-/// Every question at one place.
-fn ask(analysis: &Analysis, file: u32, offset: u32) {
+/// Runs every query at one position.
+fn query_all(analysis: &Analysis, file: u32, offset: u32) {
     analysis.hover(file, offset, NOW_MS);
     analysis.complete(file, offset);
     analysis.definition(file, offset);
@@ -381,21 +381,21 @@ fn ask(analysis: &Analysis, file: u32, offset: u32) {
 }
 
 #[test]
-fn every_place_of_every_beginning_can_be_asked() {
+fn queries_never_panic_on_truncated_files() {
     for end in (0..BASE.len()).step_by(7) {
         let source = Source { name: "a.rules.hcl".into(), text: BASE[..end].into() };
         let analysis = Analysis::new(vec![source]);
         analysis.outline(0);
         analysis.folds(0);
         for offset in [0, end / 3, end / 2, end.saturating_sub(1), end, end + 9] {
-            ask(&analysis, 0, offset as u32);
+            query_all(&analysis, 0, offset as u32);
         }
     }
 }
 
 proptest! {
     #[test]
-    fn no_place_in_any_text_panics(
+    fn queries_never_panic_on_arbitrary_text(
         pieces in prop::collection::vec(
             prop_oneof![
                 "[a-z_.]{0,6}", "[ \\n\"{}()\\[\\]=,.#/*&|<>!?:+-]{0,4}", "\\PC{0,3}",
@@ -414,7 +414,7 @@ proptest! {
             source("a.rules.hcl", BASE.to_owned()),
             source("b.rules.hcl", pieces.concat()),
         ]);
-        ask(&analysis, file, offset);
+        query_all(&analysis, file, offset);
         analysis.outline(file);
         analysis.folds(file);
     }

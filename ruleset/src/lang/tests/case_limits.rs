@@ -9,7 +9,7 @@ use crate::cases::{
 use crate::lang::{Diagnostic, check_with_cases};
 
 #[test]
-fn limits_hold_at_n_and_one_more() {
+fn limits_accept_n_and_reject_n_plus_one() {
     let codes = |text: &str| -> Vec<String> {
         tested(text).checked.errors().map(|found| found.code.to_string()).collect()
     };
@@ -30,7 +30,7 @@ fn limits_hold_at_n_and_one_more() {
             format!("test \"t\" {{\n  on = kill\n  fired = [pay]\n  cases = [\n{rows}]\n}}\n");
         assert_eq!(codes(&text), expected);
     }
-    // Many tests need many files: the tree of one holds some hundreds.
+    // One file's syntax tree holds only a few hundred tests.
     for (count, expected) in [(TEST_COUNT_MAX, 0), (TEST_COUNT_MAX + 1, 1)] {
         let mut sources = vec![source("a.rules.hcl", BASE), source("b.rules.hcl", RULES)];
         for file in 0..=count / 256 {
@@ -57,9 +57,9 @@ fn limits_hold_at_n_and_one_more() {
     }
 }
 
-/// Rows say again what their test says: a few short files could ask for gigabytes.
+/// Rows inherit their test's expectations, so a few short files could otherwise allocate gigabytes.
 #[test]
-fn what_all_cases_say_is_bounded_and_no_more_is_read() {
+fn total_case_size_limit_stops_reading() {
     let names = vec!["pay"; CASES_SIZE_MAX / ROW_COUNT_MAX].join(", ");
     let rows = "{},".repeat(ROW_COUNT_MAX);
     let full = format!("test \"t\" {{\n  on = kill\n  fired = [{names}]\n  cases = [{rows}]\n}}\n");
@@ -75,9 +75,9 @@ fn what_all_cases_say_is_bounded_and_no_more_is_read() {
     assert!(found.message.ends_with("name 1048577 rules, outcomes and values, limit 1048576"));
 }
 
-/// Many outcomes of one name and many items: what they come to is known before it is kept.
+/// The size is the number of same-named outcomes times the number of expected items.
 #[test]
-fn what_one_block_says_is_bounded_before_it_is_read() {
+fn expect_block_size_is_checked_before_allocation() {
     let emits = "  emit \"many\" { table = all }\n".repeat(8);
     let rules = |from: usize| -> String {
         let rule = |n| format!("rule \"r{n}\" {{\n  on = kill\n{emits}}}\n");
@@ -124,9 +124,9 @@ fn what_one_block_says_is_bounded_before_it_is_read() {
     assert!(found.message.contains("name 1052672 rules"), "{}", found.message);
 }
 
-/// A test with a mistake says nothing, and is read all the same.
+/// An invalid `expect` block adds nothing to the case size, but still takes work to resolve.
 #[test]
-fn what_tests_with_mistakes_cost_is_bounded_too() {
+fn work_for_invalid_tests_is_bounded() {
     let emits = "  emit \"many\" { table = gold }\n".repeat(8);
     let rules = |from: usize| -> String {
         let rule = |n| format!("rule \"r{n}\" {{\n  on = kill\n{emits}}}\n");
@@ -157,12 +157,12 @@ fn what_tests_with_mistakes_cost_is_bounded_too() {
     let over = run("test \"last\" {\n  on = kill\n  expect \"many\" {}\n}\n");
     let last = over.last().unwrap();
     assert_eq!(over.len(), within.len() + 1);
-    assert!(last.starts_with("C0312 ") && last.contains("could mean 16778240 outcomes"), "{last}");
+    assert!(last.starts_with("C0312 ") && last.contains("could match 16778240 outcomes"), "{last}");
     assert!(last.ends_with("limit 16777216"), "{last}");
 }
 
 #[test]
-fn the_size_of_a_case_counts_all_that_it_says() {
+fn case_size_counts_inputs_and_expectations() {
     let size = |body: &str| {
         let text = format!("test \"t\" {{\n{}\n}}\n", body.replace("; ", "\n"));
         cases(&text).1[0].size()

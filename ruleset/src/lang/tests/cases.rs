@@ -1,4 +1,4 @@
-//! `test` blocks: their meaning, their errors, and that they never affect a build.
+//! `test` blocks: semantics, diagnostics and isolation from the build.
 
 use std::cell::Cell;
 
@@ -91,8 +91,8 @@ pub(super) fn cases(tests: &str) -> (Program, Vec<Case>) {
     )
 }
 
-/// `what: expected, actual` for every difference of every case.
-fn judged(tests: &str) -> Vec<String> {
+/// Runs every case and returns one `case: subject: expected, actual` line per difference.
+fn mismatches(tests: &str) -> Vec<String> {
     let (program, cases) = cases(tests);
     let mut lines = Vec::new();
     for case in &cases {
@@ -105,7 +105,7 @@ fn judged(tests: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_is_as_expected_passes() {
+fn matching_expectations_pass() {
     let passes = r#"
 test "a hunter of level 20 is paid" {
   on      = kill
@@ -136,13 +136,13 @@ test "the night is told" {
   expect "night.falls" { payload = { factor = 5 } }
 }
 "#;
-    assert_eq!(judged(passes), [""; 0]);
+    assert_eq!(mismatches(passes), [""; 0]);
     assert_eq!(cases(passes).1.len(), 7);
     assert_eq!(cases(passes).1[5].name(), "the crypt gives a chest, two at night › 5");
 }
 
 #[test]
-fn what_differs_is_told_value_by_value() {
+fn each_mismatch_is_reported_separately() {
     let fails = r#"
 test "pay" {
   on      = kill
@@ -171,7 +171,7 @@ test "silence" {
         "  expect \"credit\" { payload = { coins = 99, reason = \"boss\", lasts = \"1m\" } }",
         "  expect \"credit\" {\n    payload = { coins = 99, reason = \"boss\", lasts = \"1m\" }\n  }",
     );
-    let lines = judged(&fails);
+    let lines = mismatches(&fails);
     let loot = lines.iter().find(|line| line.contains("ruby")).unwrap();
     assert!(loot.starts_with("values: drop loot ruby: 77, "), "{loot}");
     let others: Vec<&str> =
@@ -187,21 +187,21 @@ test "silence" {
             "values: drop entry gems.opal: eligible, not eligible",
             "silence: rule pay: fires, does not fire",
             "silence: rule chest: fires, does not fire",
-            "silence: outcome drop: comes out, chest did not fire",
+            "silence: outcome drop: is emitted, chest did not fire",
         ]
     );
 }
 
-/// The loot that a test sees is what the roller gives for the same seed, not some other draw.
+/// A test sees the same loot that `loot::roll` produces for its seed.
 #[test]
 fn loot_follows_the_seed() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in (0..16).chain([i64::MAX as u64 + 1, u64::MAX]) {
-        let written = if seed > i64::MAX as u64 { format!("\"{seed}\"") } else { seed.to_string() };
+        let literal = if seed > i64::MAX as u64 { format!("\"{seed}\"") } else { seed.to_string() };
         let text = format!(
-            "test \"t\" {{\n  on = kill\n  trigger = {{ zone = \"crypt\" }}\n  seed = {written}\n  expect \"drop\" {{\n    loot = {{ coin = 0 }}\n  }}\n}}\n"
+            "test \"t\" {{\n  on = kill\n  trigger = {{ zone = \"crypt\" }}\n  seed = {literal}\n  expect \"drop\" {{\n    loot = {{ coin = 0 }}\n  }}\n}}\n"
         );
-        let lines = judged(&text);
+        let lines = mismatches(&text);
         let actual = lines.first().map_or("0", |line| line.rsplit(", ").next().unwrap());
         let coins: u32 = actual.parse().unwrap();
         assert!(coins == 0 || (2..=18).contains(&coins));
@@ -228,7 +228,7 @@ fn loot_follows_the_seed() {
     assert!(seen.len() > 3, "{seen:?}");
 }
 
-/// A number that the language cannot write stands in quotes, in one way.
+/// A seed too large for an integer literal is quoted, in canonical decimal form.
 #[test]
 fn seeds_have_64_bits_and_one_spelling() {
     for (seed, message) in [
@@ -241,14 +241,14 @@ fn seeds_have_64_bits_and_one_spelling() {
     ] {
         let text = format!("test \"t\" {{\n  on   = kill\n  seed = {seed}\n}}\n");
         let found = tested(&text).checked.diagnostics;
-        let said: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
-        assert!(said.iter().any(|said| said.contains(message)), "{seed}: {said:?}");
+        let messages: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
+        assert!(messages.iter().any(|text| text.contains(message)), "{seed}: {messages:?}");
     }
 }
 
-/// `mod:Star_01` cannot stand before a `=`.
+/// An item id such as `mod:Star_01` is not a valid key, so the test uses the entry name.
 #[test]
-fn an_item_of_the_games_own_name_is_expected_by_its_entry() {
+fn custom_item_id_is_expected_by_entry_name() {
     let test = "test \"star\" {\n  on   = claim\n  pity = { calm = { star = 40 } }\n  \
                 expect \"calm\" {\n    loot = { star = N }\n  }\n}\n";
     let star = "entry \"star\" {\n    weight = 1\n    item   = \"mod:Star_01\"\n  }";
@@ -269,62 +269,62 @@ fn an_item_of_the_games_own_name_is_expected_by_its_entry() {
 }
 
 #[test]
-fn a_pity_is_given_and_what_is_missed_after_it_is_expected() {
-    // By pity, whatever the seed: 40 misses give the star, and the crown has missed once more. The
-    // second outcome begins with what the first one left.
+fn cases_set_and_check_pity_counters() {
+    // For any seed, 40 misses guarantee the star and add one miss for the crown. The second outcome starts
+    // from the counters that the first left.
     let star = "test \"star\" {\n  on   = claim\n  pity = { calm = { star = 40, crown = 7 } }\n  \
                 expect \"calm\" {\n    loot   = { star = 1 }\n    misses = { calm = { star = 0, crown = 8 } }\n  }\n}\n";
     for seed in 0..20 {
         let seeded = star.replace("  pity", &format!("  seed = {seed}\n  pity"));
-        assert_eq!(judged(&seeded), Vec::<String>::new(), "{seed}");
+        assert_eq!(mismatches(&seeded), Vec::<String>::new(), "{seed}");
     }
     let both = "test \"both\" {\n  on   = claim\n  pity = { calm = { star = 40, crown = 30 } }\n  \
                 expect \"calm\" {\n    misses = { calm = { star = 0, crown = 31 } }\n  }\n  \
                 expect \"more\" {\n    loot   = { crown = 1 }\n    misses = { calm = { star = 1, crown = 0 } }\n  }\n}\n";
-    assert_eq!(judged(both), Vec::<String>::new());
-    // A row gives and expects over its test; what it does not name stays as the test says.
+    assert_eq!(mismatches(both), Vec::<String>::new());
+    // A row overrides its test's inputs and expectations, and inherits the rest.
     let rows = "test \"rows\" {\n  on   = claim\n  pity = { calm = { star = 40, crown = 7 } }\n  cases = [\n    \
                 { misses = { calm = { crown = 9 } } },\n    \
                 { pity = { calm = { crown = 29 } }, misses = { calm = { crown = 30 } } },\n  ]\n  \
                 expect \"calm\" {\n    misses = { calm = { star = 0 } }\n  }\n}\n";
-    assert_eq!(judged(rows), ["rows › 1: calm misses calm.crown: 9, 8"]);
+    assert_eq!(mismatches(rows), ["rows › 1: calm misses calm.crown: 9, 8"]);
     let wrong = star.replace("star = 0, crown = 8", "star = 41, crown = 8");
-    assert_eq!(judged(&wrong), ["star: calm misses calm.star: 41, 0"]);
-    // The most that anybody has missed is N; one more is refused, see the mistakes below.
-    let most = star.replace("star = 40", "star = 1000000");
-    assert_eq!(judged(&most), Vec::<String>::new());
+    assert_eq!(mismatches(&wrong), ["star: calm misses calm.star: 41, 0"]);
+    // 1,000,000 is the maximum miss count. The error table below checks one more.
+    let at_limit = star.replace("star = 40", "star = 1000000");
+    assert_eq!(mismatches(&at_limit), Vec::<String>::new());
 }
 
 #[test]
-fn a_case_that_nobody_waits_for_any_more_is_not_judged_to_its_end() {
+fn canceled_case_stops_early() {
     // Both outcomes are expected, and the second one's rolls begin after the first one's.
     let both = "test \"both\" {\n  on = claim\n  expect \"calm\" {\n    rolls = 2\n  }\n  \
                 expect \"more\" {\n    rolls = 2\n  }\n}\n";
     let (program, cases) = cases(both);
     let decision = cases::interpret(&program, &cases[0]).unwrap();
-    let asked = Cell::new(0);
-    let judge = |until: u32| {
-        asked.set(0);
-        let wanted = || {
-            asked.set(asked.get() + 1);
-            asked.get() <= until
+    let polls = Cell::new(0);
+    let compare = |until: u32| {
+        polls.set(0);
+        let keep_going = || {
+            polls.set(polls.get() + 1);
+            polls.get() <= until
         };
-        cases::judge_while(&program, &cases[0], &decision, &wanted)
+        cases::judge_while(&program, &cases[0], &decision, &keep_going)
     };
-    let whole = judge(u32::MAX).unwrap();
-    assert_eq!((&whole, whole.len()), (&cases::judge(&program, &cases[0], &decision), 2));
-    // Before each outcome, before the first is rolled, before it is rolled for the second, before
-    // that, and once all is done.
-    let often = asked.get();
-    assert_eq!(often, 6);
-    for until in 0..often {
-        assert_eq!(judge(until), None, "{until}");
+    let complete = compare(u32::MAX).unwrap();
+    assert_eq!((&complete, complete.len()), (&cases::judge(&program, &cases[0], &decision), 2));
+    // Cancellation is polled before each of the two outcomes, before each of the three rolls (the first
+    // outcome is replayed for the second), and at the end.
+    let poll_count = polls.get();
+    assert_eq!(poll_count, 6);
+    for until in 0..poll_count {
+        assert_eq!(compare(until), None, "{until}");
     }
-    assert_eq!(judge(often), Some(whole));
+    assert_eq!(compare(poll_count), Some(complete));
 }
 
 #[test]
-fn every_mistake_has_its_code_and_its_place() {
+fn errors_have_code_position_and_hint() {
     let cases = [
         ("on = kill\nfired = [pai]", "C1201 3:10", "did you mean `pay`?"),
         (
@@ -355,7 +355,7 @@ fn every_mistake_has_its_code_and_its_place() {
             "write `fired_exactly = [pay, chest]`",
         ),
         ("on = kill\nfired = pay", "C0307 3:9", "write `fired = [pay]`"),
-        // What is meant is the last part alone.
+        // The suggestion matches on the last segment.
         ("on = kill\nexpect \"pay.credit\" {}", "C1201 3:8", "did you mean `credit`?"),
         (
             "on = kill\nexpect \"credit\" { payload = { reason = \"bos\" } }",
@@ -434,8 +434,8 @@ fn every_mistake_has_its_code_and_its_place() {
             })
             .collect();
         assert_eq!(found, [expected], "{body}\n{:#?}", tested.checked.diagnostics);
-        let said = tested.checked.errors().next().unwrap();
-        assert!(said.help.contains(help), "{body}: {}", said.help);
+        let error = tested.checked.errors().next().unwrap();
+        assert!(error.help.contains(help), "{body}: {}", error.help);
         assert!(tested.cases.is_empty() && tested.checked.program.is_none());
     }
     for (text, code) in [
@@ -453,7 +453,7 @@ fn every_mistake_has_its_code_and_its_place() {
 }
 
 #[test]
-fn braces_that_stay_open_are_named() {
+fn unclosed_brace_is_labeled() {
     let text =
         "test \"t\" {\n  on     = kill\n  active = { night = true\n  expect \"credit\" {}\n}\n";
     let only = |text: &str| -> (String, String, String) {
@@ -465,16 +465,16 @@ fn braces_that_stay_open_are_named() {
         let (line, column) = line_col(text, span.start);
         (format!("{} {line}:{column}", found.code), found.help.clone(), label.clone())
     };
-    let told = |at: &str, help: &str| {
+    let expected = |at: &str, help: &str| {
         (at.to_owned(), help.to_owned(), "this bracket is still open".to_owned())
     };
-    assert_eq!(only(text), told("C0205 3:12", "add `}` on the line before"));
-    let mended = text.replace("true\n", "true\n  }\n");
-    assert!(tested(&mended).checked.errors().next().is_none(), "{mended}");
-    // Whatever follows is read on, and of several that are open the innermost is named.
+    assert_eq!(only(text), expected("C0205 3:12", "add `}` on the line before"));
+    let fixed = text.replace("true\n", "true\n  }\n");
+    assert!(tested(&fixed).checked.errors().next().is_none(), "{fixed}");
+    // Parsing continues after the error, and the label marks the innermost open brace.
     let text = "test \"t\" {\n  on    = kill\n  cases = [{\n    trigger = {\n      level = 1\n  expect \"credit\" {}\n}\ntest \"u\" {\n  on    = kill\n  fired = [pay]\n}\n";
     assert_eq!(only(text).0, "C0205 4:15");
-    // Of braces that are closed, or in which only `=` is missing, that is not said.
+    // No such label if the braces are closed and only `=` is missing.
     for trigger in [
         "{ level = 1, zone \"a\" }",
         "{\n    level = 1\n    flag true\n  }",
@@ -489,8 +489,8 @@ fn braces_that_stay_open_are_named() {
 }
 
 #[test]
-fn what_is_not_there_is_told_in_words() {
-    for (block, told) in [
+fn unknown_name_errors_describe_the_scope() {
+    for (block, expected) in [
         ("on = kill\nexpect \"crowd\" {}", "there is no outcome of a rule on kill called `crowd`"),
         ("on = kill\ntrigger = { depth = 3 }\nfired = [pay]", "there is no field `depth` of kill"),
         (
@@ -500,12 +500,12 @@ fn what_is_not_there_is_told_in_words() {
     ] {
         let found = tested(&format!("test \"t\" {{\n{block}\n}}\n")).checked.diagnostics;
         let found = found.iter().find(|found| found.code.to_string() == "C1201");
-        assert_eq!(found.map(|found| found.message.as_str()), Some(told), "{block}");
+        assert_eq!(found.map(|found| found.message.as_str()), Some(expected), "{block}");
     }
 }
 
 #[test]
-fn a_mistake_in_one_test_hides_none_in_another() {
+fn error_in_one_test_does_not_hide_others() {
     let found = |tests: &str| -> Vec<String> {
         let tested = tested(tests);
         let found = tested.checked.errors();
@@ -520,24 +520,23 @@ fn a_mistake_in_one_test_hides_none_in_another() {
     let empty = "test \"b\" {\n  on = kill\n}\n";
     assert_eq!(found(&format!("{wrong}{empty}")), ["C1201 3:14", "C1204 6:1"]);
     assert_eq!(found(&format!("{empty}{wrong}")), ["C1204 1:1", "C1201 6:14"]);
-    // Nor one row in another; a test's own holds for all of them, and that it has not one `expect`
-    // is said once.
+    // Rows are independent too. An error in the test itself applies to all rows, and the lack of exactly one
+    // `expect` is reported once.
     let rows = "test \"a\" {\n  on = kill\n  cases = [\n    { params = { nope = 1 } },\n    {},\n    { rolls = 1 },\n    { rolls = 2 },\n  ]\n}\n";
     assert_eq!(found(rows), ["C1201 4:18", "C1204 5:5", "C1211 6:15"]);
     let rows = "test \"a\" {\n  on = kill\n  seed = \"x\"\n  cases = [{}, {}]\n}\n";
     assert_eq!(found(rows).len(), 1);
 }
 
-/// With tests in the rules' own files, with a file of tests, broken ones included, and without any:
-/// one program.
+/// The program is identical with inline tests, test files, invalid tests or no tests.
 #[test]
-fn a_build_sees_no_test() {
+fn build_ignores_tests() {
     let program = |sources: &[_]| check(sources).program.unwrap();
     let base = source("a.rules.hcl", BASE);
     let without = program(&[base.clone(), source("b.rules.hcl", RULES)]);
     let test = "test \"t\" {\n  on = nothing\n  fired = [nobody]\n  expect \"x\" { payload = { a = \"new_symbol\" } }\n}\n";
-    let inside = source("b.rules.hcl", &format!("{test}{RULES}"));
-    let beside = source("a.test.hcl", test);
-    assert_eq!(program(&[base.clone(), inside.clone(), beside.clone()]), without);
-    assert!(check_with_cases(&[base, inside, beside]).checked.program.is_none());
+    let inline = source("b.rules.hcl", &format!("{test}{RULES}"));
+    let separate = source("a.test.hcl", test);
+    assert_eq!(program(&[base.clone(), inline.clone(), separate.clone()]), without);
+    assert!(check_with_cases(&[base, inline, separate]).checked.program.is_none());
 }

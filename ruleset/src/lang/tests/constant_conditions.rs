@@ -1,10 +1,10 @@
 //! Constant conditions: the diagnostic, its span and its hint.
 
-use super::help::{HEAD, helps, value, when};
+use super::help::{HEAD, hints, value, when};
 use super::{Code, check, source};
 
 #[test]
-fn what_never_holds_is_told_about_which_input() {
+fn contradiction_names_the_input() {
     let never = "trigger.level > 60 && trigger.level < 40";
     let condition = format!("condition \"c\" {{ when = {never} }}\n{}", when("condition.c"));
     let table = format!(
@@ -19,21 +19,21 @@ fn what_never_holds_is_told_about_which_input() {
             found.message.ends_with(": its parts contradict each other about trigger.level"),
             "{found:?}"
         );
-        assert!(found.help.starts_with("turn round the comparison"), "{found:?}");
+        assert!(found.help.starts_with("reverse a comparison"), "{found:?}");
     }
-    // One part alone contradicts nothing.
+    // A clause that is false by itself is not a contradiction.
     let lone = "trigger.gold && trigger.level * 2 == 31";
     let text = format!("condition \"c\" {{ when = {lone} }}\n{}", when("condition.c"));
-    assert_eq!(helps(&text), ["C0607 widen it, or remove it with the rules that need it"]);
-    // Nor where others speak of the same input.
+    assert_eq!(hints(&text), ["C0607 widen it, or remove it with the rules that need it"]);
+    // That also holds if other clauses read the same input.
     let lone = "trigger.level * 2 == 31 && trigger.level > 3";
     let text = format!("condition \"c\" {{ when = {lone} }}\n{}", when("condition.c"));
-    assert_eq!(helps(&text), ["C0607 widen it, or remove it with the rules that need it"]);
+    assert_eq!(hints(&text), ["C0607 widen it, or remove it with the rules that need it"]);
     assert_eq!(
-        helps(&when(lone)),
+        hints(&when(lone)),
         ["C0607 compare with a value that it can have, or remove the rule"]
     );
-    // Nor do parts of which each use is about another input.
+    // No input is named if each use site has a contradiction on a different input.
     let two = "trigger \"u\" { fields = { a = int(1, 5), b = int(1, 9) } }\n\
                trigger \"v\" { fields = { a = int(1, 9), b = int(1, 5) } }\n\
                condition \"c\" {\n  when = (\n    (trigger.a == 2 || trigger.a == 8) && (trigger.a == 3 || trigger.a == 8)\n    \
@@ -48,7 +48,7 @@ fn what_never_holds_is_told_about_which_input() {
 }
 
 #[test]
-fn a_part_that_settles_all_is_marked_with_what_its_input_can_be() {
+fn deciding_clause_is_marked_with_its_input_range() {
     let first = |text: &str| {
         let text = format!("{HEAD}{text}");
         let checked = check(&[source("a.rules.hcl", &text)]);
@@ -58,16 +58,16 @@ fn a_part_that_settles_all_is_marked_with_what_its_input_can_be() {
     };
     let (message, marked, help) =
         first(&when("trigger.gold && trigger.level > 100 && chance(0.5)"));
-    let told = "this `when` is never true, because `trigger.level > 100` is never true: `trigger.level` is 1 to 100";
-    assert_eq!((message.as_str(), marked.as_str()), (told, "trigger.level > 100"));
+    let expected = "this `when` is never true, because `trigger.level > 100` is never true: `trigger.level` is 1 to 100";
+    assert_eq!((message.as_str(), marked.as_str()), (expected, "trigger.level > 100"));
     assert_eq!(help, "compare with the ranges of its inputs, or remove this part");
     let (message, marked, _) = first(&when("trigger.gold || trigger.dur <= \"1h\""));
-    let told = "this `when` is always true, because `trigger.dur <= \"1h\"` is always true: `trigger.dur` is \"0s\" to \"1h\"";
-    assert_eq!((message.as_str(), marked.as_str()), (told, "trigger.dur <= \"1h\""));
+    let expected = "this `when` is always true, because `trigger.dur <= \"1h\"` is always true: `trigger.dur` is \"0s\" to \"1h\"";
+    assert_eq!((message.as_str(), marked.as_str()), (expected, "trigger.dur <= \"1h\""));
     let (message, marked, _) = first(&when("rate(hits) < 0"));
-    let told = "this `when` is never true: `rate(hits)` is 0 to 1000000";
-    assert_eq!((message.as_str(), marked.as_str()), (told, "rate(hits) < 0"));
-    // Where no part does it alone, all of it is marked.
+    let expected = "this `when` is never true: `rate(hits)` is 0 to 1000000";
+    assert_eq!((message.as_str(), marked.as_str()), (expected, "rate(hits) < 0"));
+    // If no single clause decides the result, the whole expression is marked.
     let (message, marked, _) = first(&when("trigger.level > 60 && trigger.level < 40"));
     assert_eq!(marked, "trigger.level > 60 && trigger.level < 40");
     assert!(message.ends_with("about trigger.level"), "{message}");
@@ -77,22 +77,22 @@ fn a_part_that_settles_all_is_marked_with_what_its_input_can_be() {
 }
 
 #[test]
-fn what_is_settled_by_opposites_is_never_sent_in_a_circle() {
+fn hints_for_opposite_clauses_are_not_circular() {
     for (expr, help) in [
         ("trigger.gold && !trigger.gold", "C0607 change one of the parts, or remove the rule"),
         ("trigger.gold || !trigger.gold", "C0606 change one of the parts, or remove `when`"),
         ("!(trigger.gold || !trigger.gold)", "C0607 change one of the parts, or remove the rule"),
         (
             "trigger.zone == \"a\" && trigger.zone == \"b\"",
-            "C0607 turn round the comparison that is the wrong way, or change a value; if either part will do, join them with `||`, in brackets beside others",
+            "C0607 reverse a comparison, or change a value; if either part is enough, join them with `||` in parentheses",
         ),
     ] {
-        assert_eq!(helps(&when(expr)), [help], "{expr}");
+        assert_eq!(hints(&when(expr)), [help], "{expr}");
     }
 }
 
 #[test]
-fn what_no_interval_shows_is_settled() {
+fn detects_constants_that_interval_analysis_misses() {
     for (expr, code) in [
         ("trigger.zone != \"a\" || trigger.zone != \"b\"", "C0606"),
         ("trigger.gold || !trigger.gold", "C0606"),
@@ -112,14 +112,14 @@ fn what_no_interval_shows_is_settled() {
         ("trigger.level > trigger.neg && trigger.neg >= trigger.level", "C0607"),
         ("trigger.zone == \"a\" && trigger.zone == \"b\"", "C0607"),
     ] {
-        let found = helps(&when(expr));
+        let found = hints(&when(expr));
         assert!(found.len() == 1 && found[0].starts_with(code), "{expr}: {found:?}");
     }
     for expr in [
         // An enum may get more values.
         "one_of(trigger.zone, \"a\", \"b\", \"c\")",
         "!(trigger.zone != \"a\" && trigger.zone != \"b\" && trigger.zone != \"c\")",
-        // The largest number is one, too.
+        // `i64::MAX` is a possible value.
         "trigger.most != 9223372036854775807",
         "trigger.gold || trigger.most != 9223372036854775807",
         "trigger.level > 40 || trigger.level < 40",
@@ -127,15 +127,15 @@ fn what_no_interval_shows_is_settled() {
         "since(\"2026-12-12T00:00:00Z\") >= \"0s\" && since(\"2027-01-07T00:00:00Z\") < \"0s\"",
         "trigger.level == 10.0",
         "trigger.level > trigger.neg && trigger.neg > 3",
-        // Two draws are two.
+        // Random draws are independent.
         "chance(0.5) || !chance(0.5)",
     ] {
-        assert_eq!(helps(&when(expr)), [""; 0], "{expr}");
+        assert_eq!(hints(&when(expr)), [""; 0], "{expr}");
     }
 }
 
 #[test]
-fn what_a_dead_clause_takes_with_it_is_marked() {
+fn constant_clause_span_covers_the_group_it_decides() {
     let found = |expr: &str| -> Vec<String> {
         let text = format!("{HEAD}{}", when(expr));
         let checked = check(&[source("a.rules.hcl", &text)]);
@@ -159,7 +159,7 @@ fn what_a_dead_clause_takes_with_it_is_marked() {
             "trigger.gold && (trigger.level < 200 || trigger.share > 0.5)",
             &["trigger.level < 200 || trigger.share > 0.5"],
         ),
-        // What stands beside it in a disjunction is not what makes the group so, and the other way round.
+        // A constant clause that does not decide its group is reported separately.
         (
             "trigger.gold || ((trigger.neg > 20 || trigger.level > 3) && trigger.level > 200)",
             &["(trigger.neg > 20 || trigger.level > 3) && trigger.level > 200", "trigger.neg > 20"],
@@ -180,7 +180,7 @@ fn what_a_dead_clause_takes_with_it_is_marked() {
             "trigger.gold && (trigger.share > 0.5 && trigger.level > 200 ? trigger.neg > 3 : true)",
             &["trigger.share > 0.5 && trigger.level > 200"],
         ),
-        // Wherever a group stands.
+        // Groups are found in any position.
         (
             "trigger.gold == (trigger.share > 0.5 && trigger.level > 200)",
             &["trigger.share > 0.5 && trigger.level > 200"],
@@ -193,7 +193,7 @@ fn what_a_dead_clause_takes_with_it_is_marked() {
             "trigger.gold ? trigger.neg > 3 : (trigger.share > 0.5 || trigger.level < 200)",
             &["trigger.share > 0.5 || trigger.level < 200"],
         ),
-        // One of two ways is left.
+        // The other alternative remains reachable.
         (
             "trigger.gold || (trigger.share > 0.5 && (trigger.level > 200 || trigger.neg > 2))",
             &["trigger.level > 200"],
@@ -204,7 +204,7 @@ fn what_a_dead_clause_takes_with_it_is_marked() {
 }
 
 #[test]
-fn in_a_payload_a_dead_clause_takes_all_with_it() {
+fn constant_clause_in_payload_marks_whole_expression() {
     let text = format!("{HEAD}{}", value("trigger.share > 0.5 && trigger.level > 200"));
     let checked = check(&[source("a.rules.hcl", &text)]);
     let found: Vec<&str> = (checked.diagnostics.iter())

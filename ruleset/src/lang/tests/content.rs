@@ -40,14 +40,14 @@ impl Inputs for Folder {
     }
 }
 
-pub(super) fn beside_base(text: &str, folder: &Folder) -> Compiled {
+pub(super) fn compile_with_base(text: &str, folder: &Folder) -> Compiled {
     let sources = [source("a_base.rules.hcl", BASE), source("b.rules.hcl", text)];
     compile(&sources, folder, Options::TRACE)
 }
 
 /// `C0405 3 message` for every diagnostic in `text`.
-pub(super) fn found(text: &str, folder: &Folder) -> Vec<String> {
-    let compiled = beside_base(text, folder);
+pub(super) fn diagnostics(text: &str, folder: &Folder) -> Vec<String> {
+    let compiled = compile_with_base(text, folder);
     let checked = &compiled.tested.checked;
     assert!(checked.program.is_some() || compiled.content.is_empty());
     let own = checked.diagnostics.iter().filter(|found| found.span.file == 1);
@@ -59,8 +59,8 @@ pub(super) fn found(text: &str, folder: &Folder) -> Vec<String> {
 }
 
 fn content(text: &str, folder: &Folder) -> Vec<u8> {
-    assert_eq!(found(text, folder), [""; 0]);
-    beside_base(text, folder).content
+    assert_eq!(diagnostics(text, folder), [""; 0]);
+    compile_with_base(text, folder).content
 }
 
 fn text(text: &str) -> Datum {
@@ -91,7 +91,7 @@ fn a_rule_set_may_have_only_files() {
 }
 
 #[test]
-fn a_files_block_reaches_the_inputs_whole() {
+fn files_block_passes_all_attributes_to_inputs() {
     struct Expecting(FileSet);
     impl Inputs for Expecting {
         fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
@@ -136,7 +136,7 @@ data_table "t" {
 fn the_files_of_all_blocks_count_against_one_limit() {
     let files = (0..FILES_MAX / 2 + 1).map(|index| (format!("etc/{index}"), String::new()));
     let rules = "files \"a\" { from = \"etc\" }\nfiles \"b\" { from = \"etc\" }\n";
-    let found = found(rules, &Folder(files.collect()));
+    let found = diagnostics(rules, &Folder(files.collect()));
     assert!(
         found.len() == 1 && found[0].starts_with("C0312 2 with this block there are 5002 files")
     );
@@ -144,18 +144,18 @@ fn the_files_of_all_blocks_count_against_one_limit() {
 
 #[test]
 fn text_holds_any_unicode() {
-    for (written, value) in [
+    for (literal, value) in [
         (r#""a\n\"b\"\t\\""#, "a\n\"b\"\t\\"),
         ("\"👩\u{200d}🚀 نمی\u{200c}خواهم\"", "👩\u{200d}🚀 نمی\u{200c}خواهم"),
         (r#""\u0000\u001b\u202e\U0001F389""#, "\0\u{1b}\u{202e}🎉"),
         (r#""$${a} %%{b} $$${c} $$ {} 5%""#, "${a} %{b} $${c} $$ {} 5%"),
         ("\"\"", ""),
     ] {
-        let rules = format!("param \"motd\" {{\n  type    = text\n  default = {written}\n}}\n");
+        let rules = format!("param \"motd\" {{\n  type    = text\n  default = {literal}\n}}\n");
         let mut expected = Draft::default();
         let def = ParamDef::new("motd", CellType::new(Kind::Text));
         expected.add_param(def, &text(value), &BTreeMap::new()).unwrap();
-        assert_eq!(content(&rules, &Folder::default()), expected.encode().unwrap(), "{written}");
+        assert_eq!(content(&rules, &Folder::default()), expected.encode().unwrap(), "{literal}");
         assert_eq!(format(&rules).as_deref(), Ok(&*rules));
         hcl_edit::parser::parse_body(&rules).expect("valid HCL");
     }
@@ -173,13 +173,13 @@ fn lists_have_ranges_and_overrides_and_leave_the_program_unchanged() {
     expected.add_param(def, &default, &BTreeMap::from([(eu, Datum::List(Vec::new()))])).unwrap();
     let folder = Folder::default();
     assert_eq!(content(rules, &folder), expected.encode().unwrap());
-    let (with, without) = (beside_base(rules, &folder), beside_base("", &folder));
+    let (with, without) = (compile_with_base(rules, &folder), compile_with_base("", &folder));
     assert_eq!(with.tested.checked.program, without.tested.checked.program);
     assert!(without.content.is_empty());
 }
 
 #[test]
-fn names_of_the_new_words_stay_valid() {
+fn content_keywords_remain_valid_names() {
     let rules = "enum \"text\" { values = [\"a\"] }\nenum \"list\" { values = [\"a\"] }\n\
                  trigger \"data\" {\n  fields = { files = text, column = list }\n}\n\
                  param \"lookup\" {\n  type = text\n  default = \"a\"\n  external = true\n}\n";
@@ -209,7 +209,7 @@ data_table "items" {
 "#;
 
 #[test]
-fn a_table_is_typed_and_what_it_names_counts_as_used() {
+fn table_is_typed_and_its_references_count_as_uses() {
     let csv = "id,rarity,Hit (base),upgrade,drops\nsword,rare,9,,scrap\naxe,common,5,sword,scrap";
     let values = vec!["common".to_owned(), "rare".to_owned()];
     let rarity = Kind::Enum(crate::ir::EnumDef { name: "rarity".to_owned(), values });
@@ -237,19 +237,19 @@ fn a_table_is_typed_and_what_it_names_counts_as_used() {
 }
 
 #[test]
-fn every_bad_cell_is_reported_in_the_order_of_its_line() {
+fn bad_cells_are_reported_in_line_order() {
     let mut csv = "id,rarity,Hit (base),upgrade,drops".to_owned();
     for line in 2..=11 {
         csv += &format!("\nw{line},rare,{},,scrap", if line < 9 { 1 } else { 51 });
     }
-    let compiled = beside_base(ITEMS, &Folder::of(&[("items.csv", &csv)]));
+    let compiled = compile_with_base(ITEMS, &Folder::of(&[("items.csv", &csv)]));
     let problems = compiled.tested.checked.errors().map(|found| compiled.problems.of(found));
-    let places: Vec<_> = problems.map(|found| found.map(|at| (&*at.file, at.line))).collect();
-    assert_eq!(places, [9, 10, 11].map(|line| Some(("items.csv", line))));
+    let locations: Vec<_> = problems.map(|found| found.map(|at| (&*at.file, at.line))).collect();
+    assert_eq!(locations, [9, 10, 11].map(|line| Some(("items.csv", line))));
 }
 
 #[test]
-fn a_mistake_in_a_declaration_is_one_error() {
+fn invalid_declaration_yields_one_error() {
     let param = |body: &str| format!("param \"p\" {{\n{}\n}}\n", body.replace("; ", "\n"));
     let rule = "rule \"r\" {\non = kill\nemit \"e\" { x = param.p }\n}\n";
     let test = "test \"t\" {\non = kill\nparams = { p = [] }\nfired_exactly = []\n}\n";
@@ -262,11 +262,11 @@ fn a_mistake_in_a_declaration_is_one_error() {
     };
     let files = |body: &str| format!("files \"f\" {{\nfrom = \"etc\"\n{body}\n}}\n");
     #[rustfmt::skip]
-    let mistakes = [
+    let cases = [
         (param("type = text; default = 5"), "C0501 3 `5` is not of type text"),
         (param("type = text; default = \"a\u{202e}\""), "C0111 3 an invisible character, U+202E"),
         (param("type = text; default = \"${a}\""), "C0105 3 `${a}` is a template"),
-        (param("type = text; default = \"a\"; doc = \"\\u200d\""), "C0104 4 `\\u` is no escape"),
+        (param("type = text; default = \"a\"; doc = \"\\u200d\""), "C0104 4 `\\u` is not a valid escape"),
         (param("type = text; default = \"\"; range = [0, 1]"), "C0307 4 text has no range"),
         (param("type = list(int); default = 5"), "C0501 3 `5` is not of type list(int)"),
         (param("type = list(int(0, 3)); default = [1, 4]"), "C0609 3 the default 4 is outside 0 to 3"),
@@ -275,7 +275,7 @@ fn a_mistake_in_a_declaration_is_one_error() {
         (param("type = list(list(int)); default = []"), "C0307 2 a list of lists"),
         (param("type = list(); default = []"), "C0502 2 `list` with 0 arguments, where one belongs"),
         (param("type = text; default = \"a\"; override {; zone = \"eu\"; value = \"a\"; }"),
-            "C1105 4 the override for zone eu changes nothing: \"a\" is what holds there anyway"),
+            "C1105 4 the override for zone eu changes nothing: \"a\" already applies there"),
         (param("type = text; default = \"\"").replace("\"p\"", "\"factor\""),
             "C0403 1 a second `param` with the name `factor`"),
         (param("type = text; default = \"\"") + rule, "C0501 7 rules cannot read the text parameter `p`"),
@@ -298,7 +298,7 @@ fn a_mistake_in_a_declaration_is_one_error() {
         (files("") + &files(""), "C0403 5 a second `files` with the name `f`"),
     ];
     let wrong =
-        mistakes.iter().map(|(rules, expected)| (found(rules, &Folder::default()), expected));
+        cases.iter().map(|(rules, expected)| (diagnostics(rules, &Folder::default()), expected));
     let wrong: Vec<_> = wrong.filter(|(found, expected)| *found != [**expected]).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
 }

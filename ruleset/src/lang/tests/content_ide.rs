@@ -35,11 +35,11 @@ fn analysis(rules: &str) -> Analysis {
 }
 
 fn offset(before: &str) -> u32 {
-    RULES.find(before).expect("the place") as u32
+    RULES.find(before).expect("the text occurs in RULES") as u32
 }
 
 #[test]
-fn tables_columns_and_parameters_are_described_and_found() {
+fn hover_and_definition_cover_tables_columns_and_params() {
     let analysis = analysis(RULES);
     assert!(analysis.program().is_some(), "{:?}", analysis.diagnostics());
     let hover = |before| analysis.hover(1, offset(before), 0).expect(before).text;
@@ -63,7 +63,7 @@ fn a_rename_is_refused_if_the_table_source_needs_the_old_name() {
     let analysis = analysis(RULES);
     let rename = |before| analysis.rename(1, offset(before), "other").map(|edits| edits.len());
     assert_eq!(rename("levels.coins"), Ok(3));
-    assert_eq!(rename("level\" {"), Ok(2), "its heading stays");
+    assert_eq!(rename("level\" {"), Ok(2), "the column has an explicit heading");
     assert_eq!(rename("high"), Ok(1));
     assert_eq!(rename("motd"), Ok(1));
     for before in ["coins\" {", "low"] {

@@ -1,24 +1,24 @@
 //! One row per error: the diagnostic and its position.
 
-use super::{BASE, beside_base, found, source};
+use super::{BASE, check_with_base, diagnostic_lines, source};
 use crate::lang::{Code, check, line_col};
 
-/// Codes with line and column of everything that is found in `text`.
-fn places(text: &str) -> Vec<String> {
+/// Returns `code line:column` for every diagnostic in `text`, sorted by position.
+fn located_codes(text: &str) -> Vec<String> {
     let short = |line: String| line.splitn(3, ' ').take(2).collect::<Vec<_>>().join(" ");
-    let mut found: Vec<String> = found(text).into_iter().map(short).collect();
+    let mut found: Vec<String> = diagnostic_lines(text).into_iter().map(short).collect();
     found.sort_by_key(|found| {
-        let (code, place) = found.split_once(' ').unwrap_or_default();
-        let (line, column) = place.split_once(':').unwrap_or_default();
+        let (code, position) = found.split_once(' ').unwrap_or_default();
+        let (line, column) = position.split_once(':').unwrap_or_default();
         (line.parse::<u32>().ok(), column.parse::<u32>().ok(), code.to_owned())
     });
     found
 }
 
 #[test]
-fn every_mistake_is_reported_where_it_is() {
+fn errors_have_expected_code_and_position() {
     for (text, expected) in ROWS {
-        assert_eq!(places(text), *expected, "{text}\n{:#?}", found(text));
+        assert_eq!(located_codes(text), *expected, "{text}\n{:#?}", diagnostic_lines(text));
     }
 }
 
@@ -175,7 +175,7 @@ const ROWS: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-fn one_run_reports_all_mistakes_of_a_file() {
+fn one_run_reports_all_errors_in_a_file() {
     let text = r#"param "rate" {
   type    = decimal
   default = 9.5
@@ -241,27 +241,27 @@ rule "late" {
         "C0203 42:1",
         "C0101 45:18",
     ];
-    let places = places(text);
-    assert_eq!(places, expected, "{:#?}", found(text));
+    let actual = located_codes(text);
+    assert_eq!(actual, expected, "{:#?}", diagnostic_lines(text));
 }
 
 #[test]
 fn messages_name_values_causes_and_fixes() {
     let text = "condition \"c\" { when = trigger.bonus / (param.factor - 3) > 1.5 }\n";
-    let checked = beside_base(text);
+    let checked = check_with_base(text);
     let found = &checked.diagnostics[0];
     assert_eq!(found.code, Code::DivisionByZero);
     assert_eq!(found.message, "the divisor `param.factor - 3` can be zero: when param.factor is 3");
     assert!(found.cause.contains("-3 to 7"), "{}", found.cause);
     assert!(found.help.contains("max(param.factor - 3, 1)"), "{}", found.help);
-    let found = &beside_base("condition \"c\" { when = parm.factor > 1 }").diagnostics[0];
+    let found = &check_with_base("condition \"c\" { when = parm.factor > 1 }").diagnostics[0];
     assert_eq!(found.help, "did you mean `param.…`?");
-    let found = &beside_base("condition \"c\" { when = trigger.levl > 1 }").diagnostics[0];
+    let found = &check_with_base("condition \"c\" { when = trigger.levl > 1 }").diagnostics[0];
     assert_eq!(found.help, "did you mean `trigger.level`?");
 }
 
 #[test]
-fn a_field_that_the_trigger_lacks_is_labelled_at_both_places() {
+fn missing_trigger_field_labels_use_and_declaration() {
     let text = "condition \"c\" { when = trigger.flag }
 condition \"d\" { when = condition.c && trigger.level > 55 }
 rule \"r\" {
@@ -270,20 +270,20 @@ rule \"r\" {
   emit \"e\" { }
 }
 ";
-    let checked = beside_base(text);
+    let checked = check_with_base(text);
     let [found] = &checked.diagnostics[..] else { panic!("{checked:?}") };
     assert_eq!(found.code, Code::FieldNotInTrigger);
     assert_eq!(line_col(text, found.span.start), (5, 10));
-    let places: Vec<_> = (found.labels.iter())
+    let positions: Vec<_> = (found.labels.iter())
         .map(|(span, _)| {
             (span.file, line_col(if span.file == 1 { text } else { BASE }, span.start))
         })
         .collect();
-    assert_eq!(places, [(1, (1, 24)), (0, (9, 9))]);
+    assert_eq!(positions, [(1, (1, 24)), (0, (9, 9))]);
 }
 
 #[test]
-fn a_rule_set_needs_its_block_and_its_file_names() {
+fn ruleset_block_and_valid_file_names_are_required() {
     let codes =
         |sources: &[_]| -> Vec<Code> { check(sources).errors().map(|found| found.code).collect() };
     assert_eq!(codes(&[]), [Code::NoRuleset]);
@@ -304,30 +304,29 @@ fn a_rule_set_needs_its_block_and_its_file_names() {
     assert_eq!(codes(&[base.clone(), base]), [Code::DuplicateFile]);
 }
 
-/// Triggers that share fields with different ranges and types.
 #[test]
-fn what_comes_of_a_constant_condition_is_no_mistake_of_its_own() {
-    let of = |condition: &str, when: &str| {
+fn constant_condition_causes_no_cascading_errors() {
+    let rules = |condition: &str, when: &str| {
         format!(
             "condition \"c\" {{ when = {condition} }}\ncondition \"d\" {{ when = condition.c && trigger.flag }}\nrule \"r\" {{\n  on = kill\n  when = {when}\n  emit \"e\" {{}}\n}}"
         )
     };
-    assert_eq!(places(&of("trigger.level > 100", "condition.d")), ["C0607 1:24"]);
+    assert_eq!(located_codes(&rules("trigger.level > 100", "condition.d")), ["C0607 1:24"]);
     assert_eq!(
-        places(&of("trigger.level > 5 && trigger.level < 3", "condition.d")),
+        located_codes(&rules("trigger.level > 5 && trigger.level < 3", "condition.d")),
         ["C0607 1:24"]
     );
-    assert_eq!(places(&of("trigger.level > 0", "condition.c")), ["C0606 1:24"]);
+    assert_eq!(located_codes(&rules("trigger.level > 0", "condition.c")), ["C0606 1:24"]);
     let entry = "loot_table \"t\" {\n  entry \"a\" {\n    weight = 1\n    when = condition.d\n  }\n  entry \"b\" { weight = 1 }\n}\n";
-    let text = of("trigger.level > 100", "trigger.flag");
-    assert_eq!(places(&format!("{text}\n{entry}")), ["C0607 1:24"]);
-    // Sound conditions excuse nothing.
-    let text = of("trigger.level > 50", "condition.d && trigger.level < 9");
-    assert_eq!(places(&text), ["C0607 5:10"]);
+    let text = rules("trigger.level > 100", "trigger.flag");
+    assert_eq!(located_codes(&format!("{text}\n{entry}")), ["C0607 1:24"]);
+    // A valid condition does not suppress errors in the rules that use it.
+    let text = rules("trigger.level > 50", "condition.d && trigger.level < 9");
+    assert_eq!(located_codes(&text), ["C0607 5:10"]);
 }
 
 #[test]
-fn what_has_a_name_that_cannot_be_taken_is_read_all_the_same() {
+fn block_with_invalid_name_is_still_checked() {
     for (text, expected) in [
         (
             "rule \"r\" {\n  on = kill\n  emit \"e\" {}\n}\nrule \"r\" {\n  on = kill\n  whn = trigger.flag\n  emit \"e\" { x = param.nope }\n}\nrule \"Drop\" {\n  on = kil\n  emit \"e\" {}\n}",
@@ -345,19 +344,19 @@ fn what_has_a_name_that_cannot_be_taken_is_read_all_the_same() {
             "loot_table \"gold\" {\n  rolls = 0\n  entry \"a\" {\n    weight = 1\n    when = trigger.level\n  }\n  entry \"b\" { wieght = 1 }\n  pity \"x\" { after = 5 }\n}",
             &["C0403 1:12", "C0711 2:11", "C0504 5:12", "C0304 7:15", "C0405 8:8"],
         ),
-        // What it uses is used.
+        // References from the duplicate block count as uses.
         (
             "condition \"low\" { when = trigger.level <= 60 }\nrule \"r\" {\n  on = claim\n  emit \"e\" {}\n}\nrule \"r\" {\n  on = kill\n  when = condition.low\n  emit \"e\" {}\n}",
             &["C0403 6:6"],
         ),
     ] {
-        assert_eq!(places(text), *expected, "{text}\n{:#?}", found(text));
+        assert_eq!(located_codes(text), *expected, "{text}\n{:#?}", diagnostic_lines(text));
     }
 }
 
 #[test]
-fn all_that_a_block_lacks_is_one_mistake() {
-    let found = beside_base("param \"p\" {\n}");
+fn missing_attributes_are_reported_as_one_error() {
+    let found = check_with_base("param \"p\" {\n}");
     let [found] = &found.diagnostics[..1] else { panic!("{found:?}") };
     assert_eq!(found.message, "this `param` has no `type`, no `default`");
     assert_eq!(found.help, "add `type = …` and `default = …`");

@@ -1,4 +1,4 @@
-//! The canonical layout: what it looks like, that it stays, and that it changes nothing else.
+//! The formatter: canonical layout, idempotence and preservation of meaning.
 
 use proptest::prelude::*;
 
@@ -7,7 +7,7 @@ use crate::lang::lexer::{Lexer, TokenKind};
 use crate::lang::limits::SOURCE_BYTES_MAX;
 use crate::lang::{Code, FormatError, check, format};
 
-/// A file with every construct, badly laid out, and what becomes of it.
+/// A badly formatted file with every construct. `TIDY` is the expected output.
 const MESSY: &str = include_str!("messy.rules.hcl");
 const TIDY: &str = include_str!("tidy.rules.hcl");
 
@@ -15,7 +15,7 @@ const TIDY: &str = include_str!("tidy.rules.hcl");
 fn formatted(text: &str) -> String {
     let once = format(text).unwrap_or_else(|error| panic!("{error:?}\n{text}"));
     let twice = format(&once).unwrap_or_else(|error| panic!("{error:?}\n{once}"));
-    assert_eq!(once, twice, "not the same twice; from\n{text}");
+    assert_eq!(once, twice, "not idempotent for\n{text}");
     once
 }
 
@@ -26,7 +26,7 @@ fn a_messy_file_becomes_tidy() {
 }
 
 #[test]
-fn rows() {
+fn formats_each_construct() {
     for (text, expected) in [
         ("", ""),
         ("\n \t\n", ""),
@@ -77,15 +77,15 @@ fn rows() {
 }
 
 #[test]
-fn what_does_not_parse_is_refused_with_its_mistakes() {
+fn syntax_errors_are_returned_as_diagnostics() {
     let FormatError::Syntax(found) = format("rule \"x\" {\n  on = \n").unwrap_err() else {
-        panic!("not a mistake in syntax")
+        panic!("expected a syntax error")
     };
     assert_eq!(found[0].code, Code::ExpectedExpression);
-    // Before a file a byte order mark is left out; inside it is no layout.
+    // A leading byte order mark is dropped. Anywhere else it is an error.
     assert_eq!(format("\u{feff}a = 1"), Ok("a = 1\n".to_owned()));
     assert!(format("a \u{feff}= 1").is_err());
-    // Meaning is not looked at.
+    // The formatter does no semantic checks.
     assert_eq!(formatted("rulez \"x\" { y=1 }"), "rulez \"x\" { y = 1 }\n");
 }
 
@@ -95,14 +95,14 @@ fn sizes_are_bounded() {
     assert_eq!(formatted(&text), text);
     let FormatError::Syntax(found) = format(&(text.clone() + "#")).unwrap_err() else { panic!() };
     assert_eq!(found[0].code, Code::SourceTooLarge);
-    // One byte more than a source file may have, once the final line break is there.
+    // The added final newline puts the output one byte over the limit.
     let text = "#".repeat(SOURCE_BYTES_MAX);
     let actual_bytes = SOURCE_BYTES_MAX + 1;
     assert_eq!(format(&text), Err(FormatError::TooLarge { actual_bytes }));
 }
 
 #[test]
-fn alignment_does_not_multiply_a_file() {
+fn alignment_padding_is_bounded() {
     let long = format!("{} = 1 # c\n", "x".repeat(120));
     let text = "a = 1 # c\n".repeat(5_00) + &long;
     assert!(formatted(&text).len() < 2 * text.len());
@@ -111,17 +111,17 @@ fn alignment_does_not_multiply_a_file() {
     assert!(formatted(&text).len() < 2 * text.len());
 }
 
-/// What a mutation may do to the layout.
+/// The layout changes that a mutation may make.
 #[derive(Clone, Copy, PartialEq)]
 enum Layout {
-    /// Blanks within lines, and line ends: the canonical form is the same.
-    Blanks,
-    /// Line breaks, blank lines, comments, trailing commas, too.
+    /// Spacing within lines and line endings, which leave the canonical form unchanged.
+    Spacing,
+    /// Also line breaks, blank lines, comments and trailing commas.
     Anything,
 }
 
-/// Writes a file again with another layout, its blanks chosen by `choices` in turn.
-fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
+/// Rewrites `text` with a different layout, cycling through `choices` to pick the whitespace.
+fn mutate_layout(text: &str, layout: Layout, choices: &[u8]) -> String {
     let mut lexer = Lexer::with_comments(text);
     let mut tokens = Vec::new();
     loop {
@@ -132,9 +132,9 @@ fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
         tokens.push(token);
     }
     let mut choices = choices.iter().cycle();
-    let mut choose = |of: &[&'static str]| -> &'static str {
+    let mut choose = |options: &[&'static str]| -> &'static str {
         let choice = usize::from(*choices.next().unwrap_or(&0));
-        of[choice % of.len()]
+        options[choice % options.len()]
     };
     let mut result = String::new();
     // Brackets that are open, innermost last: true where a line may break anywhere.
@@ -142,10 +142,10 @@ fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
     let mut comment = false;
     for (index, token) in tokens.iter().enumerate() {
         use TokenKind::*;
-        let word = &text[token.start as usize..token.end as usize];
+        let lexeme = &text[token.start as usize..token.end as usize];
         let before = index.checked_sub(1).map(|before| tokens[before]);
         let touching = before.is_some_and(|before| before.end == token.start);
-        // A call and a path are one only as long as nothing stands between their parts.
+        // Calls and paths must not have whitespace between their parts.
         let call = token.kind == ParenOpen && before.is_some_and(|before| before.kind == Name);
         let path = token.kind == Dot || before.is_some_and(|before| before.kind == Dot);
         let may_touch = |kind| {
@@ -160,7 +160,7 @@ fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
             }
             if layout == Layout::Anything && token.kind != Comment && !comment {
                 blanks.extend([" /* c */ ", " /**/ "]);
-                // A sign stands on the line of its value.
+                // A unary operator must be on the same line as its operand.
                 let sign = before.is_some_and(|before| matches!(before.kind, Not | Minus));
                 if free && !sign {
                     blanks.extend(["\n", "\r\n", " # c\n", "\n\n\n", " // d \r\n\t"]);
@@ -183,7 +183,7 @@ fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
             _ => {}
         }
         match (token.kind, layout) {
-            (Newline, Layout::Blanks) => result.push_str(choose(&["\n", "\r\n"])),
+            (Newline, Layout::Spacing) => result.push_str(choose(&["\n", "\r\n"])),
             (Newline, Layout::Anything) => {
                 let ends =
                     ["\n", "\r\n", "\n\n", "\n\n\n\n", "\n# c\n", " # c\r\n", "\n\n/* c\n d */\n"];
@@ -194,7 +194,7 @@ fn relaid(text: &str, layout: Layout, choices: &[u8]) -> String {
                     &ends[..4]
                 }));
             }
-            _ => result.push_str(word),
+            _ => result.push_str(lexeme),
         }
     }
     result
@@ -208,7 +208,7 @@ fn choices() -> impl Strategy<Value = Vec<u8>> {
     proptest::collection::vec(any::<u8>(), 1..400)
 }
 
-/// A random expression with a random layout; names mean nothing.
+/// Generates a syntactically valid expression with a random layout.
 fn expression() -> impl Strategy<Value = String> {
     let leaf = proptest::sample::select(
         &["1", "0.5", "\"a b\"", "true", "trigger.level", "x", "- 3", "!y", "--2", "[]", "{}"][..],
@@ -224,7 +224,7 @@ fn expression() -> impl Strategy<Value = String> {
             many.iter().map(|(a, x, b)| format!("{a}({x}){b}")).collect::<Vec<_>>().join(",")
         };
         prop_oneof![
-            // In parentheses, so that a random right side is no second comparison.
+            // Parentheses prevent chained comparisons.
             pair.prop_map(|(a, gap, op, b)| format!("({a}){gap}{op}{gap}({b})")),
             (inner.clone(), inner.clone(), inner.clone())
                 .prop_map(|(a, b, c)| format!("(({a}) ?  {b}: ({c}))")),
@@ -245,7 +245,7 @@ fn expression() -> impl Strategy<Value = String> {
     })
 }
 
-/// Random statements, blocks in blocks.
+/// Generates statements with nested blocks.
 fn statements() -> impl Strategy<Value = String> {
     let attribute = (proptest::sample::select(&["a", "bb", "weight", "when"][..]), expression())
         .prop_map(|(name, value)| format!("{name} =  {value}\n"));
@@ -276,14 +276,14 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) })]
 
     #[test]
-    fn blanks_within_lines_do_not_matter(text in samples(), choices in choices()) {
-        let other = relaid(text, Layout::Blanks, &choices);
+    fn spacing_does_not_affect_output(text in samples(), choices in choices()) {
+        let other = mutate_layout(text, Layout::Spacing, &choices);
         prop_assert_eq!(formatted(&other), formatted(text), "{}", other);
     }
 
     #[test]
-    fn any_layout_means_the_same_before_and_after(text in samples(), choices in choices()) {
-        let other = relaid(text, Layout::Anything, &choices);
+    fn formatting_preserves_the_program(text in samples(), choices in choices()) {
+        let other = mutate_layout(text, Layout::Anything, &choices);
         let result = format(&other);
         prop_assert!(result.is_ok(), "{:?}\n{}", result, other);
         let result = formatted(&other);
@@ -294,7 +294,7 @@ proptest! {
     }
 
     #[test]
-    fn random_statements_are_formatted_once(text in proptest::collection::vec(statements(), 1..6)) {
+    fn formatting_random_statements_is_idempotent(text in proptest::collection::vec(statements(), 1..6)) {
         let text = text.concat();
         match format(&text) {
             Ok(_) => {
@@ -303,7 +303,7 @@ proptest! {
                 prop_assert!(!result.contains("\n\n\n") && !result.contains('\r'));
                 prop_assert!(result.ends_with('\n') || result.is_empty());
             }
-            // Deep nesting is a mistake of the sample; nothing else is.
+            // Excessive nesting is the only error that the generator can produce.
             Err(FormatError::Syntax(found)) => prop_assert!(
                 found.iter().all(|found| found.code == Code::NestingTooDeep),
                 "{:?}\n{}", found, text

@@ -1,4 +1,4 @@
-//! Every file that we accept is HCL, and no text at all makes the front end panic or stall.
+//! Every accepted file is valid HCL, and no input makes the front end panic or hang.
 
 use proptest::prelude::*;
 
@@ -7,25 +7,28 @@ use crate::lang::check;
 use crate::lang::parser::parse;
 
 /// Fails when we accept a file that hcl-edit does not.
-fn agrees(text: &str) {
+fn assert_hcl_subset(text: &str) {
     let errors = parse(text, 0).errors;
     if !errors.is_empty() {
         return;
     }
-    // hcl-edit leaves a byte order mark to whoever reads the file.
+    // hcl-edit expects the caller to strip a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if let Err(error) = hcl_edit::parser::parse_body(text) {
-        // Attributes given twice pass our parser; the checker refuses them.
-        let twice = error.to_string().contains("redefined");
+        // Duplicate attributes pass the parser and are rejected by the checker.
+        let duplicate = error.to_string().contains("redefined");
         let checked = check(&[source("x.rules.hcl", text)]);
-        assert!(twice && checked.program.is_none(), "we accept what HCL refuses: {error}\n{text}");
+        assert!(
+            duplicate && checked.program.is_none(),
+            "we accept what HCL refuses: {error}\n{text}"
+        );
     }
 }
 
 #[test]
 fn accepted_files_are_hcl() {
-    agrees(GAME);
-    agrees(BASE);
+    assert_hcl_subset(GAME);
+    assert_hcl_subset(BASE);
     for text in [
         "",
         "\n\n# only a comment",
@@ -46,11 +49,11 @@ fn accepted_files_are_hcl() {
         "a \"x\" {\n  b = \"\\u00e9 \\\" \\\\ $ % {}\"\n}\n",
         "a \"x\" {\n  b = a.b.c + f( ) * g(a, b) % 2\n  c = a||b&&!c==d!=e\n}\n",
     ] {
-        agrees(text);
+        assert_hcl_subset(text);
     }
 }
 
-/// Pieces that make mutations meaningful.
+/// Token dictionary for mutations.
 const PIECES: [&str; 62] = [
     "\n",
     " ",
@@ -143,7 +146,7 @@ proptest! {
 
     #[test]
     fn mutated_files_never_panic_and_stay_hcl(text in mutated()) {
-        agrees(&text);
+        assert_hcl_subset(&text);
         let checked = check(&[source("game.rules.hcl", &text)]);
         prop_assert_eq!(checked.program.is_none(), checked.errors().next().is_some());
         for found in &checked.diagnostics {
@@ -154,21 +157,21 @@ proptest! {
 
     #[test]
     fn arbitrary_text_never_panics(text in "\\PC{0,200}") {
-        agrees(&text);
+        assert_hcl_subset(&text);
         check(&[source("x.rules.hcl", &text)]);
     }
 
     #[test]
-    fn piled_up_tokens_never_panic(pieces in proptest::collection::vec(proptest::sample::select(&PIECES[..]), 0..80)) {
+    fn random_token_sequences_never_panic(pieces in proptest::collection::vec(proptest::sample::select(&PIECES[..]), 0..80)) {
         let text = pieces.concat();
-        agrees(&text);
+        assert_hcl_subset(&text);
         check(&[source("x.rules.hcl", &text), source("game.rules.hcl", GAME)]);
     }
 
     #[test]
-    fn piled_up_values_stay_hcl(pieces in proptest::collection::vec(proptest::sample::select(&PIECES[..]), 0..12)) {
-        agrees(&format!("a = {}\n", pieces.join(" ")));
-        agrees(&format!("a = ({})\n", pieces.join(" ")));
-        agrees(&format!("a \"b\" {{\n  c = [{}]\n}}\n", pieces.concat()));
+    fn accepted_random_values_are_hcl(pieces in proptest::collection::vec(proptest::sample::select(&PIECES[..]), 0..12)) {
+        assert_hcl_subset(&format!("a = {}\n", pieces.join(" ")));
+        assert_hcl_subset(&format!("a = ({})\n", pieces.join(" ")));
+        assert_hcl_subset(&format!("a \"b\" {{\n  c = [{}]\n}}\n", pieces.concat()));
     }
 }

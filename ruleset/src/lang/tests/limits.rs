@@ -1,11 +1,11 @@
-//! Every cap at its limit and one above.
+//! Boundary tests: every limit at its maximum and one above.
 
-use super::{BASE, beside_base, source};
+use super::{BASE, check_with_base, source};
 use crate::lang::limits::*;
 use crate::lang::{Code, check};
 
 fn codes(text: &str) -> Vec<Code> {
-    let mut codes: Vec<Code> = beside_base(text).errors().map(|found| found.code).collect();
+    let mut codes: Vec<Code> = check_with_base(text).errors().map(|found| found.code).collect();
     codes.dedup();
     codes
 }
@@ -14,16 +14,16 @@ fn repeat(count: usize, part: impl Fn(usize) -> String) -> String {
     (0..count).map(part).collect()
 }
 
-/// `text(limit)` is accepted, `text(limit + 1)` is refused with `code` alone.
-fn cap(limit: usize, code: Code, text: impl Fn(usize) -> String) {
+/// Asserts that `text(limit)` is accepted and `text(limit + 1)` fails with only `code`.
+fn assert_limit(limit: usize, code: Code, text: impl Fn(usize) -> String) {
     assert_eq!(codes(&text(limit)), [], "{code} at {limit}");
     assert_eq!(codes(&text(limit + 1)), [code], "{code} above {limit}");
 }
 
 #[test]
-fn sizes_of_sources() {
+fn source_sizes() {
     let pad = |length: usize| "#".repeat(length);
-    cap(SOURCE_BYTES_MAX, Code::SourceTooLarge, pad);
+    assert_limit(SOURCE_BYTES_MAX, Code::SourceTooLarge, pad);
     let many = |last: usize| {
         let mut sources: Vec<_> = (0..15)
             .map(|i| source(&format!("b{i:02}.rules.hcl"), &pad(SOURCE_BYTES_MAX)))
@@ -44,11 +44,11 @@ fn sizes_of_sources() {
 }
 
 #[test]
-fn two_mebibytes_are_refused_unread() {
+fn oversized_source_is_rejected_without_parsing() {
     assert_eq!(codes(&"@".repeat(2 << 20)), [Code::SourceTooLarge]);
-    // One mebibyte of mistakes is cut short.
+    // The diagnostics for a mebibyte of errors are truncated.
     for text in ["@ ".repeat(1 << 19), "a = b\n".repeat(1 << 17)] {
-        let found = beside_base(&text).errors().cloned().collect::<Vec<_>>();
+        let found = check_with_base(&text).errors().cloned().collect::<Vec<_>>();
         assert!(found.len() <= 2 * ERROR_COUNT_MAX + 1, "{}", found.len());
         assert!(found.iter().any(|found| found.code == Code::TooManyErrors));
     }
@@ -72,8 +72,8 @@ fn the_syntax_tree_is_capped_in_bytes() {
 }
 
 #[test]
-fn a_declaration_that_the_cap_cuts_off_lacks_nothing() {
-    // Wherever the cap falls in these declarations, it is the only mistake.
+fn truncated_declaration_reports_no_missing_attributes() {
+    // Wherever the tree limit cuts these declarations, it causes no other error.
     for extra in 0..60 {
         let mut text = repeat(460, |i| {
             let values = repeat(8, |v| format!("\"v{}\", ", "abcdefgh".as_bytes()[v] as char));
@@ -95,8 +95,8 @@ fn a_declaration_that_the_cap_cuts_off_lacks_nothing() {
 }
 
 #[test]
-fn a_declaration_that_the_cap_cuts_in_two_is_one_mistake() {
-    // Wherever the cut falls in a declaration, what it lacks and what comes after it is not reported.
+fn truncated_declaration_yields_one_error() {
+    // Attributes and declarations after the cut are not reported as missing.
     for extra in 0..16 {
         let mut text = "import \"a_base.rules.hcl\" {}\n".repeat(extra);
         text.push_str("counter \"kills\" {\n  on = kill\n  per = player\n  window = \"1m\"\n}\n");
@@ -125,7 +125,7 @@ fn letters(mut number: usize) -> String {
 #[test]
 fn nesting() {
     // The block is the first level.
-    cap(NESTING_MAX as usize - 1, Code::NestingTooDeep, |depth| {
+    assert_limit(NESTING_MAX as usize - 1, Code::NestingTooDeep, |depth| {
         let (open, close) = ("(".repeat(depth), ")".repeat(depth));
         format!("condition \"c\" {{ when = {open}trigger.flag{close} }}\n")
     });
@@ -142,37 +142,37 @@ fn nesting() {
 }
 
 #[test]
-fn lengths_of_expressions() {
+fn expression_lengths() {
     let chain = |count: usize| {
         let terms = vec!["trigger.flag"; count].join(" && ");
         format!("condition \"c\" {{ when = {terms} }}\n")
     };
-    cap(EXPRESSION_HEIGHT_MAX as usize, Code::ExpressionTooLong, chain);
+    assert_limit(EXPRESSION_HEIGHT_MAX as usize, Code::ExpressionTooLong, chain);
     assert_eq!(codes(&chain(6_000)), [Code::ExpressionTooLong]);
-    // Of two levels, so that the tree stays low: what HCL tools bound is the number.
+    // Two precedence levels keep the tree shallow, so this hits the operator count limit of HCL tools.
     let mixed = |first: usize, count: usize| {
-        let signs =
+        let operators =
             (0..count).map(|at| if (first + at).is_multiple_of(2) { " && " } else { " || " });
-        signs.map(|sign| format!("{sign}trigger.flag")).collect::<String>()
+        operators.map(|sign| format!("{sign}trigger.flag")).collect::<String>()
     };
     let flat =
         |count: usize| format!("condition \"c\" {{ when = trigger.flag{} }}\n", mixed(0, count));
-    cap(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, flat);
+    assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, flat);
     let inner = |count: usize| {
         let (left, right) = (mixed(0, 60), mixed(1, count - 61));
         format!("condition \"c\" {{ when = trigger.flag && (trigger.flag{left}){right} }}\n")
     };
-    cap(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, inner);
+    assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, inner);
     let apart = |count: usize| {
         let part = mixed(0, count);
         let flag = "trigger.flag";
         format!("condition \"c\" {{ when = {flag}{part} ? {flag}{part} : {flag}{part} }}\n")
     };
-    cap(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, apart);
+    assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, apart);
 }
 
 #[test]
-fn conditions_cannot_explode() {
+fn condition_expansion_is_bounded() {
     let double = |count: usize| {
         let mut text = "condition \"zaaaa\" { when = trigger.flag }\n".to_owned();
         for i in 1..count {
@@ -204,34 +204,34 @@ fn conditions_cannot_explode() {
 
 #[test]
 fn names_and_counts() {
-    cap(NAME_BYTES_MAX, Code::NameTooLong, |length| {
+    assert_limit(NAME_BYTES_MAX, Code::NameTooLong, |length| {
         format!("enum \"{}\" {{ values = [\"a\"] }}\n", "a".repeat(length))
     });
-    cap(STRING_BYTES_MAX, Code::NameTooLong, |length| {
+    assert_limit(STRING_BYTES_MAX, Code::NameTooLong, |length| {
         let doc = "a".repeat(length);
         format!("param \"p\" {{\n type = bool\n default = true\n doc = \"{doc}\"\n}}\n")
     });
-    cap(ENUM_VALUE_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(ENUM_VALUE_COUNT_MAX, Code::TooMany, |count| {
         let values = repeat(count, |i| format!("\"{}\", ", letters(i)));
         format!("enum \"e\" {{ values = [{values}] }}\n")
     });
-    cap(FIELD_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(FIELD_COUNT_MAX, Code::TooMany, |count| {
         let fields = repeat(count, |i| format!("{} = bool, ", letters(i)));
         format!("trigger \"t\" {{\n fields = {{ {fields} }}\n}}\n")
     });
-    cap(ENTRY_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(ENTRY_COUNT_MAX, Code::TooMany, |count| {
         let entries = repeat(count, |i| format!(" entry \"{}\" {{ weight = 1 }}\n", letters(i)));
         format!("loot_table \"t\" {{\n{entries}}}\n")
     });
-    cap(OUTCOME_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(OUTCOME_COUNT_MAX, Code::TooMany, |count| {
         let outcomes = repeat(count, |_| " emit \"e\" { }\n".to_owned());
         format!("rule \"r\" {{\n on = kill\n{outcomes}}}\n")
     });
-    cap(PAYLOAD_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(PAYLOAD_COUNT_MAX, Code::TooMany, |count| {
         let values = repeat(count, |i| format!("  {} = 1\n", letters(i)));
         format!("rule \"r\" {{\n on = kill\n emit \"e\" {{\n{values} }}\n}}\n")
     });
-    cap(COUNTER_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(COUNTER_COUNT_MAX, Code::TooMany, |count| {
         repeat(count, |i| {
             let name = letters(i);
             format!("counter \"{name}\" {{\n on = kill\n per = player\n window = \"1m\"\n}}\n")
@@ -239,7 +239,7 @@ fn names_and_counts() {
     });
 }
 
-/// `part(0)` to `part(count - 1)`, as many to a file as its syntax tree holds.
+/// Compiles `part(0)` to `part(count - 1)`, with `per_file` parts in each file to stay under the tree limit.
 fn spread(count: usize, per_file: usize, part: impl Fn(usize) -> String) -> Vec<Code> {
     let mut sources = vec![source("a_base.rules.hcl", BASE)];
     for first in (0..count).step_by(per_file) {
@@ -251,10 +251,9 @@ fn spread(count: usize, per_file: usize, part: impl Fn(usize) -> String) -> Vec<
     codes
 }
 
-/// Of a rule set as a whole: the limit, what [`BASE`] has of it, how many fit one file, and one of
-/// them.
+/// Each row has the kind, its limit per rule set, the count in [`BASE`], the count per file and a generator.
 #[test]
-fn counts_of_a_rule_set() {
+fn declarations_per_rule_set() {
     type Part = fn(usize) -> String;
     let table: [(&str, usize, usize, usize, Part); 7] = [
         ("enums", ENUM_COUNT_MAX, 1, 500, |i| {
@@ -280,23 +279,23 @@ fn counts_of_a_rule_set() {
             format!("rule \"{}\" {{\n on = kill\n emit \"e\" {{}}\n}}\n", letters(i))
         }),
     ];
-    for (what, limit, of_base, per_file, part) in table {
-        let count = limit - of_base;
-        assert_eq!(spread(count, per_file, part), [], "{what} at {limit}");
-        assert_eq!(spread(count + 1, per_file, part), [Code::TooMany], "{what} above {limit}");
+    for (kind, limit, in_base, per_file, part) in table {
+        let count = limit - in_base;
+        assert_eq!(spread(count, per_file, part), [], "{kind} at {limit}");
+        assert_eq!(spread(count + 1, per_file, part), [Code::TooMany], "{kind} above {limit}");
     }
 }
 
 #[test]
-fn rules_of_one_fragment() {
-    cap(FRAGMENT_RULE_COUNT_MAX, Code::TooMany, |count| {
+fn rules_per_fragment() {
+    assert_limit(FRAGMENT_RULE_COUNT_MAX, Code::TooMany, |count| {
         repeat(count, |i| format!("rule \"{}\" {{\n on = kill\n emit \"e\" {{}}\n}}\n", letters(i)))
     });
 }
 
 #[test]
-fn symbols_of_a_rule_set() {
-    // A rule of one outcome with 32 symbols; the last one has what is left.
+fn symbols_per_rule_set() {
+    // Each rule has one outcome with 32 symbols. The last rule has the remainder.
     let symbols = |count: usize| {
         spread(count.div_ceil(32), 50, |rule| {
             let values: String = (rule * 32..count.min(rule * 32 + 32))
@@ -312,51 +311,51 @@ fn symbols_of_a_rule_set() {
 
 #[test]
 fn weights_and_rolls() {
-    cap(WEIGHT_SUM_MAX as usize, Code::WeightTooLarge, |sum| {
+    assert_limit(WEIGHT_SUM_MAX as usize, Code::WeightTooLarge, |sum| {
         let weight = sum - 1;
         format!(
             "loot_table \"t\" {{\n entry \"a\" {{ weight = {weight} }}\n entry \"b\" {{ weight = 1 }}\n}}\n"
         )
     });
-    for (most, gives) in [(ITEM_COUNT_MAX, "item = \"mod:a\""), (ENTRY_ITEMS_MAX, "table = gold")] {
-        cap(most as usize, Code::EntryCount, |count| {
+    for (limit, loot) in [(ITEM_COUNT_MAX, "item = \"mod:a\""), (ENTRY_ITEMS_MAX, "table = gold")] {
+        assert_limit(limit as usize, Code::EntryCount, |count| {
             format!(
-                "loot_table \"t\" {{\n entry \"a\" {{\n  weight = 1\n  {gives}\n  count = {count}\n }}\n}}\n"
+                "loot_table \"t\" {{\n entry \"a\" {{\n  weight = 1\n  {loot}\n  count = {count}\n }}\n}}\n"
             )
         });
     }
     // Each roll on the outer table costs one draw and 99 on the inner one.
-    cap(LOOT_COUNT_MAX as usize, Code::CountRange, |count| {
+    assert_limit(LOOT_COUNT_MAX as usize, Code::CountRange, |count| {
         format!(
             "rule \"r\" {{\n on = kill\n emit \"e\" {{\n  table = gold\n  count = {count}\n }}\n}}\n"
         )
     });
-    cap(99, Code::TooManyRolls, |inner| {
+    assert_limit(99, Code::TooManyRolls, |inner| {
         format!(
             "loot_table \"t\" {{\n entry \"a\" {{\n  weight = 1\n  table = gold\n  count = {inner}\n }}\n}}\n\
              rule \"r\" {{\n on = kill\n emit \"e\" {{\n  table = t\n  count = 1000\n }}\n}}\n"
         )
     });
-    // A table that is rolled once, without a `count`, costs what its entries roll on.
-    cap(999, Code::TooManyRolls, |inner| {
+    // Without a `count` the table is rolled once, and its nested tables determine the cost.
+    assert_limit(999, Code::TooManyRolls, |inner| {
         format!(
             "loot_table \"t\" {{\n entry \"a\" {{\n  weight = 1\n  table = gold\n  count = 99\n }}\n}}\n\
              loot_table \"u\" {{\n entry \"a\" {{\n  weight = 1\n  table = t\n  count = {inner}\n }}\n}}\n\
              rule \"r\" {{\n on = kill\n emit \"e\" {{ table = u }}\n}}\n"
         )
     });
-    // One guaranteed entry, then two draws of 1 + 49 for each roll asked: 1 + 1000 × 100.
-    cap(998, Code::TooManyRolls, |count| {
+    // One guaranteed entry, then two draws of 1 + 49 for each requested roll: 1 + 1000 × 100.
+    assert_limit(998, Code::TooManyRolls, |count| {
         format!(
             "loot_table \"t\" {{\n rolls = [0, 2]\n entry \"a\" {{\n  weight = 1\n  table = gold\n  count = 49\n }}\n\
              entry \"b\" {{\n  guaranteed = true\n  table = gold\n  count = 198\n }}\n}}\n\
              rule \"r\" {{\n on = kill\n emit \"e\" {{\n  table = t\n  count = {count}\n }}\n}}\n"
         )
     });
-    cap(TABLE_ROLLS_MAX as usize, Code::RollsRange, |rolls| {
+    assert_limit(TABLE_ROLLS_MAX as usize, Code::RollsRange, |rolls| {
         format!("loot_table \"t\" {{\n rolls = {rolls}\n entry \"a\" {{ weight = 1 }}\n}}\n")
     });
-    cap(TABLE_DEPTH_MAX as usize - 1, Code::NestingTooDeep, |depth| {
+    assert_limit(TABLE_DEPTH_MAX as usize - 1, Code::NestingTooDeep, |depth| {
         repeat(depth, |i| {
             let (name, inner) = (letters(i), letters(i + 1));
             let inner = if i + 1 == depth { "gold".to_owned() } else { inner };
@@ -371,23 +370,23 @@ fn weights_and_rolls() {
 fn pities() {
     let entries =
         repeat(PITY_COUNT_MAX + 1, |i| format!(" entry \"{}\" {{ weight = 1 }}\n", letters(i)));
-    cap(PITY_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(PITY_COUNT_MAX, Code::TooMany, |count| {
         let pities = repeat(count, |i| format!(" pity \"{}\" {{ after = 99 }}\n", letters(i)));
         format!("loot_table \"t\" {{\n{entries}{pities}}}\n")
     });
-    cap(PITY_AFTER_MAX as usize, Code::PityAfter, |after| {
+    assert_limit(PITY_AFTER_MAX as usize, Code::PityAfter, |after| {
         let pity = format!(" pity \"{}\" {{ after = {after} }}\n", letters(0));
         format!("loot_table \"t\" {{\n{entries}{pity}}}\n")
     });
-    let least = |after: usize| {
+    let with_after = |after: usize| {
         let pities =
             repeat(3, |i| format!(" pity \"{}\" {{ after = {} }}\n", letters(i), after + i));
         codes(&format!("loot_table \"t\" {{\n{entries}{pities}}}\n"))
     };
-    assert_eq!(least(3), []);
-    assert_eq!(least(2), [Code::PityAfter]);
-    // Nine entries of weight 1, and two misses of each step.
-    cap((WEIGHT_SUM_MAX as usize - 9) / 2, Code::WeightTooLarge, |step| {
+    assert_eq!(with_after(3), []);
+    assert_eq!(with_after(2), [Code::PityAfter]);
+    // Nine entries of weight 1, plus two misses that each add `soft_step`.
+    assert_limit((WEIGHT_SUM_MAX as usize - 9) / 2, Code::WeightTooLarge, |step| {
         let pity = format!(
             " pity \"{}\" {{\n  after = 9\n  soft_from = 7\n  soft_step = {step}\n }}\n",
             letters(0)
@@ -410,7 +409,7 @@ fn jitter_and_exceptions() {
     assert_eq!(short("90s"), [Code::JitterRange]);
     assert_eq!(timer("except = [\"2027-01-01..2028-01-01\"]"), []);
     assert_eq!(timer("except = [\"2027-01-01..2028-01-02\"]"), [Code::DateRange]);
-    cap(EXCEPT_COUNT_MAX, Code::TooMany, |count| {
+    assert_limit(EXCEPT_COUNT_MAX, Code::TooMany, |count| {
         let dates: Vec<String> = (0..count).map(|at| format!("\"{}-05-05\"", 2000 + at)).collect();
         format!("timer \"t\" {{\n every = \"1h\"\n except = [{}]\n}}\n", dates.join(", "))
     });
@@ -444,10 +443,10 @@ fn hostile_rule_sets_are_refused_in_bounded_time() {
     }));
     let found = codes(&text);
     assert!(found.contains(&Code::TooCostly), "{found:?}");
-    // Documents inside documents that never end, where nothing is reported any more.
+    // Nested unterminated heredocs, during error recovery.
     let text = format!("a = =\n{}", "<<A\n".repeat((1 << 18) - 2));
     assert!(!codes(&text).is_empty());
-    // Names that differ in digits alone.
+    // Names that differ only in `1` and `l`.
     let text = repeat(400, |i| {
         let name: String =
             (0..40).map(|bit| if i >> (bit % 9) & 1 == 1 { '1' } else { 'l' }).collect();
@@ -456,11 +455,11 @@ fn hostile_rule_sets_are_refused_in_bounded_time() {
     assert!(codes(&text).iter().all(|code| *code == Code::ConfusableName));
     // A long name in every message.
     let text = format!("{} {} {{\n", "x".repeat(400_000), "a ".repeat(490));
-    let said: usize = (beside_base(&text).errors())
+    let message_bytes: usize = (check_with_base(&text).errors())
         .map(|found| found.message.len() + found.cause.len() + found.help.len())
         .sum();
-    assert!(said < 1 << 20, "{said} bytes of messages");
-    // Every rule overflows, and none of the searches for an example ends early.
+    assert!(message_bytes < 1 << 20, "{message_bytes} bytes of messages");
+    // Every rule overflows, and no witness search ends early.
     let product = ["trigger.level"; 12].join(" * ");
     let text = repeat(150, |i| {
         let name = letters(i);

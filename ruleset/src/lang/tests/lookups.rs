@@ -1,6 +1,6 @@
-//! `lookup`: its values, its proofs and its errors. `agree` compares its back ends.
+//! `lookup`: values, range proofs and errors. The `agree` tests compare its back ends.
 
-use super::content::{Folder, beside_base, found};
+use super::content::{Folder, compile_with_base, diagnostics};
 use crate::cases::{self, interpret, judge};
 use crate::context::ContextView;
 use crate::cost::Cost;
@@ -79,15 +79,15 @@ fn tests_see_the_cell_or_the_default() {
         ("lookup(data.events.level, \"winter\", 7)", "level = 1", "7"),
     ] {
         let rules = rule("trigger.flag", value) + &test(trigger, expected);
-        assert_eq!(found(&rules, &folder(90)), [""; 0], "{value}");
-        let tested = beside_base(&rules, &folder(90)).tested;
+        assert_eq!(diagnostics(&rules, &folder(90)), [""; 0], "{value}");
+        let tested = compile_with_base(&rules, &folder(90)).tested;
         let (program, case) = (tested.checked.program.unwrap(), &tested.cases[0]);
         assert_eq!(judge(&program, case, &interpret(&program, case).unwrap()), [], "{value}");
     }
 }
 
 #[test]
-fn present_cells_never_make_a_condition_constant() {
+fn cell_values_never_make_a_condition_constant() {
     for when in [
         "lookup(data.events.live, \"spring\")",
         "lookup(data.events.live, \"autumn\") && trigger.flag",
@@ -97,15 +97,15 @@ fn present_cells_never_make_a_condition_constant() {
     ] {
         let condition = format!("condition \"c\" {{ when = {when} }}\n");
         for rules in [rule(when, "1"), rule("condition.c", "1") + &condition] {
-            assert_eq!(found(&rules, &folder(90)), [""; 0], "{when}");
+            assert_eq!(diagnostics(&rules, &folder(90)), [""; 0], "{when}");
         }
     }
 }
 
 #[test]
-fn a_mistake_in_a_lookup_is_one_error() {
+fn invalid_lookup_yields_one_error() {
     #[rustfmt::skip]
-    let mistakes = [
+    let cases = [
         ("lookup(data.levels.coins, trigger.level)", "C0609 `levels` has no row with the key 77, which `trigger.level` can be"),
         ("lookup(data.levels.coins, 91)", "C0609 `levels` has no row with the key 91"),
         ("lookup(data.events.live, \"winter\")", "C0609 `events` has no row with the key \"winter\""),
@@ -123,8 +123,8 @@ fn a_mistake_in_a_lookup_is_one_error() {
         ("chance(lookup(data.zones.luck, \"meadow\"))", "C0603 `lookup(data.zones.luck, \"meadow\")` is 0.0 to 2.0"),
         ("pick(lookup(data.events.level, \"spring\", 0))", "C0604 "),
     ];
-    for (value, expected) in mistakes {
-        let found = found(&rule("trigger.flag", value), &folder(90));
+    for (value, expected) in cases {
+        let found = diagnostics(&rule("trigger.flag", value), &folder(90));
         let is_expected = |found: &String| found.replacen(" 29", "", 1).starts_with(expected);
         assert!(found.len() == 1 && is_expected(&found[0]), "{value}: {found:?}");
     }
@@ -139,16 +139,17 @@ fn a_key_reaches_a_limited_number_of_rows() {
         )
     };
     let (folder, last) = (folder(2_000), LOOKUP_ROW_COUNT_MAX + 1);
-    let program = beside_base(&rules("trigger.n", last), &folder).tested.checked.program.unwrap();
+    let program =
+        compile_with_base(&rules("trigger.n", last), &folder).tested.checked.program.unwrap();
     crate::emit::fragment(&program, &program.fragments[0]).expect("within the loader's limits");
     assert_eq!(Cost::of(&program).fragments[0].operations, 1 + 5 * last as u64 - 4);
-    assert_eq!(found(&rules("1999", last), &folder), [""; 0]);
+    assert_eq!(diagnostics(&rules("1999", last), &folder), [""; 0]);
     assert_eq!(
-        found(&rules("trigger.n", last + 1), &folder),
+        diagnostics(&rules("trigger.n", last + 1), &folder),
         ["C0610 31 this key reaches 513 rows of `levels`, limit 512"]
     );
     assert_eq!(
-        found(&rules("clamp(trigger.n, 1, 500)", last), &folder),
+        diagnostics(&rules("clamp(trigger.n, 1, 500)", last), &folder),
         ["C0610 31 this lookup takes 4492 operations, limit 4096"]
     );
 }
@@ -156,7 +157,7 @@ fn a_key_reaches_a_limited_number_of_rows() {
 #[test]
 fn equal_neighbours_are_merged() {
     let rules = rule("trigger.flag", "lookup(data.levels.gems, trigger.level, 0)");
-    let program = beside_base(&rules, &folder(90)).tested.checked.program.unwrap();
+    let program = compile_with_base(&rules, &folder(90)).tested.checked.program.unwrap();
     // `when`, three runs and two comparisons.
     assert_eq!(Cost::of(&program).fragments[0].operations, 1 + 3 + 2 * 4);
 }
@@ -166,7 +167,7 @@ fn explanations_show_the_key_and_the_cell() {
     let when =
         "lookup(data.levels.coins, trigger.level, 0) > lookup(data.events.level, \"spring\")";
     let rules = rule(when, "1") + &test("level = 42", "1");
-    let tested = beside_base(&rules, &folder(90)).tested;
+    let tested = compile_with_base(&rules, &folder(90)).tested;
     let (program, trace) = (tested.checked.program.unwrap(), tested.trace.unwrap());
     let meta = FragmentMeta::of(&program, &program.fragments[0]);
     let context = cases::context(&program, &tested.cases[0]);
@@ -174,9 +175,9 @@ fn explanations_show_the_key_and_the_cell() {
     let params = cases::params(&program, &tested.cases[0]);
     let root = explain(&program, &meta, &trace.clauses[0].root, &context, &params).unwrap();
     let parts = root.parts.iter().flat_map(|part| [part].into_iter().chain(&part.parts));
-    let shown: Vec<(&str, &str)> = (parts.filter(|part| !part.literal))
+    let values: Vec<(&str, &str)> = (parts.filter(|part| !part.literal))
         .map(|part| (&rules[part.span.start as usize..part.span.end as usize], &*part.value))
         .collect();
     let (left, right) = when.split_once(" > ").unwrap();
-    assert_eq!(shown, [(left, "42"), ("trigger.level", "42"), (right, "10")]);
+    assert_eq!(values, [(left, "42"), ("trigger.level", "42"), (right, "10")]);
 }

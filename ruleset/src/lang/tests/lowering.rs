@@ -10,8 +10,8 @@ fn rule<'p>(program: &'p Program, name: &str) -> &'p RuleDef {
 }
 
 #[test]
-fn a_text_beside_an_instant_is_one_whatever_is_done_with_both() {
-    let day = |when: &str| {
+fn string_combined_with_an_instant_is_an_instant() {
+    let lower = |when: &str| {
         let text = format!(
             "ruleset \"hunt\" {{\n  dialect = 1\n  context = \"hunt@1\"\n}}\n\
              trigger \"kill\" {{\n  fields = {{ born = instant, took = duration(\"0s\", \"2h\"), on = bool }}\n}}\n\
@@ -36,16 +36,16 @@ fn a_text_beside_an_instant_is_one_whatever_is_done_with_both() {
         ("min(\"3h\", \"1h\") - trigger.took > \"2m\"".to_owned(), String::new()),
         ("(trigger.on ? \"1h\" : \"2h\") - trigger.took > \"2m\"".to_owned(), String::new()),
     ] {
-        let lowered = day(&with);
+        let lowered = lower(&with);
         assert!(!matches!(lowered, Expr::Const(_)), "{with}: {lowered:?}");
         if !without.is_empty() {
-            assert_ne!(lowered, day(&without), "{with}");
+            assert_ne!(lowered, lower(&without), "{with}");
         }
     }
 }
 
 #[test]
-fn the_designs_example_becomes_a_program() {
+fn example_game_lowers_to_expected_program() {
     let program = program(&[source("game.rules.hcl", GAME)]);
     assert_eq!((program.ruleset.as_str(), program.context.as_str()), ("treasure_hunt", "hunt@3"));
     let names: Vec<&str> = program.fragments.iter().map(|f| f.name.as_str()).collect();
@@ -67,12 +67,12 @@ fn the_designs_example_becomes_a_program() {
         Box::new(Expr::Binary(BinaryOp::Ge, Box::new(Expr::Field(0)), Box::new(Expr::Const(10))));
     let crypt =
         Box::new(Expr::Binary(BinaryOp::Eq, Box::new(Expr::Field(1)), Box::new(Expr::Const(2))));
-    let calm =
+    let low_rate =
         Box::new(Expr::Binary(BinaryOp::Lt, Box::new(Expr::Rate(0)), Box::new(Expr::Const(5))));
     let veteran = Box::new(Expr::Binary(
         BinaryOp::And,
         Box::new(Expr::Binary(BinaryOp::And, level, crypt)),
-        calm,
+        low_rate,
     ));
     let p = Box::new(Expr::Binary(
         BinaryOp::MulDecimal,
@@ -107,7 +107,7 @@ fn the_designs_example_becomes_a_program() {
 }
 
 #[test]
-fn a_condition_named_twice_has_one_value() {
+fn condition_referenced_twice_shares_its_draw() {
     let text = r#"
 condition "lucky" { when = chance(0.5) }
 rule "r" {
@@ -137,7 +137,7 @@ rule "s" {
 }
 
 #[test]
-fn buckets_are_salted_by_the_declaration_that_holds_them() {
+fn buckets_are_salted_by_the_enclosing_declaration() {
     let text = r#"
 condition "cohort" { when = bucket(10) < 3 }
 rule "r" {
@@ -172,7 +172,7 @@ fn the_order_of_sources_does_not_matter() {
 }
 
 #[test]
-fn whole_numbers_meet_decimals_exactly() {
+fn mixed_int_and_decimal_arithmetic_is_exact() {
     let text = r#"
 rule "r" {
   on   = kill
@@ -208,20 +208,20 @@ fn a_byte_order_mark_changes_nothing() {
 }
 
 #[test]
-fn draws_are_numbered_as_they_stand_there() {
+fn draws_are_numbered_in_source_order() {
     let text = "ruleset \"r\" {\n  dialect = 1\n  context = \"r@1\"\n}\ntrigger \"t\" { fields = { a = bool } }\n\
         rule \"r\" {\n  on = t\n  emit \"x\" { d = (chance(0.5) ? \"1s\" : \"2s\") * pick(1000) }\n}\n";
     let checked = super::check(&[source("a.rules.hcl", text)]);
     let program = checked.program.unwrap();
     let payload = &program.fragments[0].rules[0].outcomes[0].payload[0];
     let Expr::Binary(BinaryOp::Mul, left, right) = &payload.value else { panic!("{payload:?}") };
-    let Expr::Select(asked, ..) = left.as_ref() else { panic!("{left:?}") };
-    assert!(matches!(asked.as_ref(), Expr::Chance { draw: 0, .. }), "{asked:?}");
+    let Expr::Select(condition, ..) = left.as_ref() else { panic!("{left:?}") };
+    assert!(matches!(condition.as_ref(), Expr::Chance { draw: 0, .. }), "{condition:?}");
     assert!(matches!(right.as_ref(), Expr::Pick { draw: 1, .. }), "{right:?}");
 }
 
 #[test]
-fn what_the_reference_says_of_the_order_of_draws_holds() {
+fn draw_order_matches_the_language_reference() {
     let text = r#"ruleset "r" {
   dialect = 1
   context = "r@1"

@@ -1,4 +1,4 @@
-//! Tests of the front end through [`check`](super::check) alone.
+//! Black-box tests of the compiler front end, through [`check`](super::check).
 
 mod case_limits;
 mod cases;
@@ -6,8 +6,8 @@ mod constant_conditions;
 mod content;
 mod content_ide;
 mod errors;
+mod foreign_syntax;
 mod format;
-mod habits;
 mod hcl;
 mod help;
 mod limits;
@@ -22,7 +22,7 @@ mod unevaluated;
 use super::{Checked, Code, Source, check, line_col};
 use crate::ir::Program;
 
-/// The example of the language's design and one use of everything else.
+/// A rule set that uses every language feature.
 const GAME: &str = include_str!("game.rules.hcl");
 
 /// A minimal rule set that tests add declarations to.
@@ -55,28 +55,31 @@ fn source(name: &str, text: &str) -> Source {
     Source { name: name.to_owned(), text: text.to_owned() }
 }
 
-/// Checks `text` in a file of its own beside [`BASE`].
-fn beside_base(text: &str) -> Checked {
+/// Checks `text` as a second file next to [`BASE`].
+fn check_with_base(text: &str) -> Checked {
     check(&[source("a_base.rules.hcl", BASE), source("b.rules.hcl", text)])
 }
 
-/// `C0405 3:7 message` for every diagnostic about `text`, in order.
-fn found(text: &str) -> Vec<String> {
-    let checked = beside_base(text);
+/// Formats each diagnostic for `text` as `C0405 3:7 message`, in order.
+fn diagnostic_lines(text: &str) -> Vec<String> {
+    let checked = check_with_base(text);
     assert_eq!(checked.program.is_none(), checked.errors().next().is_some());
-    // What stands beside a test's subject need not be used.
-    let relevant = checked.diagnostics.iter().filter(|found| found.code != Code::Unused);
-    let lines = relevant.map(|found| {
-        let text = if found.span.file == 1 { text } else { BASE };
-        let (line, column) = line_col(text, found.span.start);
-        assert!(!found.cause.is_empty() && !found.help.is_empty(), "{found:?}");
-        assert!(found.span.start <= found.span.end && found.span.end as usize <= text.len());
-        format!("{} {line}:{column} {}", found.code, found.message)
+    // Fixtures may have unused declarations.
+    let relevant = checked.diagnostics.iter().filter(|diagnostic| diagnostic.code != Code::Unused);
+    let lines = relevant.map(|diagnostic| {
+        let text = if diagnostic.span.file == 1 { text } else { BASE };
+        let (line, column) = line_col(text, diagnostic.span.start);
+        assert!(!diagnostic.cause.is_empty() && !diagnostic.help.is_empty(), "{diagnostic:?}");
+        assert!(
+            diagnostic.span.start <= diagnostic.span.end
+                && diagnostic.span.end as usize <= text.len()
+        );
+        format!("{} {line}:{column} {}", diagnostic.code, diagnostic.message)
     });
     lines.collect()
 }
 
-/// The program of sources without a mistake.
+/// Compiles `sources`, and panics on errors.
 fn program(sources: &[Source]) -> Program {
     let checked = check(sources);
     match checked.program {

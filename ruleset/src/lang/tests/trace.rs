@@ -32,13 +32,13 @@ fn test(name: &str, trigger: &str) -> String {
     format!("test \"{name}\" {{\n  on = kill\n  trigger = {trigger}\n  fired_exactly = []\n}}\n")
 }
 
-/// The expression `what` of `prize` under a test's inputs.
-fn explained(trigger: &str, what: &str) -> Explained {
+/// Explains the expression `label` of the rule `prize` for the given trigger fields.
+fn explained(trigger: &str, label: &str) -> Explained {
     let sources = sources(&test("t", trigger));
     let tested = check_with_trace(&sources);
     let (program, trace) = (tested.checked.program.unwrap(), tested.trace.unwrap());
     let owner = Owner::Rule("prize".to_owned());
-    let clause = trace.clauses.iter().find(|c| c.owner == owner && c.what == what).unwrap();
+    let clause = trace.clauses.iter().find(|c| c.owner == owner && c.what == label).unwrap();
     let fragment = program.fragments.iter().find(|def| def.on == clause.on).unwrap();
     let meta = FragmentMeta::of(&program, fragment);
     let bytes = cases::context(&program, &tested.cases[0]);
@@ -47,7 +47,7 @@ fn explained(trigger: &str, what: &str) -> Explained {
     explain(&program, &meta, &clause.root, &view, &page).unwrap()
 }
 
-/// `line: words is value` of every part that decides at the bottom.
+/// Returns `line: source is value` for every decisive leaf.
 fn deciding(trigger: &str) -> Vec<String> {
     let root = explained(trigger, "when");
     let line = |part: &Explained| {
@@ -59,7 +59,7 @@ fn deciding(trigger: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_decided_is_named_with_its_line() {
+fn decisive_parts_are_reported_with_their_line() {
     assert_eq!(
         deciding("{ level = 39, zone = \"meadow\" }"),
         ["1: trigger.level >= 40 is false", "1: trigger.flag is false"]
@@ -79,7 +79,7 @@ fn what_decided_is_named_with_its_line() {
 }
 
 #[test]
-fn values_are_in_the_designers_words_and_an_arm_that_was_not_chosen_decides_nothing() {
+fn values_use_source_notation_and_untaken_arms_are_not_decisive() {
     let root = explained("{ level = 40, bonus = 2.25 }", "prize.gold");
     assert_eq!((root.raw, root.value.as_str(), root.decides), (200, "200", true));
     let [condition, then, otherwise] = &root.parts[..] else { panic!("{root:?}") };
@@ -91,10 +91,9 @@ fn values_are_in_the_designers_words_and_an_arm_that_was_not_chosen_decides_noth
     assert_eq!(zone.parts[1].parts[0].parts[0].value, "crypt");
 }
 
-/// The table says what the program does: each root is the rule's own expression, and asking for
-/// the table changes no program.
+/// Each root equals the rule's lowered expression, and tracing does not change the program.
 #[test]
-fn the_table_is_beside_the_program_and_agrees_with_it() {
+fn trace_matches_the_program() {
     let sources = sources("");
     let tested = check_with_trace(&sources);
     let program = tested.checked.program.unwrap();
@@ -108,14 +107,14 @@ fn the_table_is_beside_the_program_and_agrees_with_it() {
             assert_eq!(clause.unwrap().root.ir, rule.when, "{}", rule.name);
         }
     }
-    // Sources with an error have none.
+    // Sources with an error have no trace.
     let mut broken = sources;
     broken[1].text = RULES.replace("factor", "factro");
     assert!(check_with_trace(&broken).trace.is_none());
 }
 
 #[test]
-fn coverage_counts_sides_arms_and_wholes_each_way() {
+fn coverage_counts_both_results_of_every_clause() {
     let seen = |tests: &str| {
         let tested = check_with_trace(&sources(tests));
         let (program, trace) = (tested.checked.program.unwrap(), tested.trace.unwrap());
@@ -126,8 +125,8 @@ fn coverage_counts_sides_arms_and_wholes_each_way() {
         coverage
     };
     let none = seen("");
-    // prize: when, two sides, two sides of the condition, the choice; again: when, three sides of
-    // one chain, two of the condition.
+    // `prize` has its `when`, two operands, the condition's two operands and the ternary. `again` has its
+    // `when`, three chained operands and the condition's two operands.
     assert_eq!(none.seen(), (0, 2 * 12));
     assert_eq!(none.clauses.iter().filter(|clause| clause.kind == Kind::Whole).count(), 2);
     assert_eq!(none.clauses.iter().filter(|clause| clause.kind == Kind::Choice).count(), 1);
@@ -137,8 +136,8 @@ fn coverage_counts_sides_arms_and_wholes_each_way() {
         + &test("b", "{ level = 3, zone = \"crypt\" }")
         + &test("c", "{ level = 95, flag = true }");
     assert_eq!(seen(&two).seen(), (24, 24));
-    let lacks = seen(&(test("a", "{ level = 40 }") + &test("b", "{ level = 3 }")));
-    let missing: Vec<(&str, u32)> = (lacks.clauses.iter())
+    let partial = seen(&(test("a", "{ level = 40 }") + &test("b", "{ level = 3 }")));
+    let missing: Vec<(&str, u32)> = (partial.clauses.iter())
         .filter(|clause| clause.trues == 0 || clause.falses == 0)
         .map(|clause| (clause.owner.as_str(), line_col(RULES, clause.span.start).0))
         .collect();

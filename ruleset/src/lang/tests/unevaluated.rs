@@ -14,12 +14,12 @@ trigger "wade" {
 }
 "#;
 
-/// What is found beside [`DEPTHS`], with lines counted from 1.
-fn at_depth(text: &str) -> Vec<String> {
-    beside_triggers(DEPTHS, text)
+/// Returns the diagnostics for `text` compiled with [`DEPTHS`]. Lines are 1-based within `text`.
+fn with_depths(text: &str) -> Vec<String> {
+    with_triggers(DEPTHS, text)
 }
 
-fn beside_triggers(triggers: &str, text: &str) -> Vec<String> {
+fn with_triggers(triggers: &str, text: &str) -> Vec<String> {
     let lines = triggers.lines().count();
     let blank = "\n".repeat(lines);
     let checked = super::check(&[
@@ -37,7 +37,7 @@ fn beside_triggers(triggers: &str, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
+fn unused_expression_fails_only_if_invalid_for_all_matching_triggers() {
     for (text, expected) in [
         // Always true when digging, not when diving.
         ("condition \"low\" { when = trigger.depth <= 10 }", &[][..]),
@@ -46,28 +46,28 @@ fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
             &[],
         ),
         ("condition \"deep\" { when = trigger.depth > 10 && trigger.depth < 20 }", &[]),
-        // Of another enum when digging.
+        // The field is an enum only for `dig`.
         ("condition \"red\" { when = trigger.of == \"gold\" }", &[]),
         (
             "loot_table \"t\" {\n  entry \"a\" {\n    weight = 1\n    when = trigger.depth > 10\n  }\n  entry \"b\" { weight = 1 }\n}",
             &[],
         ),
-        // A clause decides nothing for digging alone.
+        // A clause that is constant only for some triggers.
         ("condition \"c\" { when = trigger.depth <= 10 || trigger.depth > 90 }", &[]),
         ("condition \"c\" { when = trigger.depth <= 100 }", &["C0606 1:24"]),
         ("condition \"c\" { when = trigger.depth > 100 }", &["C0607 1:24"]),
-        // A field that has another type for each trigger is known once a rule says which it means.
+        // A field whose type varies by trigger is not checked until a rule selects the trigger.
         ("condition \"c\" { when = trigger.depth > 10 && trigger.of == \"gold\" }", &[]),
         ("condition \"c\" { when = trigger.depth + trigger.of > 3 }", &[]),
         ("condition \"c\" { when = trigger.depth + param.nope > 3 }", &["C0405 1:40"]),
-        // Wrong for the values that all of them allow, and for some that only one does.
+        // An error within the intersection of the ranges, then an error for a single trigger.
         ("condition \"c\" { when = 10 / (trigger.depth - 3) > 1 }", &["C0602 1:30"]),
         ("condition \"c\" { when = 10 / (trigger.depth - 30) > 1 }", &[]),
         (
             "loot_table \"t\" {\n  entry \"a\" {\n    weight = 1\n    when = trigger.depth > 100\n  }\n  entry \"b\" { weight = 1 }\n}",
             &["C0607 4:12"],
         ),
-        // One that only another names, which fits fewer triggers and is never true for those.
+        // A condition that is referenced only by another condition, which matches fewer triggers.
         (
             "condition \"a\" { when = condition.deep && trigger.alone }\ncondition \"deep\" { when = trigger.depth <= 100 }",
             &["C0606 2:27"],
@@ -80,7 +80,7 @@ fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
             "condition \"low\" { when = trigger.depth > 10 }\ncondition \"a\" { when = condition.low && trigger.alone }",
             &["C0607 2:24"],
         ),
-        // Wrong when digging, always true when diving: no rule says for which it is meant.
+        // Invalid for `dig` and always true for `dive`, with no rule to select either.
         (
             "condition \"red\" { when = trigger.of >= 1 }\ncondition \"a\" { when = condition.red && trigger.depth > 3 }",
             &[],
@@ -90,7 +90,7 @@ fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
             &["C0606 1:26"],
         ),
         ("condition \"a\" { when = trigger.of >= 1 && trigger.depth > 5 }", &[]),
-        // Right when digging, where what it names is constant.
+        // Valid for `dig`, where the referenced condition is constant.
         (
             "condition \"a\" { when = condition.low && trigger.of == \"gold\" }\ncondition \"low\" { when = trigger.depth <= 10 }",
             &[],
@@ -103,17 +103,17 @@ fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
             "condition \"a\" { when = condition.any && trigger.of == \"gold\" }\ncondition \"any\" { when = trigger.depth <= 100 }",
             &["C0606 2:26"],
         ),
-        // Named by what cannot have its name.
+        // Referenced by a condition with a duplicate name.
         (
             "condition \"low\" { when = trigger.depth <= 10 }\ncondition \"c\" { when = trigger.depth > 50 }\ncondition \"c\" { when = condition.low ? trigger.depth > 2 : trigger.depth > 5 }",
             &["C0403 3:11"],
         ),
-        // What no rule uses says nothing of what rules use.
+        // References from unused conditions do not affect the result for used conditions.
         (
             "condition \"low\" { when = trigger.depth <= 10 }\ncondition \"a\" { when = condition.low ? trigger.depth > 2 : trigger.depth > 5 }\nrule \"r\" {\n  on = dig\n  when = condition.low && trigger.of == \"gold\"\n  emit \"e\" {}\n}",
             &["C0606 1:26"],
         ),
-        // What a rule uses is judged by what it uses it for.
+        // A used condition is checked against the triggers of the rules that use it.
         (
             "condition \"low\" { when = trigger.depth <= 10 }\nrule \"r\" {\n  on = dig\n  when = condition.low\n  emit \"e\" {}\n}",
             &["C0606 1:26"],
@@ -123,15 +123,15 @@ fn what_no_rule_uses_is_wrong_only_if_it_is_for_every_trigger_that_fits() {
             &["C0606 4:10"],
         ),
     ] {
-        assert_eq!(at_depth(text), *expected, "{text}");
-        // Which trigger comes first says nothing.
+        assert_eq!(with_depths(text), *expected, "{text}");
+        // Trigger order does not matter.
         let mut blocks: Vec<&str> = DEPTHS.split_inclusive("}\n}\n").collect();
         blocks.reverse();
-        assert_eq!(beside_triggers(&blocks.concat(), text), at_depth(text), "{text}");
+        assert_eq!(with_triggers(&blocks.concat(), text), with_depths(text), "{text}");
     }
 }
 
-/// Codes of what is found in `text` beside a rule set's head, other than what is not used.
+/// Returns the diagnostic codes for `text` under a `ruleset` header, except unused warnings.
 fn codes(text: &str) -> Vec<String> {
     let head = "ruleset \"r\" {\n  dialect = 1\n  context = \"r@1\"\n}\n";
     let checked = check(&[source("a.rules.hcl", &format!("{head}{text}"))]);
@@ -140,9 +140,9 @@ fn codes(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_order_of_triggers_and_conditions_decides_nothing() {
+fn declaration_order_does_not_affect_diagnostics() {
     for (parts, expected) in [
-        // Of another type for each trigger; wrong for one, constant for the other.
+        // The field's type varies: the condition is invalid for one trigger and constant for the other.
         (
             &[
                 "enum \"gem\" { values = [\"ruby\", \"opal\"] }\n",
@@ -153,7 +153,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ][..],
             &[][..],
         ),
-        // Of an unknown type for one.
+        // The field's type is unknown in one trigger.
         (
             &[
                 "trigger \"dig\" { fields = { depth = int(1, 10) } }\n",
@@ -162,7 +162,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ],
             &["C0405"],
         ),
-        // One mistake is so for each trigger, another for most of them.
+        // One error applies to all triggers, the other only to some.
         (
             &[
                 "enum \"bad\" { values = [\"tin\", \"lead\"] }\n",
@@ -173,7 +173,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ],
             &["C0405"],
         ),
-        // No trigger has both fields: what is wrong beside that is told as well.
+        // No trigger has both fields. Other errors are still reported.
         (
             &[
                 "trigger \"dig\" { fields = { depth = int(1, 10) } }\n",
@@ -190,7 +190,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ],
             &["C0406", "C0504"],
         ),
-        // A rule on nothing uses nothing.
+        // A rule with an unknown trigger does not count as a use.
         (
             &[
                 "trigger \"dig\" { fields = { depth = int(1, 10) } }\n",
@@ -199,7 +199,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ],
             &["C0405", "C0607"],
         ),
-        // A part that is always true is not why the whole never is.
+        // An always-true operand does not suppress the error for an always-false expression.
         (
             &[
                 "trigger \"dig\" { fields = { depth = int(1, 10) } }\n",
@@ -209,7 +209,7 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
             ],
             &["C0606", "C0607", "C0607"],
         ),
-        // Where one value cannot be read, the others are not all.
+        // An enum with an invalid value is treated as incomplete.
         (
             &[
                 "enum \"zone\" { values = [\"meadow\", \"Crypt\"] }\n",
@@ -241,8 +241,8 @@ fn the_order_of_triggers_and_conditions_decides_nothing() {
 }
 
 #[test]
-fn what_is_wrong_is_told_or_the_limit_is_wherever_it_stands() {
-    // Nine conditions of some hundred operations, named together by many that nothing uses.
+fn error_or_cost_limit_is_reported_in_any_order() {
+    // Nine conditions of a few hundred operations each, all referenced by many unused conditions.
     let terms = vec!["trigger.f + 1 > 2"; 20].join(" || ");
     let big: String = (0..9_u8)
         .map(|n| {
@@ -276,8 +276,8 @@ fn what_is_wrong_is_told_or_the_limit_is_wherever_it_stands() {
 }
 
 #[test]
-fn what_is_within_the_limits_is_judged_for_what_it_reads() {
-    // More parts than operations: the last condition decides which trigger fits.
+fn large_expression_matches_triggers_on_all_its_fields() {
+    // There are more syntax nodes than operations, and the last condition selects the trigger.
     let active = vec!["active(night)"; 60].join(" || ");
     let big: String = (0..11_u8)
         .map(|n| {
@@ -302,7 +302,7 @@ condition \"small\" { when = trigger.g > 3 }
 }
 
 #[test]
-fn fewer_values_make_no_mistake_of_bounds() {
+fn intersecting_ranges_causes_no_false_bounds_error() {
     let bounds = "trigger \"a\" { fields = { v = int(0, 30) } }
 trigger \"b\" { fields = { v = int(0, 31) } }
 condition \"c\" { when = between(trigger.v, 20, 10) }
@@ -329,7 +329,7 @@ condition \"c\" {
 }
 ";
     assert_eq!(codes(text), [""; 0]);
-    // A single value that two triggers have in common is no bound that was written.
+    // An intersection of a single value is not treated as a literal bound.
     let text = "trigger \"ta\" { fields = { x = int(1, 9), a = int(1, 5), b = int(1, 5) } }
 trigger \"tb\" { fields = { x = int(1, 9), a = int(5, 9), b = int(-5, 5) } }
 condition \"c\" { when = between(trigger.x, trigger.a, 3) && 10 / trigger.b > 3 }
@@ -340,7 +340,7 @@ condition \"c\" { when = between(trigger.x, trigger.a, 3) && 10 / trigger.b > 3 
 }
 
 #[test]
-fn none_of_the_triggers_that_fit_is_meant() {
+fn hints_do_not_favor_one_matching_trigger() {
     let triggers = [
         "trigger \"ta\" { fields = { level = int(1, 9), aa = int(1, 5) } }\n",
         "trigger \"tb\" { fields = { level = int(1, 9), bb = int(1, 5) } }\n",
@@ -358,11 +358,11 @@ fn none_of_the_triggers_that_fit_is_meant() {
 }
 
 #[test]
-fn a_second_look_costs_what_a_look_may() {
-    // The first look ends at once, the second one sees all.
+fn second_pass_counts_against_the_budget() {
+    // The first pass stops early, and the second visits every node.
     let wide = vec!["trigger.x"; 32].join(" && ");
     let many = vec!["condition.w"; 57].join(", ");
-    let idle = |from: u32| -> String {
+    let unused = |from: u32| -> String {
         (from..from + 300)
             .map(|n| format!("condition \"c{n}q\" {{ when = condition.all }}\n"))
             .collect()
@@ -375,13 +375,13 @@ condition \"all\" {{ when = one_of(trigger.x, 10 / trigger.b > 4, {many}) }}
 "
     );
     assert_eq!(codes(&text), [""; 0]);
-    let found = codes(&format!("{text}{}{}", idle(0), idle(300)));
+    let found = codes(&format!("{text}{}{}", unused(0), unused(300)));
     assert_eq!(found, ["C0610"]);
 }
 
 #[test]
-fn what_is_only_read_is_counted_too() {
-    // Each is refused before its long part, and what that refers to was read already.
+fn reference_scan_counts_against_the_budget() {
+    // Each condition is rejected before its long operand, whose references were already scanned.
     let leaf = vec!["trigger.x"; 60].join(", ");
     let wide = vec![format!("one_of(trigger.x, {leaf})"); 50].join(", ");
     let mut files: Vec<_> = (0..10)
@@ -404,23 +404,23 @@ fn what_is_only_read_is_counted_too() {
         high("d0e", "trigger.x"),
     );
     files.push(source("a.rules.hcl", &text));
-    let mut told = |from: u32| {
-        let idle: String = (from..from + 200)
+    let mut add_and_check = |from: u32| {
+        let unused: String = (from..from + 200)
             .map(|n| format!("condition \"c{n}q\" {{ when = condition.every }}\n"))
             .collect();
-        files.push(source(&format!("c{from}.rules.hcl"), &idle));
+        files.push(source(&format!("c{from}.rules.hcl"), &unused));
         let found = check(&files).diagnostics;
         let found = found.iter().filter(|found| found.code != Code::Unused);
         found.map(|found| found.code.to_string()).collect::<Vec<_>>()
     };
-    let (few, many) = (told(0), told(200));
+    let (few, many) = (add_and_check(0), add_and_check(200));
     assert!(many.iter().all(|code| code == "C0610"), "{many:?}");
     assert!(few.len() > 20 && many == few, "{} and {}", few.len(), many.len());
 }
 
 #[test]
-fn however_many_triggers_there_are_what_nothing_uses_is_looked_at_twice() {
-    // Each of the conditions is some 150 operations, and the one that names them is one of one trigger.
+fn unused_expression_takes_two_passes_for_any_trigger_count() {
+    // Each condition has about 150 operations. The condition that references them is valid for one trigger.
     let bad: String = (0..280)
         .map(|n| format!("trigger \"bad{n}\" {{ fields = {{ of = bad, depth = int(1, 100) }} }}\n"))
         .collect();
@@ -462,8 +462,8 @@ fn however_many_triggers_there_are_what_nothing_uses_is_looked_at_twice() {
 }
 
 #[test]
-fn in_a_large_rule_set_nothing_false_is_claimed_and_no_mistake_is_lost() {
-    // More than half of what one run checks: 2,050 parts for each of 260 rules.
+fn large_rule_set_has_no_false_or_missing_errors() {
+    // This uses over half of the checker's budget: 2,050 nodes for each of 260 rules.
     let mut shared =
         String::from("condition \"p0\" { when = trigger.level > 3 || trigger.flag }\n");
     for level in 1..=8 {
@@ -483,7 +483,7 @@ fn in_a_large_rule_set_nothing_false_is_claimed_and_no_mistake_is_lost() {
             source("b.rules.hcl", &format!("{DEPTHS}{tail}")),
             source("c.rules.hcl", &shared),
         ];
-        // One to a file: what one file computes is bounded.
+        // One rule per file, because the cost of a file is limited.
         for (number, rules) in rules.split_inclusive("}\n}\n").enumerate() {
             sources.push(source(&format!("r{number}.rules.hcl"), rules));
         }
@@ -493,7 +493,7 @@ fn in_a_large_rule_set_nothing_false_is_claimed_and_no_mistake_is_lost() {
     assert_eq!(run(""), [""; 0]);
     assert_eq!(run("condition \"c\" { when = trigger.depth <= 10 }\n"), [""; 0]);
     assert_eq!(run("condition \"c\" { when = trigger.depth > param.nope }\n"), ["C0405"]);
-    // Right for one trigger, wrong for another.
+    // Valid for one trigger, invalid for another.
     assert_eq!(run("condition \"c\" { when = trigger.of > 3 && trigger.depth > 20 }\n"), [""; 0]);
     assert_eq!(run("condition \"c\" { when = trigger.depth + 1 }\n"), ["C0504"]);
 }

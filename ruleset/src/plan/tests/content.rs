@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{AT, Hidden};
+use super::{AT, FakeMachine};
 use crate::breaking::{CONTENT_RULES, compare_all};
 use crate::content::chunk;
 use crate::contents::Contents;
@@ -96,13 +96,18 @@ impl Folder {
     }
 }
 
-fn compared<T>(old: &Folder, new: &Folder, has_sources: bool, see: impl Fn(&Comparison) -> T) -> T {
+fn compared<T>(
+    old: &Folder,
+    new: &Folder,
+    has_sources: bool,
+    inspect: impl Fn(&Comparison) -> T,
+) -> T {
     let (before, after) = (old.contents(has_sources), new.contents(has_sources));
-    let (mut a, mut b) = (Hidden(old.contents(true)), Hidden(new.contents(true)));
-    see(&Comparison::new((&before, &mut a), (&after, &mut b), AT).unwrap())
+    let (mut a, mut b) = (FakeMachine(old.contents(true)), FakeMachine(new.contents(true)));
+    inspect(&Comparison::new((&before, &mut a), (&after, &mut b), AT).unwrap())
 }
 
-fn shown(old: &Folder, new: &Folder, extent: Extent) -> Vec<String> {
+fn render(old: &Folder, new: &Folder, extent: Extent) -> Vec<String> {
     compared(old, new, false, |comparison| {
         let mut lines = super::lines(comparison.plan());
         for change in comparison.content(extent) {
@@ -120,7 +125,7 @@ fn shown(old: &Folder, new: &Folder, extent: Extent) -> Vec<String> {
 
 #[track_caller]
 fn check(old: &Folder, new: &Folder, expected: &[&str]) {
-    assert_eq!(shown(old, new, Extent::Brief), expected);
+    assert_eq!(render(old, new, Extent::Brief), expected);
 }
 
 #[test]
@@ -190,20 +195,20 @@ fn text_files_have_a_unified_diff_and_others_a_size() {
 }
 
 #[test]
-fn a_brief_view_has_true_totals_and_keeps_the_difference_of_long_lines() {
+fn brief_view_keeps_exact_totals_and_the_differing_part_of_long_lines() {
     let folder = |damage: u32| {
         let rows: String = (0..1_000).map(|n| format!("w{n},W,{damage},rare\n")).collect();
         let long = format!("{0}{damage}{0}\n", "é".repeat(5_000));
         let table = format!("id,name,damage,rarity\n{rows}");
         Folder::new().with("weapons.csv", table).with("config/a.txt", long).with("config/b", rows)
     };
-    let brief = shown(&folder(1), &folder(2), Extent::Brief);
+    let brief = render(&folder(1), &folder(2), Extent::Brief);
     assert_eq!(brief[0], "Changed weapons: 1000 rows changed, 1000 cells changed");
     assert_eq!(brief[31], "970 more");
     assert_eq!(brief[35], format!("+…{}2{}…", "é".repeat(40), "é".repeat(119)));
     assert_eq!(brief[36], "Changed config/b: 1000 lines added, 1000 lines removed");
     assert_eq!(brief[77..], ["1961 more"]);
-    assert_eq!(shown(&folder(1), &folder(2), Extent::Full).len(), brief.len() - 2 + 970 + 1_961);
+    assert_eq!(render(&folder(1), &folder(2), Extent::Full).len(), brief.len() - 2 + 970 + 1_961);
 }
 
 const LEVELS: &str = r#"
@@ -221,7 +226,7 @@ rule "reward" {
 }
 "#;
 
-/// A rule set that looks up 512 rows, and the same with one changed cell.
+/// Returns a rule set that looks up 512 rows, and a copy with one changed cell.
 fn levels(rules: &str) -> (Folder, Folder) {
     let rows: String = (1..=512).map(|n| format!("{n},{}\n", n * 100)).collect();
     let old = Folder::new().with("rules", RULES.to_owned() + rules);
@@ -230,7 +235,7 @@ fn levels(rules: &str) -> (Folder, Folder) {
 }
 
 #[test]
-fn an_unaffected_lookup_leaves_work_for_the_next_rule() {
+fn unaffected_lookup_leaves_budget_for_the_next_rule() {
     let unaffected = r#"rule "any" {
   on   = level_up
   when = lookup(data.levels.coins, KEY) > 3

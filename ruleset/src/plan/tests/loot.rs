@@ -3,8 +3,8 @@
 use super::*;
 
 #[test]
-fn loot_is_told_as_odds() {
-    says(
+fn weight_changes_are_reported_as_odds() {
+    assert_reports(
         "entry \"sword\" { weight = 20 }",
         "entry \"sword\" { weight = 35 }\n  entry \"axe\" { weight = 10 }",
         &[
@@ -16,11 +16,11 @@ fn loot_is_told_as_odds() {
         .replace("weight = 980", "weight = 1960")
         .replace("weight = 20 ", "weight = 40 ")
         .replace("weight = 5\n", "weight = 10\n");
-    assert_eq!(between(BASE, &doubled, true).changes, [], "the same odds in other numbers");
+    assert_eq!(between(BASE, &doubled, true).changes, [], "scaled weights have equal odds");
 }
 
-/// A chest whose crown comes with the third draw at last, and a box that gives two such chests.
-const DROUGHT: &str = r#"
+/// A chest whose crown drops by the third draw at the latest, and a box that rolls the chest twice.
+const PITY: &str = r#"
 ruleset "hunt" {
   dialect = 1
   context = "hunt@1"
@@ -50,8 +50,8 @@ rule "drop" {
 "#;
 
 #[test]
-fn a_pity_is_told_by_what_it_does_to_the_odds() {
-    // One and the same as `cairn sim` declares.
+fn pity_change_is_reported_as_odds_per_roll() {
+    // The odds must match those of `cairn sim`.
     let share = |text: &str, name: &str| {
         let tables = contents(text, true).tables;
         let table = tables.iter().position(|table| table.name == name).unwrap() as u16;
@@ -67,12 +67,12 @@ fn a_pity_is_told_by_what_it_does_to_the_odds() {
         let odds = crate::sim::odds::declared(tables.as_slice(), &plan, &rows).unwrap().unwrap();
         odds.last().unwrap().share * 100.0
     };
-    let edited = DROUGHT.replace("after = 2", "after = 1");
-    let found = told(DROUGHT, &edited);
-    let (was, is) = (share(DROUGHT, "chest"), share(&edited, "chest"));
-    // By hand, for many rolls: misses 0, 1, 2 in the proportions 16, 12, 9; 16 of 37 give it.
-    assert!((was - 43.24).abs() < 0.05 && (is - 57.14).abs() < 0.05, "{was} {is}");
-    // The box changes through the chest: a crown in two chests, now every time.
+    let edited = PITY.replace("after = 2", "after = 1");
+    let found = diff(PITY, &edited);
+    let (old, new) = (share(PITY, "chest"), share(&edited, "chest"));
+    // In the stationary distribution, 0, 1 and 2 misses occur as 16:12:9, so 16 of 37 rolls drop the crown.
+    assert!((old - 43.24).abs() < 0.05 && (new - 57.14).abs() < 0.05, "{old} {new}");
+    // The box changes indirectly: two chests now always contain a crown.
     assert_eq!(
         found,
         [
@@ -85,17 +85,17 @@ fn a_pity_is_told_by_what_it_does_to_the_odds() {
             "loot_table chest | crown per roll | 43.22 % → 57.12 %",
         ]
     );
-    assert_eq!(format!("{was:.2} {is:.2}"), "43.22 57.12");
+    assert_eq!(format!("{old:.2} {new:.2}"), "43.22 57.12");
 }
 
 #[test]
-fn draws_and_weights_of_a_table_that_draws_twice_are_told_per_roll() {
-    let more = DROUGHT.replace("rolls = 2\n", "rolls = [2, 3]\n").replace(
+fn multi_draw_tables_also_report_odds_per_roll() {
+    let more = PITY.replace("rolls = 2\n", "rolls = [2, 3]\n").replace(
         "entry \"coin\" { weight = 1 }",
         "entry \"coin\" { weight = 1 }\n  entry \"gem\" { weight = 1 }",
     );
     assert_eq!(
-        told(DROUGHT, &more),
+        diff(PITY, &more),
         [
             "loot_table apart | draws | 2 → 2 to 3",
             "loot_table apart | coin per draw | 100.0 % → 50.0 %",
@@ -104,19 +104,23 @@ fn draws_and_weights_of_a_table_that_draws_twice_are_told_per_roll() {
             "loot_table apart | gem per roll | - → 81.25 %, 1.25 on average",
         ]
     );
-    // One draw is one roll: it is told once.
-    assert!(lines(&says("weight = 980", "weight = 500", &[])).iter().all(|l| !l.contains(" per ")));
+    // With one draw per roll, the odds are reported only once.
+    assert!(
+        lines(&assert_reports("weight = 980", "weight = 500", &[]))
+            .iter()
+            .all(|l| !l.contains(" per "))
+    );
 }
 
 #[test]
-fn odds_that_would_take_too_long_are_left_out_and_said_to_be() {
+fn expensive_odds_are_reported_as_not_compared() {
     let pities: String = (0..4).map(|n| format!("  pity \"p{n}\" {{ after = 900 }}\n")).collect();
     let entries: String = (0..4).map(|n| format!("  entry \"p{n}\" {{ weight = 1 }}\n")).collect();
-    let many = DROUGHT.replace(
+    let many = PITY.replace(
         "  rolls = 2\n  entry \"coin\" { weight = 1 }\n",
         &format!("  entry \"coin\" {{ weight = 1 }}\n{entries}{pities}"),
     );
-    let found = told(&many, &many.replace("after = 900", "after = 901"));
+    let found = diff(&many, &many.replace("after = 900", "after = 901"));
     assert_eq!(
         found.last().unwrap(),
         "loot_table apart | odds per roll are not compared: the pities combine to too many states \
@@ -127,7 +131,7 @@ fn odds_that_would_take_too_long_are_left_out_and_said_to_be() {
 #[test]
 fn chances_and_unique_draws_are_compared_as_odds() {
     let text = |body: &str| {
-        format!("{DROUGHT}loot_table \"t\" {{\n{body}\nentry \"a\" {{ weight = 3 }}\n}}\n")
+        format!("{PITY}loot_table \"t\" {{\n{body}\nentry \"a\" {{ weight = 3 }}\n}}\n")
     };
     let changes = |old: &str, new: &str| lines(&between(&text(old), &text(new), false));
     let card = |chance: &str| format!("entry \"card\" {{ chance = {chance} }}");

@@ -28,25 +28,28 @@ rule "loot" {
 }
 "#;
 
-/// The odds of the tables, and those of the rules.
+/// Returns the odds per table and per trigger.
 fn odds(old: &str, new: &str) -> [Odds; 2] {
     let (before, after) = (contents(old, false), contents(new, false));
-    let (mut a, mut b) = (Hidden(contents(old, true)), Hidden(contents(new, true)));
+    let (mut a, mut b) = (FakeMachine(contents(old, true)), FakeMachine(contents(new, true)));
     let quick = Comparison::quick((&before, &mut a), (&after, &mut b), AT).unwrap();
     let old = Version { contents: &before, machine: &mut a };
     let new = Version { contents: &after, machine: &mut b };
     [Odds::of_tables(&before, &after, quick.plan()), Odds::of_rules(old, new, AT)]
 }
 
-/// Checks the changes of crowns by more than 3x.
+/// Checks the changes by more than 3x in the odds of the crown.
 #[track_caller]
 fn check(old: &str, new: &str, expected: &[&str]) {
     let changes = odds(old, new).into_iter().flat_map(|odds| odds.changes);
-    let lines = changes.filter(|one| one.item == "crown" && one.factor_min() > 3.0).map(|one| {
-        let factor = one.factor();
-        let (on, when) = (one.on.unwrap_or(one.table), one.when.unwrap_or("now".to_owned()));
-        format!("{on} {factor:.0}x {when}")
-    });
+    let lines = changes.filter(|change| change.item == "crown" && change.factor_min() > 3.0).map(
+        |change| {
+            let factor = change.factor();
+            let (on, when) =
+                (change.on.unwrap_or(change.table), change.when.unwrap_or("now".to_owned()));
+            format!("{on} {factor:.0}x {when}")
+        },
+    );
     assert_eq!(lines.collect::<Vec<_>>(), expected);
 }
 
@@ -56,7 +59,7 @@ fn event(when: &str) -> String {
 }
 
 #[test]
-fn events_count_before_they_begin() {
+fn future_dates_and_timers_are_compared() {
     let friday = "trigger open 38x from 2026-12-04T18:00:00.000Z";
     let dated = event(r#"since("2026-12-04T18:00:00Z") > "0s""#);
     check(CHEST, &dated, &["chest 38x now", friday]);
@@ -67,7 +70,7 @@ fn events_count_before_they_begin() {
 }
 
 #[test]
-fn roll_counts_and_added_rules_count() {
+fn roll_counts_and_added_rules_change_the_odds() {
     check(CHEST, &CHEST.replace("count = 1", "count = 10"), &["trigger open 10x now"]);
     let rule = "rule \"more\" {\non = open\nwhen = trigger.level >= 10\n\
                 emit \"drop\" {\ntable = chest\ncount = 4\n}\n}\n";

@@ -1,9 +1,9 @@
-//! How renames are reported.
+//! Tests rename detection.
 
 use super::{BASE, between, lines};
 
 /// Everything that can be renamed, with a rule that uses it.
-const THINGS: &str = r#"
+const ITEMS: &str = r#"
 param "gift" {
   type    = int
   default = 3
@@ -45,15 +45,15 @@ rule "give" {
 }
 "#;
 
-fn told(from: &str, to: &str, sources: bool) -> Vec<String> {
+fn renames(from: &str, to: &str, sources: bool) -> Vec<String> {
     let plan = between(from, to, sources);
     lines(&plan).into_iter().filter(|line| line.contains("renamed")).collect()
 }
 
 #[test]
-fn a_rename_of_any_kind_is_told_as_one() {
-    let from = format!("{BASE}{THINGS}");
-    for (kind, was, is, what) in [
+fn renames_of_every_kind_are_detected() {
+    let from = format!("{BASE}{ITEMS}");
+    for (kind, old, new, label) in [
         ("param", "gift", "present", "renamed"),
         ("counter", "gifts", "presents", "renamed"),
         ("timer", "noon", "midday", "renamed, draws anew"),
@@ -66,28 +66,28 @@ fn a_rename_of_any_kind_is_told_as_one() {
         ("rule", "give", "hand", "renamed, draws anew"),
     ] {
         let uses = [
-            (format!("{kind} \"{was}\""), format!("{kind} \"{is}\"")),
-            (format!("param.{was}"), format!("param.{is}")),
-            (format!("condition.{was}"), format!("condition.{is}")),
-            (format!("rate({was})"), format!("rate({is})")),
-            (format!("active({was})"), format!("active({is})")),
-            (format!("table = {was}\n"), format!("table = {is}\n")),
-            (format!("on   = {was}\n"), format!("on   = {is}\n")),
-            (format!("= {was} }}"), format!("= {is} }}")),
+            (format!("{kind} \"{old}\""), format!("{kind} \"{new}\"")),
+            (format!("param.{old}"), format!("param.{new}")),
+            (format!("condition.{old}"), format!("condition.{new}")),
+            (format!("rate({old})"), format!("rate({new})")),
+            (format!("active({old})"), format!("active({new})")),
+            (format!("table = {old}\n"), format!("table = {new}\n")),
+            (format!("on   = {old}\n"), format!("on   = {new}\n")),
+            (format!("= {old} }}"), format!("= {new} }}")),
         ];
-        let to = uses.iter().fold(THINGS.to_owned(), |text, (a, b)| text.replace(a, b));
+        let to = uses.iter().fold(ITEMS.to_owned(), |text, (a, b)| text.replace(a, b));
         let to = format!("{BASE}{to}");
-        let ends = [was, is].map(|name| format!("{kind} {name} | {what} | {was} → {is}"));
-        let mut found = told(&from, &to, true);
+        let expected = [old, new].map(|name| format!("{kind} {name} | {label} | {old} → {new}"));
+        let mut found = renames(&from, &to, true);
         found.sort();
-        let mut ends = ends.to_vec();
-        ends.sort();
-        assert_eq!(found, ends, "{kind} {was}");
+        let mut expected = expected.to_vec();
+        expected.sort();
+        assert_eq!(found, expected, "{kind} {old}");
     }
 }
 
 #[test]
-fn what_is_not_sure_is_not_told() {
+fn uncertain_renames_are_not_reported() {
     let rule = |name: &str, level: u8| {
         format!(
             "rule \"{name}\" {{\n  on = claim\n  when = trigger.level > {level}\n  emit \"more\" {{ n = trigger.level }}\n}}\n"
@@ -95,20 +95,20 @@ fn what_is_not_sure_is_not_told() {
     };
     let with = |rules: &[String]| format!("{BASE}\n{}", rules.concat());
     let more = with(&[rule("more", 5)]);
-    assert_eq!(told(&more, &with(&[rule("extra", 5)]), true).len(), 2);
-    // Another condition is another rule, and of two that are alike each may be the one.
+    assert_eq!(renames(&more, &with(&[rule("extra", 5)]), true).len(), 2);
+    // A rule with a different condition is not a rename, and two identical candidates are ambiguous.
     for to in [with(&[rule("extra", 6)]), with(&[rule("extra", 5), rule("other", 5)]), with(&[])] {
-        assert_eq!(told(&more, &to, true), [""; 0]);
+        assert_eq!(renames(&more, &to, true), [""; 0]);
     }
-    // A bundle does not tell conditions.
-    assert_eq!(told(&more, &with(&[rule("extra", 5)]), false), [""; 0]);
-    assert_eq!(told(&more, &with(&[rule("extra", 90)]), false), [""; 0]);
+    // A bundle has no condition text to match.
+    assert_eq!(renames(&more, &with(&[rule("extra", 5)]), false), [""; 0]);
+    assert_eq!(renames(&more, &with(&[rule("extra", 90)]), false), [""; 0]);
     // The order of pities is their precedence.
-    let (from, to) = (format!("{BASE}{THINGS}"), THINGS.replace("\"sack\"", "\"bag\""));
+    let (from, to) = (format!("{BASE}{ITEMS}"), ITEMS.replace("\"sack\"", "\"bag\""));
     let (nut, fig) = ("  pity \"nut\" { after = 4 }\n", "  pity \"fig\" { after = 9 }\n");
     let to = to.replace("table = sack", "table = bag");
     let swapped = to.replace(&format!("{nut}{fig}"), &format!("{fig}{nut}"));
     assert_ne!(swapped, to);
-    assert_eq!(told(&from, &format!("{BASE}{to}"), true).len(), 2);
-    assert_eq!(told(&from, &format!("{BASE}{swapped}"), true), [""; 0]);
+    assert_eq!(renames(&from, &format!("{BASE}{to}"), true).len(), 2);
+    assert_eq!(renames(&from, &format!("{BASE}{swapped}"), true), [""; 0]);
 }

@@ -32,21 +32,21 @@ fn every_changed_rule_and_condition_has_a_witness() {
         let witness = witness(&plan, kind, name);
         assert_ne!(witness.old, witness.new, "{from}");
         assert!(plan.differing() > 0);
-        // Put the other way round there is one as well.
+        // The reverse change has a witness too.
         let back = between(&edited(from, to), BASE, true);
         self::witness(&back, kind, name);
     }
 }
 
 #[test]
-fn a_witness_is_as_plain_as_it_can_be() {
+fn witnesses_are_minimal() {
     let plan = between(BASE, &edited("trigger.level >= 10", "trigger.level >= 11"), true);
     let found = witness(&plan, Kind::Condition, "veteran");
     assert_eq!(
         found.line(),
         "on boss_kill with level = 10, zone = \"crypt\", party = 1, took = \"0s\", gold = 0, born = \"1970-01-01T00:00:00.000Z\", seed 0: true before, false now"
     );
-    // The rule is told to have changed through it, with a witness that fires it.
+    // The rule that uses the condition gets its own witness.
     let found = witness(&plan, Kind::Rule, "crypt_drop");
     assert_eq!((found.old.as_str(), found.new.as_str()), ("fires", "does not fire"));
 }
@@ -71,7 +71,7 @@ fn without_sources_the_fragments_are_run() {
 }
 
 #[test]
-fn equal_logic_in_other_words_is_searched_and_said_to_be_so() {
+fn equivalent_rewrite_reports_no_difference_found() {
     let plan = between(BASE, &edited("trigger.level >= 10", "trigger.level > 9"), true);
     let change = plan.changes.iter().find(|change| change.kind == Kind::Condition).unwrap();
     let Some(Decision::NoDifferenceFound { inputs }) = change.decision else {
@@ -86,7 +86,7 @@ fn equal_logic_in_other_words_is_searched_and_said_to_be_so() {
 }
 
 #[test]
-fn a_witness_has_a_time_only_where_that_decides() {
+fn witness_shows_the_time_only_if_the_rule_reads_it() {
     let active = edited("? 2 : 1", "? 3 : 1");
     let plan = between(BASE, &active, true);
     let line = witness(&plan, Kind::Rule, "crypt_drop").line();
@@ -97,17 +97,17 @@ fn a_witness_has_a_time_only_where_that_decides() {
 }
 
 #[test]
-fn what_was_not_compared_is_not_told_to_be_the_same() {
+fn incompletely_compared_change_is_marked_partial() {
     let other = format!("{BASE}loot_table \"other\" {{\n  entry \"x\" {{ weight = 1 }}\n}}\n");
-    let was = other.replace("active(night_hunt) ? 2 : 1", "trigger.party + 1");
-    let is = other
+    let old = other.replace("active(night_hunt) ? 2 : 1", "trigger.party + 1");
+    let new = other
         .replace("active(night_hunt) ? 2 : 1", "1 + trigger.party")
         .replace("table = crypt_rare", "table = other");
-    let plan = between(&was, &is, true);
+    let plan = between(&old, &new, true);
     let change = plan.changes.iter().find(|change| change.name == "crypt_drop").unwrap();
     assert!(matches!(change.decision, Some(Decision::NoDifferenceFound { .. })), "{change:#?}");
     assert!(change.partial);
-    let plan = between(&was, &was.replace("trigger.party + 1", "1 + trigger.party"), true);
+    let plan = between(&old, &old.replace("trigger.party + 1", "1 + trigger.party"), true);
     let change = plan.changes.iter().find(|change| change.name == "crypt_drop").unwrap();
     assert!(!change.partial, "{change:#?}");
 }
@@ -126,16 +126,16 @@ fn shared(level: &str, first: &str) -> String {
 }
 
 #[test]
-fn what_changes_on_one_of_several_triggers_is_told() {
+fn change_that_affects_one_of_several_triggers_is_reported() {
     let first = "rule \"ra\" {\n  on   = a\n  when = condition.c || trigger.level == 3\n  emit \"x\" { table = t }\n}\n";
     let plan = between(&shared("40", first), &shared("50", first), true);
-    let told = lines(&plan);
+    let report = lines(&plan);
     for line in [
         "entry t.k | when | trigger.level >= 40 → trigger.level >= 50",
         "condition c | when | trigger.level >= 40 → trigger.level >= 50",
         "rule rb | through condition.c | - → -",
     ] {
-        assert!(told.iter().any(|known| known == line), "no {line:?} in {told:#?}");
+        assert!(report.iter().any(|known| known == line), "no {line:?} in {report:#?}");
     }
     assert_eq!(witness(&plan, Kind::Entry, "t.k").on, "b");
     assert_eq!(witness(&plan, Kind::Condition, "c").on, "b");

@@ -1,8 +1,8 @@
-//! The compilers of the generated languages, with every warning an error.
+//! Runs the compilers of the generated languages, with warnings as errors.
 //!
-//! Each is named by a variable, found on `PATH`, or found under `target/tools`, where
-//! `cargo xtask tools` puts what Debian ships; TypeScript comes from npm, pinned by
-//! `package-lock.json`. A missing one fails the test and says how to get it: nothing is skipped.
+//! Each compiler is taken from an environment variable, `PATH`, or `target/tools`, where `cargo xtask tools`
+//! installs Debian's packages. TypeScript comes from npm, pinned by `package-lock.json`. A missing compiler
+//! fails the test with installation instructions; no test is skipped.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -31,22 +31,22 @@ fn tool(variable: &str, name: &str, package: &str) -> PathBuf {
         })
 }
 
-/// Runs to the end with `input`: stdout, or a panic with all that was said. Silence on stderr is
-/// part of success, for that is where warnings go.
+/// Runs a command with `input` on stdin and returns its stdout. Panics if it fails or writes to stderr, where
+/// warnings go.
 #[track_caller]
 pub(crate) fn run(command: &mut Command, input: &str) -> String {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let mut stdin = child.stdin.take().unwrap();
     let input = input.to_owned();
-    // A program that ends before it has read everything is judged by what it said.
+    // Ignore a broken pipe: if the program exits early, its status and output decide the result.
     let feed = std::thread::spawn(move || drop(stdin.write_all(input.as_bytes())));
     let output = child.wait_with_output().unwrap();
     feed.join().unwrap();
-    let (said, errors) =
+    let (stdout, stderr) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success() && errors.is_empty(), "{command:?}:\n{said}{errors}");
-    said.into_owned()
+    assert!(output.status.success() && stderr.is_empty(), "{command:?}:\n{stdout}{stderr}");
+    stdout.into_owned()
 }
 
 pub(crate) fn rustc(folder: &Path, arguments: &[&str]) {
@@ -65,20 +65,20 @@ pub(crate) fn cpp(folder: &Path, standard: &str, arguments: &[&str]) {
 const PACKAGE: &str = include_str!("package.json");
 const LOCK: &str = include_str!("package-lock.json");
 
-/// TypeScript's compiler, installed once for each content of the lock file: aside, then moved, so
-/// that two tests at once do no harm.
+/// Returns the path of `tsc`, which is installed once per lock file. It is installed in a temporary directory
+/// and then renamed, so concurrent tests are safe.
 fn typescript() -> PathBuf {
     let digest = cairn_merkle::Digest::derive("cairn 2026 codegen tests v1", &[LOCK.as_bytes()]);
     let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).join("..").join("tools");
-    let place = tools.join(format!("typescript-{}", &digest.to_string()[..16]));
-    if !place.is_dir() {
+    let dir = tools.join(format!("typescript-{}", &digest.to_string()[..16]));
+    if !dir.is_dir() {
         std::fs::create_dir_all(&tools).expect("target/tools");
-        let draft = tempfile::tempdir_in(&tools).expect("a folder in target/tools");
-        let aside = draft.path();
-        std::fs::write(aside.join("package.json"), PACKAGE).unwrap();
-        std::fs::write(aside.join("package-lock.json"), LOCK).unwrap();
+        let temp = tempfile::tempdir_in(&tools).expect("a folder in target/tools");
+        let staging = temp.path();
+        std::fs::write(staging.join("package.json"), PACKAGE).unwrap();
+        std::fs::write(staging.join("package-lock.json"), LOCK).unwrap();
         let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-        let output = Command::new("npm").args(install).current_dir(aside).output();
+        let output = Command::new("npm").args(install).current_dir(staging).output();
         let output = output.unwrap_or_else(|error| {
             panic!(
                 "npm: {error}; this test needs Node.js 18 or later with npm on PATH (Debian: \
@@ -86,11 +86,11 @@ fn typescript() -> PathBuf {
             )
         });
         assert!(output.status.success(), "npm: {}", String::from_utf8_lossy(&output.stderr));
-        if std::fs::rename(aside, &place).is_err() {
-            assert!(place.is_dir(), "cannot move the compiler to {}", place.display());
+        if std::fs::rename(staging, &dir).is_err() {
+            assert!(dir.is_dir(), "cannot move the compiler to {}", dir.display());
         }
     }
-    place.join("node_modules/typescript/bin/tsc")
+    dir.join("node_modules/typescript/bin/tsc")
 }
 
 pub(crate) fn node() -> Command {
@@ -107,7 +107,7 @@ pub(crate) fn tsc(folder: &Path, files: &[&str]) {
     run(command.args(["--moduleResolution", "bundler"]).args(files), "");
 }
 
-/// Debian's Go, or any from 1.18 on, without the network. `folder` becomes a module.
+/// Runs Go 1.18 or later offline, with `folder` as the module.
 pub(crate) fn go(folder: &Path, arguments: &[&str]) {
     std::fs::write(folder.join("go.mod"), "module cairn.test/hunt\n\ngo 1.18\n").unwrap();
     let mut command = Command::new(tool("CAIRN_GO", "go", "golang"));

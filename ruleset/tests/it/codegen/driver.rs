@@ -6,7 +6,7 @@ use std::io::BufRead;
 fn boss(t: &[&str]) -> Option<String> {
     let mut c = BossKillContext::new();
     if c.bytes().is_some() {
-        return Some("whole too early".into());
+        return Some("complete too early".into());
     }
     c.seed(t[1].parse().unwrap()).player(t[2].parse().unwrap());
     c.rate_claims(t[3].parse().unwrap()).active_night_hunt(t[4] == "1");
@@ -32,8 +32,14 @@ fn text<T: ToString>(value: Option<T>) -> String {
 fn outcome(t: &[&str]) -> Option<String> {
     let pairs = t.iter().map(|pair| pair.split_once('=').unwrap());
     let d = DropOutcome::decode(pairs.map(|(name, raw)| (name, raw.parse().unwrap())))?;
-    let (n, place) = (text(d.n), text(d.where_.map(Zone::name)));
-    Some(format!("{n} {place} {} {} {} {}", text(d.first), text(d.took), text(d.share), text(d.mood)))
+    let (n, zone) = (text(d.n), text(d.where_.map(Zone::name)));
+    Some(format!(
+        "{n} {zone} {} {} {} {}",
+        text(d.first),
+        text(d.took),
+        text(d.share),
+        text(d.mood)
+    ))
 }
 
 fn params(t: &[&str]) -> Option<String> {

@@ -1,17 +1,15 @@
-//! Fenced examples in Markdown, and their diagnostics. Shared by the tests of the language's
-//! reference and of the pages about errors.
+//! Extracts and compiles fenced examples from Markdown, for the tests of the language reference and the error
+//! pages.
 
 use cairn_ruleset::lang::{Source, check_with_cases, line_col};
 
-/// A fenced block: where it stands, what follows the fence, its text.
+/// A fenced code block.
 pub(crate) struct Block {
-    /// The document.
     pub(crate) path: String,
-    /// Line of the fence, from 1.
+    /// One-based line of the opening fence.
     pub(crate) line: usize,
-    /// For example `hcl` or `hcl,error C0412`.
-    pub(crate) mark: String,
-    /// What is between the fences.
+    /// The info string, such as `hcl` or `hcl,error C0412`.
+    pub(crate) info: String,
     pub(crate) text: String,
 }
 
@@ -21,9 +19,9 @@ pub(crate) fn blocks(path: &str, document: &str) -> Vec<Block> {
     let mut open: Option<Block> = None;
     for (index, line) in document.lines().enumerate() {
         match (line.strip_prefix("```"), open.take()) {
-            (Some(mark), None) => {
-                let (path, mark) = (path.to_owned(), mark.to_owned());
-                open = Some(Block { path, line: index + 1, mark, text: String::new() });
+            (Some(info), None) => {
+                let (path, info) = (path.to_owned(), info.to_owned());
+                open = Some(Block { path, line: index + 1, info, text: String::new() });
             }
             (Some(_), Some(block)) => blocks.push(block),
             (None, Some(mut block)) => {
@@ -39,7 +37,7 @@ pub(crate) fn blocks(path: &str, document: &str) -> Vec<Block> {
 }
 
 impl Block {
-    /// The rule set of the block: one file, or several, each after a line `# file: name`.
+    /// Splits the block into source files at each `# file: name` line.
     pub(crate) fn sources(&self) -> Vec<Source> {
         let mut sources = Vec::new();
         for line in self.text.split_inclusive('\n') {
@@ -57,17 +55,17 @@ impl Block {
         sources
     }
 
-    /// What the compiler finds in the block: different codes, and lines for a person.
-    pub(crate) fn found(&self) -> (Vec<String>, String) {
-        let (mut codes, lines) = found(&self.sources());
-        // An example shows one thing: what it declares need not be used.
-        codes.retain(|code| code != "C1101" || self.mark.ends_with("C1101"));
-        (codes, format!("{}:{}: {}\n{lines}", self.path, self.line, self.mark))
+    /// Compiles the block. Returns the distinct diagnostic codes, and a report for failure messages.
+    pub(crate) fn diagnostics(&self) -> (Vec<String>, String) {
+        let (mut codes, lines) = diagnostics(&self.sources());
+        // Examples are minimal, so they may have unused declarations.
+        codes.retain(|code| code != "C1101" || self.info.ends_with("C1101"));
+        (codes, format!("{}:{}: {}\n{lines}", self.path, self.line, self.info))
     }
 }
 
-/// The different codes that a rule set gives, and lines for a person.
-pub(crate) fn found(sources: &[Source]) -> (Vec<String>, String) {
+/// Compiles a rule set. Returns the distinct diagnostic codes, and a report for failure messages.
+pub(crate) fn diagnostics(sources: &[Source]) -> (Vec<String>, String) {
     let mut sorted = sources.to_vec();
     sorted.sort();
     let checked = check_with_cases(&sorted).checked;

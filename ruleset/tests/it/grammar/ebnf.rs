@@ -1,18 +1,18 @@
-//! Grammars in the notation of the language's reference: read, drawn from, and matched.
+//! Parses the EBNF of the language reference, and generates and recognizes its sentences.
 //!
 //! `{ x }` is any number of `x`, `[ x ]` at most one, `( x )` a group, `|` a choice, `.` the end of
 //! a production. Lower-case names are productions; quoted texts and upper-case names are tokens.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a production or a part of one derives.
+/// The right-hand side of a production, or a part of it.
 #[derive(Clone, Debug)]
 enum Form {
-    /// A token: a text, or the name of a class of tokens.
+    /// A literal token, or the name of a token class.
     Token(String),
     Production(String),
-    All(Vec<Form>),
-    One(Vec<Form>),
+    Sequence(Vec<Form>),
+    Choice(Vec<Form>),
     Optional(Box<Form>),
     Repeated(Box<Form>),
 }
@@ -24,8 +24,8 @@ pub(crate) struct Grammar {
 }
 
 impl Grammar {
-    /// Reads productions; panics at what is none, or at a name that nothing defines.
-    pub(crate) fn read(text: &str) -> Grammar {
+    /// Parses a grammar. Panics on a syntax error or an undefined name.
+    pub(crate) fn parse(text: &str) -> Grammar {
         let words = words(text);
         let mut rest = words.as_slice();
         let mut productions = BTreeMap::new();
@@ -35,7 +35,7 @@ impl Grammar {
             let form = choice(&mut rest);
             assert_eq!(rest.first().map(String::as_str), Some("."), "the end of `{name}`");
             rest = &rest[1..];
-            assert!(productions.insert(name.clone(), form).is_none(), "`{name}` comes twice");
+            assert!(productions.insert(name.clone(), form).is_none(), "`{name}` is defined twice");
         }
         let grammar = Grammar { productions };
         for form in grammar.productions.values() {
@@ -46,32 +46,31 @@ impl Grammar {
         grammar
     }
 
-    fn each_production(&self, form: &Form, see: &mut impl FnMut(&str)) {
+    fn each_production(&self, form: &Form, visit: &mut impl FnMut(&str)) {
         match form {
             Form::Token(_) => {}
-            Form::Production(name) => see(name),
-            Form::All(forms) | Form::One(forms) => {
-                forms.iter().for_each(|form| self.each_production(form, see));
+            Form::Production(name) => visit(name),
+            Form::Sequence(forms) | Form::Choice(forms) => {
+                forms.iter().for_each(|form| self.each_production(form, visit));
             }
-            Form::Optional(form) | Form::Repeated(form) => self.each_production(form, see),
+            Form::Optional(form) | Form::Repeated(form) => self.each_production(form, visit),
         }
     }
 
-    /// Tokens that `name` derives, as `pick(n)` (a number below n) decides. Once about `size`
-    /// tokens are out, whatever is optional is left out and the first choice is taken, which has to
-    /// end.
-    pub(crate) fn draw(
+    /// Generates a random sentence of `name`; `pick(n)` must return a number below `n`. After about `size`
+    /// tokens, it skips optional parts and takes the shortest alternatives, so that it terminates.
+    pub(crate) fn generate(
         &self,
         name: &str,
         size: usize,
         pick: &mut impl FnMut(usize) -> usize,
     ) -> Vec<String> {
         let mut tokens = Vec::new();
-        self.draw_form(&Form::Production(name.to_owned()), size, pick, 0, &mut tokens);
+        self.expand(&Form::Production(name.to_owned()), size, pick, 0, &mut tokens);
         tokens
     }
 
-    fn draw_form(
+    fn expand(
         &self,
         form: &Form,
         size: usize,
@@ -83,46 +82,48 @@ impl Grammar {
         match form {
             Form::Token(token) => tokens.push(token.clone()),
             Form::Production(name) => {
-                self.draw_form(&self.productions[name], size, pick, depth + 1, tokens);
+                self.expand(&self.productions[name], size, pick, depth + 1, tokens);
             }
-            Form::All(forms) => {
-                forms.iter().for_each(|form| self.draw_form(form, size, pick, depth, tokens));
+            Form::Sequence(forms) => {
+                forms.iter().for_each(|form| self.expand(form, size, pick, depth, tokens));
             }
-            Form::One(forms) => {
-                let shortest = (0..forms.len()).min_by_key(|at| self.least(&forms[*at], 12));
+            Form::Choice(forms) => {
+                let shortest = (0..forms.len()).min_by_key(|at| self.min_len(&forms[*at], 12));
                 let at = if enough { shortest.unwrap_or(0) } else { pick(forms.len()) };
-                self.draw_form(&forms[at], size, pick, depth, tokens);
+                self.expand(&forms[at], size, pick, depth, tokens);
             }
             Form::Optional(form) => {
                 if !enough && pick(2) == 0 {
-                    self.draw_form(form, size, pick, depth, tokens);
+                    self.expand(form, size, pick, depth, tokens);
                 }
             }
             Form::Repeated(form) => {
                 while tokens.len() < size && depth < 90 && pick(3) != 0 {
-                    self.draw_form(form, size, pick, depth, tokens);
+                    self.expand(form, size, pick, depth, tokens);
                 }
             }
         }
     }
 
-    /// The fewest tokens that a form derives, looking `depth` productions deep.
-    fn least(&self, form: &Form, depth: usize) -> usize {
+    /// Returns the length of a form's shortest sentence, expanding at most `depth` productions.
+    fn min_len(&self, form: &Form, depth: usize) -> usize {
         match form {
             Form::Token(_) => 1,
             Form::Production(_) if depth == 0 => 1_000,
-            Form::Production(name) => self.least(&self.productions[name], depth - 1),
-            Form::All(forms) => forms.iter().map(|form| self.least(form, depth)).sum(),
-            Form::One(forms) => forms.iter().map(|form| self.least(form, depth)).min().unwrap_or(0),
+            Form::Production(name) => self.min_len(&self.productions[name], depth - 1),
+            Form::Sequence(forms) => forms.iter().map(|form| self.min_len(form, depth)).sum(),
+            Form::Choice(forms) => {
+                forms.iter().map(|form| self.min_len(form, depth)).min().unwrap_or(0)
+            }
             Form::Optional(_) | Form::Repeated(_) => 0,
         }
     }
 
-    /// Whether `name` derives exactly these tokens. Every place where each production can end is
-    /// remembered, so the cost is polynomial whatever the grammar.
+    /// Whether `name` derives exactly these tokens. Each production's end positions are memoized, so the cost
+    /// is polynomial.
     pub(crate) fn derives(&self, name: &str, tokens: &[String]) -> bool {
-        let mut known = BTreeMap::new();
-        self.ends(&Form::Production(name.to_owned()), tokens, 0, &mut known).contains(&tokens.len())
+        let mut memo = BTreeMap::new();
+        self.ends(&Form::Production(name.to_owned()), tokens, 0, &mut memo).contains(&tokens.len())
     }
 
     fn ends<'a>(
@@ -130,28 +131,28 @@ impl Grammar {
         form: &'a Form,
         tokens: &[String],
         at: usize,
-        known: &mut BTreeMap<(String, usize), BTreeSet<usize>>,
+        memo: &mut BTreeMap<(String, usize), BTreeSet<usize>>,
     ) -> BTreeSet<usize> {
         match form {
             Form::Token(token) => {
                 tokens.get(at).filter(|next| *next == token).map(|_| at + 1).into_iter().collect()
             }
             Form::Production(name) => {
-                if let Some(ends) = known.get(&(name.clone(), at)) {
+                if let Some(ends) = memo.get(&(name.clone(), at)) {
                     return ends.clone();
                 }
-                let ends = self.ends(&self.productions[name], tokens, at, known);
-                known.insert((name.clone(), at), ends.clone());
+                let ends = self.ends(&self.productions[name], tokens, at, memo);
+                memo.insert((name.clone(), at), ends.clone());
                 ends
             }
-            Form::All(forms) => forms.iter().fold(BTreeSet::from([at]), |from, form| {
-                from.into_iter().flat_map(|at| self.ends(form, tokens, at, known)).collect()
+            Form::Sequence(forms) => forms.iter().fold(BTreeSet::from([at]), |from, form| {
+                from.into_iter().flat_map(|at| self.ends(form, tokens, at, memo)).collect()
             }),
-            Form::One(forms) => {
-                forms.iter().flat_map(|form| self.ends(form, tokens, at, known)).collect()
+            Form::Choice(forms) => {
+                forms.iter().flat_map(|form| self.ends(form, tokens, at, memo)).collect()
             }
             Form::Optional(form) => {
-                let mut ends = self.ends(form, tokens, at, known);
+                let mut ends = self.ends(form, tokens, at, memo);
                 ends.insert(at);
                 ends
             }
@@ -159,7 +160,7 @@ impl Grammar {
                 let mut ends = BTreeSet::from([at]);
                 let mut fresh = vec![at];
                 while let Some(at) = fresh.pop() {
-                    for end in self.ends(form, tokens, at, known) {
+                    for end in self.ends(form, tokens, at, memo) {
                         if ends.insert(end) {
                             fresh.push(end);
                         }
@@ -171,7 +172,8 @@ impl Grammar {
     }
 }
 
-/// Names, signs and quoted texts; a quoted text keeps one quote to tell it from a sign.
+/// Splits EBNF into names, punctuation and literals. Literals keep their quotes, which distinguish them from
+/// punctuation.
 fn words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
@@ -195,7 +197,7 @@ fn choice(rest: &mut &[String]) -> Form {
         *rest = &rest[1..];
         forms.push(sequence(rest));
     }
-    if forms.len() == 1 { forms.remove(0) } else { Form::One(forms) }
+    if forms.len() == 1 { forms.remove(0) } else { Form::Choice(forms) }
 }
 
 fn sequence(rest: &mut &[String]) -> Form {
@@ -222,7 +224,7 @@ fn sequence(rest: &mut &[String]) -> Form {
             }
         });
     }
-    Form::All(forms)
+    Form::Sequence(forms)
 }
 
 fn terminal(word: &str) -> Form {

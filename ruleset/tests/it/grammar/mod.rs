@@ -1,4 +1,4 @@
-//! The grammar in the language's reference is the one that the parser has.
+//! Checks that the grammar in the language reference matches the parser.
 
 mod ebnf;
 
@@ -11,32 +11,32 @@ use crate::language_doc;
 use ebnf::Grammar;
 
 const REFERENCE: &str = include_str!("../../../../docs/reference.md");
-/// Drawn texts, and damaged ones.
+/// Number of generated inputs, and of mutated inputs.
 const ROUNDS: u64 = 3_000;
 
 fn grammar() -> Grammar {
     let blocks = doc::blocks("docs/reference.md", REFERENCE);
-    let mut found = blocks.iter().filter(|block| block.mark == "ebnf");
-    let grammar = Grammar::read(&found.next().expect("a block of ebnf").text);
+    let mut found = blocks.iter().filter(|block| block.info == "ebnf");
+    let grammar = Grammar::parse(&found.next().expect("a block of ebnf").text);
     assert!(found.next().is_none(), "one grammar");
     grammar
 }
 
-/// Codes of the mistakes of characters and of syntax in one file.
-fn mistakes(text: &str) -> Vec<String> {
+/// Returns a file's lexical and syntax errors.
+fn syntax_errors(text: &str) -> Vec<String> {
     let source = Source { name: "a.rules.hcl".to_owned(), text: text.to_owned() };
     let found = lang::check(&[source]).diagnostics.into_iter();
-    let of_syntax = found.filter(|found| {
+    let syntactic = found.filter(|found| {
         let code = found.code.to_string();
-        // A label without quotes is the one mistake of syntax that the code of labels is used for.
+        // C0303 covers all invalid labels, but only an unquoted label is a syntax error.
         let label = code == "C0303" && found.message.ends_with("has no quotes");
         code.starts_with("C01") || code.starts_with("C02") || label
     });
-    of_syntax.map(|found| format!("{} {}", found.code, found.message)).collect()
+    syntactic.map(|found| format!("{} {}", found.code, found.message)).collect()
 }
 
-/// Numbers below a bound, from a seed (SplitMix64).
-fn dice(seed: u64) -> impl FnMut(usize) -> usize {
+/// Returns a seeded SplitMix64 generator of numbers below a bound.
+fn seeded_rng(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed;
     move |bound| {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -48,34 +48,34 @@ fn dice(seed: u64) -> impl FnMut(usize) -> usize {
 }
 
 #[test]
-fn what_the_grammar_derives_is_read() {
+fn parser_accepts_generated_sentences() {
     let grammar = grammar();
     let mut tokens = 0;
     for seed in 0..ROUNDS {
-        let mut dice = dice(seed);
-        let drawn = grammar.draw("file", 60, &mut dice);
-        tokens += drawn.len();
-        assert!(grammar.derives("file", &drawn), "what is drawn is matched: {drawn:?}");
-        let text = written(&drawn, &mut dice);
-        assert_eq!(mistakes(&text), [""; 0], "{text}");
+        let mut rng = seeded_rng(seed);
+        let sentence = grammar.generate("file", 60, &mut rng);
+        tokens += sentence.len();
+        assert!(grammar.derives("file", &sentence), "not derivable: {sentence:?}");
+        let text = render(&sentence, &mut rng);
+        assert_eq!(syntax_errors(&text), [""; 0], "{text}");
     }
     assert!(tokens as u64 > 20 * ROUNDS, "{tokens} tokens in {ROUNDS} texts");
 }
 
-/// A text of tokens: what must touch touches, all else stands apart.
-fn written(tokens: &[String], dice: &mut impl FnMut(usize) -> usize) -> String {
+/// Renders tokens as source text, separated by spaces or comments wherever those are allowed.
+fn render(tokens: &[String], rng: &mut impl FnMut(usize) -> usize) -> String {
     let mut text = String::new();
     let mut before = "";
     for token in tokens {
-        let touches = before == "." || token == "." || (token == "(" && before == "NAME");
-        if !touches {
-            text.push_str(["", " ", "  ", " /* why */ "][1 + dice(3)]);
+        let adjacent = before == "." || token == "." || (token == "(" && before == "NAME");
+        if !adjacent {
+            text.push_str(["", " ", "  ", " /* why */ "][1 + rng(3)]);
         }
         text.push_str(match token.as_str() {
-            "NAME" => ["level", "zone", "a", "b_2"][dice(4)],
-            "NUMBER" => ["0", "7", "1.25", "0.000001", "true"][dice(5)],
-            "STRING" => ["\"\"", "\"x\"", "\"a \\\" b\"", "\"\\u00e9\""][dice(4)],
-            "NL" => ["\n", "\r\n", " # why\n", " // why\n"][dice(4)],
+            "NAME" => ["level", "zone", "a", "b_2"][rng(4)],
+            "NUMBER" => ["0", "7", "1.25", "0.000001", "true"][rng(5)],
+            "STRING" => ["\"\"", "\"x\"", "\"a \\\" b\"", "\"\\u00e9\""][rng(4)],
+            "NL" => ["\n", "\r\n", " # why\n", " // why\n"][rng(4)],
             sign => sign,
         });
         before = token;
@@ -84,24 +84,24 @@ fn written(tokens: &[String], dice: &mut impl FnMut(usize) -> usize) -> String {
 }
 
 #[test]
-fn what_is_read_the_grammar_derives() {
+fn grammar_and_parser_agree_on_mutated_examples() {
     let grammar = grammar();
     let mut files = files(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples")));
-    files.extend(language_doc::examples().into_iter().filter(|b| b.mark == "hcl").map(|b| b.text));
+    files.extend(language_doc::examples().into_iter().filter(|b| b.info == "hcl").map(|b| b.text));
     assert!(files.len() > 45, "{} texts", files.len());
-    let (mut read, mut refused) = (0, 0);
+    let (mut accepted, mut rejected) = (0, 0);
     for text in &files {
         let derived = tokens(text).is_some_and(|tokens| grammar.derives("file", &names(&tokens)));
-        assert_eq!(derived, mistakes(text).is_empty(), "{text}");
+        assert_eq!(derived, syntax_errors(text).is_empty(), "{text}");
     }
-    // And with a token left out, written twice, or changed for its neighbour.
+    // Repeat with one token removed, duplicated or swapped with its neighbor.
     let small: Vec<&String> = files.iter().filter(|text| text.len() < 1_200).collect();
     for seed in 0..ROUNDS {
-        let mut dice = dice(seed);
-        let text = small[dice(small.len())];
+        let mut rng = seeded_rng(seed);
+        let text = small[rng(small.len())];
         let Some(mut parts) = tokens(text) else { continue };
-        let at = dice(parts.len() - 1);
-        match dice(3) {
+        let at = rng(parts.len() - 1);
+        match rng(3) {
             0 => drop(parts.remove(at)),
             1 => parts.insert(at, parts[at].clone()),
             _ => parts.swap(at, at + 1),
@@ -110,10 +110,15 @@ fn what_is_read_the_grammar_derives() {
         let text = text.replace(" . ", ".").replace(" (", "(").replace("=(", "= (");
         let Some(parts) = tokens(&text) else { continue };
         let derived = grammar.derives("file", &names(&parts));
-        assert_eq!(derived, mistakes(&text).is_empty(), "{:?} in\n{text}", mistakes(&text));
-        *(if derived { &mut read } else { &mut refused }) += 1;
+        assert_eq!(
+            derived,
+            syntax_errors(&text).is_empty(),
+            "{:?} in\n{text}",
+            syntax_errors(&text)
+        );
+        *(if derived { &mut accepted } else { &mut rejected }) += 1;
     }
-    assert!(read > 100 && refused > 1_000, "{read} damaged texts are read, {refused} refused");
+    assert!(accepted > 100 && rejected > 1_000, "{accepted} mutants accepted, {rejected} rejected");
 }
 
 fn names(tokens: &[(String, String)]) -> Vec<String> {
@@ -133,9 +138,10 @@ pub(crate) fn files(folder: &Path) -> Vec<String> {
     found
 }
 
-/// Tokens with their texts, by a reader of its own; none where a character fits nowhere.
+/// Tokenizes text independently of the real lexer, into (class, text) pairs. Returns `None` on an invalid
+/// character.
 fn tokens(text: &str) -> Option<Vec<(String, String)>> {
-    const SIGNS: [&str; 26] = [
+    const PUNCTUATION: [&str; 26] = [
         "==", "!=", "<=", ">=", "&&", "||", "=", "<", ">", "!", "+", "-", "*", "/", "%", "?", ":",
         ",", ".", "(", ")", "[", "]", "{", "}", "\n",
     ];
@@ -161,22 +167,22 @@ fn tokens(text: &str) -> Option<Vec<(String, String)>> {
             let inner = rest[1..].split('\n').next()?;
             let escaped = |at: &usize| !inner[..*at].ends_with('\\');
             length = 2 + inner.match_indices('"').map(|(at, _)| at).find(escaped)?;
-            // The keys of `schemas` are strings, which the reference says in words.
+            // The keys of `schemas` are strings, which the reference specifies only in prose.
             let is_key = rest[length..].trim_start_matches(' ').starts_with("= ");
             let attribute = tokens.iter().rposition(|(name, _)| name == "{").filter(|at| *at >= 2);
             let is_glob = is_key && attribute.is_some_and(|at| tokens[at - 2].1 == "schemas");
             name = if is_glob { "NAME" } else { "STRING" };
         } else {
-            let sign = SIGNS.iter().find(|sign| rest.starts_with(**sign))?;
+            let sign = PUNCTUATION.iter().find(|sign| rest.starts_with(**sign))?;
             length = sign.len();
             match *sign {
                 "(" | "[" | "{" => open.push(*sign),
                 ")" | "]" | "}" => drop(open.pop()),
                 _ => {}
             }
-            let quiet = *sign == "\n" && matches!(open.last(), Some(&("(" | "[")));
+            let ignored = *sign == "\n" && matches!(open.last(), Some(&("(" | "[")));
             name = match *sign {
-                "\n" if quiet => "",
+                "\n" if ignored => "",
                 "\n" => "NL",
                 sign => sign,
             };

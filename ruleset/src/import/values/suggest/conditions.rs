@@ -21,7 +21,7 @@ pub(super) struct Field {
     texts: BTreeSet<String>,
 }
 
-pub(super) fn asked(node: &Node, fields: &mut BTreeMap<String, Field>) {
+pub(super) fn collect_fields(node: &Node, fields: &mut BTreeMap<String, Field>) {
     node.walk(&mut |node| {
         let (Some(field), Some(value)) =
             (node.get("field").and_then(Node::text), node.get("value"))
@@ -44,15 +44,15 @@ pub(super) fn asked(node: &Node, fields: &mut BTreeMap<String, Field>) {
 }
 
 pub(super) fn trigger(out: &mut String, fields: &BTreeMap<String, Field>) {
-    let sound = |name: &&String| crate::lang::is_name(name);
-    let known: Vec<(&String, &Field)> = fields.iter().filter(|(name, _)| sound(name)).collect();
+    let is_valid = |name: &&String| crate::lang::is_name(name);
+    let known: Vec<(&String, &Field)> = fields.iter().filter(|(name, _)| is_valid(name)).collect();
     if known.is_empty() {
         return;
     }
     let mut enums = String::new();
     let _ = writeln!(out, "trigger:\n  name: event\n  fields:");
     for (name, field) in known {
-        let values: Vec<&String> = field.texts.iter().filter(sound).collect();
+        let values: Vec<&String> = field.texts.iter().filter(is_valid).collect();
         let ty = match (field.numbers.is_empty(), field.bools > 0) {
             (false, _) => {
                 let fraction = field.numbers.iter().any(|number| number.scale() > 0);

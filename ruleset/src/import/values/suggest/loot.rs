@@ -1,4 +1,4 @@
-//! Tells drop lists and weights from settings, by their keys and values.
+//! Distinguishes drop lists and weights from settings, by their keys and values.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ const RATE_WORDS: &str = "rate chance probability percent odds";
 const SETTING_WORDS: &str = "multiplier mult modifier factor bonus boost ratio scaling duration time \
     timer timeout lifetime ttl delay cooldown interval despawn respawn ms sec second minute hour day tick \
     radius range distance speed size limit cap min max count amount roll level price cost setting config option";
-/// Most distinct fields of a list's records that are considered.
+/// Maximum number of distinct record fields considered per list.
 const FIELD_COUNT_MAX: usize = 256;
 
 fn words(key: &str) -> Vec<String> {
@@ -34,7 +34,7 @@ pub(super) fn is_loot(key: &str) -> bool {
     mentions(key, LOOT_WORDS) || is_among(&compact(key), "table")
 }
 
-/// Whether a key says nothing about which list it is.
+/// Returns whether a key is too generic to identify a list.
 pub(super) fn is_generic(key: &str) -> bool {
     let is_plain = |word: &String| {
         [LOOT_WORDS, RATE_WORDS, "item entry entries list table"]
@@ -52,7 +52,7 @@ fn is_setting(key: &str) -> bool {
         || mentions(key, "min max multiplier duration cooldown")
 }
 
-/// Whether a map holds settings, judging by its own key and those of its values.
+/// Returns whether a map contains settings, based on its own key and the keys inside it.
 pub(super) fn holds_settings(key: &str, map: &Node) -> bool {
     is_setting(key)
         || map.entries().iter().any(|(key, value)| !value.is_container() && is_setting(key))
@@ -61,7 +61,7 @@ pub(super) fn holds_settings(key: &str, map: &Node) -> bool {
 /// The values that one path matches.
 pub(super) struct Lists<'a> {
     pub(super) nodes: &'a [&'a Node],
-    /// The maps around them.
+    /// The enclosing maps.
     pub(super) parents: &'a [&'a Node],
     pub(super) path: &'a [String],
     /// The file's name without its extension.
@@ -96,7 +96,7 @@ impl<'a> Lists<'a> {
         self.path.iter().any(|key| mentions(key, list))
     }
 
-    /// Whether they are maps from item to weight.
+    /// Whether the values are maps from item to weight.
     pub(super) fn are_weights(&self) -> bool {
         self.has_item_keys()
             && !self.is_below(RATE_WORDS)
@@ -104,7 +104,7 @@ impl<'a> Lists<'a> {
             && self.values().all(|(_, value)| number(value).is_some())
     }
 
-    /// Whether they are maps from item to chance.
+    /// Whether the values are maps from item to chance.
     fn are_chances(&self) -> bool {
         let values = || self.values().map(|(_, value)| value);
         let has_unit = |value: &Node| value.text().and_then(with_unit).is_some();
@@ -152,7 +152,7 @@ impl<'a> Lists<'a> {
             .iter()
             .flat_map(|record| record.entries())
             .any(|(_, value)| contains_odds(value));
-        let find = |wanted| names.iter().find(|name| role_of(name) == Some(wanted));
+        let find = |target| names.iter().find(|name| role_of(name) == Some(target));
         let weight = find(Role::Weight);
         let odds = weight.or(find(Role::Chance)).or_else(|| {
             let is_fraction = |text: &str| text.contains('/') && with_unit(text).is_some();
@@ -180,17 +180,17 @@ impl<'a> Lists<'a> {
             None => self.chance(lists, odds),
         };
         let mut fields = pair("item", item) + &odds;
-        for (key, wanted) in [("count", Role::Count), ("min", Role::Min), ("max", Role::Max)] {
-            fields += &pair(key, find(wanted));
+        for (key, target) in [("count", Role::Count), ("min", Role::Min), ("max", Role::Max)] {
+            fields += &pair(key, find(target));
         }
         let outer = field_names(self.parents);
-        for (key, wanted) in [
+        for (key, target) in [
             ("rolls", Role::Rolls),
             ("min_rolls", Role::MinRolls),
             ("max_rolls", Role::MaxRolls),
             ("unique", Role::Unique),
         ] {
-            fields += &pair(key, outer.iter().find(|name| role(name) == Some(wanted)));
+            fields += &pair(key, outer.iter().find(|name| role(name) == Some(target)));
         }
         let table = names.iter().find(|name| {
             is_among(&compact(name), "table chest") && values(name).len() == records.len()
@@ -220,9 +220,9 @@ impl<'a> Lists<'a> {
             let all = lists.iter().map(|list| list.iter().filter_map(value).collect::<Vec<_>>());
             all.filter(|list| !list.is_empty()).collect()
         };
-        let add_up_to = |all: &[Vec<Ratio>], whole| {
+        let add_up_to = |all: &[Vec<Ratio>], total| {
             all.iter().any(|list| list.len() > 1)
-                && all.iter().all(|list| Ratio::sum(list) == Some(Ratio::whole(whole)))
+                && all.iter().all(|list| Ratio::sum(list) == Some(Ratio::whole(total)))
         };
         let bare = read(Ratio::parse);
         let per = if bare.is_empty() {
@@ -235,9 +235,9 @@ impl<'a> Lists<'a> {
             let note = "replace `?` with the number that means 100%, such as 100 or 10000";
             return (keys(Some("\"?\""), "each"), note);
         };
-        let is_whole =
+        let sums_to_one =
             per.map_or_else(|| add_up_to(&read(with_unit), 1), |per| add_up_to(&bare, per));
-        let (draw, note) = match is_whole {
+        let (draw, note) = match sums_to_one {
             true => {
                 ("one", "the chances add up to 100%; if they are independent, write `draw: each`")
             }

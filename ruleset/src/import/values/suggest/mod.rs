@@ -1,4 +1,4 @@
-//! A first mapping for a document, to be reviewed: types and ranges are guesses.
+//! Suggests a draft mapping for a document. Its types and ranges are guesses that need review.
 
 mod conditions;
 mod loot;
@@ -10,8 +10,8 @@ use super::{LINE_COUNT_MAX, number_of};
 use crate::data::number::{Exact, decimal};
 use crate::import::document::yaml::quoted;
 use crate::import::document::{Document, Node, Value};
-use crate::import::naming::{no_id, word};
-use crate::import::source::remark;
+use crate::import::naming::{id_error, word};
+use crate::import::source::comment_text;
 use crate::import::{DocumentError, Input};
 use crate::value::parse_duration;
 use conditions::{Field, is_condition};
@@ -19,7 +19,7 @@ use loot::{Lists, Proposal};
 
 /// A map with more records than this is proposed as a data table instead of parameters.
 const PARAM_RECORDS_MAX: usize = 32;
-/// Longest path that gets a line, which leaves room for the names that are derived from it.
+/// Maximum length of a mapped path, which leaves space for the names derived from it.
 const PATH_BYTES_MAX: usize = 160;
 /// Fields that name a record, best first.
 const NAME_FIELDS: [&str; 5] = ["aegisname", "id", "key", "name", "table"];
@@ -47,8 +47,10 @@ pub fn suggest(input: &Input) -> Result<String, DocumentError> {
     if !draft.imports_something {
         return Err(error(format!("the document has no value to import; {PLAIN_FILE}")));
     }
-    let mut out =
-        format!("# A first mapping for {}: review names, types and ranges.\n", remark(&input.path));
+    let mut out = format!(
+        "# A first mapping for {}: review names, types and ranges.\n",
+        comment_text(&input.path)
+    );
     conditions::trigger(&mut out, &draft.fields);
     out.push_str("map:\n");
     out.extend(draft.lines.iter().take(LINE_COUNT_MAX).map(String::as_str));
@@ -69,11 +71,11 @@ fn own_importer(root: &Node) -> Option<&'static str> {
     entry.get("type")?.text()?.starts_with("minecraft:").then_some("minecraft")
 }
 
-/// A path with wildcards, and what the levels above it imply.
+/// A path pattern and the context inherited from its ancestors.
 #[derive(Clone, Default)]
 struct Scope {
     path: Vec<String>,
-    /// The first path that it matches.
+    /// The first concrete path that matches.
     example: Vec<String>,
     /// The parts of the id of a loot table at this path.
     id: Vec<String>,
@@ -91,7 +93,7 @@ enum Within {
 }
 
 impl Scope {
-    fn below(&self, key: &str, example: &str) -> Scope {
+    fn child(&self, key: &str, example: &str) -> Scope {
         let mut scope = self.clone();
         scope.path.push(key.to_owned());
         scope.example.push(example.to_owned());
@@ -101,7 +103,7 @@ impl Scope {
         // Of the fixed keys, only the last one is part of an id.
         scope.id.pop_if(|last| !last.starts_with('{'));
         let wildcard = format!("{{{}}}", scope.wildcard_count());
-        scope.id.push(if key == "*" { wildcard } else { table(key) });
+        scope.id.push(if key == "*" { wildcard } else { table_id(key) });
         scope
     }
 
@@ -119,7 +121,7 @@ impl Scope {
         self.path.iter().map(part).collect()
     }
 
-    /// The path as a mapping writes it.
+    /// Formats the path in mapping syntax.
     fn text(&self) -> String {
         match self.path.is_empty() || self.path.iter().any(|key| key.contains('.')) {
             true => format!("/{}", self.path.join("/")),
@@ -137,9 +139,9 @@ struct Draft<'a> {
     fields: BTreeMap<String, Field>,
     /// The tables that `weight` lines name.
     weight_tables: BTreeSet<String>,
-    /// The `drops` lines so far.
+    /// Number of `drops` lines so far.
     drops_count: usize,
-    /// The paths so far that were left to a data table.
+    /// Number of paths assigned to data tables so far.
     column_count: usize,
 }
 
@@ -147,7 +149,7 @@ impl Draft<'_> {
     fn line(&mut self, scope: &Scope, note: &str, keys: &str) {
         let mut text = String::new();
         if scope.wildcard_count() > 0 {
-            text += &format!("  # such as {}\n", remark(&scope.example.join(".")));
+            text += &format!("  # such as {}\n", comment_text(&scope.example.join(".")));
         }
         if !note.is_empty() {
             text += &format!("  # {note}\n");
@@ -156,13 +158,13 @@ impl Draft<'_> {
         self.imports_something |= !keys.starts_with("ignore");
     }
 
-    fn ignore(&mut self, scope: &Scope, why: &str, effect: &str) {
-        self.line(scope, "", &format!("ignore: {}, effect: {effect}", quoted(why)));
+    fn ignore(&mut self, scope: &Scope, reason: &str, effect: &str) {
+        self.line(scope, "", &format!("ignore: {}, effect: {effect}", quoted(reason)));
     }
 
     /// Leaves a path without a line, so that the import reports its values.
     fn unmapped(&mut self, scope: &Scope) {
-        let path = remark(&scope.text());
+        let path = comment_text(&scope.text());
         self.lines.push(format!("  # {path} fits no parameter or table; {PLAIN_FILE}\n"));
     }
 
@@ -185,7 +187,7 @@ impl Draft<'_> {
             return self.ignore(scope, "the linked files are not read; import each one", "odds");
         }
         if nodes.iter().any(|node| is_condition(node)) {
-            nodes.iter().for_each(|node| conditions::asked(node, &mut self.fields));
+            nodes.iter().for_each(|node| conditions::collect_fields(node, &mut self.fields));
             return self.line(scope, "", "condition: \"{name}\"");
         }
         let Draft { stem, is_rathena, .. } = *self;
@@ -215,7 +217,7 @@ impl Draft<'_> {
     fn collections(&mut self, nodes: &[&Node], scope: &Scope) {
         let (keys, items): (Vec<String>, Vec<&Node>) =
             nodes.iter().flat_map(|node| node.children()).unzip();
-        let mut inner = scope.below("*", keys.first().map_or("", String::as_str));
+        let mut inner = scope.child("*", keys.first().map_or("", String::as_str));
         let is_list = nodes.iter().any(|node| node.is_list());
         if let Some(name) = name_field(&items).filter(|_| is_list) {
             inner.id.pop();
@@ -233,8 +235,8 @@ impl Draft<'_> {
         let before = self.column_count;
         self.visit(&items, &[], &inner);
         if is_table && self.column_count > before {
-            let is_whole = scope.path.is_empty() || self.is_rathena;
-            let name = if is_whole { word(self.stem) } else { scope.words().join("_") };
+            let is_root = scope.path.is_empty() || self.is_rathena;
+            let name = if is_root { word(self.stem) } else { scope.words().join("_") };
             self.line(scope, "", &format!("data: \"{name}\""));
         }
     }
@@ -256,7 +258,7 @@ impl Draft<'_> {
         });
         let (drops_before, first_line) = (self.drops_count, self.lines.len());
         for (key, values) in others {
-            self.visit(values, nodes, &scope.below(key, key));
+            self.visit(values, nodes, &scope.child(key, key));
         }
         let has_drops = self.drops_count > drops_before;
         for (key, values) in deferred {
@@ -268,10 +270,10 @@ impl Draft<'_> {
                 .iter()
                 .any(|line| mentions.iter().any(|one| line.contains(one)));
             if !has_drops {
-                self.visit(values, nodes, &scope.below(key, key));
+                self.visit(values, nodes, &scope.child(key, key));
             } else if fields::modifies_list(key) && !is_read {
-                let why = "it may change how the drop lists next to it are rolled";
-                self.ignore(&scope.below(key, key), why, "odds");
+                let reason = "it may change how the drop lists next to it are rolled";
+                self.ignore(&scope.child(key, key), reason, "odds");
             }
         }
     }
@@ -279,16 +281,16 @@ impl Draft<'_> {
     fn drops(&mut self, lists: &[&Node], scope: &Scope, proposal: Proposal) {
         let mut id = scope.id.clone();
         id.extend(proposal.owner.map(|owner| format!("{{.{owner}}}")));
-        let id = if id.is_empty() { table(self.stem) } else { id.join(":") };
+        let id = if id.is_empty() { table_id(self.stem) } else { id.join(":") };
         self.line(scope, proposal.note, &format!("drops: {}{}", quoted(&id), proposal.fields));
         self.drops_count += 1;
-        for (key, why, effect) in [
+        for (key, reason, effect) in [
             ("StealProtected", "it applies to stealing, not to drops", "nothing"),
             ("RandomOptionGroup", "the game adds the random options", "item"),
         ] {
             let mut records = lists.iter().flat_map(|list| list.list());
             if self.is_rathena && records.any(|record| record.get(key).is_some()) {
-                self.ignore(&scope.below("*", "0").below(key, key), why, effect);
+                self.ignore(&scope.child("*", "0").child(key, key), reason, effect);
             }
         }
     }
@@ -301,7 +303,7 @@ impl Draft<'_> {
                 .last()
                 .cloned()
                 .filter(|id| !id.starts_with('{'))
-                .or_else(|| scope.path.last().map(|key| table(key))),
+                .or_else(|| scope.path.last().map(|key| table_id(key))),
             1 => (scope.id == ["{1}"]).then(|| "{1}".to_owned()),
             _ => None,
         };
@@ -310,7 +312,7 @@ impl Draft<'_> {
             let fields = ", weight: \".\"".to_owned();
             return self.drops(&[], scope, Proposal { fields, owner: None, note });
         };
-        let inner = scope.below("*", first.entries().first().map_or("", |(key, _)| key));
+        let inner = scope.child("*", first.entries().first().map_or("", |(key, _)| key));
         self.line(&inner, note, &format!("weight: \"{name}.{{{}}}\"", inner.wildcard_count()));
     }
 
@@ -319,7 +321,7 @@ impl Draft<'_> {
         let items: Vec<&Node> = nodes.iter().flat_map(|node| node.list()).collect();
         let (ty, range) = infer(if is_list { &items } else { nodes });
         let mut words = scope.words();
-        // The wildcards and the keys after them tell numbers apart.
+        // The wildcards and the keys after them suffice to distinguish numeric parameters.
         if let Some(at) =
             words.iter().position(|word| word.starts_with('{')).filter(|_| range.is_some())
         {
@@ -346,7 +348,7 @@ fn are_collections(nodes: &[&Node], scope: &Scope) -> bool {
     if !entries().all(|(_, value)| value.is_map()) {
         return entries().all(|(_, value)| is_drop_list(value));
     }
-    // A wildcard would hide the keys that tell loot from settings.
+    // A wildcard would hide the keys that distinguish loot from settings.
     let has_loot_key = entries().any(|(key, _)| loot::is_loot(key) && loot::is_generic(key));
     let has_settings = scope.path.iter().any(|key| loot::is_loot(key))
         && entries()
@@ -390,18 +392,18 @@ fn infer(values: &[&Node]) -> (&'static str, Option<(String, String)>) {
     (if is_bool { "bool" } else { "text" }, None)
 }
 
-/// A range that holds all of them with room: from 0, to ten times the largest.
+/// Returns a range with headroom, typically from 0 to ten times the largest number.
 fn range(numbers: &[Exact], fraction: bool) -> (String, String) {
     let units = |exact: &Exact| exact.rounded(6).unwrap_or(0);
     let low = numbers.iter().map(units).min().unwrap_or(0);
     let high = numbers.iter().map(units).max().unwrap_or(0);
     let one = 1_000_000;
-    let reach =
+    let bound =
         |units: i128| (units.abs().saturating_mul(10)).clamp(one, i128::from(i64::MAX) / one * one);
-    let low = if low < 0 { -reach(low) } else { 0 };
+    let low = if low < 0 { -bound(low) } else { 0 };
     let high = match fraction && low == 0 && high <= one {
         true => one,
-        false => reach(high),
+        false => bound(high),
     };
     match fraction {
         true => (decimal(low), decimal(high)),
@@ -409,8 +411,8 @@ fn range(numbers: &[Exact], fraction: bool) -> (String, String) {
     }
 }
 
-/// A table as the game calls it, where a mapping can say that.
-fn table(key: &str) -> String {
-    let is_plain = no_id(key).is_none() && !key.contains(['.', '{', '}', '"', '\\']);
+/// Returns `key` as a table id if a mapping can express it, and otherwise a normalized name.
+fn table_id(key: &str) -> String {
+    let is_plain = id_error(key).is_none() && !key.contains(['.', '{', '}', '"', '\\']);
     if is_plain { key.to_owned() } else { word(key) }
 }

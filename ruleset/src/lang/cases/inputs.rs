@@ -12,8 +12,8 @@ use crate::limits::MISSES_MAX;
 use crate::scope::Scope;
 
 impl Reader<'_, '_> {
-    /// Every input at its smallest.
-    pub(super) fn blank(&self, on: On) -> Given {
+    /// Returns inputs with every value at its minimum.
+    pub(super) fn default_inputs(&self, on: On) -> Given {
         let fields: Vec<i64> = match on {
             On::Trigger(index) => self.program.triggers.get(usize::from(index)),
             On::Timer(_) => None,
@@ -33,8 +33,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Puts what a test or one of its rows gives over what is given already.
-    pub(super) fn given(&mut self, block: &Block, on: On, given: &mut Given) {
+    /// Applies the inputs of a test or row on top of `given`.
+    pub(super) fn read_inputs(&mut self, block: &Block, on: On, given: &mut Given) {
         self.fields(block, on, given);
         let program = self.program;
         for (name_at, value_at) in self.pairs(block, "params") {
@@ -43,7 +43,7 @@ impl Reader<'_, '_> {
             if let Some(index) = scope.param_names.find(name)
                 && let Some(param) = scope.content_param(index)
             {
-                self.session.refers(name_at, Symbol::Param(index));
+                self.session.record_use(name_at, Symbol::Param(index));
                 param.report_use(self.session, scope, name_at);
                 continue;
             }
@@ -52,12 +52,14 @@ impl Reader<'_, '_> {
                 self.unknown(name_at, "parameter", name, known);
                 continue;
             };
-            self.session.refers(name_at, Symbol::Param(index));
+            self.session.record_use(name_at, Symbol::Param(index));
             let (Some(param), Ok(slot)) = (program.params.get(index), u16::try_from(index)) else {
                 continue;
             };
-            let Some(value) = self.ranged(value_at, &param.slot, &param.name) else { continue };
-            given.params.retain(|(of, _)| *of != slot);
+            let Some(value) = self.literal_in_range(value_at, &param.slot, &param.name) else {
+                continue;
+            };
+            given.params.retain(|(other, _)| *other != slot);
             given.params.push((slot, value));
             given.params.sort_unstable();
         }
@@ -68,11 +70,11 @@ impl Reader<'_, '_> {
                 self.unknown(name_at, "counter", name, known);
                 continue;
             };
-            self.session.refers(name_at, Symbol::Counter(index));
+            self.session.record_use(name_at, Symbol::Counter(index));
             let max = program.counters.get(index).map_or(0, |counter| counter.max);
             let slot = Slot { ty: Type::Int, min: 0, max };
-            let Some(value) = self.ranged(value_at, &slot, name) else { continue };
-            if self.is_timer(on, name_at, "a counter") {
+            let Some(value) = self.literal_in_range(value_at, &slot, name) else { continue };
+            if self.reject_in_timer(on, name_at, "a counter") {
                 continue;
             }
             if let Some(rate) = given.rates.get_mut(index) {
@@ -86,59 +88,61 @@ impl Reader<'_, '_> {
                 self.unknown(name_at, "timer", name, known);
                 continue;
             };
-            self.session.refers(name_at, Symbol::Timer(index));
+            self.session.record_use(name_at, Symbol::Timer(index));
             let slot = Slot { ty: Type::Bool, min: 0, max: 1 };
             let (Some(value), Ok(index)) =
-                (self.ranged(value_at, &slot, name), u16::try_from(index))
+                (self.literal_in_range(value_at, &slot, name), u16::try_from(index))
             else {
                 continue;
             };
-            given.active.retain(|(of, _)| *of != index);
+            given.active.retain(|(other, _)| *other != index);
             given.active.push((index, value == 1));
             given.active.sort_unstable();
         }
         if let Some(at) = block.value("seed")
-            && let Some(seed) = self.bits(at, "seed")
+            && let Some(seed) = self.read_u64(at, "seed")
         {
             given.seed = seed;
         }
         if let Some(at) = block.value("player")
-            && let Some(player) = self.bits(at, "player")
-            && !self.is_timer(on, at, "a player")
+            && let Some(player) = self.read_u64(at, "player")
+            && !self.reject_in_timer(on, at, "a player")
         {
             given.player = player;
         }
-        for (word, name) in [("zone", &mut given.scope.zone), ("shard", &mut given.scope.shard)] {
-            let Some(at) = block.value(word) else { continue };
-            let text = constant::text(self.session, at, &format!("`{word}`"));
-            let text = text.filter(|text| overrides::is_name(self.session, at, word, text));
-            if self.is_timer(on, at, &format!("a {word}")) {
+        for (attribute, name) in
+            [("zone", &mut given.scope.zone), ("shard", &mut given.scope.shard)]
+        {
+            let Some(at) = block.value(attribute) else { continue };
+            let text = constant::text(self.session, at, &format!("`{attribute}`"));
+            let text = text.filter(|text| overrides::is_name(self.session, at, attribute, text));
+            if self.reject_in_timer(on, at, &format!("a {attribute}")) {
                 continue;
             }
             *name = text.or_else(|| name.take());
         }
         for (slot, count, at) in self.misses(block, "pity") {
-            if self.is_timer(on, at, "a player's misses") {
+            if self.reject_in_timer(on, at, "a player's misses") {
                 continue;
             }
-            given.pity.retain(|(of, _)| *of != slot);
+            given.pity.retain(|(other, _)| *other != slot);
             given.pity.push((slot, count));
             given.pity.sort_unstable();
         }
         let instant = Slot { ty: Type::Instant, min: 0, max: INSTANT_MAX };
         if let Some(at) = block.value("now") {
-            given.now_ms = self.ranged(at, &instant, "now").or(given.now_ms);
+            given.now_ms = self.literal_in_range(at, &instant, "now").or(given.now_ms);
         }
     }
 
-    /// `pity` or `misses` by the slots that rolls count in: `{ table = { entry = misses } }`.
+    /// Reads `pity` or `misses`, written `{ table = { entry = misses } }`, as counts by pity slot.
     pub(super) fn misses(&mut self, block: &Block, name: &str) -> Vec<(usize, u32, At)> {
         let program = self.program;
-        let (mut found, mut firsts) = (Vec::new(), Vec::new());
-        let mut first = 0;
+        let (mut found, mut offsets) = (Vec::new(), Vec::new());
+        let mut offset = 0;
         for table in &program.tables {
-            firsts.push(first);
-            first += table.pities.len();
+            offsets.push(offset);
+            offset += table.pities.len();
         }
         for (table_at, entries_at) in self.pairs(block, name) {
             let text = self.session.text(table_at);
@@ -151,7 +155,7 @@ impl Reader<'_, '_> {
                 self.unknown(table_at, "loot table with a pity", text, known);
                 continue;
             };
-            self.session.refers(table_at, Symbol::Table(table));
+            self.session.record_use(table_at, Symbol::Table(table));
             let entry_name = |entry: u16| {
                 def.entries.get(usize::from(entry)).map_or("?", |entry| entry.name.as_str())
             };
@@ -160,15 +164,15 @@ impl Reader<'_, '_> {
                 let pity = def.pities.iter().position(|pity| entry_name(pity.entry) == text);
                 let Some(index) = pity else {
                     let known = def.pities.iter().map(|pity| entry_name(pity.entry));
-                    let what = format!("pity of the loot table {} for an entry", def.name);
-                    self.unknown(entry_at, &what, text, known);
+                    let subject = format!("pity of the loot table {} for an entry", def.name);
+                    self.unknown(entry_at, &subject, text, known);
                     continue;
                 };
                 let entry = def.pities.get(index).map_or(0, |pity| usize::from(pity.entry));
-                self.session.refers(entry_at, Symbol::Entry(table, entry));
+                self.session.record_use(entry_at, Symbol::Entry(table, entry));
                 let slot = Slot { ty: Type::Int, min: 0, max: MISSES_MAX.into() };
-                let Some(count) = self.ranged(value_at, &slot, text) else { continue };
-                let slot = firsts.get(table).copied().unwrap_or(0) + index;
+                let Some(count) = self.literal_in_range(value_at, &slot, text) else { continue };
+                let slot = offsets.get(table).copied().unwrap_or(0) + index;
                 found.push((slot, u32::try_from(count).unwrap_or(MISSES_MAX), value_at));
             }
         }
@@ -179,7 +183,7 @@ impl Reader<'_, '_> {
         let program = self.program;
         let On::Trigger(trigger) = on else {
             if let Some(at) = block.value("trigger") {
-                self.is_timer(on, at, "a trigger");
+                self.reject_in_timer(on, at, "a trigger");
             }
             return;
         };
@@ -191,9 +195,9 @@ impl Reader<'_, '_> {
                 self.unknown(name_at, &format!("field of {}", def.name), name, known);
                 continue;
             };
-            self.session.refers(name_at, Symbol::Field(trigger.into(), index));
+            self.session.record_use(name_at, Symbol::Field(trigger.into(), index));
             let Some(field) = def.fields.get(index) else { continue };
-            let Some(value) = self.ranged(value_at, &field.slot, name) else { continue };
+            let Some(value) = self.literal_in_range(value_at, &field.slot, name) else { continue };
             if let Some(slot) = given.fields.get_mut(index) {
                 *slot = value;
             }
@@ -201,47 +205,46 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// A seed or a player: any 64 bits. Half of them are larger than numbers of the language and
-    /// stand in quotes.
-    fn bits(&mut self, at: At, name: &str) -> Option<u64> {
+    /// Reads a seed or player id. Values above `i64::MAX` exceed the `int` type and must be quoted.
+    fn read_u64(&mut self, at: At, name: &str) -> Option<u64> {
         if self.session.kind(at) != NodeKind::Text {
-            let whole = Slot { ty: Type::Int, min: 0, max: i64::MAX };
-            return self.ranged(at, &whole, name).map(i64::unsigned_abs);
+            let range = Slot { ty: Type::Int, min: 0, max: i64::MAX };
+            return self.literal_in_range(at, &range, name).map(i64::unsigned_abs);
         }
         let text = self.session.string(at);
-        // One way to write each: no sign, no zero before it.
+        // Accept only the canonical form: no sign and no leading zeros.
         let bits = text.parse::<u64>().ok().filter(|bits| bits.to_string() == text);
-        if bits.is_none() && !self.session.is_flawed(at) {
-            let shown = constant::shorten(&text);
+        if bits.is_none() && !self.session.is_malformed(at) {
+            let snippet = constant::shorten(&text);
             self.session.error(
                 Code::TestValueRange,
                 at,
-                format!("`{name}` is \"{shown}\", its range is 0 to {}", u64::MAX),
+                format!("`{name}` is \"{snippet}\", its range is 0 to {}", u64::MAX),
                 "a seed and a player are 64 bits, read as a whole number that is not negative",
-                "write digits alone; up to 9223372036854775807 no quotes are needed",
+                "write only digits; up to 9223372036854775807 no quotes are needed",
             );
         }
         bits
     }
 
-    /// Reports what the test of a timer cannot have.
-    fn is_timer(&mut self, on: On, at: At, what: &str) -> bool {
+    /// Reports `subject` as unavailable, and returns true, if the test is on a timer.
+    fn reject_in_timer(&mut self, on: On, at: At, subject: &str) -> bool {
         let timer = matches!(on, On::Timer(_));
         if timer {
             self.session.error(
                 Code::TestOfTimer,
                 at,
-                format!("{what} in the test of a timer"),
-                "a timer happens to nobody and nowhere: it has no fields, no player, no counters and no place",
+                format!("{subject} in the test of a timer"),
+                "a timer has no fields, player, counters, zone or shard",
                 "remove it, or test a rule on a trigger",
             );
         }
         timer
     }
 
-    /// A literal of a type; reported when it is another.
+    /// Reads a literal of type `ty`, or reports a type mismatch.
     pub(super) fn literal(&mut self, at: At, ty: Type, name: &str) -> Option<i64> {
-        if self.session.is_flawed(at) {
+        if self.session.is_malformed(at) {
             return None;
         }
         let kind = self.session.kind(at);
@@ -260,20 +263,20 @@ impl Reader<'_, '_> {
             }
             return constant::value(self.session, self.scope, at, ty);
         }
-        let shown = constant::shorten(self.session.text(at));
-        let wants = self.scope.type_name(ty);
+        let snippet = constant::shorten(self.session.text(at));
+        let expected = self.scope.type_name(ty);
         self.session.error(
             Code::TestValueType,
             at,
-            format!("`{name}` is {wants}, and `{shown}` is not"),
-            "a test gives and expects values of the declared type, as literals",
-            constant::in_quotes(self.session, at, ty)
+            format!("`{name}` is {expected}, and `{snippet}` is not"),
+            "test values must be literals of the declared type",
+            constant::quoting_help(self.session, at, ty)
                 .unwrap_or_else(|| constant::literal_help(ty).to_owned()),
         );
         None
     }
 
-    /// The index of a text that some outcome sends.
+    /// Resolves a string to its index in the program's symbol table.
     fn symbol(&mut self, at: At) -> Option<i64> {
         let text = self.session.string(at);
         let program = self.program;
@@ -285,20 +288,20 @@ impl Reader<'_, '_> {
         found.and_then(|at| i64::try_from(at).ok())
     }
 
-    /// A literal within a range.
-    pub(super) fn ranged(&mut self, at: At, slot: &Slot, name: &str) -> Option<i64> {
+    /// Reads a literal, and checks it against the range of `slot`.
+    pub(super) fn literal_in_range(&mut self, at: At, slot: &Slot, name: &str) -> Option<i64> {
         let value = self.literal(at, slot.ty, name)?;
         if (slot.min..=slot.max).contains(&value) {
             return Some(value);
         }
-        let say = |raw: i64| self.scope.value_text(slot.ty, raw.into());
-        let (value, min, max) = (say(value), say(slot.min), say(slot.max));
+        let display = |raw: i64| self.scope.value_text(slot.ty, raw.into());
+        let (value, min, max) = (display(value), display(slot.min), display(slot.max));
         self.session.error(
             Code::TestValueRange,
             at,
             format!("`{name}` is {value}, its range is {min} to {max}"),
             "hosts refuse such a value before any rule sees it",
-            "give a value of the range, both ends included",
+            "use a value within the range (inclusive)",
         );
         None
     }

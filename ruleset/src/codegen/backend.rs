@@ -1,40 +1,38 @@
-//! A language's spelling table, and the parts of a rule set as they are spelled by it.
+//! The interface of a language back end, and the data that its templates receive.
 //!
-//! In the parts `name` and `doc` fit into a comment, `quoted` is the name as a string literal, and `ident` is an
-//! identifier that nothing else in its scope has.
+//! In the template data, `name` and `doc` are safe to put in a comment, `quoted` is the name as a string
+//! literal, and `ident` is unique in its scope.
 
-use super::content::ContentSpelling;
+use super::content::ContentBackend;
 use super::names::Scope;
 
-/// All that [`super::walk`] has to know of a language.
-pub(super) struct Spelling {
+/// The naming conventions and templates of a target language, used by [`super::walk`].
+pub(super) struct Backend {
     pub(super) indent: &'static str,
-    /// The type of a flag.
+    /// The boolean type.
     pub(super) flag: &'static str,
-    /// The type of a whole number.
+    /// The 64-bit integer type.
     pub(super) number: &'static str,
     pub(super) literal: fn(i64) -> String,
-    /// The method of a context that does a verb to a name.
+    /// Builds a context setter's identifier from a verb and a name.
     pub(super) setter: fn(&str, &str) -> String,
-    /// The case of parameters and of outcomes' values.
+    /// Case conversion for parameters and payload values.
     pub(super) member: fn(&str) -> String,
-    /// Words that no type may be called: keywords, and what the file names without a path.
-    pub(super) not_types: &'static [&'static str],
-    /// The same for parameters.
-    pub(super) not_params: &'static [&'static str],
-    /// The same for outcomes' values.
-    pub(super) not_values: &'static [&'static str],
-    /// Whether no member may be called like its type.
+    /// Keywords, and names that the file uses unqualified.
+    pub(super) reserved_types: &'static [&'static str],
+    pub(super) reserved_params: &'static [&'static str],
+    /// Words that cannot name a payload value.
+    pub(super) reserved_values: &'static [&'static str],
+    /// Whether a member must not share the name of its enclosing type.
     pub(super) members_hide_type: bool,
-    /// The text of each part, in the order of the file. What stands beside a type takes its name from the
-    /// scope of types.
+    /// The templates, in file order. They allocate any further top-level names from the scope of types.
     pub(super) head: fn(&Head) -> String,
     /// Also returns the identifier of the array that lists the values.
     pub(super) enumeration: fn(&Enum, &mut Scope) -> (String, String),
     pub(super) context: fn(&Context, &mut Scope) -> String,
     pub(super) params: fn(&[Value]) -> String,
     pub(super) outcome: fn(&Outcome, &mut Scope) -> String,
-    pub(super) content: ContentSpelling,
+    pub(super) content: ContentBackend,
     pub(super) foot: &'static str,
 }
 
@@ -42,16 +40,16 @@ pub(super) struct Spelling {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Flag,
-    /// A whole number, a decimal times 10⁶, milliseconds, the index of a symbol.
+    /// An integer, a decimal times 10⁶, milliseconds, or a symbol index.
     Number,
-    /// With so many values.
+    /// Holds the number of values.
     Enum(usize),
 }
 
 pub(super) struct Head {
     /// The comment that every file begins with.
     pub(super) banner: String,
-    /// As in the rules.
+    /// The unescaped name.
     pub(super) ruleset: String,
     /// The context schema, quoted.
     pub(super) context: String,
@@ -66,7 +64,7 @@ pub(super) struct Head {
 pub(super) struct Enum<'a> {
     pub(super) name: String,
     pub(super) ident: String,
-    /// As in the rules.
+    /// The unescaped value names.
     pub(super) values: &'a [String],
 }
 
@@ -79,7 +77,7 @@ pub(super) struct Context {
     pub(super) counters: Vec<Counter>,
     pub(super) timers: Vec<Timer>,
     pub(super) bytes: usize,
-    /// What the bytes say of the code that writes them, at [`crate::layout::MADE_FOR_AT`].
+    /// Identifies the layout that the code was generated for. Stored at [`crate::layout::MADE_FOR_AT`].
     pub(super) made_for: u64,
     /// The offset and value of each word of the layout guard.
     pub(super) guard: Vec<(usize, u64)>,
@@ -88,13 +86,13 @@ pub(super) struct Context {
 }
 
 pub(super) struct Field {
-    /// Its `ident` is the setter, its `index` the bit that says that it is set.
+    /// `ident` names the setter, and `index` is the field's bit in the mask of set fields.
     pub(super) value: Value,
-    /// As literals.
+    /// The bounds, as literals of the target language.
     pub(super) min: String,
     pub(super) max: String,
     pub(super) range: (i64, i64),
-    /// Bytes from the context's start.
+    /// Byte offset in the context.
     pub(super) offset: usize,
 }
 
@@ -109,7 +107,8 @@ pub(super) struct Timer {
     pub(super) name: String,
     pub(super) ident: String,
     pub(super) offset: usize,
-    /// Byte and bit that say that the game sets it; none for those past the last bit.
+    /// Byte offset and mask of the flag that marks the timer as set by the game. `None` if the flags are
+    /// exhausted.
     pub(super) set: Option<(usize, u8)>,
 }
 
@@ -121,11 +120,11 @@ pub(super) struct Value {
     pub(super) index: usize,
     pub(super) kind: Kind,
     pub(super) ty: String,
-    /// What its number means: `int(1, 100)`, `decimal(0, 1), in millionths`.
+    /// The type and unit: `int(1, 100)`, `decimal(0, 1), in millionths`.
     pub(super) doc: String,
     /// The typed name, as a string literal.
     pub(super) typed: String,
-    /// Some outcomes of the label lack it.
+    /// Whether some outcomes with this label omit the value.
     pub(super) optional: bool,
 }
 

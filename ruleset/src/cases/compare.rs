@@ -1,6 +1,6 @@
 //! Compares expected and actual results, value by value.
 
-use super::decide::{Decision, Emitted};
+use super::decision::{Decision, Emitted};
 use super::{Case, Meant, RuleAt, Wanted};
 use crate::ir::{EnumDef, On, Program, Type};
 use crate::lang::Span;
@@ -8,84 +8,84 @@ use crate::loot::Tables as _;
 use crate::reads::Reads;
 use crate::value::{Names, Value};
 
-/// One value that is not as expected.
+/// A mismatch between an expected and an actual value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// What it is of, for example `credit.coins`.
+    /// The value's name, for example `credit.coins`.
     pub what: String,
-    /// As the test says.
+    /// The value that the test expects.
     pub expected: String,
-    /// As it came out.
+    /// The value that the rules produced.
     pub actual: String,
-    /// Where the test says it.
+    /// The source location of the expectation.
     pub span: Span,
 }
 
-/// Most rules that a message names.
+/// Maximum number of rules listed in a message.
 const NAMES_SHOWN_MAX: usize = 8;
 
-/// Everything in which a decision differs from what the case expects; empty when it passes.
+/// Compares a decision with the case's expectations. Returns no differences if the case passes.
 #[must_use]
 pub fn judge(program: &Program, case: &Case, decision: &Decision) -> Vec<Difference> {
     differences(program, case, decision, &|| true)
 }
 
-/// [`judge()`] for whoever may lose interest: `wanted` is asked before each outcome that may be
-/// meant is looked at, and before the loot of each is rolled, which is at most
-/// [`crate::loot::ROLLS_MAX`] entries. Once it says false it goes on saying so; `None` then.
+/// Like [`judge()`], but cancelable: returns `None` if `keep_going` returns false, which it must then keep
+/// doing. The callback is polled before each candidate outcome and each loot roll, so at least every
+/// [`crate::loot::ROLLS_MAX`] entries.
 #[must_use]
 pub fn judge_while(
     program: &Program,
     case: &Case,
     decision: &Decision,
-    wanted: &dyn Fn() -> bool,
+    keep_going: &dyn Fn() -> bool,
 ) -> Option<Vec<Difference>> {
-    let found = differences(program, case, decision, wanted);
-    wanted().then_some(found)
+    let found = differences(program, case, decision, keep_going);
+    keep_going().then_some(found)
 }
 
 fn differences(
     program: &Program,
     case: &Case,
     decision: &Decision,
-    go_on: &dyn Fn() -> bool,
+    keep_going: &dyn Fn() -> bool,
 ) -> Vec<Difference> {
-    let judge = Judge { program, case, decision, fired: decision.fired(program), go_on };
+    let checker = Checker { program, case, decision, fired: decision.fired(program), keep_going };
     let mut found = Vec::new();
     let expect = &case.expect;
     for (rule, span) in &expect.fired {
-        if !judge.fired.contains(rule) {
-            found.push(judge.rule(*rule, "fires", "does not fire", *span));
+        if !checker.fired.contains(rule) {
+            found.push(checker.rule(*rule, "fires", "does not fire", *span));
         }
     }
     for (rule, span) in &expect.not_fired {
-        if judge.fired.contains(rule) {
-            found.push(judge.rule(*rule, "does not fire", "fires", *span));
+        if checker.fired.contains(rule) {
+            found.push(checker.rule(*rule, "does not fire", "fires", *span));
         }
     }
     if let Some((rules, span)) = &expect.exactly {
-        for rule in rules.iter().filter(|rule| !judge.fired.contains(rule)) {
-            found.push(judge.rule(*rule, "fires", "does not fire", *span));
+        for rule in rules.iter().filter(|rule| !checker.fired.contains(rule)) {
+            found.push(checker.rule(*rule, "fires", "does not fire", *span));
         }
-        for rule in judge.fired.iter().filter(|rule| !rules.contains(rule)) {
-            found.push(judge.rule(*rule, "does not fire", "fires", *span));
+        for rule in checker.fired.iter().filter(|rule| !rules.contains(rule)) {
+            found.push(checker.rule(*rule, "does not fire", "fires", *span));
         }
     }
-    for wanted in &expect.outcomes {
-        judge.outcome(wanted, &mut found);
+    for expectation in &expect.outcomes {
+        checker.outcome(expectation, &mut found);
     }
     found
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     program: &'a Program,
     case: &'a Case,
     decision: &'a Decision,
     fired: Vec<RuleAt>,
-    go_on: &'a dyn Fn() -> bool,
+    keep_going: &'a dyn Fn() -> bool,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     fn name(&self, at: RuleAt) -> &str {
         let fragment = self.program.fragments.get(at.fragment);
         fragment.and_then(|def| def.rules.get(at.rule)).map_or("?", |rule| &rule.name)
@@ -96,18 +96,18 @@ impl Judge<'_> {
         Difference { what, expected: expected.to_owned(), actual: actual.to_owned(), span }
     }
 
-    /// One of the outcomes that may be meant must come out whole; else the one that came nearest
-    /// is shown.
-    fn outcome(&self, wanted: &Wanted, found: &mut Vec<Difference>) {
+    /// At least one candidate outcome must match completely. Otherwise reports the differences of the
+    /// closest.
+    fn outcome(&self, expectation: &Wanted, found: &mut Vec<Difference>) {
         let mut nearest: Option<Vec<Difference>> = None;
-        for meant in &wanted.options {
-            if !(self.go_on)() {
+        for candidate in &expectation.options {
+            if !(self.keep_going)() {
                 return;
             }
-            let (given, at) = (&self.case.given, (meant.at, meant.outcome));
-            let emitted = self.decision.emitted(self.program, given, at, self.go_on);
+            let (given, at) = (&self.case.given, (candidate.at, candidate.outcome));
+            let emitted = self.decision.emitted(self.program, given, at, self.keep_going);
             let Some(emitted) = emitted else { continue };
-            let differences = self.compare(wanted, meant, &emitted);
+            let differences = self.compare(expectation, candidate, &emitted);
             if differences.is_empty() {
                 return;
             }
@@ -118,90 +118,102 @@ impl Judge<'_> {
         match nearest {
             Some(differences) => found.extend(differences),
             None => {
-                let silent: Vec<&str> = (wanted.options.iter())
-                    .map(|meant| self.name(meant.at))
+                let unfired: Vec<&str> = (expectation.options.iter())
+                    .map(|candidate| self.name(candidate.at))
                     .take(NAMES_SHOWN_MAX)
                     .collect();
-                let more = wanted.options.len() - silent.len();
+                let more = expectation.options.len() - unfired.len();
                 let more = if more > 0 { format!(" and {more} more") } else { String::new() };
                 found.push(Difference {
-                    what: format!("outcome {}", wanted.label),
-                    expected: "comes out".to_owned(),
-                    actual: format!("{}{more} did not fire", silent.join(", ")),
-                    span: wanted.span,
+                    what: format!("outcome {}", expectation.label),
+                    expected: "is emitted".to_owned(),
+                    actual: format!("{}{more} did not fire", unfired.join(", ")),
+                    span: expectation.span,
                 });
             }
         }
     }
 
-    fn compare(&self, wanted: &Wanted, meant: &Meant, emitted: &Emitted) -> Vec<Difference> {
-        let label = &wanted.label;
+    fn compare(
+        &self,
+        expectation: &Wanted,
+        candidate: &Meant,
+        emitted: &Emitted,
+    ) -> Vec<Difference> {
+        let label = &expectation.label;
         let mut found = Vec::new();
         let mut differ = |what: String, expected: String, actual: String, span: Span| {
             if expected != actual {
                 found.push(Difference { what, expected, actual, span });
             }
         };
-        let def = (self.program.fragments.get(meant.at.fragment))
-            .and_then(|def| def.rules.get(meant.at.rule)?.outcomes.get(meant.outcome));
-        for (index, expected, span) in &meant.payload {
+        let def = (self.program.fragments.get(candidate.at.fragment))
+            .and_then(|def| def.rules.get(candidate.at.rule)?.outcomes.get(candidate.outcome));
+        for (index, expected, span) in &candidate.payload {
             let Some(value) = def.and_then(|def| def.payload.get(*index)) else { continue };
             let actual = emitted.payload.get(*index).copied().unwrap_or(0);
             let text = |raw| text(self.program, value.ty, raw);
             differ(format!("{label}.{}", value.name), text(*expected), text(actual), *span);
         }
-        let fell = match &emitted.fell {
-            Some(Ok(fell)) => Some(fell),
+        let loot = match &emitted.loot {
+            Some(Ok(loot)) => Some(loot),
             Some(Err(error)) => {
-                differ(format!("{label} loot"), "rolls".into(), error.to_string(), wanted.span);
+                differ(
+                    format!("{label} loot"),
+                    "rolls".into(),
+                    error.to_string(),
+                    expectation.span,
+                );
                 None
             }
             None => None,
         };
-        if let Some((expected, span)) = meant.rolls {
-            let actual = fell.map_or(0, |fell| fell.rolls);
+        if let Some((expected, span)) = candidate.rolls {
+            let actual = loot.map_or(0, |loot| loot.rolls);
             differ(format!("{label} rolls"), expected.to_string(), actual.to_string(), span);
         }
-        for (item, (expected, span)) in &meant.loot {
-            let items = fell.map_or(&[][..], |fell| &fell.items);
+        for (item, (expected, span)) in &candidate.loot {
+            let items = loot.map_or(&[][..], |loot| &loot.items);
             let actual = items.iter().find(|(name, _)| name == item).map_or(0, |(_, n)| *n);
             let what = format!("{label} loot {item}");
             differ(what, expected.to_string(), actual.to_string(), *span);
         }
-        for (slot, (expected, span)) in &meant.misses {
-            let actual = fell.and_then(|fell| fell.misses.get(*slot)).copied().unwrap_or(0);
+        for (slot, (expected, span)) in &candidate.misses {
+            let actual = loot.and_then(|loot| loot.misses.get(*slot)).copied().unwrap_or(0);
             let (table, entry) =
                 self.program.tables.as_slice().pity_name(*slot).unwrap_or(("?", "?"));
             let what = format!("{label} misses {table}.{entry}");
             differ(what, expected.to_string(), actual.to_string(), *span);
         }
-        for ((table, entry), (expected, span)) in &meant.eligible {
-            let mask = self.decision.mask(self.program, meant.at.fragment, *table);
+        for ((table, entry), (expected, span)) in &candidate.eligible {
+            let mask = self.decision.mask(self.program, candidate.at.fragment, *table);
             let actual = *entry < 64 && mask >> entry & 1 == 1;
-            let word = |yes: bool| if yes { "eligible" } else { "not eligible" }.to_owned();
+            let status = |yes: bool| if yes { "eligible" } else { "not eligible" }.to_owned();
             let name = self.program.tables.get(usize::from(*table)).map_or("?".into(), |table| {
                 let entry = table.entries.get(*entry).map_or("?", |entry| &entry.name);
                 format!("{}.{entry}", table.name)
             });
-            differ(format!("{label} entry {name}"), word(*expected), word(actual), *span);
+            differ(format!("{label} entry {name}"), status(*expected), status(actual), *span);
         }
-        // As they are written.
+        // Report in source order.
         found.sort_by_key(|difference| (difference.span.file, difference.span.start));
         found
     }
 }
 
-/// The fields that a case leaves out, with the value that they have.
+/// Returns the fields that a case omits, with their default values.
 #[must_use]
 pub fn left_out(program: &Program, case: &Case) -> Vec<(String, String)> {
     let On::Trigger(trigger) = case.on else { return Vec::new() };
     let fields = program.triggers.get(usize::from(trigger)).map_or(&[][..], |def| &def.fields);
-    let left = case.given.left_out.iter().filter_map(|slot| fields.get(usize::from(*slot)));
-    left.map(|field| (field.name.clone(), text(program, field.slot.ty, field.slot.min))).collect()
+    let omitted = case.given.left_out.iter().filter_map(|slot| fields.get(usize::from(*slot)));
+    omitted
+        .map(|field| (field.name.clone(), text(program, field.slot.ty, field.slot.min)))
+        .collect()
 }
 
-/// What rules of the case's trigger ask for beside fields, and the case does not say, with what it is
-/// then: the time the beginning of 1970, a timer not active. Linear in the fragment.
+/// Returns the time and timer inputs that the trigger's rules read but the case does not set, with their
+/// defaults: the Unix epoch, and inactive. Takes time linear in the size of the fragments.
 #[must_use]
 pub fn unsaid(program: &Program, case: &Case) -> Vec<(String, String)> {
     if case.given.now_ms.is_some() {
@@ -218,35 +230,35 @@ pub fn unsaid(program: &Program, case: &Case) -> Vec<(String, String)> {
         }
         fragment.masks.iter().flat_map(|mask| &mask.entries).for_each(|entry| reads.add(entry));
     }
-    let said = |timer: u16| case.given.active.iter().any(|(known, _)| *known == timer);
+    let is_set = |timer: u16| case.given.active.iter().any(|(known, _)| *known == timer);
     let time = reads.now.then(|| ("now".to_owned(), text(program, Type::Instant, 0)));
-    let timers = reads.timers.iter().filter(|timer| !said(**timer));
+    let timers = reads.timers.iter().filter(|timer| !is_set(**timer));
     let timers = timers.filter_map(|timer| program.timers.get(usize::from(*timer)));
     let timers = timers.map(|timer| (format!("active({})", timer.name), "false".to_owned()));
     time.into_iter().chain(timers).collect()
 }
 
-/// A raw value in the words of the language.
+/// Formats a raw value in rule language syntax.
 pub(crate) fn text(program: &Program, ty: Type, raw: i64) -> String {
-    Value::from_raw(ty, raw, &Words(program)).to_string()
+    Value::from_raw(ty, raw, &ProgramNames(program)).to_string()
 }
 
-/// Names behind indices, from a program.
-pub(crate) struct Words<'a>(pub(crate) &'a Program);
+/// Resolves enum and symbol indexes against a program.
+pub(crate) struct ProgramNames<'a>(pub(crate) &'a Program);
 
-impl Words<'_> {
-    fn of(&self, index: u16) -> Option<&EnumDef> {
+impl ProgramNames<'_> {
+    fn enum_def(&self, index: u16) -> Option<&EnumDef> {
         self.0.enums.get(usize::from(index))
     }
 }
 
-impl Names for Words<'_> {
+impl Names for ProgramNames<'_> {
     fn enum_value(&self, of: u16, index: u32) -> Option<&str> {
-        self.of(of)?.values.get(index as usize).map(String::as_str)
+        self.enum_def(of)?.values.get(index as usize).map(String::as_str)
     }
 
     fn enum_index(&self, of: u16, name: &str) -> Option<u32> {
-        let at = self.of(of)?.values.iter().position(|value| value == name)?;
+        let at = self.enum_def(of)?.values.iter().position(|value| value == name)?;
         u32::try_from(at).ok()
     }
 

@@ -1,10 +1,10 @@
-//! Habits from other languages: each yields one error, with its fix.
+//! Syntax borrowed from other languages and tools. Each case yields one error that suggests the fix.
 
-use super::super::leftover::UNOPENED;
-use super::help::{HEAD, helps, when};
+use super::super::trailing::UNOPENED;
+use super::help::{HEAD, hints, when};
 use super::{Code, check, source};
 
-/// A table with entries of these lines.
+/// Returns a loot table with one valid entry followed by `entry`.
 fn table(entry: &str) -> String {
     format!("loot_table \"c\" {{\n  entry \"a\" {{ weight = 5 }}\n  {entry}\n}}\n")
 }
@@ -18,7 +18,7 @@ fn emit(body: &str) -> String {
 }
 
 #[test]
-fn each_habit_is_one_mistake_with_its_fix() {
+fn foreign_syntax_yields_one_error_with_a_fix() {
     for (text, expected) in [
         // Comments.
         (
@@ -41,18 +41,18 @@ fn each_habit_is_one_mistake_with_its_fix() {
         (when("-- to be decided"), "C0101 a comment begins with `#` or `//`"),
         (emit("{ v = 1 -- one }"), "C0101 a comment begins with `#` or `//`"),
         ("--- the end ---\n".to_owned(), "C0101 a comment begins with `#` or `//`"),
-        // Texts without quotes.
+        // Unquoted strings.
         (
             emit("{\n    message = The lantern flickers.\n  }"),
-            "C0212 a text stands between double quotes: write `message = \"The lantern flickers.\"`",
+            "C0212 a string needs double quotes: write `message = \"The lantern flickers.\"`",
         ),
         (
             emit("{ message = The lamps are lit }"),
-            "C0211 a text stands between double quotes: write `message = \"The lamps are lit\"`",
+            "C0211 a string needs double quotes: write `message = \"The lamps are lit\"`",
         ),
         (
             emit("{ message = \"The lamps are lit! }"),
-            "C0103 add `\"` behind `lit!`; a quote inside is written `\\\"`",
+            "C0103 add `\"` after `lit!`; a quote inside is written `\\\"`",
         ),
         // Durations and ranges in words.
         (
@@ -61,13 +61,13 @@ fn each_habit_is_one_mistake_with_its_fix() {
         ),
         (
             table("entry \"b\" {\n    weight = 1\n    count = 5 to 25\n  }"),
-            "C0212 a range stands in brackets: write `[5, 25]`",
+            "C0212 a range needs square brackets: write `[5, 25]`",
         ),
         (
             table("entry \"b\" {\n    weight = 1\n    count = \"5 to 25\"\n  }"),
             "C0307 write `count = [5, 25]`",
         ),
-        // Words that say no more than what stands there.
+        // Redundant words.
         (
             table("entry \"b\" {\n    weight = 5 minutes\n  }"),
             "C0212 remove `minutes`: a number is written without its unit",
@@ -78,12 +78,12 @@ fn each_habit_is_one_mistake_with_its_fix() {
         ),
         (
             table("entry \"b\" {\n    weight = 5\n    when = trigger.gold\n    then\n  }"),
-            "C0203 remove it: what happens stands in `emit \"name\" { … }`, a condition in `when`",
+            "C0203 remove it: an outcome goes in `emit \"name\" { … }`, a condition in `when`",
         ),
         // Spreadsheets.
         (
             when("RAND() < 0.5"),
-            "C0408 write `chance(0.25)` for what happens in 25 of 100 cases, or `pick(6)` for a number from 0 to 5",
+            "C0408 write `chance(0.25)` for a 25 % probability, or `pick(6)` for a number from 0 to 5",
         ),
         (when("AND(trigger.gold, trigger.level > 3)"), "C0408 write `(a && b)`"),
         (when("OR(trigger.gold, trigger.level > 3)"), "C0408 write `(a || b)`"),
@@ -105,15 +105,15 @@ fn each_habit_is_one_mistake_with_its_fix() {
         (table("entry \"b\" {\n    weight = 5;\n  }"), "C0101 remove it"),
         (
             "enum \"e\" { values = (\"x\", \"y\") }\n".to_owned(),
-            "C0205 a list stands between `[` and `]`",
+            "C0205 write a list between `[` and `]`",
         ),
         (
             "enum \"e\" {\n  values = {\"x\", \"y\"}\n}\n".to_owned(),
-            "C0202 a list stands between `[` and `]`",
+            "C0202 write a list between `[` and `]`",
         ),
         (
             "enum \"e\" {\n  values =\n    - \"x\"\n    - \"y\"\n}\n".to_owned(),
-            "C0201 write `values = [a, b]`: a list stands between brackets",
+            "C0201 write `values = [a, b]`: a list needs square brackets",
         ),
         // Days.
         (timer("\"0 18 * * SAT SUN\""), "C0801 write \"0 18 * * SAT,SUN\""),
@@ -130,16 +130,16 @@ fn each_habit_is_one_mistake_with_its_fix() {
             "C0412 write `on = timer.n`",
         ),
     ] {
-        assert_eq!(helps(&text), [expected], "{text}");
+        assert_eq!(hints(&text), [expected], "{text}");
     }
 }
 
 #[test]
-fn what_only_looks_like_a_habit_is_told_as_before() {
+fn near_misses_get_the_generic_hint() {
     let line = "C0212 start a new line, or join the two parts with an operator";
     for (text, expected) in [
         (emit("{\n    v = since trigger.born\n  }"), "C0212 a function takes its argument in brackets"),
-        (emit("{\n    v = true if trigger.gold else false\n  }"), "C0212 a choice is written `condition ? value : other value`"),
+        (emit("{\n    v = true if trigger.gold else false\n  }"), "C0212 a conditional is written `condition ? value : other value`"),
         (emit("{\n    v = trigger level\n  }"), line),
         (emit("{\n    v = The lantern // note\n  }"), line),
         (emit("{\n    v = reward gold = 5\n  }"), line),
@@ -149,7 +149,7 @@ fn what_only_looks_like_a_habit_is_told_as_before() {
         (timer("\"30 0 20 * * FRI\""), "C0801 write for example \"0 20 * * FRI\" for Fridays at 20:00"),
         (timer("\"0 18 * * FRI *\""), "C0801 write for example \"0 20 * * FRI\" for Fridays at 20:00"),
         (timer("\"30 0 20 * 1 5\""), "C0801 write for example \"0 20 * * FRI\" for Fridays at 20:00"),
-        (timer("\"0 18 * * weekend/2\""), "C0801 correct this one and leave the others as they are"),
+        (timer("\"0 18 * * weekend/2\""), "C0801 correct this field and leave the others unchanged"),
         (when("(trigger.level > 3; trigger.gold)"), "C0101 join the two parts with an operator"),
         (when("one_of(trigger.level, 1, 2;"), "C0101 remove it; a bracket before it is still open"),
         (table("entry \"b\" { weight = 5; // five\n  }"), "C0101 remove it"),
@@ -158,7 +158,7 @@ fn what_only_looks_like_a_habit_is_told_as_before() {
         (emit("{ v = (1, 2) }"), "C0205 add `)`, or the comma or operator that is missing"),
         (
             "rule \"r\" {\n  on = t\n  emit \"x\" {\n    v = 1\n    }\n  when = trigger.gold\n}\n}\n".to_owned(),
-            "C0206 look above for a block that was closed too early, or lacks its first line `kind \"name\" {`; else remove it",
+            "C0206 look above for a block that was closed too early, or is missing its header `kind \"name\" {`; else remove it",
         ),
         (
             when("trigger.gold trigger.gold"),
@@ -178,12 +178,12 @@ fn what_only_looks_like_a_habit_is_told_as_before() {
             "C0205 add `)`, or the comma or operator that is missing",
         ),
     ] {
-        assert_eq!(helps(&text).first().map(String::as_str), Some(expected), "{text}");
+        assert_eq!(hints(&text).first().map(String::as_str), Some(expected), "{text}");
     }
 }
 
 #[test]
-fn a_brace_too_many_is_marked_where_layout_says_which() {
+fn extra_brace_is_located_by_indentation() {
     let checked = check(&[source(
         "a.rules.hcl",
         &format!(
@@ -193,46 +193,46 @@ fn a_brace_too_many_is_marked_where_layout_says_which() {
     let [found] = &checked.diagnostics[..] else { panic!("{:#?}", checked.diagnostics) };
     assert_eq!(
         (found.code, found.help.as_str()),
-        (Code::UnexpectedClosing, "remove the `}` that stands too far in")
+        (Code::UnexpectedClosing, "remove the over-indented `}`")
     );
-    let said: Vec<&str> = found.labels.iter().map(|label| label.1.as_str()).collect();
-    assert_eq!(said, ["this block was to go on, it seems", "but this `}` has closed it"]);
+    let labels: Vec<&str> = found.labels.iter().map(|label| label.1.as_str()).collect();
+    assert_eq!(labels, ["this block appears to continue", "but this `}` closes it"]);
 }
 
 #[test]
-fn every_operator_in_words_is_told_in_one_run() {
+fn all_word_operators_are_reported_in_one_run() {
     let text = when(
         "(\n    not trigger.gold\n    and trigger.level is 3\n    and (trigger.gold or trigger.nothing)\n  )",
     );
     let not = "C0202 write `!`, with brackets around more than one value: `!(a && b)`";
     let [and, or, is] = ["&&", "||", "=="].map(|sign| format!("C0202 write `{sign}`"));
-    let found = helps(&text);
+    let found = hints(&text);
     assert_eq!(found[..5], [not, and.as_str(), is.as_str(), and.as_str(), or.as_str()]);
-    // What cannot be read as anything is told once more, and the statement is given up there.
-    let found = helps(&when("(trigger.gold and trigger.level in 3 and trigger.gold)"));
+    // An operator with no equivalent is reported, and the parser then abandons the statement.
+    let found = hints(&when("(trigger.gold and trigger.level in 3 and trigger.gold)"));
     assert_eq!(found, [and.as_str(), "C0202 write `one_of(value, \"a\", \"b\")`"]);
 }
 
 #[test]
-fn a_bracket_that_closes_nothing_may_lack_its_pair() {
+fn unmatched_closing_bracket_suggests_an_opener() {
     let text = when("(\n    trigger.gold\n    && trigger.gold || chance(0.5))\n  )");
     let checked = check(&[source("a.rules.hcl", &format!("{HEAD}{text}"))]);
     let [found] = &checked.diagnostics[..] else { panic!("{:#?}", checked.diagnostics) };
     assert_eq!((found.code, found.help.as_str()), (Code::ExpectedStatement, UNOPENED));
-    let [(closed, said)] = &found.labels[..] else { panic!("{found:#?}") };
+    let [(closed, label)] = &found.labels[..] else { panic!("{found:#?}") };
     assert_eq!(
-        (closed.start, said.as_str()),
+        (closed.start, label.as_str()),
         (found.span.start - 4, "every bracket is closed here")
     );
-    assert_eq!(helps(&when("trigger.gold || trigger.gold)")), [format!("C0212 {UNOPENED}")]);
+    assert_eq!(hints(&when("trigger.gold || trigger.gold)")), [format!("C0212 {UNOPENED}")]);
     assert_eq!(
-        helps(&when("(\n    trigger.gold && (trigger.gold || chance(0.5)\n    || trigger.gold")),
+        hints(&when("(\n    trigger.gold && (trigger.gold || chance(0.5)\n    || trigger.gold")),
         ["C0205 add `)` above, or the comma or operator that is missing"]
     );
 }
 
 #[test]
-fn a_row_of_a_test_that_lacks_one_sign_is_one_mistake() {
+fn missing_delimiter_in_test_row_yields_one_error() {
     let rule = when("trigger.gold");
     let row = |row: &str| {
         format!(
@@ -242,29 +242,29 @@ fn a_row_of_a_test_that_lacks_one_sign_is_one_mistake() {
     for (wrong, expected) in [
         (
             "{ level = 5, zone = \"a, dur = \"2m\", gold = true }",
-            "C0103 add `\"` behind `a`; a quote inside is written `\\\"`",
+            "C0103 add `\"` after `a`; a quote inside is written `\\\"`",
         ),
         (
             "{ level = 5, gold = true, dur = \"2m, zone = \"a\" }",
-            "C0103 add `\"` behind `2m`; a quote inside is written `\\\"`",
+            "C0103 add `\"` after `2m`; a quote inside is written `\\\"`",
         ),
         (
             "{ level = 5, gold = true, zone = \"a b, dur = \"2m\" }",
-            "C0103 write \"2m\", and add the `\"` that a string further left lacks",
+            "C0103 write \"2m\", and add the `\"` that an earlier string is missing",
         ),
         (
             "level = 5, gold = true, zone = \"a\" }",
             "C0202 write `{` before the name on its left, and `}` after the last value",
         ),
     ] {
-        let found = helps(&row(wrong));
+        let found = hints(&row(wrong));
         assert_eq!(found.first().map(String::as_str), Some(expected), "{wrong}");
         assert!(!found.iter().any(|help| help.starts_with("C0206")), "{found:#?}");
     }
 }
 
 #[test]
-fn one_slip_is_one_mistake() {
+fn one_typo_yields_one_error() {
     let chained = "C0213 write `between(b, a, c)`, or join two comparisons with `&&`";
     let first = "C0207 put the whole expression in parentheses: `when = (a\\n && b)`";
     let param = |line: &str| {
@@ -288,11 +288,11 @@ fn one_slip_is_one_mistake() {
         (table("entry \"b\" { weight = 5 thousand }"), "C0211 write the whole number in digits"),
         (
             table("entry \"b\" {\n    weight = 5 percent\n  }"),
-            "C0212 remove `percent`: what counts is a weight's part of the sum of all",
+            "C0212 remove `percent`: a weight is relative to the sum of all weights",
         ),
         (
             param("doc = This is for the rich"),
-            "C0212 a text stands between double quotes: write `doc = \"This is for the rich\"`",
+            "C0212 a string needs double quotes: write `doc = \"This is for the rich\"`",
         ),
         (
             format!(
@@ -301,9 +301,9 @@ fn one_slip_is_one_mistake() {
             ),
             "C0405 write `t`, which `open_safe` is on",
         ),
-        (timer("\"+5 21 * * *\""), "C0801 correct this one and leave the others as they are"),
-        (timer("\"+5 30 * * *\""), "C0801 correct this one and leave the others as they are"),
-        // The rule's own name, and that of another declaration.
+        (timer("\"+5 21 * * *\""), "C0801 correct this field and leave the others unchanged"),
+        (timer("\"+5 30 * * *\""), "C0801 correct this field and leave the others unchanged"),
+        // `on` names the rule itself, or a declaration that is not a trigger.
         (
             "rule \"boss_kill\" {\n  on = boss_kill\n  emit \"x\" {}\n}\n".to_owned(),
             "C0405 declare `trigger \"boss_kill\"`, or correct the name",
@@ -315,17 +315,17 @@ fn one_slip_is_one_mistake() {
         ),
         (when("trigger.gold").replace("  on = t\n", ""), "C0306 add `on = t`"),
     ] {
-        assert_eq!(helps(&text), [expected], "{text}");
+        assert_eq!(hints(&text), [expected], "{text}");
     }
 }
 
 #[test]
-fn a_comment_is_no_bracket() {
+fn brackets_in_comments_are_ignored() {
     let row = "level = 5, gold = true, zone = \"a\", dur = \"2m\"  # one row :}";
     let test = "test \"a\" {\n  on      = t\n  trigger = ROW\n  expect { fired = [r] }\n}\n";
     let text =
         when("trigger.gold") + &test.replace("ROW", row) + "enum \"more\" { values = [\"x\"] }\n";
-    let found = helps(&text);
+    let found = hints(&text);
     let braces = "C0202 write `{` before the name on its left, and `}` after the last value";
     assert_eq!(found, [braces], "{text}");
     let text = when("trigger.gold # gold (not silver)\n  )");
@@ -335,40 +335,41 @@ fn a_comment_is_no_bracket() {
 }
 
 #[test]
-fn quotes_inside_a_text_end_nothing() {
+fn escaped_quotes_do_not_end_a_string() {
     for text in ["Welcome {player}, \\\"hero\\\" of the day", "a && \\\"b\\\" c", "gold) \\\"x\\\""]
     {
-        assert_eq!(helps(&emit(&format!("{{ v = \"{text}\" }}"))), [""; 0], "{text}");
+        assert_eq!(hints(&emit(&format!("{{ v = \"{text}\" }}"))), [""; 0], "{text}");
     }
 }
 
 #[test]
-fn a_table_that_an_outcome_forgot_is_not_told_to_be_removed() {
+fn missing_table_attribute_suppresses_unused_table_warning() {
     let rule = "rule \"r\" {\n  on = t\n  emit \"x\" { count = 2 }\n}\n";
     let text = format!("{rule}loot_table \"l\" {{\n  entry \"a\" {{ weight = 1 }}\n}}\n");
     let checked = check(&[source("a.rules.hcl", &format!("{HEAD}{text}"))]);
-    let said = |part: &str| checked.diagnostics.iter().any(|found| found.message.contains(part));
+    let reported =
+        |part: &str| checked.diagnostics.iter().any(|found| found.message.contains(part));
     assert!(
-        said("`count` is sent to the game") && !said("loot_table"),
+        reported("`count` is sent to the game") && !reported("loot_table"),
         "{:#?}",
         checked.diagnostics
     );
 }
 
 #[test]
-fn habits_of_other_tools_are_one_mistake() {
+fn foreign_notation_yields_one_error() {
     let number = |default: &str| {
         format!(
             "param \"p\" {{\n  type = int\n  {default}\n  range = [0, 20000]\n  external = true\n}}\n"
         )
     };
     for (text, expected) in [
-        // Numbers as they are written elsewhere.
+        // Locale-specific number formats.
         (number("default = 0,15"), "C0212 write 0.15"),
         (number("default = 0,150"), "C0212 write 0.150"),
         (
             number("default = 1,250"),
-            "C0212 write 1250, or 1.250 if the comma stands before its decimals",
+            "C0212 write 1250, or 1.250 if the comma is a decimal separator",
         ),
         (number("default = 12,000"), "C0212 write 12000"),
         (when("chance(1,5%)"), "C0202 1.5 % is 0.015: write 0.015"),
@@ -379,11 +380,11 @@ fn habits_of_other_tools_are_one_mistake() {
         (number("default = 1,250.5"), "C0212 write 1250.5"),
         (
             number("default = 5\n  range = 0,100"),
-            "C0212 a range stands in brackets: write `[smallest, largest]`",
+            "C0212 a range needs square brackets: write `[smallest, largest]`",
         ),
         (
             table("entry \"b\" {\n    weight = 1\n    count = 1,3\n  }"),
-            "C0212 a range stands in brackets: write `[fewest, most]`",
+            "C0212 a range needs square brackets: write `[fewest, most]`",
         ),
         (
             table("entry \"b\" {\n    weight = 0.125\n  }"),
@@ -393,11 +394,11 @@ fn habits_of_other_tools_are_one_mistake() {
             timer("0,30 * * * *"),
             "C0212 a cron expression is a string: write it between double quotes",
         ),
-        // A quote too many.
+        // An extra quote.
         (table("entry \"b\"\" {\n    weight = 1\n  }"), "C0103 remove one of the two"),
         (table("entry \"b\"\" { weight = 1 }"), "C0103 remove one of the two"),
         (timer("\"0 18 * * *\"\""), "C0103 remove one of the two"),
-        // One kind of name for another.
+        // A reference with the wrong namespace.
         (
             when("param.wealthy") + "condition \"wealthy\" { when = trigger.gold }\n",
             "C0405 write `condition.wealthy`",
@@ -414,7 +415,7 @@ fn habits_of_other_tools_are_one_mistake() {
             when("condition.wealthy") + "condition \"wealthy\" { when = param.wealthy }\n",
             "C0405 declare `param \"wealthy\"`, or correct the name",
         ),
-        // What stands elsewhere.
+        // Constructs in the wrong context.
         (
             emit("{ n = [1, 3] }"),
             "C0307 write one value, such as `1 + pick(3)` for 1, 2 or 3; to compare with several use `one_of(x, a, b)`",
@@ -428,6 +429,6 @@ fn habits_of_other_tools_are_one_mistake() {
             "C0304 write it inside `fields = { rank = … }`",
         ),
     ] {
-        assert_eq!(helps(&text), [expected], "{text}");
+        assert_eq!(hints(&text), [expected], "{text}");
     }
 }

@@ -2,28 +2,28 @@
 
 use crate::rng;
 
-pub(super) struct Dice {
+pub(super) struct Rng {
     state: u64,
 }
 
-impl Dice {
-    pub(super) fn new(seed: u32) -> Dice {
-        Dice { state: seed.into() }
+impl Rng {
+    pub(super) fn new(seed: u32) -> Rng {
+        Rng { state: seed.into() }
     }
 
-    /// One of `0..count`; 0 when there is nothing to choose from.
+    /// Returns a number in `0..count`, or 0 if `count` is 0.
     pub(super) fn below(&mut self, count: usize) -> usize {
         self.state = self.state.wrapping_add(rng::GAMMA);
         rng::scale(rng::mix(self.state), count as u64) as usize
     }
 
-    /// A range of `0..=len`, empty at times.
+    /// Returns a possibly empty range with bounds in `0..=len`.
     pub(super) fn range(&mut self, len: usize) -> std::ops::Range<usize> {
         let (a, b) = (self.below(len + 1), self.below(len + 1));
         a.min(b)..a.max(b)
     }
 
-    /// Stands in for the engine's own mutator: one byte is another.
+    /// Replaces one byte. A test substitute for the engine's mutator.
     #[cfg(test)]
     pub(super) fn flip(&mut self, bytes: &mut Vec<u8>, max: usize) {
         let at = self.below(bytes.len());

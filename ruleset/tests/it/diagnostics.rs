@@ -4,15 +4,15 @@
 
 use cairn_ruleset::lang::{Diagnostic, Edit, Source, check, line_col};
 
-/// A file in which a comment above a line names what is reported on that line.
+/// A file in which each faulty line follows a comment with its expected error code.
 const THIRTY: &str = include_str!("mistakes/thirty.rules.hcl");
 
-/// Mistakes that newcomers make, one case each: `=== line:column code … | title`, then the text,
-/// which stands beside the rule set at the head of the file unless it holds one of its own. After
-/// a second `|` stands a part of the help.
+/// Typical beginner errors. Each case starts with `=== line:column code … | title`, optionally followed by `|
+/// part of the help`. Its text is appended to the rule set at the top of the file, unless it declares its
+/// own.
 const NEWCOMERS: &str = include_str!("mistakes/newcomers.txt");
 
-/// Every error of a file, in the order of their places.
+/// Returns a file's errors in source order.
 fn errors(text: &str) -> Vec<Diagnostic> {
     let source = Source { name: "a.rules.hcl".to_owned(), text: text.to_owned() };
     let mut found: Vec<Diagnostic> = check(&[source]).errors().cloned().collect();
@@ -31,8 +31,8 @@ struct Case {
     help: Option<&'static str>,
     /// The whole file.
     text: String,
-    /// Lines before the case itself.
-    before: u32,
+    /// Number of lines that precede the case's own text.
+    line_offset: u32,
 }
 
 fn cases() -> Vec<Case> {
@@ -45,57 +45,57 @@ fn cases() -> Vec<Case> {
             None => (title, None),
         };
         let body = body.replace("\\u{200b}", "\u{200b}").replace("\\u{a0}", "\u{a0}");
-        let alone = body.contains("ruleset \"") || title.ends_with("(alone)");
-        let text = if alone { body } else { format!("{base}\n{body}\n") };
-        let before = if alone { 0 } else { 1 + base.matches('\n').count() as u32 };
-        Case { title, expected, help, text, before }
+        let standalone = body.contains("ruleset \"") || title.ends_with("(alone)");
+        let text = if standalone { body } else { format!("{base}\n{body}\n") };
+        let line_offset = if standalone { 0 } else { 1 + base.matches('\n').count() as u32 };
+        Case { title, expected, help, text, line_offset }
     };
     cases.split("\n=== ").map(case).collect()
 }
 
 #[test]
-fn thirty_mistakes_in_one_file_are_reported_in_one_run_and_nothing_else() {
+fn thirty_errors_in_one_file_are_reported_exactly() {
     let mut expected = Vec::new();
     for (index, line) in (2..).zip(THIRTY.lines()) {
         let words = line.trim().strip_prefix("# C").and_then(|rest| rest.split_once(' '));
         expected.extend(words.map(|(code, _)| (index, format!("C{code}"))));
     }
     let found = errors(THIRTY);
-    let places: Vec<(u32, String)> = (found.iter())
+    let locations: Vec<(u32, String)> = (found.iter())
         .map(|found| (line_col(THIRTY, found.span.start).0, found.code.to_string()))
         .collect();
-    assert_eq!(places, expected, "{found:#?}");
-    assert!(expected.len() >= 30, "{} mistakes", expected.len());
+    assert_eq!(locations, expected, "{found:#?}");
+    assert!(expected.len() >= 30, "{} errors", expected.len());
 }
 
 #[test]
-fn each_mistake_of_a_newcomer_is_one_error_where_it_is() {
+fn each_beginner_error_is_reported_once_at_its_location() {
     let cases = cases();
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for case in &cases {
         let found = errors(&case.text);
-        let places: Vec<String> = (found.iter())
+        let locations: Vec<String> = (found.iter())
             .map(|found| {
                 let (line, column) = line_col(&case.text, found.span.start);
-                format!("{}:{column} {}", i64::from(line) - i64::from(case.before), found.code)
+                format!("{}:{column} {}", i64::from(line) - i64::from(case.line_offset), found.code)
             })
             .collect();
         let helps = case.help.is_none_or(|help| found.iter().any(|f| f.help.contains(help)));
-        if places.join(" ") != case.expected || !helps {
+        if locations.join(" ") != case.expected || !helps {
             let lines: Vec<String> = (found.iter())
                 .map(|found| format!("  {} ({}; {})", found.message, found.cause, found.help))
                 .collect();
             let (title, expected, help) = (case.title, case.expected, case.help);
-            let (places, lines) = (places.join(" "), lines.join("\n"));
-            wrong.push(format!("{title}: {expected} {help:?}, but {places}\n{lines}"));
+            let (locations, lines) = (locations.join(" "), lines.join("\n"));
+            failures.push(format!("{title}: {expected} {help:?}, but {locations}\n{lines}"));
         }
     }
-    assert!(wrong.is_empty(), "{} cases\n{}", wrong.len(), wrong.join("\n"));
+    assert!(failures.is_empty(), "{} cases\n{}", failures.len(), failures.join("\n"));
     assert!(cases.len() >= 100, "{} cases", cases.len());
 }
 
 #[test]
-fn what_a_fix_replaces_leaves_no_mistake() {
+fn suggested_fixes_remove_all_errors() {
     let mut count = 0;
     for case in cases() {
         let mut found = errors(&case.text);
@@ -115,7 +115,7 @@ fn what_a_fix_replaces_leaves_no_mistake() {
 }
 
 #[test]
-fn what_cannot_be_read_comes_first() {
+fn syntax_errors_are_reported_first() {
     let text =
         "rule \"r\" {\n  on = nothing\n  emit \"a\" {}\n}\nruleset \"x\" {\n  dialect = 1 1\n}\n";
     let source = Source { name: "a.rules.hcl".to_owned(), text: text.to_owned() };

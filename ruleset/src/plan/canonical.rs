@@ -9,14 +9,14 @@ use crate::contents::Contents;
 use crate::ir::{BinaryOp, Expr, On, Type};
 use crate::value::Value;
 
-/// Writes expressions that are evaluated on `on`.
+/// Renders expressions that are evaluated on the trigger or timer `on`.
 #[derive(Clone, Copy)]
-pub(super) struct Meaning<'a> {
+pub(super) struct Canonicalizer<'a> {
     contents: &'a Contents,
     on: Option<On>,
 }
 
-/// The draws of an expression, each once, in the order in which it comes to them.
+/// Returns an expression's distinct draw numbers, in order of first use.
 pub(super) fn draws(expr: &Expr) -> Vec<u32> {
     let mut found = Vec::new();
     walk(expr, &mut |part| {
@@ -29,15 +29,15 @@ pub(super) fn draws(expr: &Expr) -> Vec<u32> {
     found
 }
 
-impl<'a> Meaning<'a> {
-    pub(super) fn new(contents: &'a Contents, on: Option<On>) -> Meaning<'a> {
-        Meaning { contents, on }
+impl<'a> Canonicalizer<'a> {
+    pub(super) fn new(contents: &'a Contents, on: Option<On>) -> Canonicalizer<'a> {
+        Canonicalizer { contents, on }
     }
 
-    /// The text of an expression of type `ty`, where that is known. Linear in its nodes, but for its draws.
-    /// Those are numbered within the expression: one more of them elsewhere changes nothing, and one that
-    /// is used twice is not two.
-    pub(super) fn of(self, expr: &Expr, ty: Option<Type>) -> String {
+    /// Returns the canonical text of an expression whose type, if known, is `ty`. Takes linear time, except
+    /// for draw lookups. Draws are numbered within the expression, so adding one elsewhere has no effect, and
+    /// a shared draw differs from two independent ones.
+    pub(super) fn render(self, expr: &Expr, ty: Option<Type>) -> String {
         let mut out = String::new();
         self.write(expr, ty, &draws(expr), &mut out);
         out
@@ -68,10 +68,12 @@ impl<'a> Meaning<'a> {
             Expr::Abs(inner) => self.call("abs", &[inner], ty, draws, out),
             Expr::Binary(op, a, b) => {
                 let sides = match op {
-                    BinaryOp::Eq | BinaryOp::Ne => self.named(a).or_else(|| self.named(b)),
+                    BinaryOp::Eq | BinaryOp::Ne => {
+                        self.named_type(a).or_else(|| self.named_type(b))
+                    }
                     _ => None,
                 };
-                self.call(word(*op), &[a, b], sides, draws, out);
+                self.call(op_name(*op), &[a, b], sides, draws, out);
             }
             Expr::Select(condition, then, otherwise) => {
                 out.push_str("if(");
@@ -135,13 +137,13 @@ impl<'a> Meaning<'a> {
         Some((&field.name, field.slot.ty))
     }
 
-    /// The type of an input whose values have names.
-    fn named(&self, expr: &Expr) -> Option<Type> {
+    /// Returns an expression's type if it reads an enum or symbol input.
+    fn named_type(&self, expr: &Expr) -> Option<Type> {
         let ty = match expr {
             Expr::Field(index) => self.field(*index)?.1,
             Expr::Param(index) => self.contents.schema.params.get(usize::from(*index))?.slot.ty,
             Expr::Select(_, then, otherwise) => {
-                return self.named(then).or_else(|| self.named(otherwise));
+                return self.named_type(then).or_else(|| self.named_type(otherwise));
             }
             _ => return None,
         };
@@ -153,7 +155,7 @@ fn put(out: &mut String, text: std::fmt::Arguments<'_>) {
     out.push_str(&text.to_string());
 }
 
-fn word(op: BinaryOp) -> &'static str {
+fn op_name(op: BinaryOp) -> &'static str {
     match op {
         BinaryOp::Or => "or",
         BinaryOp::And => "and",

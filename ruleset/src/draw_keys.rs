@@ -7,35 +7,35 @@ use std::collections::BTreeSet;
 use crate::ir::{Expr, Program};
 use crate::rng;
 
-/// Their hashes, see [`rng::name_hash`]. Linear in the program.
-pub(crate) fn drawn_by(program: &Program) -> BTreeSet<u64> {
+/// Returns the [`rng::name_hash`] of every name that keys a draw. Takes time linear in the program's size.
+pub(crate) fn draw_keys(program: &Program) -> BTreeSet<u64> {
     let jittered = program.timers.iter().filter(|timer| timer.jitter_ms > 0);
     let mut found: BTreeSet<u64> = jittered.map(|timer| rng::name_hash(&timer.name)).collect();
-    let mut waiting: Vec<&Expr> = Vec::new();
+    let mut stack: Vec<&Expr> = Vec::new();
     for fragment in &program.fragments {
-        waiting.extend(fragment.masks.iter().flat_map(|mask| &mask.entries));
+        stack.extend(fragment.masks.iter().flat_map(|mask| &mask.entries));
         for rule in &fragment.rules {
-            waiting.push(&rule.when);
+            stack.push(&rule.when);
             for outcome in &rule.outcomes {
-                waiting.extend(outcome.payload.iter().map(|payload| &payload.value));
+                stack.extend(outcome.payload.iter().map(|payload| &payload.value));
                 if let Some(loot) = &outcome.loot {
                     found.insert(rule.hash);
-                    waiting.push(&loot.count);
+                    stack.push(&loot.count);
                 }
             }
         }
     }
-    while let Some(expr) = waiting.pop() {
+    while let Some(expr) = stack.pop() {
         match expr {
             Expr::Chance { p: inner, rule_hash: salt, .. }
             | Expr::Pick { n: inner, rule_hash: salt, .. }
             | Expr::Bucket { n: inner, salt } => {
                 found.insert(*salt);
-                waiting.push(inner);
+                stack.push(inner);
             }
-            Expr::Not(inner) | Expr::Neg(inner) | Expr::Abs(inner) => waiting.push(inner),
-            Expr::Binary(_, left, right) => waiting.extend([&**left, &**right]),
-            Expr::Select(test, then, other) => waiting.extend([&**test, &**then, &**other]),
+            Expr::Not(inner) | Expr::Neg(inner) | Expr::Abs(inner) => stack.push(inner),
+            Expr::Binary(_, left, right) => stack.extend([&**left, &**right]),
+            Expr::Select(test, then, other) => stack.extend([&**test, &**then, &**other]),
             Expr::Const(_)
             | Expr::Field(_)
             | Expr::Param(_)

@@ -5,9 +5,9 @@ use super::limits::NAME_BYTES_MAX;
 use super::limits::STRING_BYTES_MAX;
 use super::{Code, Diagnostic, Span};
 
-/// What to say about a token's flaw; `text` is the flawed part as written, and `before` the file up to it.
+/// Builds the diagnostic for a lexer error. `text` is the offending source, and `before` precedes it.
 pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diagnostic {
-    let shown: String = text.chars().take(40).collect();
+    let snippet: String = text.chars().take(40).collect();
     let (message, cause, help) = match code {
         Code::UnknownCharacter => {
             let quoted = text.chars().count() > 2 && text.starts_with(super::foreign::QUOTES);
@@ -16,17 +16,17 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
                 return Diagnostic::error(
                     code,
                     span,
-                    format!("{shown} stands in the wrong quotes"),
+                    format!("{snippet} uses the wrong quotes"),
                 )
-                .cause("strings stand between straight double quotes; word processors change them")
+                .cause("strings need straight double quotes; word processors change them")
                 .help(format!("write \"{inner}\""));
             }
-            if super::foreign::conflict(text) {
-                return Diagnostic::error(code, span, format!("`{shown}` begins a merge conflict"))
+            if super::foreign::is_conflict_marker(text) {
+                return Diagnostic::error(code, span, format!("`{snippet}` begins a merge conflict"))
                     .cause("version control found two changes of the same lines and kept both")
                     .help("keep one side, and remove the lines of `<`, `=` and `>`");
             }
-            if let Some(name) = space(text) {
+            if let Some(name) = space_name(text) {
                 let first = text.chars().next().map_or(0, |c| c as u32);
                 return Diagnostic::error(code, span, format!("U+{first:04X}, {name}"))
                     .cause("only the plain space and the tab separate words")
@@ -34,18 +34,18 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
                     .edit(span, " ");
             }
             if text.starts_with("--") {
-                return Diagnostic::error(code, span, format!("`{shown}` begins no comment"))
-                    .cause("a minus sign before another one has a blank behind it: `a - -b`")
+                return Diagnostic::error(code, span, format!("`{snippet}` does not start a comment"))
+                    .cause("two minus signs need a space between them: `a - -b`")
                     .help("a comment begins with `#` or `//`");
             }
-            let found = Diagnostic::error(code, span, format!("`{shown}` means nothing here"));
+            let diagnostic = Diagnostic::error(code, span, format!("`{snippet}` is not valid here"));
             return match super::foreign::advice(text) {
-                Advice::Write(operator) => found
+                Advice::Write(operator) => diagnostic
                     .cause("operators are written as in HCL")
                     .help(format!("write `{operator}`"))
                     .edit(span, operator),
-                Advice::Help(help) => found
-                    .cause("no part of the language is written so outside strings and comments")
+                Advice::Help(help) => diagnostic
+                    .cause("this is only allowed in strings and comments")
                     .help(help),
             };
         }
@@ -59,38 +59,38 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
         ),
         Code::NameTooLong => (
             format!("a name of {} bytes, limit {NAME_BYTES_MAX}", text.len()),
-            "names travel in every bundle and in every answer",
+            "names are included in every bundle and response",
             "shorten it".to_owned(),
         ),
         Code::UnterminatedString if !text.starts_with('"') => {
             let inner = text.trim_end_matches('"');
             if before.ends_with("\"\"") {
-                return Diagnostic::error(code, span, format!("two quotes stand before `{inner}`"))
-                    .cause("a string stands between two double quotes on one line")
+                return Diagnostic::error(code, span, format!("two quotes precede `{inner}`"))
+                    .cause("a string is enclosed in double quotes, on one line")
                     .help("remove one of the two");
             }
             if before.ends_with('"') {
-                return Diagnostic::error(code, span, "this string touches the one before it")
-                    .cause("a string stands between two double quotes on one line")
+                return Diagnostic::error(code, span, "this string directly follows another")
+                    .cause("a string is enclosed in double quotes, on one line")
                     .help(format!(
-                        "write \"{inner}\", and add the `\"` that a string further left lacks"
+                        "write \"{inner}\", and add the `\"` that an earlier string is missing"
                     ));
             }
             return Diagnostic::error(code, span, "this string has no opening quote")
-                .cause("a string stands between two double quotes on one line")
+                .cause("a string is enclosed in double quotes, on one line")
                 .help(format!("write \"{inner}\""))
                 .edit(span, format!("\"{inner}\""));
         }
         Code::UnterminatedString if text == "\"" && before.ends_with('"') => {
             return Diagnostic::error(code, span, "a second quote at the end of this string")
-                .cause("a string stands between two double quotes on one line")
+                .cause("a string is enclosed in double quotes, on one line")
                 .help("remove one of the two")
                 .edit(span, "");
         }
         Code::UnterminatedString if text.trim_end_matches([' ', '{', ',', ')', ']']) == "\"" => (
             "this quote begins a string that has no end".to_owned(),
-            "a string stands between two double quotes on one line",
-            "add the missing quote: before what stands left of this one, or after what follows"
+            "a string is enclosed in double quotes, on one line",
+            "add the missing quote before the preceding text, or after the following text"
                 .to_owned(),
         ),
         Code::UnterminatedString => (
@@ -98,23 +98,23 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
             "a string ends on the line where it begins",
             match text.trim_start_matches('"').split_whitespace().next_back() {
                 Some(last) if last.len() <= 24 => {
-                    format!("add `\"` behind `{last}`; a quote inside is written `\\\"`")
+                    format!("add `\"` after `{last}`; a quote inside is written `\\\"`")
                 }
                 _ => "add `\"` at its end; a quote inside is written `\\\"`".to_owned(),
             },
         ),
         Code::BadEscape => (
-            format!("`{shown}` is no escape"),
+            format!("`{snippet}` is not a valid escape"),
             "a backslash begins one of \\\" \\\\ \\n \\r \\t \\uXXXX \\UXXXXXXXX",
             "write `\\\\` for a backslash itself".to_owned(),
         ),
         Code::Template => (
-            format!("`{shown}` is a template"),
+            format!("`{snippet}` is a template"),
             "strings are constants here: rules never build text",
             "give the value an attribute of its own; for these characters themselves, write `$${` or `%%{`".to_owned(),
         ),
         Code::Heredoc => (
-            format!("`{shown}` begins a heredoc"),
+            format!("`{snippet}` begins a heredoc"),
             "strings are short constants here",
             "write the text between double quotes on one line, with `\\n` for a line break".to_owned(),
         ),
@@ -124,73 +124,73 @@ pub(super) fn describe(code: Code, span: Span, text: &str, before: &str) -> Diag
             "add `*/` where the comment ends".to_owned(),
         ),
         Code::BadNumber => (
-            format!("`{shown}` is no number"),
+            format!("`{snippet}` is not a valid number"),
             "numbers are written 12 or 1.25: no exponent, no leading zero, no separator, no unit",
             match text.split_once("..") {
                 Some((low, high)) => {
-                    let called = before.trim_end().ends_with('(');
+                    let in_call = before.trim_end().ends_with('(');
                     let high = high.trim_start_matches(['.', '=']);
-                    return Diagnostic::error(code, span, format!("`{shown}` is no number"))
+                    return Diagnostic::error(code, span, format!("`{snippet}` is not a valid number"))
                         .cause("a range is written as its two ends, both included")
-                        .help(match called {
+                        .help(match in_call {
                             true => format!("write `({low}, {high})`"),
                             false => format!("write `[{low}, {high}]`"),
                         })
                         .edit(
                             span,
-                            match called {
+                            match in_call {
                                 true => format!("{low}, {high}"),
                                 false => format!("[{low}, {high}]"),
                             },
                         );
                 }
                 None if super::literal::duration(text).is_some() => {
-                    format!("write the digits out, or \"{text}\" where a duration belongs")
+                    format!("write the digits out, or \"{text}\" for a duration")
                 }
                 None => "write the digits out; durations are strings such as \"90s\"".to_owned(),
             },
         ),
         Code::TooManyDecimals => (
-            format!("`{shown}` has more than six decimals"),
+            format!("`{snippet}` has more than six decimals"),
             "decimals are exact to a millionth, on every machine alike",
             "round it to six digits after the point".to_owned(),
         ),
         Code::NumberTooLarge => (
-            format!("`{shown}` is too large"),
+            format!("`{snippet}` is too large"),
             "whole numbers end at 9223372036854775807, decimals at 9223372036854.775807",
-            "use a smaller number; a larger `seed` or `player` of a test stands in quotes"
+            "use a smaller number; a larger `seed` or `player` of a test needs quotes"
                 .to_owned(),
         ),
         Code::HiddenCharacter => {
             let hidden = text.chars().next().map_or(0, |c| c as u32);
             let message = format!("an invisible character, U+{hidden:04X}");
-            let found = Diagnostic::error(code, span, message).cause(
-                "characters that nobody sees can make a rule read differently from what it does",
+            let diagnostic = Diagnostic::error(code, span, message).cause(
+                "invisible characters can make a rule read differently from what it does",
             );
             return match text {
-                "\u{feff}" => found.help("delete it: a byte order mark stands before a file alone"),
-                "\r" => found.help("end lines with \\n, or with \\r\\n"),
-                _ => found.help("delete it").edit(span, ""),
+                "\u{feff}" => diagnostic.help("delete it: a byte order mark may only start a file"),
+                "\r" => diagnostic.help("end lines with \\n, or with \\r\\n"),
+                _ => diagnostic.help("delete it").edit(span, ""),
             };
         }
         Code::DashInName => {
             let spaced = text.replace('-', " - ");
             (
-                format!("`{shown}` reads as one name"),
-                "as in HCL a dash belongs to the name that it touches",
+                format!("`{snippet}` reads as one name"),
+                "as in HCL a dash without spaces is part of the name",
                 format!(
                     "write \"{text}\" if it is a text, `{}` to subtract, or `_` to join words",
                     spaced.trim()
                 ),
             )
         }
-        _ => (format!("`{shown}` is malformed"), "it cannot be read", "rewrite it".to_owned()),
+        _ => (format!("`{snippet}` is malformed"), "it cannot be read", "rewrite it".to_owned()),
     };
     Diagnostic::error(code, span, message).cause(cause).help(help)
 }
 
-/// What a space that is not the plain one is called.
-fn space(text: &str) -> Option<&'static str> {
+/// Returns the name of a non-ASCII whitespace character.
+fn space_name(text: &str) -> Option<&'static str> {
     Some(match text.chars().next()? {
         '\u{a0}' => "a no-break space",
         '\u{202f}' => "a narrow no-break space",
@@ -200,22 +200,24 @@ fn space(text: &str) -> Option<&'static str> {
     })
 }
 
-/// What to say about a name with letters of another alphabet; it stands between two `quote`s.
+/// Builds the diagnostic for a non-ASCII name. The suggestion is wrapped in `quote`.
 pub(super) fn non_ascii(span: Span, text: &str, quote: &str) -> Diagnostic {
-    let shown: String = text.chars().take(40).collect();
-    let odd: Vec<String> = (text.chars().filter(|c| !c.is_ascii()).take(4))
+    let snippet: String = text.chars().take(40).collect();
+    let chars: Vec<String> = (text.chars().filter(|c| !c.is_ascii()).take(4))
         .map(|c| format!("{c} (U+{:04X})", c as u32))
         .collect();
-    let found = Diagnostic::error(
+    let diagnostic = Diagnostic::error(
         Code::NonAsciiName,
         span,
-        format!("the name `{shown}` holds {}", odd.join(", ")),
+        format!("the name `{snippet}` contains {}", chars.join(", ")),
     )
-    .cause("names use ASCII letters, so that two names that look alike are alike");
-    let meant: String = text.chars().map(super::foreign::latin).collect();
-    if !super::names::is_dotted(&meant) {
-        return found.help("write the name with a to z, 0 to 9 and `_`");
+    .cause("names use ASCII letters, so that different names never look identical");
+    let suggestion: String = text.chars().map(super::foreign::latin).collect();
+    if !super::names::is_dotted(&suggestion) {
+        return diagnostic.help("write the name with a to z, 0 to 9 and `_`");
     }
-    let meant = format!("{quote}{meant}{quote}");
-    found.help(format!("write {meant}, all of it with the letters a to z")).edit(span, meant)
+    let suggestion = format!("{quote}{suggestion}{quote}");
+    diagnostic
+        .help(format!("write {suggestion}, using only the letters a to z"))
+        .edit(span, suggestion)
 }

@@ -12,14 +12,14 @@ use crate::meta::FragmentMeta;
 use crate::pity::Misses;
 use crate::schedule;
 
-/// The context's bytes of a case, for every back end.
+/// Encodes a case's context, in the layout that every back end reads.
 #[must_use]
 pub fn context(program: &Program, case: &Case) -> Vec<u8> {
     let given = &case.given;
     let timers = program.timers.iter().zip(0_u16..).map(|(timer, index)| {
-        let said = given.active.iter().find(|(of, _)| *of == index).map(|(_, active)| *active);
+        let explicit = given.active.iter().find(|(of, _)| *of == index).map(|(_, active)| *active);
         let active = |now| schedule::active_at(&program.ruleset, timer, now);
-        i64::from(said.unwrap_or_else(|| given.now_ms.is_some_and(active)))
+        i64::from(explicit.unwrap_or_else(|| given.now_ms.is_some_and(active)))
     });
     let slots: Vec<i64> = given.fields.iter().chain(&given.rates).copied().chain(timers).collect();
     let (On::Trigger(index) | On::Timer(index)) = case.on;
@@ -29,7 +29,7 @@ pub fn context(program: &Program, case: &Case) -> Vec<u8> {
     bytes
 }
 
-/// The parameter page of a case: what holds where its game runs, then what it gives itself.
+/// Returns a case's parameter page: the values for its scope, with the case's own overrides applied.
 #[must_use]
 pub fn params(program: &Program, case: &Case) -> Vec<i64> {
     let mut page = program.page(&case.given.scope).values;
@@ -44,14 +44,14 @@ pub fn params(program: &Program, case: &Case) -> Vec<i64> {
 /// The output slots of every fragment that ran, by its index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// Per fragment, as [`crate::layout`] describes them.
+    /// Output slots by fragment index, laid out as in [`crate::layout`].
     pub slots: BTreeMap<usize, Vec<i64>>,
 }
 
 /// Runs a case on the reference interpreter.
 ///
 /// # Errors
-/// [`Fault`], which a checked program never has.
+/// [`Fault`], which cannot occur in a checked program.
 pub fn interpret(program: &Program, case: &Case) -> Result<Decision, Fault> {
     let (bytes, page) = (context(program, case), params(program, case));
     let mut decision = Decision::default();
@@ -66,24 +66,24 @@ pub fn interpret(program: &Program, case: &Case) -> Result<Decision, Fault> {
     Ok(decision)
 }
 
-/// An item that fell, summed over the rolls of one outcome.
+/// A dropped item and its total count over the rolls of one outcome.
 pub type Item = (String, u64);
 
-/// What one outcome's rolls gave.
+/// The loot that one outcome dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fell {
-    /// How often its table was rolled.
+    /// Number of rolls on the table.
     pub rolls: i64,
-    /// Items with their counts, in order of their names.
+    /// Items with their counts, sorted by name.
     pub items: Vec<Item>,
-    /// What the player has missed after them, by slot of [`Tables::pity`].
+    /// The player's miss counts after the rolls, by slot of [`Tables::pity`].
     pub misses: Vec<u32>,
 }
 
 /// One outcome of a rule that fired, as raw values.
 pub(super) struct Emitted {
     pub(super) payload: Vec<i64>,
-    pub(super) fell: Option<Result<Fell, LootError>>,
+    pub(super) loot: Option<Result<Fell, LootError>>,
 }
 
 impl Decision {
@@ -99,14 +99,14 @@ impl Decision {
         fired
     }
 
-    /// The value of one outcome's record, with its loot rolled. `None` when its rule did not fire.
-    /// What fell means nothing after `go_on` said false.
+    /// Returns an outcome's payload and rolled loot, or `None` if its rule did not fire. The loot is invalid
+    /// once `keep_going` has returned false.
     pub(super) fn emitted(
         &self,
         program: &Program,
         given: &Given,
         (at, outcome): (RuleAt, usize),
-        go_on: &dyn Fn() -> bool,
+        keep_going: &dyn Fn() -> bool,
     ) -> Option<Emitted> {
         let slots = self.slots.get(&at.fragment)?;
         let def = program.fragments.get(at.fragment)?;
@@ -122,8 +122,9 @@ impl Decision {
             .find(|r| usize::from(r.rule) == at.rule && usize::from(r.outcome) == outcome)?;
         let count = rule.outcomes.get(outcome)?.payload.len();
         let payload = slots.get(record.payload_slot()..record.payload_slot() + count)?.to_vec();
-        let fell = rule.outcomes.get(outcome)?.loot.as_ref().map(|_| {
-            let (rolls, drops, misses) = self.rolled(program, given, (at, outcome), go_on)?;
+        let dropped = rule.outcomes.get(outcome)?.loot.as_ref().map(|_| {
+            let (rolls, drops, misses) =
+                self.roll_loot(program, given, (at, outcome), keep_going)?;
             let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
             for drop in &drops {
                 *sums.entry(drop.item).or_default() += u64::from(drop.count);
@@ -131,17 +132,17 @@ impl Decision {
             let items = sums.into_iter().map(|(item, count)| (item.to_owned(), count)).collect();
             Ok(Fell { rolls, items, misses })
         });
-        Some(Emitted { payload, fell })
+        Some(Emitted { payload, loot: dropped })
     }
 
-    /// How often one outcome's table was rolled, what fell, and the misses after it. The player
-    /// begins with those of the case; the rolls of earlier outcomes count.
-    fn rolled<'a>(
+    /// Rolls an outcome's loot, and returns the roll count, the drops and the resulting miss counts. Miss
+    /// counts start at the case's values and include the rolls of earlier outcomes.
+    fn roll_loot<'a>(
         &self,
         program: &'a Program,
         given: &Given,
         (at, outcome): (RuleAt, usize),
-        go_on: &dyn Fn() -> bool,
+        keep_going: &dyn Fn() -> bool,
     ) -> Result<(i64, Vec<Drop<'a>>, Vec<u32>), LootError> {
         let tables = program.tables.as_slice();
         let mut misses = Misses::new(tables);
@@ -160,14 +161,14 @@ impl Decision {
             };
             let shape = OutShape::of(&FragmentMeta::of(program, def));
             for record in shape.records.iter().filter(|r| usize::from(r.rule) == earlier.rule) {
-                if !go_on() {
+                if !keep_going() {
                     break 'fired;
                 }
                 let number = usize::from(record.outcome);
-                let wanted = earlier == at && number == outcome;
+                let is_target = earlier == at && number == outcome;
                 let loot = rule.outcomes.get(number).and_then(|outcome| outcome.loot.as_ref());
-                // Only what counts misses changes what comes after it.
-                let Some(loot) = loot.filter(|_| wanted || tables.pity_count() > 0) else {
+                // Earlier rolls affect later ones only through pity counters.
+                let Some(loot) = loot.filter(|_| is_target || tables.pity_count() > 0) else {
                     continue;
                 };
                 let rolls = slots.get(record.slot as usize + 2).copied().unwrap_or(0);
@@ -182,7 +183,7 @@ impl Decision {
                 };
                 drops.clear();
                 loot::roll(tables, &request, misses.counts_mut(), &mut drops)?;
-                if wanted {
+                if is_target {
                     return Ok((rolls, drops, misses.counts_mut().to_vec()));
                 }
             }
@@ -190,7 +191,8 @@ impl Decision {
         Ok((0, drops, misses.counts_mut().to_vec()))
     }
 
-    /// Eligible entries of a table as one fragment sees them: all of a table without conditions.
+    /// Returns the bit mask of a table's eligible entries in a fragment. All bits are set if the table has no
+    /// conditions.
     pub(super) fn mask(&self, program: &Program, fragment: usize, table: u16) -> u64 {
         let masks = program.fragments.get(fragment).map_or(&[][..], |def| &def.masks);
         let words = program.fragments.get(fragment).map_or(0, |def| def.rules.len().div_ceil(64));

@@ -37,12 +37,11 @@ pub(super) const SCHEMAS: [&Schema; 22] = [
     &cases::expect::EXPECT,
 ];
 
-/// The schema of a kind of block.
 pub(super) fn schema(kind: &str) -> Option<&'static Schema> {
     SCHEMAS.into_iter().find(|schema| schema.kind == kind)
 }
 
-/// Kind of block, what it is, and what a snippet puts between its braces.
+/// Kind, documentation and snippet body of each block.
 const BLOCKS: &[(&str, &str, &str)] = &[
     (
         "import",
@@ -139,7 +138,7 @@ const BLOCKS: &[(&str, &str, &str)] = &[
     ("expect", "An expected outcome, named by the label, with its values.", "  payload = { $2 }\n"),
 ];
 
-/// Kind of block, attribute, what it takes, what it means. Without a kind: alike in every block.
+/// Block kind, name, value syntax and documentation of each attribute. An empty kind matches any block.
 const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ("budget", "fragment_operations", "whole number", "Maximum operations per evaluation."),
     ("budget", "fragment_bytes", "whole number", "Maximum size of a compiled fragment, in bytes."),
@@ -447,7 +446,7 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     ("cases", "name", "\"text\"", "The row's name; by default, its number."),
 ];
 
-/// Function and what it gives.
+/// Name and documentation of each function.
 const FUNCTIONS: &[(&str, &str)] = &[
     ("min", "The smallest of 2 to 16 values of one type."),
     ("max", "The largest of 2 to 16 values of one type."),
@@ -473,7 +472,7 @@ const FUNCTIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Types: name, what a completion inserts, what it holds.
+/// Name, completion snippet and documentation of each type.
 pub(super) const TYPES: &[(&str, &str, &str)] = &[
     ("bool", "bool", "`true` or `false`."),
     ("int", "int(${1:1}, ${2:100})", "Whole numbers in the range, both ends included."),
@@ -493,7 +492,7 @@ pub(super) const CONTENT_TYPES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// The first parts of references.
+/// Prefixes of references, with their documentation.
 pub(super) const ROOTS: &[(&str, &str)] = &[
     ("trigger", "A field of the trigger that the rule is on: `trigger.level`."),
     ("param", "The value of a parameter: `param.drop_bonus`."),
@@ -502,56 +501,55 @@ pub(super) const ROOTS: &[(&str, &str)] = &[
     ("data", "A data table or its column: `lookup(data.levels.coins, trigger.level)`."),
 ];
 
-/// What a kind of block is.
 pub(super) fn block_doc(kind: &str) -> Option<&'static str> {
     BLOCKS.iter().find(|(known, ..)| *known == kind).map(|(_, doc, _)| *doc)
 }
 
-/// What a snippet puts between a block's braces.
+/// Returns the snippet for a block's body.
 pub(super) fn block_body(kind: &str) -> &'static str {
     BLOCKS.iter().find(|(known, ..)| *known == kind).map_or("  $2\n", |(_, _, body)| *body)
 }
 
-/// What an attribute takes and means.
+/// Returns the value syntax and documentation of an attribute.
 pub(super) fn attribute(kind: &str, name: &str) -> Option<(&'static str, &'static str)> {
-    let of = |kind: &str| {
+    let lookup = |kind: &str| {
         let found = ATTRIBUTES.iter().find(|(block, known, ..)| *block == kind && *known == name);
-        found.map(|(_, _, takes, doc)| (*takes, *doc))
+        found.map(|(_, _, syntax, doc)| (*syntax, *doc))
     };
-    // A row of `cases` takes what its test gives and expects; some attributes are alike everywhere.
+    // Rows of `cases` reuse the attributes of `test` and `expect`; some attributes apply to any block.
     let shared = || {
         let known = schema(kind)?;
         known.required.iter().chain(known.optional).find(|known| **known == name)?;
-        ["test", "expect", ""].into_iter().find_map(of)
+        ["test", "expect", ""].into_iter().find_map(lookup)
     };
-    of(kind).or_else(shared)
+    lookup(kind).or_else(shared)
 }
 
-/// How a function is called, and what it gives.
+/// Returns the usage and documentation of a function.
 pub(super) fn function(name: &str) -> Option<(&'static str, &'static str)> {
     let (.., usage) = BUILTINS.iter().find(|known| known.0 == name)?;
     let doc = FUNCTIONS.iter().find(|(known, _)| *known == name).map_or("", |(_, doc)| *doc);
     Some((usage, doc))
 }
 
-/// Every word that the language knows, for tools that colour text.
+/// All keywords of the language, for syntax highlighting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vocabulary {
     /// Kinds of blocks.
     pub blocks: Vec<&'static str>,
     /// Attributes of any block.
     pub attributes: Vec<&'static str>,
-    /// Functions.
+    /// Names of built-in functions.
     pub functions: Vec<&'static str>,
-    /// Types.
+    /// Names of built-in types.
     pub types: Vec<&'static str>,
-    /// First parts of references.
+    /// Prefixes of references, such as `trigger`.
     pub roots: Vec<&'static str>,
-    /// Values that are words.
+    /// Keyword literals: `true` and `false`.
     pub constants: Vec<&'static str>,
 }
 
-/// The language's words, from the tables that the compiler itself uses.
+/// Returns the language's keywords, taken from the compiler's own tables.
 pub fn vocabulary() -> Vocabulary {
     let sorted = |words: &mut Vec<&'static str>| {
         words.sort_unstable();
@@ -580,25 +578,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_in_the_language_is_without_words() {
+    fn every_keyword_is_documented() {
         let known = vocabulary();
         for kind in &known.blocks {
             assert!(schema(kind).is_some(), "no schema of `{kind}` in SCHEMAS");
-            assert!(block_doc(kind).is_some(), "no words about the block `{kind}`");
+            assert!(block_doc(kind).is_some(), "undocumented block `{kind}`");
         }
         for schema in SCHEMAS {
             for name in schema.required.iter().chain(schema.optional) {
                 let kind = schema.kind;
-                assert!(attribute(kind, name).is_some(), "no words about `{name}` of `{kind}`");
+                assert!(attribute(kind, name).is_some(), "undocumented `{name}` of `{kind}`");
             }
         }
         for name in known.functions {
-            assert!(function(name).is_some_and(|(_, doc)| !doc.is_empty()), "no words: {name}");
+            assert!(function(name).is_some_and(|(_, doc)| !doc.is_empty()), "no docs: {name}");
         }
     }
 
     #[test]
-    fn no_words_about_what_is_not_there() {
+    fn every_documented_keyword_exists() {
         for (kind, name, ..) in ATTRIBUTES {
             let Some(schema) = schema(kind) else {
                 assert!(kind.is_empty(), "no block is called {kind}");

@@ -1,9 +1,9 @@
-//! What means the same and what does not: draws, constants, orders, types.
+//! Tests semantic equivalence of draws, constants, ordering and types.
 
 use super::*;
 
 #[test]
-fn what_decides_otherwise_is_never_told_to_be_the_same() {
+fn subtle_behavior_changes_have_a_witness() {
     let rule = |declared: &str, when: &str| {
         format!(
             "{BASE}\nparam \"open\" {{\n  type    = bool\n  default = true\n}}\n{declared}\n\
@@ -12,52 +12,52 @@ fn what_decides_otherwise_is_never_told_to_be_the_same() {
     };
     let look = "condition \"look\" { when = bucket(100) < 20 }";
     let lucky = "condition \"lucky\" { when = chance(0.5) }";
-    for (declared, was, is) in [
-        // Constants of a comparison are no yes and no, on whatever level.
+    for (declared, old, new) in [
+        // Compared constants must not be treated as booleans, at any depth.
         ("", "(param.open ? 1 : 2) == 1", "(param.open ? 2 : 1) == 1"),
         ("", "!((param.open ? 5 : 9) > 6)", "!((param.open ? 9 : 5) > 6)"),
         ("", "(param.open ? 1.5 : 2.0) > 1.75", "(param.open ? 2.0 : 1.5) > 1.75"),
         ("", "one_of(param.open ? 1 : 4, 1, 2)", "one_of(param.open ? 1 : 4, 3, 2)"),
-        // Players fall into other buckets, by the name of the condition.
+        // Buckets are keyed by the condition's name, so players are reassigned.
         (look, "bucket(100) < 20", "condition.look"),
-        // One draw is not two.
+        // A shared draw differs from two independent draws.
         (lucky, "condition.lucky && condition.lucky", "chance(0.5) && chance(0.5)"),
         ("", "since(trigger.born) / 1000 > \"5s\"", "since(trigger.born) / \"1s\" > 5"),
     ] {
         let used = format!("{declared}\ncondition \"kept\" {{ when = param.open }}");
-        let plan = between(&rule(&used, was), &rule(&used, is), true);
+        let plan = between(&rule(&used, old), &rule(&used, new), true);
         let found = plan.changes.iter().find(|change| change.name == "late");
         match found.and_then(|change| change.decision.as_ref()) {
             Some(Decision::Differs(_)) => {}
-            other => panic!("{was} → {is}: {other:#?}"),
+            other => panic!("{old} → {new}: {other:#?}"),
         }
     }
 }
 
 #[test]
-fn a_draw_in_front_moves_no_other() {
-    let rule = |when: &str, given: &str| {
+fn inserting_a_draw_does_not_change_later_ones() {
+    let rule = |when: &str, value: &str| {
         format!(
             "{BASE}\ncondition \"lucky\" {{ when = chance(0.5) }}\nrule \"late\" {{\n  on   = boss_kill\n  \
-             when = {when}\n  emit \"late\" {{ n = {given} }}\n}}\n"
+             when = {when}\n  emit \"late\" {{ n = {value} }}\n}}\n"
         )
     };
-    let (was, is) = ("condition.lucky", "chance(0.9) && condition.lucky");
-    let found = told(&rule(was, "pick(6)"), &rule(is, "pick(6)"));
-    assert_eq!(found, [format!("rule late | when | {was} → {is}")]);
-    let (was, is) = ("condition.lucky", "chance(0.9) && condition.lucky");
+    let (old, new) = ("condition.lucky", "chance(0.9) && condition.lucky");
+    let found = diff(&rule(old, "pick(6)"), &rule(new, "pick(6)"));
+    assert_eq!(found, [format!("rule late | when | {old} → {new}")]);
+    let (old, new) = ("condition.lucky", "chance(0.9) && condition.lucky");
     let shared = "condition.lucky ? 1 : 2";
-    let found = told(&rule(was, shared), &rule(is, shared));
-    assert_eq!(found, [format!("rule late | when | {was} → {is}")]);
-    // What is drawn once and used twice, and what is drawn twice.
-    let found = told(&rule(was, "condition.lucky ? 1 : 2"), &rule(was, "chance(0.5) ? 1 : 2"));
-    let given = "rule late | emit late: n | condition.lucky ? 1 : 2 → chance(0.5) ? 1 : 2";
+    let found = diff(&rule(old, shared), &rule(new, shared));
+    assert_eq!(found, [format!("rule late | when | {old} → {new}")]);
+    // Replace a shared draw with two independent draws.
+    let found = diff(&rule(old, "condition.lucky ? 1 : 2"), &rule(old, "chance(0.5) ? 1 : 2"));
+    let value = "rule late | emit late: n | condition.lucky ? 1 : 2 → chance(0.5) ? 1 : 2";
     let shared = "rule late | when, its draws are shared with other values than before | - → -";
-    assert_eq!(found, [shared, given]);
+    assert_eq!(found, [shared, value]);
 }
 
 #[test]
-fn draws_that_change_their_lines_alone_change_nothing() {
+fn reordering_values_that_share_a_draw_is_no_change() {
     let rule = |values: &str| {
         format!(
             "{BASE}\ncondition \"lucky\" {{ when = chance(0.5) }}\n\
@@ -65,10 +65,10 @@ fn draws_that_change_their_lines_alone_change_nothing() {
         )
     };
     let (a, b) = ("    a = condition.lucky ? 1 : 2\n", "    b = condition.lucky ? 3 : 4\n");
-    assert_eq!(told(&rule(&format!("{a}{b}")), &rule(&format!("{b}{a}"))), [""; 0]);
-    // Two values of one draw belong together.
-    let apart = "    b = chance(0.5) ? 3 : 4\n";
-    let found = told(&rule(&format!("{a}{b}")), &rule(&format!("{a}{apart}")));
+    assert_eq!(diff(&rule(&format!("{a}{b}")), &rule(&format!("{b}{a}"))), [""; 0]);
+    // Values that share a draw are correlated, so separating them changes both.
+    let independent = "    b = chance(0.5) ? 3 : 4\n";
+    let found = diff(&rule(&format!("{a}{b}")), &rule(&format!("{a}{independent}")));
     assert_eq!(
         found,
         [
@@ -79,7 +79,7 @@ fn draws_that_change_their_lines_alone_change_nothing() {
 }
 
 #[test]
-fn draws_are_told_apart_within_an_expression_and_across_them() {
+fn draws_are_distinguished_within_and_across_expressions() {
     let rule = |when: &str, n: &str, more: &str| {
         format!(
             "{BASE}\ncondition \"l\" {{ when = chance(0.5) }}\ncondition \"m\" {{ when = chance(0.5) }}\n\
@@ -88,11 +88,11 @@ fn draws_are_told_apart_within_an_expression_and_across_them() {
         )
     };
     let one = "condition.l ? 1 : 2";
-    let differ = |was: &str, is: &str| {
-        let found = told(was, is);
+    let differ = |old: &str, new: &str| {
+        let found = diff(old, new);
         assert!(found.iter().any(|line| line.starts_with("rule late | ")), "{found:#?}");
     };
-    // Which of two equal draws it is.
+    // Swapping two draws of equal probability matters if one is shared.
     let side = "trigger.level > 50";
     differ(
         &rule(&format!("condition.l || (chance(0.5) && {side})"), one, ""),
@@ -103,15 +103,15 @@ fn draws_are_told_apart_within_an_expression_and_across_them() {
         &rule(&format!("({l} || {side}) && ({l} || !({m} && {m}))"), "1", ""),
         &rule(&format!("({l} || {side}) && ({m} || !({l} && {m}))"), "1", ""),
     );
-    // What others give beside it, and what they are called, is their own.
-    let (was, is) = ("    k = condition.l ? 3 : 4\n", "    j = condition.l ? 3 : 4\n");
-    for (was, is) in [("", was), (was, ""), (was, is)] {
-        let found = told(&rule("condition.l", one, was), &rule("condition.l", one, is));
+    // Adding, removing or renaming a value does not affect others that share its draw.
+    let (old, new) = ("    k = condition.l ? 3 : 4\n", "    j = condition.l ? 3 : 4\n");
+    for (old, new) in [("", old), (old, ""), (old, new)] {
+        let found = diff(&rule("condition.l", one, old), &rule("condition.l", one, new));
         let others =
             found.iter().filter(|line| !line.contains("late: k") && !line.contains("late: j"));
         assert_eq!(others.count(), 0, "{found:#?}");
     }
-    // A draw less in front of it moves nothing either.
+    // Removing an earlier draw has no effect either.
     let plan = between(
         &rule("trigger.level > 1", one, "    a = chance(0.5) ? 1 : 2\n"),
         &rule("trigger.level > 1", one, ""),
@@ -121,7 +121,7 @@ fn draws_are_told_apart_within_an_expression_and_across_them() {
 }
 
 #[test]
-fn the_order_of_files_is_the_order_of_their_rules() {
+fn file_names_determine_rule_order() {
     let sources = |names: [&str; 2]| -> Contents {
         let rule =
             |name: &str| format!("rule \"{name}\" {{\n  on = claim\n  emit \"{name}\" {{}}\n}}\n");
@@ -134,7 +134,7 @@ fn the_order_of_files_is_the_order_of_their_rules() {
         Contents::of_sources(program, checked.outline, &built).unwrap()
     };
     let (old, new) = (sources(["c", "m"]), sources(["z", "m"]));
-    let (mut a, mut b) = (Hidden(sources(["c", "m"])), Hidden(sources(["z", "m"])));
+    let (mut a, mut b) = (FakeMachine(sources(["c", "m"])), FakeMachine(sources(["z", "m"])));
     let plan = plan(
         Version { contents: &old, machine: &mut a },
         Version { contents: &new, machine: &mut b },
@@ -144,19 +144,19 @@ fn the_order_of_files_is_the_order_of_their_rules() {
 }
 
 #[test]
-fn other_types_orders_and_faults_are_told() {
+fn type_and_order_changes_are_reported() {
     let rule = |values: &str, more: &str| {
         format!(
             "{BASE}\nrule \"late\" {{\n  on = boss_kill\n{more}  emit \"late\" {{\n{values}  }}\n}}\n"
         )
     };
     let one = |value: &str| rule(&format!("    n = {value}\n"), "");
-    for (was, is, line) in [
+    for (old, new, line) in [
         ("5", "\"5\"", "5 (int) → 5 (symbol)"),
         ("1", "1.0", "1 (int) → 1 (decimal)"),
         ("1", "true", "1 (int) → true (bool)"),
     ] {
-        let found = told(&one(was), &one(is));
+        let found = diff(&one(old), &one(new));
         let line = format!("rule late | emit late: n | {line}");
         assert!(found.contains(&line), "no {line:?} in {found:#?}");
     }
@@ -169,9 +169,9 @@ fn other_types_orders_and_faults_are_told() {
         format!("{BASE}\n{}{}", rule(a), rule(b))
             .replace("when   = trigger.level >= 40", "when   = trigger.level >= 41")
     };
-    let found = told(&two("r1", "r2"), &two("r2", "r1"));
+    let found = diff(&two("r1", "r2"), &two("r2", "r1"));
     assert_eq!(found, ["trigger claim | order of rules | r1, r2 → r2, r1"]);
-    let found = told(
+    let found = diff(
         &rule("    n = 1\n", "  emit \"first\" {}\n"),
         &rule("    n = 1\n", "")
             .replace("    n = 1\n  }\n", "    n = 1\n  }\n  emit \"first\" {}\n"),
@@ -181,7 +181,7 @@ fn other_types_orders_and_faults_are_told() {
 }
 
 #[test]
-fn a_draw_that_is_used_twice_is_searched_as_one() {
+fn search_preserves_shared_draws() {
     let with = |when: &str| {
         format!(
             "{BASE}\ncondition \"l\" {{ when = chance(0.5) }}\ncondition \"c\" {{ when = {when} }}\n\

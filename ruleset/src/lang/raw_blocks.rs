@@ -7,37 +7,36 @@ use super::literal;
 
 /// A block with one label, such as `entry "coin" { … }`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Written<'a> {
+pub(crate) struct RawBlock<'a> {
     pub(crate) kind: &'a str,
     pub(crate) label: String,
-    /// Bytes between its braces.
+    /// The byte range between the braces.
     pub(crate) inside: Range<usize>,
-    /// Names, and the bytes of their values.
+    /// Each attribute's name and the byte range of its value.
     pub(crate) attributes: Vec<(&'a str, Range<usize>)>,
-    pub(crate) blocks: Vec<Written<'a>>,
+    pub(crate) blocks: Vec<RawBlock<'a>>,
 }
 
-impl Written<'_> {
-    /// The bytes of an attribute's value.
+impl RawBlock<'_> {
+    /// Returns the byte range of an attribute's value.
     pub(crate) fn value(&self, name: &str) -> Option<Range<usize>> {
         let found = self.attributes.iter().find(|(known, _)| *known == name);
         found.map(|(_, bytes)| bytes.clone())
     }
 
-    /// What an attribute says, when it is a text.
+    /// Returns an attribute's value if it is a string literal.
     pub(crate) fn text(&self, source: &str, name: &str) -> Option<String> {
         let value = source.get(self.value(name)?)?;
         value.starts_with('"').then(|| literal::string(value))
     }
 }
 
-/// The blocks at the top of a source that the compiler accepts. Of another one they are what can be made of
-/// it. Linear in the text.
-pub(crate) fn written(source: &str) -> Vec<Written<'_>> {
+/// Returns the top-level blocks of `source`, in linear time. The result for invalid source is best effort.
+pub(crate) fn scan_blocks(source: &str) -> Vec<RawBlock<'_>> {
     Reader { source, lexer: Lexer::new(source) }.body(0).blocks
 }
 
-/// No block of the language lies deeper.
+/// Maximum nesting depth of blocks in the language.
 const DEPTH_MAX: usize = 4;
 
 struct Reader<'a> {
@@ -46,9 +45,9 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Statements up to the brace that closes their block, or to the end.
-    fn body(&mut self, depth: usize) -> Written<'a> {
-        let mut body = Written::default();
+    /// Reads statements up to the closing brace or the end of input.
+    fn body(&mut self, depth: usize) -> RawBlock<'a> {
+        let mut body = RawBlock::default();
         loop {
             let token = self.lexer.next();
             let bytes = token.start as usize..token.end as usize;
@@ -68,8 +67,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What follows a name. Returns whether that closed the block around it.
-    fn statement(&mut self, name: &'a str, depth: usize, body: &mut Written<'a>) -> bool {
+    /// Reads the rest of a statement after `name`. Returns whether the enclosing block ended.
+    fn statement(&mut self, name: &'a str, depth: usize, body: &mut RawBlock<'a>) -> bool {
         let mut label = None;
         loop {
             let token = self.lexer.next();
@@ -97,7 +96,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The bytes of a value, and where a brace behind it closes the block around it.
+    /// Returns a value's byte range, and the end offset of the enclosing block if it closes right after.
     fn value(&mut self) -> (Range<usize>, Option<usize>) {
         let (mut depth, mut bytes) = (0_u32, None::<Range<usize>>);
         loop {
@@ -126,25 +125,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tables_are_found_with_the_places_of_their_numbers() {
+    fn finds_blocks_and_value_ranges() {
         let source = "ruleset \"r\" { dialect = 1 }\n\
             loot_table \"chest\" { # entry \"no\" {\n  \
               rolls = [1,\n 2]\n  \
               entry \"coin\" { weight = 5 }\n  \
               entry \"gem\" {\n    item = \"a \\\"b\\\"\" # }\n    count = [2, 4]\n    when = trigger.x == \"}\"\n  }\n\
             }\nparam \"p\" { type = int }\n";
-        let found = written(source);
+        let found = scan_blocks(source);
         let kinds: Vec<&str> = found.iter().map(|block| block.kind).collect();
         assert_eq!(kinds, ["ruleset", "loot_table", "param"]);
-        let said = |block: &Written<'_>, name| block.value(name).map(|at| source[at].to_owned());
+        let value_of =
+            |block: &RawBlock<'_>, name| block.value(name).map(|at| source[at].to_owned());
         let table = &found[1];
         assert_eq!((table.label.as_str(), table.blocks.len()), ("chest", 2));
-        assert_eq!(said(table, "rolls").unwrap(), "[1,\n 2]");
+        assert_eq!(value_of(table, "rolls").unwrap(), "[1,\n 2]");
         let (coin, gem) = (&table.blocks[0], &table.blocks[1]);
-        assert_eq!(said(coin, "weight").unwrap(), "5");
+        assert_eq!(value_of(coin, "weight").unwrap(), "5");
         assert_eq!(&source[coin.inside.clone()], " weight = 5 ");
-        assert_eq!(said(gem, "count").unwrap(), "[2, 4]");
-        assert_eq!(said(gem, "when").unwrap(), "trigger.x == \"}\"");
+        assert_eq!(value_of(gem, "count").unwrap(), "[2, 4]");
+        assert_eq!(value_of(gem, "when").unwrap(), "trigger.x == \"}\"");
         assert_eq!(gem.text(source, "item").unwrap(), "a \"b\"");
         assert!(source[table.inside.end..].starts_with("}\nparam"));
     }

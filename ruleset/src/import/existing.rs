@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use super::naming::Naming;
 use super::table_names::TableNames;
 use super::{ImportError, Target, source};
-use crate::lang::{self, Checked, SUFFIX, Source, written};
+use crate::lang::{self, Checked, SUFFIX, Source, scan_blocks};
 
-/// Name of the file with the `ruleset` block.
+/// Stem of the file with the `ruleset` block.
 pub(super) const HEAD: &str = "ruleset";
 
-/// The rule set that sources belong to: its name and its context.
+/// Returns the name and context from the `ruleset` block in `sources`.
 #[must_use]
 pub fn ruleset(sources: &[Source]) -> Option<(String, String)> {
     sources.iter().find_map(|source| {
-        let blocks = written(&source.text);
+        let blocks = scan_blocks(&source.text);
         let block = blocks.iter().find(|block| block.kind == "ruleset")?;
         Some((block.label.clone(), block.text(&source.text, "context").unwrap_or_default()))
     })
@@ -36,50 +36,51 @@ fn origin(file: &Source) -> Option<String> {
     source::origin(&file.text).map(normalized)
 }
 
-/// One spelling for `db/a.yml`, `./db/a.yml` and `db\a.yml`.
+/// Normalizes `./db/a.yml` and `db\a.yml` to `db/a.yml`.
 fn normalized(path: &str) -> String {
     path.split(['/', '\\']).filter(|part| *part != ".").collect::<Vec<_>>().join("/")
 }
 
-/// What stays of them.
-pub(super) struct Beside<'s> {
+/// The existing source files that an import keeps.
+pub(super) struct Existing<'s> {
     sources: Vec<&'s Source>,
-    /// Kinds and names of their blocks.
+    /// The kind and name of each top-level block.
     blocks: BTreeSet<(String, String)>,
 }
 
-impl<'s> Beside<'s> {
-    /// Files that an earlier import made of these documents do not stay: they are made again, under the
-    /// same names.
+impl<'s> Existing<'s> {
+    /// Excludes the files that an earlier import generated from `paths`, which are regenerated under the same
+    /// names.
     ///
     /// # Errors
-    /// [`ImportError::OtherRuleset`] when the target is another rule set.
+    /// [`ImportError::OtherRuleset`] if `found` belongs to a different rule set.
     pub(super) fn new(
         found: &'s [Source],
         paths: &[&str],
         target: &Target,
-    ) -> Result<Beside<'s>, ImportError> {
+    ) -> Result<Existing<'s>, ImportError> {
         if let Some((actual, _)) = ruleset(found).filter(|(name, _)| *name != target.ruleset) {
             return Err(ImportError::OtherRuleset { actual, expected: target.ruleset.clone() });
         }
-        let again: BTreeSet<String> =
-            paths.iter().map(|path| normalized(&source::remark(path))).collect();
-        let stays = |source: &&Source| origin(source).is_none_or(|path| !again.contains(&path));
-        let mut sources: Vec<&Source> = found.iter().filter(stays).collect();
+        let reimported: BTreeSet<String> =
+            paths.iter().map(|path| normalized(&source::comment_text(path))).collect();
+        let is_kept =
+            |source: &&Source| origin(source).is_none_or(|path| !reimported.contains(&path));
+        let mut sources: Vec<&Source> = found.iter().filter(is_kept).collect();
         let blocks = |sources: &[&Source]| {
-            let blocks = sources.iter().flat_map(|source| written(&source.text));
+            let blocks = sources.iter().flat_map(|source| scan_blocks(&source.text));
             blocks.map(|block| (block.kind.to_owned(), block.label)).collect::<BTreeSet<_>>()
         };
-        let mut held = blocks(&sources);
-        if !held.iter().any(|(kind, _)| kind == "ruleset") {
-            // It is written now.
+        let mut declared = blocks(&sources);
+        if !declared.iter().any(|(kind, _)| kind == "ruleset") {
+            // The import will overwrite this file.
             sources.retain(|source| source.name != format!("{HEAD}{SUFFIX}"));
-            held = blocks(&sources);
+            declared = blocks(&sources);
         }
-        Ok(Beside { sources, blocks: held })
+        Ok(Existing { sources, blocks: declared })
     }
 
-    /// Whether the `ruleset` block is among them.
+    /// Returns whether a `ruleset` block exists.
     pub(super) fn has_head(&self) -> bool {
         self.blocks.iter().any(|(kind, _)| kind == "ruleset")
     }
@@ -88,11 +89,11 @@ impl<'s> Beside<'s> {
         self.blocks.contains(&(kind.to_owned(), name.to_owned()))
     }
 
-    /// The names of some kinds, taken.
+    /// Returns a name allocator with the existing names of `kinds` reserved.
     pub(super) fn naming(&self, kinds: &[&str]) -> Naming {
         let mut naming = Naming::default();
         for (_, name) in self.blocks.iter().filter(|(kind, _)| kinds.contains(&kind.as_str())) {
-            naming.take(name);
+            naming.reserve(name);
         }
         naming
     }
@@ -101,29 +102,30 @@ impl<'s> Beside<'s> {
         TableNames::of(self.sources.iter().copied())
     }
 
-    /// The names of their files, taken, and that of the head.
+    /// Returns a name allocator with the existing file stems and [`HEAD`] reserved.
     pub(super) fn file_names(&self) -> Naming {
         let mut naming = Naming::default();
-        naming.take(HEAD);
+        naming.reserve(HEAD);
         for source in &self.sources {
-            naming.take(source.name.strip_suffix(SUFFIX).unwrap_or(&source.name));
+            naming.reserve(source.name.strip_suffix(SUFFIX).unwrap_or(&source.name));
         }
         naming
     }
 
-    /// Compiles new files together with them.
-    pub(super) fn check(&self, made: &[Source]) -> Checked {
-        let all: Vec<Source> = made.iter().chain(self.sources.iter().copied()).cloned().collect();
+    /// Compiles the generated files together with the existing files.
+    pub(super) fn check(&self, generated: &[Source]) -> Checked {
+        let all: Vec<Source> =
+            generated.iter().chain(self.sources.iter().copied()).cloned().collect();
         lang::check_declarations(&all)
     }
 
-    /// The first mistake that is theirs.
-    pub(super) fn fault(&self, checked: &Checked) -> Option<ImportError> {
+    /// Returns the first error in an existing file.
+    pub(super) fn first_error(&self, checked: &Checked) -> Option<ImportError> {
         checked.errors().find_map(|error| {
             let file = checked.files.get(error.span.file as usize)?;
-            let is_theirs = self.sources.iter().any(|source| source.name == *file);
+            let is_existing = self.sources.iter().any(|source| source.name == *file);
             let (file, first) = (file.clone(), error.message.clone());
-            is_theirs.then_some(ImportError::Beside { file, first })
+            is_existing.then_some(ImportError::Beside { file, first })
         })
     }
 }
