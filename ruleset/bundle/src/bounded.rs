@@ -28,7 +28,7 @@ where
             if claimed > MAX {
                 return Err(de::Error::invalid_length(claimed, &self));
             }
-            // The claim may still lie within the limit: grow with what really arrives.
+            // A length within the limit is still untrusted, so grow the vector only as items arrive.
             let mut items = Vec::with_capacity(claimed.min(64));
             while let Some(item) = seq.next_element()? {
                 if items.len() == MAX {

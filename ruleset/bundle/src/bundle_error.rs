@@ -4,25 +4,25 @@ use cairn_merkle::Digest;
 
 use crate::trust::TrustError;
 
-/// A bundle, or a part of one, that is not accepted. Nothing was kept of it.
+/// The reason for rejecting a bundle or one of its parts. Nothing was stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BundleError {
-    /// The sender's or builder's fault: more than one bundle may hold.
+    /// A part exceeds its size limit. The sender or builder is at fault.
     #[error("{what} is {actual} bytes, limit {max}")]
     TooLarge {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
-        /// Its size, as claimed or found.
+        /// The declared or actual size, in bytes.
         actual: u64,
         /// The limit.
         max: u64,
     },
-    /// More items than one bundle may hold.
+    /// A list exceeds its item limit.
     #[error("{actual} {what}, limit {max}")]
     TooMany {
-        /// What was counted.
+        /// The kind of item.
         what: &'static str,
-        /// How many.
+        /// The number of items.
         actual: usize,
         /// The limit.
         max: usize,
@@ -30,53 +30,53 @@ pub enum BundleError {
     /// Written by a newer Cairn, or not by Cairn at all.
     #[error("{what} has format {found}, this build reads format {known}")]
     UnknownFormat {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
         /// The version found.
         found: u64,
         /// The version that this build reads.
         known: u16,
     },
-    /// The bytes end before the part does.
+    /// The input ends in the middle of a part.
     #[error("{what} is cut short: {actual} of {expected} bytes")]
     Truncated {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
         /// Bytes present.
         actual: usize,
         /// Bytes needed.
         expected: usize,
     },
-    /// Bytes follow where the part should end.
+    /// Unexpected bytes follow a part.
     #[error("{extra} bytes after the end of {what}")]
     TrailingBytes {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
-        /// How many.
+        /// The number of extra bytes.
         extra: usize,
     },
     /// The bytes do not decode.
     #[error("{what} does not decode: {reason}")]
     Malformed {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
     /// The bytes decode, but are not the bytes that the encoder writes for that value.
     #[error("{what} is not in canonical form")]
     NotCanonical {
-        /// Which part.
+        /// The name of the part.
         what: &'static str,
     },
     /// A name that is empty, too long or has characters outside its alphabet.
     #[error("{what} {text:?} is not allowed: {reason}")]
     BadName {
-        /// What it names.
+        /// The kind of name.
         what: &'static str,
-        /// The name, cut to 128 bytes.
+        /// The name, truncated to 128 bytes.
         text: String,
-        /// What is expected instead.
+        /// The naming rule that was violated.
         reason: &'static str,
     },
     /// Fragments must be sorted by name, each name once.
@@ -84,49 +84,49 @@ pub enum BundleError {
     Unsorted {
         /// The fragment's name.
         name: String,
-        /// Its position.
+        /// The fragment's position in the manifest.
         index: usize,
     },
-    /// The manifest's root is not that of its fragments.
+    /// The manifest's Merkle root does not match its fragments.
     #[error("the fragments have the root {actual}, the manifest says {stated}")]
     WrongRoot {
-        /// What the manifest states.
+        /// The root in the manifest.
         stated: Digest,
-        /// What its list gives.
+        /// The root computed from the fragment list.
         actual: Digest,
     },
-    /// A fragment's bytes are not those that the manifest names.
+    /// A fragment's digest does not match the manifest.
     #[error("fragment {name:?} has digest {actual}, the manifest says {stated}")]
     WrongDigest {
         /// The fragment's name.
         name: String,
-        /// What the manifest states.
+        /// The digest in the manifest.
         stated: Digest,
-        /// What the bytes hash to.
+        /// The digest of the supplied bytes.
         actual: Digest,
     },
-    /// A fragment's bytes are not as long as the manifest says.
+    /// A fragment's length does not match the manifest.
     #[error("fragment {name:?} is {actual} bytes, the manifest says {stated}")]
     WrongLength {
         /// The fragment's name.
         name: String,
-        /// What the manifest states.
+        /// The length in the manifest.
         stated: u64,
-        /// What was given.
+        /// The length of the supplied bytes.
         actual: u64,
     },
-    /// A fragment that the manifest names is not there.
+    /// A fragment listed in the manifest is missing.
     #[error("fragment {name:?} ({digest}) is missing")]
     MissingBlob {
         /// The fragment's name.
         name: String,
-        /// Its digest.
+        /// The fragment's digest.
         digest: Digest,
     },
-    /// Content that the manifest does not name.
+    /// A blob is not listed in the manifest.
     #[error("blob {digest} is not named by the manifest")]
     ExtraBlob {
-        /// Its digest.
+        /// The blob's digest.
         digest: Digest,
     },
     /// A position outside the list of fragments.
@@ -134,7 +134,7 @@ pub enum BundleError {
     NoSuchFragment {
         /// The position.
         index: u64,
-        /// How many there are.
+        /// The number of fragments.
         count: u64,
     },
     /// An inclusion proof that does not lead to the signed root.
@@ -143,13 +143,13 @@ pub enum BundleError {
         /// The fragment's name.
         name: String,
     },
-    /// Not signed as this node demands.
+    /// The signatures do not satisfy this node's trust policy.
     #[error("the bundle is not trusted")]
     Untrusted(#[from] TrustError),
 }
 
 impl BundleError {
-    /// What to do about it.
+    /// Returns advice on how to fix the error.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {

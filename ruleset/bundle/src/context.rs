@@ -5,19 +5,19 @@ use crate::layout::{
     context_bytes, slot_at,
 };
 
-/// What generated code knows of the contexts that it writes.
+/// The context layout that a game's generated code was built for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MadeFor {
-    /// How many counters, from the first.
+    /// Number of leading counters that the generated code knows.
     pub counters: u16,
-    /// How many timers, from the first.
+    /// Number of leading timers that the generated code knows.
     pub timers: u16,
     /// The [`crate::schema_hash::shape`] of the trigger.
     pub shape: u32,
 }
 
 impl MadeFor {
-    /// As it stands in the header.
+    /// Returns the packed form that is stored in the context header.
     #[must_use]
     pub const fn word(self) -> u64 {
         self.counters as u64 | (self.timers as u64) << 16 | (self.shape as u64) << 32
@@ -31,17 +31,17 @@ pub struct ContextView<'a> {
 }
 
 impl<'a> ContextView<'a> {
-    /// Views bytes that hold at least `slots` slots; `None` when they are too few or carry
-    /// another layout version.
+    /// Wraps an encoded context. Returns `None` if it has fewer than `slots` slots or a different ABI
+    /// version.
     #[must_use]
     #[inline]
     pub fn new(bytes: &'a [u8], slots: usize) -> Option<ContextView<'a>> {
         let view = ContextView { bytes };
-        (bytes.len() >= context_bytes(slots) && view.half(ABI_AT) == ABI).then_some(view)
+        (bytes.len() >= context_bytes(slots) && view.u32_at(ABI_AT) == ABI).then_some(view)
     }
 
     #[inline]
-    fn half(&self, at: u32) -> u32 {
+    fn u32_at(&self, at: u32) -> u32 {
         let at = at as usize;
         self.bytes
             .get(at..at + 4)
@@ -50,7 +50,7 @@ impl<'a> ContextView<'a> {
     }
 
     #[inline]
-    fn word(&self, at: usize) -> u64 {
+    fn u64_at(&self, at: usize) -> u64 {
         self.bytes
             .get(at..at + 8)
             .and_then(|bytes| bytes.try_into().ok())
@@ -61,44 +61,44 @@ impl<'a> ContextView<'a> {
     #[must_use]
     #[inline]
     pub fn trigger(&self) -> u32 {
-        self.half(TRIGGER_AT)
+        self.u32_at(TRIGGER_AT)
     }
 
     /// Milliseconds since the Unix epoch.
     #[must_use]
     #[inline]
     pub fn now_ms(&self) -> i64 {
-        self.word(NOW_AT as usize) as i64
+        self.u64_at(NOW_AT as usize) as i64
     }
 
-    /// The seed.
+    /// Seed for the evaluation's random draws.
     #[must_use]
     #[inline]
     pub fn seed(&self) -> u64 {
-        self.word(SEED_AT as usize)
+        self.u64_at(SEED_AT as usize)
     }
 
     /// The player's id.
     #[must_use]
     #[inline]
     pub fn player(&self) -> u64 {
-        self.word(PLAYER_AT as usize)
+        self.u64_at(PLAYER_AT as usize)
     }
 
-    /// What the code that wrote the bytes knows; `None` when it does not say.
+    /// Returns the layout that the writer was generated for, if the header records one.
     #[must_use]
     #[inline]
     pub fn made_for(&self) -> Option<MadeFor> {
-        let word = self.word(MADE_FOR_AT as usize);
-        let made = MadeFor {
+        let word = self.u64_at(MADE_FOR_AT as usize);
+        let layout = MadeFor {
             counters: word as u16,
             timers: (word >> 16) as u16,
             shape: (word >> 32) as u32,
         };
-        (word != 0).then_some(made)
+        (word != 0).then_some(layout)
     }
 
-    /// Whether the game says if a timer is active, instead of its schedule.
+    /// Whether the game sets the timer's active state explicitly, overriding its schedule.
     #[must_use]
     #[inline]
     pub fn sets_timer(&self, timer: usize) -> bool {
@@ -106,11 +106,11 @@ impl<'a> ContextView<'a> {
         byte.is_some_and(|bits| bits >> (timer % 8) & 1 == 1)
     }
 
-    /// Whether it says so of any timer.
+    /// Whether the game overrides the state of any timer.
     #[must_use]
     #[inline]
     pub fn sets_timers(&self) -> bool {
-        (0..SET_TIMERS_MAX / 64).any(|word| self.word(SET_AT as usize + word * 8) != 0)
+        (0..SET_TIMERS_MAX / 64).any(|word| self.u64_at(SET_AT as usize + word * 8) != 0)
     }
 
     /// The bytes of all slots.
@@ -124,11 +124,11 @@ impl<'a> ContextView<'a> {
     #[must_use]
     #[inline]
     pub fn slot(&self, slot: usize) -> i64 {
-        self.word(slot_at(slot)) as i64
+        self.u64_at(slot_at(slot)) as i64
     }
 }
 
-/// Writes a context's bytes. Ranges are the caller's concern.
+/// Encodes a context. The caller must check the ranges of the values.
 ///
 /// `slots` are the trigger's fields, the counters' rates and the timers' activity, in this order.
 pub fn write(into: &mut Vec<u8>, trigger: u32, now_ms: i64, seed: u64, player: u64, slots: &[i64]) {

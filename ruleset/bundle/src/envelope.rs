@@ -13,29 +13,29 @@ use crate::trust::{Keyring, Role, Trust, TrustError};
 /// The envelope format that this build writes, and the only one it reads.
 pub const ENVELOPE_FORMAT: u8 = 1;
 
-/// The domain of a bundle's digest and of the signatures under its manifest.
+/// Domain separator for a bundle's digest and its manifest signatures.
 pub const MANIFEST_DOMAIN: &str = "cairn 2026 bundle manifest v1";
 
-/// Largest encoded envelope: the manifest, the signatures (80 bytes each), the lengths.
+/// Maximum size of an encoded envelope: the manifest, the signatures (80 bytes each) and length prefixes.
 pub const ENVELOPE_BYTES_MAX: usize = MANIFEST_BYTES_MAX + SIGNATURES_MAX * 80 + 16;
 
-const WHAT: &str = "the envelope";
+const SUBJECT: &str = "the envelope";
 
-/// A manifest as received, and who signed it.
+/// An encoded manifest and its signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The manifest's bytes, never encoded anew.
+    /// The manifest exactly as it was signed. It is never re-encoded.
     pub manifest: Vec<u8>,
-    /// In ascending order of their keys.
+    /// Signatures, sorted by key.
     #[serde(deserialize_with = "bounded::list::<SIGNATURES_MAX, _, _>")]
     pub signatures: Vec<Signature>,
 }
 
 impl Envelope {
-    /// Signs `manifest` with each of `keys`, in whatever order they come.
+    /// Signs `manifest` with each of `keys`. The order of the keys does not affect the result.
     ///
     /// # Errors
-    /// What [`Manifest::check`] finds: nothing is signed that nobody would accept.
+    /// Any error of [`Manifest::check`], so that an invalid manifest is never signed.
     pub fn seal(manifest: &Manifest, keys: &[&SecretKey]) -> Result<Envelope, BundleError> {
         let bytes = manifest.encode();
         Manifest::decode(&bytes)?;
@@ -53,13 +53,13 @@ impl Envelope {
         Ok(Envelope { manifest: bytes, signatures })
     }
 
-    /// Names the bundle: covers the manifest and with it every fragment, not the signatures.
+    /// Returns the bundle's digest. It covers the manifest, and thus every fragment, but not the signatures.
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest::derive(MANIFEST_DOMAIN, &[&self.manifest])
     }
 
-    /// A version byte, then postcard.
+    /// Encodes the envelope as a format byte followed by postcard.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.manifest.len() + self.signatures.len() * 80 + 16);
@@ -68,35 +68,35 @@ impl Envelope {
         bytes
     }
 
-    /// Reads what [`Envelope::encode`] wrote; believes nothing yet.
+    /// Decodes the output of [`Envelope::encode`] without verifying signatures.
     ///
     /// # Errors
     /// `TooLarge`, `Truncated`, `UnknownFormat`, `Malformed`, `TrailingBytes`, `NotCanonical`.
     pub fn decode(bytes: &[u8]) -> Result<Envelope, BundleError> {
         if bytes.len() > ENVELOPE_BYTES_MAX {
             return Err(BundleError::TooLarge {
-                what: WHAT,
+                what: SUBJECT,
                 actual: bytes.len() as u64,
                 max: ENVELOPE_BYTES_MAX as u64,
             });
         }
         let Some((&format, body)) = bytes.split_first() else {
-            return Err(BundleError::Truncated { what: WHAT, actual: 0, expected: 1 });
+            return Err(BundleError::Truncated { what: SUBJECT, actual: 0, expected: 1 });
         };
         if format != ENVELOPE_FORMAT {
             return Err(BundleError::UnknownFormat {
-                what: WHAT,
+                what: SUBJECT,
                 found: u64::from(format),
                 known: u16::from(ENVELOPE_FORMAT),
             });
         }
         let (envelope, rest) = postcard::take_from_bytes::<Envelope>(body)
-            .map_err(|error| BundleError::Malformed { what: WHAT, reason: error.to_string() })?;
+            .map_err(|error| BundleError::Malformed { what: SUBJECT, reason: error.to_string() })?;
         if !rest.is_empty() {
-            return Err(BundleError::TrailingBytes { what: WHAT, extra: rest.len() });
+            return Err(BundleError::TrailingBytes { what: SUBJECT, extra: rest.len() });
         }
         if envelope.encode() != bytes {
-            return Err(BundleError::NotCanonical { what: WHAT });
+            return Err(BundleError::NotCanonical { what: SUBJECT });
         }
         Ok(envelope)
     }
@@ -104,15 +104,15 @@ impl Envelope {
     /// Verifies the publishers' signatures, and only then reads the manifest.
     ///
     /// # Errors
-    /// `TooLarge`, `Untrusted`, or what [`Manifest::decode`] finds.
+    /// `TooLarge`, `Untrusted`, or any error of [`Manifest::decode`].
     pub fn open(&self, trust: &Trust) -> Result<Manifest, BundleError> {
         self.open_if(|| {
             trust.verify(Role::Publisher, MANIFEST_DOMAIN, &self.manifest, &self.signatures)
         })
     }
 
-    /// The same for a node of a cluster: what a revoked key signed opens when the key list names
-    /// it as valid.
+    /// Like [`Envelope::open`], but verifies against a cluster's keyring. A bundle signed by a revoked key is
+    /// accepted if the key list explicitly allows its digest.
     ///
     /// # Errors
     /// As [`Envelope::open`].

@@ -1,4 +1,4 @@
-//! One fragment of a bundle, as its manifest names it.
+//! Manifest entries for a bundle's fragments.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -13,15 +13,15 @@ pub struct FragmentEntry {
     /// `<file stem>/<trigger>` for code, a fixed name for data.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// What it holds.
+    /// The kind of content.
     pub kind: FragmentKind,
-    /// [`Digest::of`] its bytes.
+    /// [`Digest::of`] the fragment's bytes.
     pub digest: Digest,
-    /// Their exact count.
+    /// Exact size of the fragment.
     pub length_bytes: u32,
 }
 
-/// What a fragment holds. Append only: the position is the wire format.
+/// The kind of content in a fragment. Append only: the variant index is part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum FragmentKind {
     /// A WebAssembly module: the rules of one source group for one trigger or timer.
@@ -37,7 +37,7 @@ pub enum FragmentKind {
 }
 
 impl FragmentKind {
-    /// Most bytes a fragment of this kind may have.
+    /// Returns the maximum size of a fragment of this kind.
     #[must_use]
     pub fn bytes_max(self) -> usize {
         match self {

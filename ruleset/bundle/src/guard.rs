@@ -16,17 +16,17 @@ use crate::image::Image;
 use crate::ir::{Audience, On, Type};
 use crate::meta::{FragmentMeta, OutcomeMeta, PayloadMeta};
 use crate::schema_hash::labels;
-use crate::typed_name::type_word;
+use crate::typed_name::type_name;
 
 const DOMAIN: &str = "cairn 2026 layout guard v1";
 /// The low half-word of a guard's last word. A timer's slot holds 0 or 1.
 const MARKER: [u8; 2] = *b"LG";
 /// The low bits of a claim, which hash the layout.
 const LAYOUT_BITS: u32 = 24;
-/// Most claims of one context. Further ones are left out, the positions of enum values first.
+/// Maximum number of claims per context. Excess claims are omitted, starting with enum value positions.
 const CLAIMS_MAX: usize = 255;
-/// Most values of one enum whose positions are claimed. They matter only in a version with fewer values than the
-/// generated code, for which the hash of all values says nothing.
+/// Maximum number of position claims per enum. They matter only for a version with fewer values than the
+/// generated code, which cannot check the hash of all values.
 const POSITIONS_MAX: usize = 8;
 
 /// The guard at the end of a context.
@@ -55,7 +55,7 @@ impl<'a> Guard<'a> {
     }
 }
 
-/// The words of a trigger's guard; none if there is nothing to claim.
+/// Encodes a trigger's guard as 64-bit words. The result is empty if there are no claims.
 #[must_use]
 pub fn words<B: AsRef<[u8]>>(
     image: &Image<B>,
@@ -63,7 +63,7 @@ pub fn words<B: AsRef<[u8]>>(
     trigger: u16,
 ) -> Vec<u64> {
     let labels = labels(fragments.iter().copied());
-    // Generated code gives no type to a value that has another one in each rule.
+    // Generated code leaves a value untyped if its type differs between rules.
     let is_typed = |outcome: &OutcomeMeta, value: &PayloadMeta| {
         let key = (outcome.audience == Audience::Cluster, outcome.name.as_str());
         let label = labels.iter().find(|label| (label.cluster, label.name) == key);
@@ -77,8 +77,10 @@ pub fn words<B: AsRef<[u8]>>(
             types.push(value.ty);
         }
     }
-    for of in (0..image.enum_count() as u16).filter(|of| types.contains(&Type::Enum(*of))) {
-        let all = enum_claims(image, of);
+    for enum_id in
+        (0..image.enum_count() as u16).filter(|enum_id| types.contains(&Type::Enum(*enum_id)))
+    {
+        let all = enum_claims(image, enum_id);
         claims.extend(all.last().map(|[prefix, _]| *prefix));
         let spaced = all.iter().rev().step_by(all.len().div_ceil(POSITIONS_MAX).max(1));
         positions.extend(spaced.map(|[_, position]| *position));
@@ -95,7 +97,7 @@ pub fn words<B: AsRef<[u8]>>(
 /// Every claim that is true of one version.
 #[derive(Debug)]
 pub struct Claims {
-    /// In ascending order, each with the index of its description.
+    /// Sorted claims, each with an index into `descriptions`.
     sorted: Vec<(u64, usize)>,
     descriptions: Vec<String>,
 }
@@ -112,10 +114,11 @@ impl Claims {
                 descriptions.push(format!("the type of `{}` in `{}`", value.name, outcome.name));
             }
         }
-        for of in 0..image.enum_count() as u16 {
-            let claims = enum_claims(image, of).into_iter().flatten();
+        for enum_id in 0..image.enum_count() as u16 {
+            let claims = enum_claims(image, enum_id).into_iter().flatten();
             sorted.extend(claims.map(|claim| (claim, descriptions.len())));
-            descriptions.push(format!("the enum `{}`", image.enum_name(of).unwrap_or_default()));
+            descriptions
+                .push(format!("the enum `{}`", image.enum_name(enum_id).unwrap_or_default()));
         }
         sorted.sort_unstable();
         sorted.dedup_by_key(|(claim, _)| *claim);
@@ -150,18 +153,18 @@ fn value_claim<B: AsRef<[u8]>>(
 ) -> u64 {
     let verb = if outcome.audience == Audience::Cluster { "broadcast" } else { "emit" };
     let on = image.trigger(trigger).map_or("", |trigger| trigger.name);
-    let of = match value.ty {
-        Type::Enum(of) => image.enum_name(of).unwrap_or_default(),
+    let enum_name = match value.ty {
+        Type::Enum(id) => image.enum_name(id).unwrap_or_default(),
         _ => "",
     };
     let subject = [verb, on, outcome.name.as_str(), value.name.as_str()].map(str::as_bytes);
-    claim(&subject, hash(&[type_word(value.ty), of].map(str::as_bytes)))
+    claim(&subject, hash(&[type_name(value.ty), enum_name].map(str::as_bytes)))
 }
 
-/// Two claims per value: one of all values up to it, and one of its position.
-fn enum_claims<B: AsRef<[u8]>>(image: &Image<B>, of: u16) -> Vec<[u64; 2]> {
-    let (name, mut prefix) = (image.enum_name(of).unwrap_or_default().as_bytes(), 0_u64);
-    let claims = image.enum_values(of).zip(0_u64..).map(|(value, at)| {
+/// Returns two claims per enum value: one for the prefix that ends with the value, and one for its position.
+fn enum_claims<B: AsRef<[u8]>>(image: &Image<B>, enum_id: u16) -> Vec<[u64; 2]> {
+    let (name, mut prefix) = (image.enum_name(enum_id).unwrap_or_default().as_bytes(), 0_u64);
+    let claims = image.enum_values(enum_id).zip(0_u64..).map(|(value, at)| {
         prefix = hash(&[&prefix.to_le_bytes(), value.as_bytes()]);
         [
             claim(&[b"prefix", name, &at.to_le_bytes()], prefix),

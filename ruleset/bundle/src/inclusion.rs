@@ -1,4 +1,4 @@
-//! The root over a bundle's fragments, and proofs that one of them belongs to it.
+//! The Merkle root over a bundle's fragments, and inclusion proofs.
 //!
 //! The tree is `rs_merkle`'s with BLAKE3 and two corrections. Its default hash of a node is the
 //! hash of two hashes, so an inner node can pose as a leaf: here a leaf is hashed after a byte 0
@@ -21,7 +21,7 @@ const ROOT_DOMAIN: &str = "cairn 2026 bundle fragments root v1";
 const LEAF_PREFIX: u8 = 0;
 const NODE_PREFIX: u8 = 1;
 
-/// Longest path that a proof may have: the depth of a tree of [`FRAGMENTS_MAX`] leaves.
+/// Maximum length of a proof path: the depth of a tree with [`FRAGMENTS_MAX`] leaves.
 const PATH_MAX: usize = FRAGMENTS_MAX.ilog2() as usize;
 
 #[derive(Clone)]
@@ -43,14 +43,14 @@ impl Hasher for Blake3 {
                 hasher.update(&[NODE_PREFIX]).update(left).update(right);
                 *hasher.finalize().as_bytes()
             }
-            // The last of an odd layer moves up as it is: the signed count says where.
+            // The last node of an odd layer is promoted unchanged. The signed count fixes the tree's shape.
             None => *left,
         }
     }
 }
 
 fn leaf(entry: &FragmentEntry) -> [u8; 32] {
-    // Serialising this plain struct cannot fail; were it to, an empty leaf matches no entry.
+    // Serializing this plain struct cannot fail. If it did, the empty leaf would match no entry.
     Blake3::hash(&postcard::to_stdvec(entry).unwrap_or_default())
 }
 
@@ -66,7 +66,7 @@ pub fn root(fragments: &[FragmentEntry]) -> Digest {
     bind(tree.root().unwrap_or_default(), fragments.len() as u64)
 }
 
-/// A proof that one fragment is at its place in a bundle whose signed root is known.
+/// A Merkle proof that a fragment is at a given index of the bundle with a known signed root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
     /// Position of the fragment.
@@ -84,7 +84,7 @@ impl Proof {
     /// The proof for `fragments[index]`.
     ///
     /// # Errors
-    /// `NoSuchFragment` (rs_merkle would silently give a wrong proof), or `TooMany`.
+    /// `NoSuchFragment` (rs_merkle would silently return a wrong proof), or `TooMany`.
     pub fn new(fragments: &[FragmentEntry], index: usize) -> Result<Proof, BundleError> {
         if fragments.len() > FRAGMENTS_MAX {
             return Err(BundleError::TooMany {
@@ -126,7 +126,7 @@ impl Proof {
             });
         }
         let bad = || BundleError::BadProof { name: self.entry.name.clone() };
-        // rs_merkle ignores hashes that it does not need: one fragment, one proof.
+        // rs_merkle ignores surplus hashes. Checking the length makes each fragment's proof unique.
         if self.path.len() != path_length(index, count) {
             return Err(bad());
         }
@@ -140,8 +140,8 @@ impl Proof {
         Ok(())
     }
 
-    /// [`Proof::verify`], then that `bytes` are that fragment: what a node does with a fragment
-    /// from an untrusted peer before it has the rest.
+    /// Calls [`Proof::verify`], then checks `bytes` against the entry. This verifies a single fragment from
+    /// an untrusted peer without the rest of the bundle.
     ///
     /// # Errors
     /// As `verify`, or `WrongLength`, `WrongDigest`.
@@ -151,7 +151,7 @@ impl Proof {
     }
 }
 
-/// How many siblings lie between leaf `index` and the root of a tree of `count` leaves.
+/// Returns the number of sibling hashes between leaf `index` and the root of a tree with `count` leaves.
 fn path_length(mut index: usize, mut count: usize) -> usize {
     let mut length = 0;
     while count > 1 {

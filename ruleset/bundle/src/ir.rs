@@ -20,11 +20,11 @@ use crate::bounded;
 use crate::limits::{ENTRIES_MAX, ENUM_VALUES_MAX, EXCEPT_MAX, FIELDS_MAX, PITIES_MAX};
 use crate::scope::Scope;
 
-/// How many units one whole decimal has: six digits after the point.
+/// The fixed-point representation of 1.0. Decimals have six fractional digits.
 pub const DECIMAL_ONE: i64 = 1_000_000;
 
-/// Largest instant, the last millisecond of the year 9999; the smallest is 0. Hosts refuse a
-/// context whose `now_ms` lies outside, the interval analysis relies on it.
+/// Maximum instant: the last millisecond of the year 9999. The minimum is 0. Hosts reject a context whose
+/// `now_ms` is out of range, which the interval analysis relies on.
 pub const INSTANT_MAX: i64 = 253_402_300_799_999;
 
 /// The type of an expression, a field, a parameter or a payload field.
@@ -32,7 +32,7 @@ pub const INSTANT_MAX: i64 = 253_402_300_799_999;
 pub enum Type {
     /// 0 or 1.
     Bool,
-    /// A whole number.
+    /// An integer.
     Int,
     /// A number with six decimals, times 10⁶.
     Decimal,
@@ -49,7 +49,7 @@ pub enum Type {
 /// A type with the inclusive range that hosts enforce before a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slot {
-    /// What the value means.
+    /// The value's type.
     pub ty: Type,
     /// Smallest value allowed, in the representation of `ty`.
     pub min: i64,
@@ -60,7 +60,7 @@ pub struct Slot {
 /// `enum "zone" { values = [...] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnumDef {
-    /// Its name.
+    /// Enum name.
     pub name: String,
     /// Values in declared order; at most 4,096.
     #[serde(deserialize_with = "bounded::names::<ENUM_VALUES_MAX, _>")]
@@ -70,33 +70,33 @@ pub struct EnumDef {
 /// `param "drop_bonus" { ... }`. The index of a parameter is its slot in the parameter page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParamDef {
-    /// Its name.
+    /// Parameter name.
     pub name: String,
     /// Type and range.
     pub slot: Slot,
-    /// The value in this version, wherever no override applies.
+    /// The value that is used when no override applies.
     pub value: i64,
-    /// Other values by zone and shard, sorted by scope, each scope once; all within the range.
+    /// Per-zone and per-shard values, sorted by scope. Scopes are unique and all values are in range.
     pub overrides: Vec<OverrideDef>,
-    /// Unit for people, when the source names one.
+    /// Display unit, if declared.
     pub unit: Option<String>,
-    /// The designer's words.
+    /// Documentation from the rule source.
     pub doc: String,
 }
 
-/// `override { zone = "eu-west" value = 1.5 }`: another value for games that run there.
+/// `override { zone = "eu-west" value = 1.5 }`: a parameter value for one zone or shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverrideDef {
-    /// Where.
+    /// The zone and shard to which the override applies.
     pub scope: Scope,
-    /// The value there.
+    /// The parameter's value in this scope.
     pub value: i64,
 }
 
 /// A named, typed value: a trigger's field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldDef {
-    /// Its name.
+    /// Field name.
     pub name: String,
     /// Type and range.
     pub slot: Slot,
@@ -105,7 +105,7 @@ pub struct FieldDef {
 /// `trigger "boss_kill" { fields = {...} }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriggerDef {
-    /// Its name.
+    /// Trigger name.
     pub name: String,
     /// Fields in declared order: field `i` is context slot `i`.
     #[serde(deserialize_with = "bounded::list::<FIELDS_MAX, _, _>")]
@@ -115,7 +115,7 @@ pub struct TriggerDef {
 /// `counter "claims" { on = loot_claim per = player window = "1m" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CounterDef {
-    /// Its name.
+    /// Counter name.
     pub name: String,
     /// Index of the trigger that is counted.
     pub trigger: u16,
@@ -125,7 +125,7 @@ pub struct CounterDef {
     pub max: i64,
 }
 
-/// When a timer fires.
+/// A timer's schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Schedule {
     /// Five-field cron in an IANA time zone.
@@ -135,41 +135,41 @@ pub enum Schedule {
         /// IANA name, for example `Europe/Paris`.
         zone: String,
     },
-    /// Every so many milliseconds, aligned to the Unix epoch.
+    /// A fixed interval, aligned to the Unix epoch.
     Every {
-        /// The period.
+        /// Interval in milliseconds.
         period_ms: u64,
     },
 }
 
-/// What happens with an instant that passed while nobody led.
+/// The policy for firings that were missed while there was no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Missed {
-    /// Fired late, each missed instant once.
+    /// Fire late, once per missed instant.
     Fire,
-    /// Left out; the skip is recorded.
+    /// Skip the firing and record the skip.
     Skip,
 }
 
-/// Local dates, both included, in days since 1970-01-01.
+/// An inclusive range of local dates, in days since 1970-01-01.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Days {
-    /// The first.
+    /// First day of the range.
     pub first: u32,
-    /// The last.
+    /// Last day of the range.
     pub last: u32,
 }
 
 /// `except = ["2026-12-24..2026-12-26"]` and `until`: when a timer does not fire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Except {
-    /// IANA name of the zone that the dates are meant in; empty when there are none.
+    /// IANA time zone of the dates. Empty if there are no dates.
     pub zone: String,
-    /// Ascending, not overlapping.
+    /// Excluded date ranges, sorted and disjoint.
     #[serde(deserialize_with = "bounded::list::<EXCEPT_MAX, _, _>")]
     pub days: Vec<Days>,
-    /// From this instant on it never fires again, and is active no more. Travels beside the timers,
-    /// see [`crate::meta`].
+    /// End time, from which the timer neither fires nor is active. Encoded in the timer segment's extension
+    /// lists; see [`crate::meta`].
     #[serde(skip)]
     pub until_ms: Option<i64>,
 }
@@ -177,24 +177,24 @@ pub struct Except {
 /// `timer "night_hunt" { ... }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimerDef {
-    /// Its name.
+    /// Timer name.
     pub name: String,
-    /// When it fires.
+    /// The cron expression or interval.
     pub schedule: Schedule,
-    /// How long `active(timer)` stays true after an instant; 0 when it has no duration.
+    /// Time for which `active(timer)` stays true after each firing, or 0 for none.
     pub duration_ms: u64,
-    /// What happens with a missed instant.
+    /// Policy for missed firings.
     pub missed: Missed,
-    /// Every instant is moved by less than this, see [`crate::schedule`]; 0 for not at all.
+    /// Exclusive upper bound on the jitter of each firing, or 0 for none. See [`crate::schedule`].
     pub jitter_ms: u64,
-    /// Dates on which it does not fire.
+    /// Excluded dates and end time.
     pub except: Except,
 }
 
-/// What an entry of a loot table gives.
+/// The reward of a loot table entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Loot {
-    /// An item, as the game calls it.
+    /// An item, by its game-defined id.
     Item(String),
     /// A roll on another table, by its index in [`Program::tables`]; the reference graph has no cycle.
     Table(u16),
@@ -203,63 +203,63 @@ pub enum Loot {
 /// One entry of a loot table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryDef {
-    /// Its name, unique in the table.
+    /// Entry name, unique within the table.
     pub name: String,
-    /// What it gives.
+    /// The item or nested table.
     pub loot: Loot,
-    /// Its weight, at least 1. With `guaranteed`: 0, or a packed [`crate::loot::Chance`]. Read it with
+    /// Draw weight, at least 1. With `guaranteed`: 0, or a packed [`crate::loot::Chance`]. Read it with
     /// [`EntryDef::draw_weight`] and [`EntryDef::chance`].
     pub weight: u32,
-    /// Fewest and most of the item given; drawn uniformly when they differ. For a table: how often it is rolled.
+    /// Minimum and maximum quantity, drawn uniformly. For a nested table, the number of rolls.
     pub count: (u32, u32),
     /// Whether the entry is conditional. The conditions are compiled into each fragment that uses
     /// the table, see [`FragmentDef::masks`].
     pub conditional: bool,
-    /// Not drawn by weight: given once per request for rolls of its table or, if it has a
-    /// [chance](EntryDef::chance), tried once per roll.
+    /// Whether the entry is excluded from weighted draws. Such an entry drops once per roll request or, if it
+    /// has a [chance](EntryDef::chance), is tried once per roll.
     pub guaranteed: bool,
 }
 
-/// `pity "lich_crown" { after = 50 }`: a bound on how long an entry stays away. How often it
-/// missed is a player's state, see [`crate::pity`].
+/// `pity "lich_crown" { after = 50 }`: a limit on an entry's consecutive misses. The miss count is per-player
+/// state; see [`crate::pity`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PityDef {
-    /// Index of the entry in its table; one with a weight or a chance.
+    /// Index of the entry in its table. The entry must have a weight or a chance.
     pub entry: u16,
-    /// After so many misses the next draw gives the entry.
+    /// Number of misses after which the next draw is forced to the entry.
     pub after: u32,
-    /// From so many misses on, less than `after`, the entry weighs more.
+    /// Number of misses at which soft pity starts to raise the weight. Less than `after`.
     pub soft_from: u32,
-    /// By how much more, for each miss from `soft_from` on; 0 when it never does.
+    /// Weight added per miss from `soft_from` on, or 0 for no soft pity.
     pub soft_step: u32,
-    /// Other weighted entries that end the wait as well, bit by entry. Travels beside the tables,
-    /// see [`crate::meta`].
+    /// Bitmask of other weighted entries that also reset the miss count. Encoded in the loot segment's
+    /// extension lists; see [`crate::meta`].
     #[serde(skip)]
     pub or_better: u64,
 }
 
-/// `loot_table "crypt_rare" { ... }`. At least one weighted entry is unconditional, unless
-/// there is none; at most 64 entries; the sum of weights, with what pities add at most,
-/// is at most 2³¹.
+/// `loot_table "crypt_rare" { ... }`. A table has at most 64 entries. If any are weighted, at least one of
+/// those is unconditional. The total weight, including the maximum soft pity, is at most 2³¹.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDef {
-    /// Its name.
+    /// Table name.
     pub name: String,
     /// Entries in declared order.
     #[serde(deserialize_with = "bounded::list::<ENTRIES_MAX, _, _>")]
     pub entries: Vec<EntryDef>,
-    /// Fewest and most entries drawn for each roll that is asked for; drawn uniformly when they
-    /// differ. Read it with [`TableDef::draws`]: it also marks draws without replacement.
+    /// Minimum and maximum number of draws per roll, chosen uniformly. The pair also packs the flag for
+    /// drawing without replacement, so read it with [`TableDef::draws`].
     pub rolls: (u32, u32),
-    /// In declared order, which is the order of precedence; at most one per entry.
+    /// Pities in declaration order, which is their precedence. At most one per entry.
     #[serde(deserialize_with = "bounded::list::<PITIES_MAX, _, _>")]
     pub pities: Vec<PityDef>,
-    /// What the game calls it, beside its name. Travels beside the tables, see [`crate::meta`].
+    /// Game-defined id, an alias for `name`. Encoded in the loot segment's extension lists; see
+    /// [`crate::meta`].
     #[serde(skip)]
     pub id: Option<String>,
 }
 
-/// What makes a fragment's rules run.
+/// The trigger or timer that runs a fragment's rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum On {
     /// A trigger in a game instance, by index.
@@ -268,14 +268,14 @@ pub enum On {
     Timer(u16),
 }
 
-/// Two operands, both evaluated.
+/// A binary operator. Both operands are always evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BinaryOp {
     /// Sum; the checker proved that it cannot overflow (as for every operator here).
     Add,
     /// Difference.
     Sub,
-    /// Product of two whole numbers, or of a whole number and anything.
+    /// Product in which at least one operand is an integer.
     Mul,
     /// Decimal product: `a * b / 10⁶`, truncated toward zero.
     MulDecimal,
@@ -285,30 +285,30 @@ pub enum BinaryOp {
     DivDecimal,
     /// Remainder with the dividend's sign.
     Rem,
-    /// Comparison.
+    /// `a == b`.
     Eq,
-    /// Comparison.
+    /// `a != b`.
     Ne,
-    /// Comparison.
+    /// `a < b`.
     Lt,
-    /// Comparison.
+    /// `a <= b`.
     Le,
-    /// Comparison.
+    /// `a > b`.
     Gt,
-    /// Comparison.
+    /// `a >= b`.
     Ge,
-    /// Both sides, each 0 or 1; no short circuit.
+    /// Logical AND of two booleans, without short-circuiting.
     And,
-    /// Either side, each 0 or 1; no short circuit.
+    /// Logical OR of two booleans, without short-circuiting.
     Or,
-    /// The smaller.
+    /// The smaller operand.
     Min,
-    /// The larger.
+    /// The larger operand.
     Max,
 }
 
 impl BinaryOp {
-    /// Every operator, in the order above, for checks that must leave none out.
+    /// All operators in declaration order, for exhaustive tests.
     pub const ALL: [BinaryOp; 17] = [
         BinaryOp::Add,
         BinaryOp::Sub,
@@ -333,7 +333,7 @@ impl BinaryOp {
 /// An expression. Evaluating one has no effect and cannot fail; both arms of `Select` are evaluated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expr {
-    /// A literal, or what the checker folded.
+    /// A literal or a folded constant.
     Const(i64),
     /// Context slot: a field of the trigger.
     Field(u16),
@@ -345,13 +345,13 @@ pub enum Expr {
     Active(u16),
     /// The context's `now_ms`.
     Now,
-    /// 0 ↔ 1.
+    /// Logical NOT.
     Not(Box<Expr>),
     /// Negation.
     Neg(Box<Expr>),
     /// Absolute value.
     Abs(Box<Expr>),
-    /// Two operands.
+    /// A binary operation.
     Binary(BinaryOp, Box<Expr>, Box<Expr>),
     /// `condition ? then : otherwise`.
     Select(Box<Expr>, Box<Expr>, Box<Expr>),
@@ -364,8 +364,8 @@ pub enum Expr {
         /// Number of the draw within the rule.
         draw: u32,
     },
-    /// `bucket(n)`: the player's place in `0..n`, `1 ≤ n ≤ 2³¹`: `pick` with the context's player
-    /// for the seed, `salt` for the rule's hash and draw number 0, so it is the same at every call.
+    /// `bucket(n)`: the player's stable bucket in `0..n`, `1 ≤ n ≤ 2³¹`. Computed like `pick`, with the
+    /// player id as the seed, `salt` as the rule hash and draw number 0.
     Bucket {
         /// Number of buckets.
         n: Box<Expr>,
@@ -373,7 +373,7 @@ pub enum Expr {
         /// splits players in the same way in every rule.
         salt: u64,
     },
-    /// `pick(n)`: a uniform whole number in `0..n`, `1 ≤ n ≤ 2³¹`.
+    /// `pick(n)`: a uniform integer in `0..n`, `1 ≤ n ≤ 2³¹`.
     Pick {
         /// Number of outcomes.
         n: Box<Expr>,
@@ -387,18 +387,18 @@ pub enum Expr {
 /// A named value of an outcome's payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PayloadDef {
-    /// Its name.
+    /// Key in the payload.
     pub name: String,
-    /// Its type.
+    /// Type of the value.
     pub ty: Type,
-    /// Its value.
+    /// The expression that computes the value.
     pub value: Expr,
 }
 
 /// Whether an outcome goes back to the caller or to the whole fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Audience {
-    /// `emit`: returned to whoever evaluated.
+    /// `emit`: returned to the caller of the evaluation.
     Caller,
     /// `broadcast`: a cluster event.
     Cluster,
@@ -409,7 +409,7 @@ pub enum Audience {
 pub struct LootDef {
     /// Index of the table.
     pub table: u16,
-    /// How often it is rolled; the checker keeps it within 0..=1,000.
+    /// Number of rolls. The checker keeps it within 0..=1,000.
     pub count: Expr,
     /// First draw number of the rolls; the rule's expressions use the numbers below.
     pub draw_base: u32,
@@ -418,18 +418,18 @@ pub struct LootDef {
 /// One `emit` or `broadcast` of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeDef {
-    /// Its label, for example `drop` or `dragon.spawn`.
+    /// The outcome's label, for example `drop` or `dragon.spawn`.
     pub name: String,
-    /// Who gets it.
+    /// The outcome's recipient.
     pub audience: Audience,
     /// Loot, when the outcome names a table.
     pub loot: Option<LootDef>,
-    /// Everything else, in declared order.
+    /// Payload values in declaration order.
     pub payload: Vec<PayloadDef>,
 }
 
-/// What a host does when a rule's fragment fails to run. A value outside its range is refused before
-/// that, and a fragment that was switched off is not a failure.
+/// The policy for a rule whose fragment fails at run time. It does not apply to out-of-range inputs, which
+/// are rejected earlier, or to disabled fragments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnFault {
     /// The rule counts as not fired.
@@ -441,19 +441,19 @@ pub enum OnFault {
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleDef {
-    /// Its name, unique in the rule set.
+    /// Rule name, unique within the rule set.
     pub name: String,
     /// [`crate::rng::name_hash`] of the name.
     pub hash: u64,
-    /// Whether it fires.
+    /// The condition under which the rule fires.
     pub when: Expr,
-    /// What happens when it does; at least one, at most 8.
+    /// The 1 to 8 outcomes that the rule produces when it fires.
     pub outcomes: Vec<OutcomeDef>,
-    /// What happens when it cannot be evaluated.
+    /// Policy for evaluation failures.
     pub on_fault: OnFault,
 }
 
-/// Which entries of a table are eligible, as computed by one fragment.
+/// The eligibility mask that a fragment computes for a loot table's entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MaskDef {
     /// Index of the table.
@@ -467,7 +467,7 @@ pub struct MaskDef {
 pub struct FragmentDef {
     /// `<file stem>/<trigger>` or `<file stem>/timer.<timer>`.
     pub name: String,
-    /// What makes it run.
+    /// The trigger or timer that runs the fragment.
     pub on: On,
     /// Rules in declared order: rule `i` is bit `i` of the result.
     pub rules: Vec<RuleDef>,

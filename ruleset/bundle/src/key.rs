@@ -16,12 +16,12 @@ pub const SECRET_KEY_HEADER: &str = "cairn secret key v1";
 /// First line of a file with a public key.
 pub const PUBLIC_KEY_HEADER: &str = "cairn public key v1";
 
-/// What is signed in a domain is a digest of this length.
+/// Length of a domain-separated message, which is a digest.
 const MESSAGE_BYTES: usize = 32;
 
 const KEY_ID_DOMAIN: &str = "cairn 2026 key id v1";
 
-/// Names a public key: the first 16 bytes of its derived hash. Text is 32 hex digits.
+/// A public key's id: the first 16 bytes of its derived hash, displayed as 32 hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KeyId(pub [u8; 16]);
 
@@ -37,13 +37,13 @@ impl fmt::Debug for KeyId {
     }
 }
 
-/// Text or bytes that are no key. Nothing was kept.
+/// An error from parsing a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The first line is not the expected header.
     #[error("the key file does not begin with {expected:?}")]
     Header {
-        /// The line that this kind of file begins with.
+        /// The expected header line.
         expected: &'static str,
     },
     /// The key is not 64 lower-case hex digits on one line.
@@ -52,22 +52,22 @@ pub enum KeyError {
         /// The file's header.
         header: &'static str,
     },
-    /// The 32 bytes are not a point that may be a public key.
+    /// The 32 bytes are not a valid curve point, or the point has small order.
     #[error("these 32 bytes are not a usable ed25519 public key")]
     Point,
 }
 
-/// A signature with the name of the key that made it.
+/// A signature and the id of its signing key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
-    /// Whose.
+    /// Id of the signing key.
     pub key: KeyId,
     /// The ed25519 signature.
     #[serde(with = "halves")]
     pub bytes: [u8; 64],
 }
 
-/// serde knows arrays up to 32: 64 bytes are two of them, without a length.
+/// Serializes 64 bytes as two arrays without a length prefix, since serde supports arrays only up to 32.
 pub(crate) mod halves {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -95,19 +95,19 @@ impl PublicKey {
     /// Reads the 32 bytes of a key.
     ///
     /// # Errors
-    /// `Point` when they are no curve point, or one of small order.
+    /// `Point` if the bytes are not a curve point, or the point has small order.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<PublicKey, KeyError> {
         let key = VerifyingKey::from_bytes(bytes).map_err(|_| KeyError::Point)?;
         if key.is_weak() { Err(KeyError::Point) } else { Ok(PublicKey(key)) }
     }
 
-    /// The 32 bytes.
+    /// Returns the key's 32-byte encoding.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
 
-    /// The key's name.
+    /// Returns the key's id.
     #[must_use]
     pub fn id(&self) -> KeyId {
         let digest = Digest::derive(KEY_ID_DOMAIN, &[self.0.as_bytes()]);
@@ -116,7 +116,7 @@ impl PublicKey {
         KeyId(id)
     }
 
-    /// Whether `signature` is this key's, over `bytes` in `domain`. About 40 µs.
+    /// Verifies `signature` over `bytes` in `domain`. Takes about 40 µs.
     #[must_use]
     pub fn verify(&self, domain: &'static str, bytes: &[u8], signature: &[u8; 64]) -> bool {
         let message = Digest::derive(domain, &[bytes]);
@@ -124,21 +124,21 @@ impl PublicKey {
         self.0.verify_strict(&message.0, &signature).is_ok()
     }
 
-    /// Whether `signature` is this key's, over the text of a JSON Web Token, as RFC 8037 has it:
-    /// without a domain. A text that could be something signed in a domain is refused.
+    /// Verifies a JSON Web Token signature, which has no domain separation (RFC 8037). Rejects text that is
+    /// short enough to be a domain-separated message.
     #[must_use]
     pub fn verify_token(&self, text: &str, signature: &[u8; 64]) -> bool {
         let signature = ed25519_dalek::Signature::from_bytes(signature);
         text.len() > MESSAGE_BYTES && self.0.verify_strict(text.as_bytes(), &signature).is_ok()
     }
 
-    /// Text for a file: a header line and a line of hex.
+    /// Encodes the key file: a header line and a line of hex.
     #[must_use]
     pub fn to_file(&self) -> String {
         format!("{PUBLIC_KEY_HEADER}\n{}\n", Digest(self.to_bytes()))
     }
 
-    /// Reads what [`PublicKey::to_file`] wrote.
+    /// Parses the output of [`PublicKey::to_file`].
     ///
     /// # Errors
     /// Any [`KeyError`].
@@ -166,13 +166,12 @@ impl<'de> Deserialize<'de> for PublicKey {
     }
 }
 
-/// A secret key. Its memory is overwritten when it is dropped; it has no `Debug` that shows it,
-/// no `Clone` and no serde.
+/// A secret key, zeroized on drop. `Debug` prints only its id, and it implements neither `Clone` nor serde.
 pub struct SecretKey(SigningKey);
 
 impl SecretKey {
-    /// The key of a seed of 32 random bytes, which the caller takes from the operating system.
-    /// The argument is overwritten.
+    /// Derives a key from 32 bytes, which must come from the operating system's RNG. The argument is
+    /// zeroized.
     #[must_use]
     pub fn from_seed(mut seed: [u8; 32]) -> SecretKey {
         let key = SecretKey(SigningKey::from_bytes(&seed));
@@ -180,7 +179,7 @@ impl SecretKey {
         key
     }
 
-    /// The other half.
+    /// Returns the matching public key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key())
@@ -193,17 +192,17 @@ impl SecretKey {
         Signature { key: self.public().id(), bytes: self.0.sign(&message.0).to_bytes() }
     }
 
-    /// Signs the text of a JSON Web Token, see [`PublicKey::verify_token`]. Its header alone is
-    /// longer than what is signed in a domain.
+    /// Signs a JSON Web Token; see [`PublicKey::verify_token`]. A token's header alone is longer than a
+    /// domain-separated message, so the two cannot be confused.
     #[must_use]
     pub fn sign_token(&self, text: &str) -> [u8; 64] {
         self.0.sign(text.as_bytes()).to_bytes()
     }
 
-    /// Text for a file: a header line and a line of hex. Whoever writes it sets mode 0600.
+    /// Encodes the key file: a header line and a line of hex. The caller must write it with mode 0600.
     #[must_use]
     pub fn to_file(&self) -> Zeroizing<String> {
-        // Written into its final size: a string that grows leaves copies behind.
+        // Allocate the final size up front, because reallocation would leave copies of the key in memory.
         let mut text = Zeroizing::new(String::with_capacity(SECRET_KEY_HEADER.len() + 66));
         text.push_str(SECRET_KEY_HEADER);
         text.push('\n');
@@ -216,7 +215,7 @@ impl SecretKey {
         text
     }
 
-    /// Reads what [`SecretKey::to_file`] wrote. Keep `text` in a [`Zeroizing`] too.
+    /// Parses the output of [`SecretKey::to_file`]. Keep `text` in a [`Zeroizing`] too.
     ///
     /// # Errors
     /// `Header` or `Hex`; no error carries a part of the key.

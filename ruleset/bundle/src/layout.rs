@@ -1,6 +1,6 @@
 //! The memory layout of a fragment, shared by every back end and by the hosts.
 //!
-//! | offset | what |
+//! | offset | content |
 //! |---|---|
 //! | `0x10000` | the parameter page: one `i64` per parameter, see [`crate::page`]; written at load |
 //! | `0x20000` | the context: a 64-byte header, then `i64` slots |
@@ -18,7 +18,7 @@ pub const PARAMS_OFFSET: u32 = 0x1_0000;
 pub const CTX_OFFSET: u32 = 0x2_0000;
 /// Offset of the output.
 pub const OUT_OFFSET: u32 = 0x3_0000;
-/// Pages of 64 KiB of a fragment's memory, minimum and maximum.
+/// Fixed size of a fragment's memory, in 64 KiB pages.
 pub const MEMORY_PAGES: u32 = 16;
 /// Bytes of a fragment's memory.
 pub const MEMORY_BYTES: u32 = MEMORY_PAGES * 0x1_0000;
@@ -37,21 +37,20 @@ pub const NOW_AT: u32 = 8;
 pub const SEED_AT: u32 = 16;
 /// Offset of the player's id (`u64`) in the header.
 pub const PLAYER_AT: u32 = 24;
-/// Offset in the header of a bit for each timer that the game set; the others follow their schedule.
-/// From here on the header is for who takes a context over from generated code, and fragments never read it.
+/// Header offset of the bit set of timers that the game overrides. Other timers follow their schedule. From
+/// this offset on, the header is read only by hosts that receive a generated context, never by fragments.
 pub const SET_AT: u32 = 32;
-/// Timers that have such a bit; later ones follow their schedule.
+/// Number of bits at [`SET_AT`]. Timers with a higher index always follow their schedule.
 pub const SET_TIMERS_MAX: usize = 192;
-/// Offset in the header of what generated code says of itself (`u64`): how many counters it knows
-/// (`u16`), how many timers (`u16`), and the [`crate::schema_hash::shape`] of its trigger (`u32`). 0 where
-/// nobody says.
+/// Header offset of the layout that generated code was built for (`u64`): its counter count (`u16`), its
+/// timer count (`u16`) and the [`crate::schema_hash::shape`] of its trigger (`u32`). 0 if unspecified.
 pub const MADE_FOR_AT: u32 = 56;
 
-/// Most parameters: what fits between the parameter page and the context.
+/// Maximum number of parameters that fit before the context.
 pub const PARAMS_MAX: usize = ((CTX_OFFSET - PARAMS_OFFSET) / 8) as usize;
-/// Most context slots: what fits between the context and the output.
+/// Maximum number of context slots that fit before the output.
 pub const CTX_SLOTS_MAX: usize = ((OUT_OFFSET - CTX_OFFSET - HEADER_BYTES) / 8) as usize;
-/// Most output slots: what fits between the output and the end of memory.
+/// Maximum number of output slots that fit before the end of memory.
 pub const OUT_SLOTS_MAX: usize = ((MEMORY_BYTES - OUT_OFFSET) / 8) as usize;
 
 /// Slots of the loot part of a record: rule, table, count, eligibility mask, first draw number.
@@ -63,13 +62,13 @@ pub const fn slot_at(slot: usize) -> usize {
     HEADER_BYTES as usize + slot * 8
 }
 
-/// Bytes of a context with `slots` slots.
+/// Returns the size of a context with `slots` slots.
 #[must_use]
 pub const fn context_bytes(slots: usize) -> usize {
     slot_at(slots)
 }
 
-/// Where one outcome's record lies in the output.
+/// The location of one outcome's record in the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Index of the rule in its fragment.
@@ -78,7 +77,7 @@ pub struct Record {
     pub outcome: u8,
     /// First slot of the record.
     pub slot: u32,
-    /// Whether it starts with [`LOOT_SLOTS`] slots of loot.
+    /// Whether the record starts with [`LOOT_SLOTS`] slots of loot.
     pub loot: bool,
 }
 
@@ -90,7 +89,7 @@ impl Record {
     }
 }
 
-/// The shape of one fragment's output. Costs one pass over the fragment's outcomes to make.
+/// The layout of one fragment's output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutShape {
     /// Words of the bit set of fired rules, at slot 0.
@@ -99,12 +98,12 @@ pub struct OutShape {
     pub masks: usize,
     /// Records by rule, then by outcome.
     pub records: Vec<Record>,
-    /// Slots in all.
+    /// Total number of slots.
     pub slots: usize,
 }
 
 impl OutShape {
-    /// The shape that follows from a fragment's description.
+    /// Computes the layout in one pass over the fragment's outcomes.
     #[must_use]
     pub fn of(meta: &FragmentMeta) -> OutShape {
         let words = meta.rules.len().div_ceil(64);
@@ -132,7 +131,7 @@ impl OutShape {
         self.words + index
     }
 
-    /// Bytes of the output.
+    /// Returns the size of the output.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.slots * 8

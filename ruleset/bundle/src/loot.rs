@@ -3,14 +3,15 @@
 //!
 //! A roll is a pure function of (tables, seed, rule hash, first draw number, eligibility masks,
 //! misses). It consumes draws one after the other, depth first. A request for rolls of a table
-//! 1. gives each eligible guaranteed entry once, in declared order;
-//! 2. for each roll asked: tries each eligible entry that has a [`Chance`], in declared order; draws how
-//!    many entries when the table's `rolls` has a range, then draws that many entries by weight. Without
-//!    replacement ([`Draws`]), a drawn entry is ineligible until the roll ends, which is early if none is left.
+//! 1. drops each eligible guaranteed entry once, in declaration order;
+//! 2. for each requested roll: tries each eligible entry that has a [`Chance`], in declaration order; picks
+//!    the number of draws if the table's `rolls` is a range; then draws that many entries by weight. Without
+//!    replacement ([`Draws`]), a drawn entry is ineligible for the rest of the roll, which ends early if none
+//!    is left.
 //!
-//! A trial or a weighted entry takes one draw, whether a pity overrules it or not. An entry that is given
-//! takes one more when its count has a range; a count of 0 gives nothing. An entry that gives a table is
-//! a request for rolls of that table.
+//! A trial or a weighted selection consumes one draw, even if a pity overrides the result. A dropped entry
+//! consumes another if its count is a range; a count of 0 drops nothing. An entry that refers to a table
+//! starts a nested request.
 //!
 //! The pity of an entry with a chance counts its failed trials, and is independent of all others.
 //! Any other pity counts the draws of its own table that missed its entry, and anything better, while the entry was
@@ -29,49 +30,48 @@ pub use draws::Draws;
 use roller::ones;
 pub use roller::{Indexed, Source, Table, roll_each};
 
-/// Most entries given or tried by one call, nested rolls included; more is [`LootError::TooManyRolls`].
+/// Maximum number of entries dropped or tried per call, including nested rolls ([`LootError::TooManyRolls`]).
 pub const ROLLS_MAX: u32 = 100_000;
-/// Deepest nesting of tables; more is [`LootError::TooDeep`].
+/// Maximum nesting depth of tables ([`LootError::TooDeep`]).
 pub const DEPTH_MAX: u32 = 16;
 
-/// A roll that cannot be finished. What was rolled until then stays in the caller's vector, and
-/// was counted in the caller's misses.
+/// An error that aborts a roll. Earlier drops and miss count updates are not undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LootError {
     /// No table has this index.
     #[error("loot table {table} does not exist")]
     NoTable {
-        /// The index.
+        /// The requested index.
         table: u16,
     },
     /// The mask excludes every entry: it was not made for this table.
     #[error("loot table {table} has no eligible entry under mask {mask:#x}")]
     NothingEligible {
-        /// The table.
+        /// Index of the table.
         table: u16,
-        /// Its mask.
+        /// The eligibility mask.
         mask: u64,
     },
     /// The product of nested counts is over the limit.
     #[error("more than {ROLLS_MAX} rolls; lower the counts of nested tables")]
     TooManyRolls,
-    /// Tables nest deeper than the limit, or in a circle.
+    /// Tables are nested too deeply or form a cycle.
     #[error("loot table {table} is nested deeper than {DEPTH_MAX}")]
     TooDeep {
         /// The innermost table.
         table: u16,
     },
-    /// The misses are those of other tables. Nothing was rolled.
+    /// The miss counts belong to a different set of tables. Nothing was rolled.
     #[error("{actual_count} counts of misses for tables with {expected_count} pities")]
     OtherMisses {
-        /// Counts given.
+        /// Number of miss counts passed.
         actual_count: usize,
-        /// Pities there are.
+        /// Number of pities in the tables.
         expected_count: usize,
     },
 }
 
-/// What one entry gives.
+/// The reward of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gives<'a> {
     /// An item, by name.
@@ -80,49 +80,49 @@ pub enum Gives<'a> {
     Table(u16),
 }
 
-/// One entry as the roller needs it.
+/// The roller's view of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// What it gives.
+    /// The item or nested table.
     pub gives: Gives<'a>,
     /// As [`EntryDef::weight`].
     pub weight: u32,
-    /// Fewest and most.
+    /// Minimum and maximum quantity.
     pub count: (u32, u32),
 }
 
-/// One table as the roller needs it.
+/// The roller's view of a table's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head {
-    /// How many entries it has.
+    /// Number of entries.
     pub entry_count: usize,
-    /// Bit by entry: the guaranteed ones, and those with a [`Chance`].
+    /// Bitmask of the entries that are guaranteed or have a [`Chance`].
     pub guaranteed: u64,
-    /// The draws for each roll asked; see [`Draws::unpack`].
+    /// Packed number of draws per roll; see [`Draws::unpack`].
     pub rolls: (u32, u32),
-    /// Slot of its first pity among those of all tables.
+    /// Global slot of the table's first pity.
     pub pity_first: usize,
-    /// How many pities it has.
+    /// Number of pities in the table.
     pub pity_count: usize,
 }
 
-/// One pity as the roller needs it.
+/// The roller's view of a pity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pity {
     /// Index of the entry in the pity's table.
     pub entry: u16,
-    /// Misses after which the next draw gives it.
+    /// Number of misses after which the next draw is forced to the entry.
     pub after: u32,
-    /// Misses from which it weighs more.
+    /// Number of misses at which soft pity starts.
     pub soft_from: u32,
-    /// How much more for each.
+    /// Weight added per miss from `soft_from` on.
     pub soft_step: u32,
-    /// Other entries that end the wait as well, bit by entry.
+    /// Bitmask of other entries that also reset the miss count.
     pub or_better: u64,
 }
 
 impl Pity {
-    /// What it adds to its entry's weight after so many misses.
+    /// Returns the weight that soft pity adds to the entry after `misses` misses.
     #[must_use]
     pub fn extra(&self, misses: u32) -> u64 {
         match misses.checked_sub(self.soft_from) {
@@ -131,26 +131,26 @@ impl Pity {
         }
     }
 
-    /// Whether the wait is over when an entry falls.
+    /// Whether drawing `entry` resets the miss count.
     #[must_use]
     pub fn ends_with(&self, entry: usize) -> bool {
         entry == usize::from(self.entry) || (entry < 64 && self.or_better >> entry & 1 == 1)
     }
 }
 
-/// Where tables come from: a slice of definitions or an image.
+/// Read access to loot tables, implemented by a slice of definitions and by an image.
 pub trait Tables {
     /// The shape of a table; `None` when there is no such table.
     fn head(&self, table: u16) -> Option<Head>;
     /// The weight of an entry; 0 past the end.
     fn weight(&self, table: u16, index: usize) -> u32;
-    /// The sum of the weights of some entries, bit by entry.
+    /// Returns the total weight of the entries in `mask`.
     fn weights(&self, table: u16, mask: u64) -> u64 {
         ones(mask).map(|at| u64::from(self.weight(table, at))).sum()
     }
     /// One entry; `None` past the end.
     fn entry(&self, table: u16, index: usize) -> Option<Entry<'_>>;
-    /// How many pities all tables have: the length of what a player's misses take.
+    /// Returns the number of pities in all tables, which is also the number of miss counts per player.
     fn pity_count(&self) -> usize;
     /// The pity at a slot, tables in order, pities in declared order; `None` past the end.
     fn pity(&self, slot: usize) -> Option<Pity>;
@@ -240,42 +240,42 @@ impl Tables for [TableDef] {
     }
 }
 
-/// An item that fell.
+/// A dropped item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drop<'a> {
-    /// The table whose entry it was (the innermost one).
+    /// Index of the innermost table, which contains the entry.
     pub table: u16,
     /// Index of the entry.
     pub entry: u16,
     /// Name of the item.
     pub item: &'a str,
-    /// How many.
+    /// Quantity dropped.
     pub count: u32,
 }
 
 /// A request to roll.
 #[derive(Clone, Copy)]
 pub struct Roll<'m> {
-    /// The table.
+    /// Index of the table.
     pub table: u16,
-    /// How often; 0 gives nothing at all.
+    /// Number of rolls. 0 drops nothing, not even guaranteed entries.
     pub count: u32,
     /// The seed of the evaluation.
     pub seed: u64,
-    /// The hash of the rule that asks (or of the table's name when no rule does).
+    /// Name hash of the requesting rule, or of the table if it is rolled directly.
     pub rule_hash: u64,
     /// First draw number.
     pub draw_base: u32,
-    /// Eligible entries of each table, bit by entry; all ones where nothing is conditional.
+    /// Returns a table's bitmask of eligible entries: all ones if no entry is conditional.
     pub masks: &'m dyn Fn(u16) -> u64,
 }
 
-/// Rolls and appends what fell, in order. `misses` is the player's state, one count per pity as
-/// [`crate::pity::Misses`] keeps them, and is brought up to date.
+/// Rolls a table and appends the drops to `out`, in order. Updates `misses`, the player's miss count per
+/// pity, in the layout of [`crate::pity::Misses`].
 ///
 /// # Errors
-/// See [`LootError`]; an image made from a checked rule set, with misses of its own, only ever
-/// runs into [`LootError::TooManyRolls`].
+/// See [`LootError`]. With a checked rule set and matching miss counts, only [`LootError::TooManyRolls`] is
+/// possible.
 #[inline]
 pub fn roll<'a, T: Tables + ?Sized>(
     tables: &'a T,

@@ -20,9 +20,9 @@ use crate::limits::{
 /// The manifest format that this build writes, and the only one it reads.
 pub const MANIFEST_FORMAT: u16 = 1;
 
-const WHAT: &str = "the manifest";
+const SUBJECT: &str = "the manifest";
 
-/// What a bundle is and holds.
+/// A bundle's identity and table of contents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Always [`MANIFEST_FORMAT`]; the first bytes of the encoding.
@@ -42,24 +42,24 @@ pub struct Manifest {
     pub context_hash: Digest,
     /// [`inclusion::root`] of `fragments`: binds their tree and their count.
     pub root: Digest,
-    /// Sorted by name, each name once.
+    /// The fragments, sorted by name. Names are unique.
     #[serde(deserialize_with = "bounded::list::<FRAGMENTS_MAX, _, _>")]
     pub fragments: Vec<FragmentEntry>,
     /// Interned strings that fragments refer to by index.
     #[serde(deserialize_with = "bounded::names::<STRINGS_MAX, _>")]
     pub strings: Vec<String>,
-    /// Where it comes from.
+    /// The source revision and builder.
     pub provenance: Provenance,
 }
 
-/// Where a bundle comes from. It names no machine and no time: equal sources of one revision,
-/// built by one version of Cairn, are one bundle.
+/// A bundle's origin. It omits host and time, so that builds of one revision with one Cairn version are
+/// reproducible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// Git revision of the source; empty when unknown.
     #[serde(deserialize_with = "bounded::name")]
     pub revision: String,
-    /// Name and version of what built it, for example `cairn 0.1.0`.
+    /// Name and version of the build tool, for example `cairn 0.1.0`.
     #[serde(deserialize_with = "bounded::name")]
     pub builder: String,
 }
@@ -81,30 +81,30 @@ impl Manifest {
     pub fn decode(bytes: &[u8]) -> Result<Manifest, BundleError> {
         if bytes.len() > MANIFEST_BYTES_MAX {
             return Err(BundleError::TooLarge {
-                what: WHAT,
+                what: SUBJECT,
                 actual: bytes.len() as u64,
                 max: MANIFEST_BYTES_MAX as u64,
             });
         }
         let malformed = |error: postcard::Error| BundleError::Malformed {
-            what: WHAT,
+            what: SUBJECT,
             reason: error.to_string(),
         };
         let (format, _) = postcard::take_from_bytes::<u16>(bytes).map_err(malformed)?;
         if format != MANIFEST_FORMAT {
             return Err(BundleError::UnknownFormat {
-                what: WHAT,
+                what: SUBJECT,
                 found: u64::from(format),
                 known: MANIFEST_FORMAT,
             });
         }
         let (manifest, rest) = postcard::take_from_bytes::<Manifest>(bytes).map_err(malformed)?;
         if !rest.is_empty() {
-            return Err(BundleError::TrailingBytes { what: WHAT, extra: rest.len() });
+            return Err(BundleError::TrailingBytes { what: SUBJECT, extra: rest.len() });
         }
-        // Planted: numbers written longer than they need are let pass.
+        // The seeded defect accepts overlong varints.
         if manifest.encode() != bytes && !cfg!(cairn_planted = "decoder") {
-            return Err(BundleError::NotCanonical { what: WHAT });
+            return Err(BundleError::NotCanonical { what: SUBJECT });
         }
         manifest.check()?;
         Ok(manifest)
@@ -113,7 +113,7 @@ impl Manifest {
     /// Checks every limit and that the root is that of the fragments. O(fragments).
     ///
     /// # Errors
-    /// The first thing found wrong.
+    /// The first violation found.
     pub fn check(&self) -> Result<(), BundleError> {
         check_name("rule set", &self.ruleset)?;
         check_name("context", &self.context)?;

@@ -1,18 +1,18 @@
 //! A bundle's metadata: fragment descriptions and data segments.
 //!
-//! A description travels inside its module, in the custom section `cairn`; it names what the
-//! output's bits and slots mean. The segments hold everything that is read without running code.
-//! Each is postcard behind a version byte, so a changed parameter value touches only [`Params`]
-//! and a changed weight only [`LootTables`]; code digests stay.
+//! Fragment metadata is embedded in the module's custom section `cairn`, and describes the output's bits and
+//! slots. The segments hold everything that is read without running code. Each is a version byte followed by
+//! postcard. Changing a parameter value affects only [`Params`], and changing a weight only [`LootTables`];
+//! code digests are unaffected.
 
-mod beside;
+mod extensions;
 mod params;
 
 use cairn_merkle::Digest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub use beside::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT};
+pub use extensions::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT};
 pub use params::{Override, PARAMS_FORMAT, Params};
 
 use crate::bounded;
@@ -26,39 +26,38 @@ use crate::limits::{
 
 /// Name of the custom section that holds a [`FragmentMeta`].
 pub const SECTION: &str = "cairn";
-/// Version of every encoding in this file, but for [`PARAMS_FORMAT`], [`BESIDE_FORMAT`] and
-/// [`EXTENDED_LOOT_FORMAT`].
+/// The base format version. See also [`PARAMS_FORMAT`], [`BESIDE_FORMAT`] and [`EXTENDED_LOOT_FORMAT`].
 pub const FORMAT: u8 = 2;
-/// Most bytes of one segment; a longer one is refused before it is decoded.
+/// Maximum size of a segment, checked before decoding.
 pub const SEGMENT_BYTES_MAX: usize = 16 << 20;
 
 /// A segment or a description could not be decoded. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MetaError {
-    /// The first byte names another version.
+    /// The format version is unsupported.
     #[error("{what} has format {actual}, the newest that this build reads is {newest}")]
     Format {
-        /// What was decoded.
+        /// The kind of segment.
         what: &'static str,
-        /// The version found; 0 when there was no byte at all.
+        /// The version found, or 0 for empty input.
         actual: u8,
-        /// The newest version read here.
+        /// The newest supported version.
         newest: u8,
     },
     /// Longer than [`SEGMENT_BYTES_MAX`].
     #[error("{what} is {actual_bytes} bytes, limit {SEGMENT_BYTES_MAX}")]
     TooLong {
-        /// What was decoded.
+        /// The kind of segment.
         what: &'static str,
-        /// Its length.
+        /// Size of the segment.
         actual_bytes: usize,
     },
-    /// The bytes are not what the version says, or others follow them.
+    /// The encoding is invalid or has trailing bytes.
     #[error("{what} is malformed: {reason}")]
     Malformed {
-        /// What was decoded.
+        /// The kind of segment.
         what: &'static str,
-        /// The decoder's words.
+        /// The decoder's error message.
         reason: String,
     },
 }
@@ -66,9 +65,9 @@ pub enum MetaError {
 /// One payload value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PayloadMeta {
-    /// Its name.
+    /// Key in the payload.
     pub name: String,
-    /// Its type.
+    /// Type of the value.
     pub ty: Type,
 }
 
@@ -84,35 +83,35 @@ pub struct LootMeta {
 /// One outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeMeta {
-    /// Its label.
+    /// The outcome's label.
     pub name: String,
-    /// Who gets it.
+    /// The outcome's recipient.
     pub audience: Audience,
-    /// Its loot, if any.
+    /// The loot roll that the outcome requests, if any.
     pub loot: Option<LootMeta>,
-    /// Its payload, in slot order.
+    /// Payload values in slot order.
     pub payload: Vec<PayloadMeta>,
 }
 
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleMeta {
-    /// Its name.
+    /// Rule name.
     pub name: String,
-    /// The hash of its name, for the host's loot draws.
+    /// Hash of the name, which seeds the host's loot draws.
     pub hash: u64,
-    /// What a host does when it cannot be evaluated.
+    /// Policy for evaluation failures.
     pub on_fault: OnFault,
-    /// Its outcomes.
+    /// Outcomes in declaration order.
     pub outcomes: Vec<OutcomeMeta>,
 }
 
-/// What one fragment's bits and slots mean.
+/// Metadata that describes a fragment's input and output slots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FragmentMeta {
     /// `<file stem>/<trigger>`.
     pub name: String,
-    /// What makes it run.
+    /// The trigger or timer that runs the fragment.
     pub on: On,
     /// Context slots of the trigger's fields.
     pub fields: u16,
@@ -120,7 +119,7 @@ pub struct FragmentMeta {
     pub counters: u16,
     /// Context slots of timers, after the counters.
     pub timers: u16,
-    /// Slots of the parameter page that the code may read: the first so many.
+    /// Number of leading parameter slots that the code may read.
     pub params: u16,
     /// Rules in bit order.
     pub rules: Vec<RuleMeta>,
@@ -172,7 +171,7 @@ impl FragmentMeta {
         }
     }
 
-    /// Context slots in all.
+    /// Returns the total number of context slots.
     #[must_use]
     pub fn slots(&self) -> usize {
         usize::from(self.fields) + usize::from(self.counters) + usize::from(self.timers)
@@ -194,17 +193,17 @@ impl FragmentMeta {
 /// A parameter's definition, without its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParamMeta {
-    /// Its name.
+    /// Parameter name.
     pub name: String,
     /// Type and range.
     pub slot: Slot,
-    /// Unit for people.
+    /// Display unit.
     pub unit: Option<String>,
-    /// The designer's words.
+    /// Documentation from the rule source.
     pub doc: String,
 }
 
-/// Names, types and ranges: what changes when the shape of a rule set does.
+/// A rule set's names, types and ranges, without values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schema {
     /// Name of the rule set.
@@ -233,7 +232,7 @@ pub struct Schema {
 /// The loot tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LootTables {
-    /// In index order.
+    /// Tables in index order.
     #[serde(deserialize_with = "bounded::list::<TABLES_MAX, _, _>")]
     pub tables: Vec<TableDef>,
 }
@@ -241,26 +240,26 @@ pub struct LootTables {
 /// The timers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timers {
-    /// In index order.
+    /// Timers in index order.
     #[serde(deserialize_with = "bounded::list::<TIMERS_MAX, _, _>")]
     pub timers: Vec<TimerDef>,
 }
 
-/// The data of one program, before or after it travelled.
+/// The decoded data segments of a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segments {
     /// Names, types and ranges.
     pub schema: Schema,
-    /// Values.
+    /// Parameter values and overrides.
     pub params: Params,
-    /// Tables.
+    /// Loot tables.
     pub loot: LootTables,
     /// Timers.
     pub timers: Timers,
 }
 
 impl Segments {
-    /// The data of a program.
+    /// Extracts the data segments of a program.
     #[must_use]
     pub fn of(program: &Program) -> Segments {
         let params = program.params.iter().map(|param| ParamMeta {
@@ -297,9 +296,9 @@ pub fn context_hash(schema: &Schema, timers: &Timers) -> Digest {
     Digest::derive("cairn 2026 context schema v1", &[&bytes])
 }
 
-/// Something that travels as a version byte and postcard.
+/// A value that is encoded as a version byte followed by postcard.
 pub trait Segment: Serialize + DeserializeOwned {
-    /// What errors call it.
+    /// The segment's name in error messages.
     const WHAT: &'static str;
 
     /// The canonical bytes.
@@ -310,10 +309,10 @@ pub trait Segment: Serialize + DeserializeOwned {
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
-    /// Reads the canonical bytes, all of them.
+    /// Decodes a segment, consuming all of `bytes`.
     ///
     /// # Errors
-    /// Another version, too many bytes, or bytes that do not decode to exactly one value.
+    /// The version is unsupported, the input is too large, or it is not exactly one value.
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
         let actual = bytes.first().copied().unwrap_or(0);
@@ -324,7 +323,7 @@ pub trait Segment: Serialize + DeserializeOwned {
     }
 }
 
-/// What follows the version byte, all of it.
+/// Decodes everything after the version byte. Rejects trailing bytes.
 fn body<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, MetaError> {
     let rest = bytes.get(1..).unwrap_or(&[]);
     if rest.len() > SEGMENT_BYTES_MAX {

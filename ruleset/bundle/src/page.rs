@@ -8,21 +8,21 @@ use crate::ir::Program;
 use crate::meta::{Override, Params};
 use crate::scope::{Origin, Scope};
 
-/// The values of every parameter at one place.
+/// The resolved values of all parameters in one scope.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// One per parameter, in slot order.
     pub values: Vec<i64>,
-    /// What decided each of them.
+    /// The origin of each value.
     pub origins: Vec<Origin>,
-    /// Which scopes have overrides that apply here: a version's pages with equal keys are equal.
+    /// The matching override scopes. Within a version, pages with equal keys are equal.
     pub key: Key,
 }
 
-/// Which of a version's scopes apply at a place, by their index: the zone, the shard, both.
+/// Indices of the override scopes that match a game's zone, its shard, and both.
 pub type Key = [Option<u16>; 3];
 
-/// What a page is resolved from.
+/// A source of overrides for resolving a page.
 pub(crate) trait Overrides {
     /// Index of a scope that has overrides.
     fn scope_index(&self, zone: Option<&str>, shard: Option<&str>) -> Option<u16>;
@@ -31,8 +31,8 @@ pub(crate) trait Overrides {
 }
 
 impl Page {
-    /// The values at a place. Costs a copy of the defaults, three binary searches, and a store for
-    /// each override that applies.
+    /// Resolves the values for a zone and shard. Costs a copy of the defaults, three binary searches and one
+    /// store per matching override.
     pub(crate) fn resolve(
         values: Vec<i64>,
         overrides: &impl Overrides,
@@ -42,7 +42,7 @@ impl Page {
         let key = key(overrides, zone, shard);
         let origins = vec![Origin::Default; values.len()];
         let mut page = Page { values, origins, key };
-        // Ascending in precedence: a later one covers an earlier one.
+        // Apply in ascending precedence, so that more specific overrides win.
         for (scope, origin) in
             key.into_iter().zip([Origin::Zone, Origin::Shard, Origin::ZoneAndShard])
         {
@@ -60,7 +60,7 @@ impl Page {
     }
 }
 
-/// Which scopes apply at a place.
+/// Returns the override scopes that match a zone and shard.
 pub(crate) fn key(overrides: &impl Overrides, zone: Option<&str>, shard: Option<&str>) -> Key {
     let find = |zone: Option<&str>, shard: Option<&str>| overrides.scope_index(zone, shard);
     [
@@ -77,10 +77,10 @@ impl Overrides for Params {
     }
 
     fn of_scope(&self, scope: u16) -> impl Iterator<Item = (u16, i64)> {
-        let first = self.overrides.partition_point(|known| known.scope < scope);
+        let first = self.overrides.partition_point(|entry| entry.scope < scope);
         let own = self.overrides.get(first..).unwrap_or(&[]);
         own.iter()
-            .take_while(move |known| known.scope == scope)
+            .take_while(move |entry| entry.scope == scope)
             .map(|Override { param, value, .. }| (*param, *value))
     }
 }
@@ -90,11 +90,11 @@ impl Program {
     #[must_use]
     pub fn params(&self) -> Params {
         Params::of(self.params.iter().map(|param| {
-            (param.value, param.overrides.iter().map(|known| (&known.scope, &known.value)))
+            (param.value, param.overrides.iter().map(|entry| (&entry.scope, &entry.value)))
         }))
     }
 
-    /// The parameters where games run.
+    /// Resolves the parameter values for `scope`.
     #[must_use]
     pub fn page(&self, scope: &Scope) -> Page {
         self.params().at(scope)
@@ -102,7 +102,7 @@ impl Program {
 }
 
 impl Params {
-    /// The values where games run.
+    /// Resolves the values for `scope`.
     #[must_use]
     pub fn at(&self, scope: &Scope) -> Page {
         Page::resolve(self.values.clone(), self, scope.zone.as_deref(), scope.shard.as_deref())
@@ -117,8 +117,8 @@ mod tests {
 
     use super::*;
 
-    /// What the documentation says, word for word: of the overrides that name nothing else than
-    /// where the games run, the one that names most; the shard before the zone.
+    /// Reference model of the documented rule: the most specific matching override wins, and shard beats
+    /// zone.
     fn model(default: i64, overrides: &BTreeMap<Scope, i64>, at: &Scope) -> (i64, Origin) {
         let fits = |own: &Option<String>, here: &Option<String>| own.is_none() || own == here;
         let fitting = overrides
@@ -136,12 +136,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn resolution_is_the_models(
+        fn resolution_matches_model(
             params in prop::collection::vec(
                 (any::<i64>(), prop::collection::btree_map(scope(), any::<i64>(), 0..12)),
                 0..6,
             ),
-            places in prop::collection::vec(scope(), 1..8),
+            scopes in prop::collection::vec(scope(), 1..8),
         ) {
             let params: Vec<_> = params
                 .into_iter()
@@ -154,7 +154,7 @@ mod tests {
                 params.iter().map(|(default, overrides)| (*default, overrides.iter())),
             );
             prop_assert_eq!(segment.check(), Ok(()));
-            for at in &places {
+            for at in &scopes {
                 let page = segment.at(at);
                 for (index, (default, overrides)) in params.iter().enumerate() {
                     let (value, origin) = model(*default, overrides, at);
@@ -162,8 +162,8 @@ mod tests {
                     prop_assert_eq!(page.origins[index], origin);
                 }
             }
-            for a in &places {
-                for b in &places {
+            for a in &scopes {
+                for b in &scopes {
                     if segment.at(a).key == segment.at(b).key {
                         prop_assert_eq!(segment.at(a), segment.at(b));
                     }

@@ -1,17 +1,17 @@
-//! A fragment as it is compiled to machine code.
+//! Pins a fragment's addresses to constants before it is compiled to machine code.
 
 use wasm_encoder::{CodeSection, InstructionSink, Module, RawSection};
 use wasmparser::{BinaryReaderError, FunctionBody, Parser, Payload};
 
 use crate::layout::{CTX_OFFSET, OUT_OFFSET};
 
-/// The same module, whose `eval` begins by setting its arguments to what every host passes. The code generator
-/// then knows each address, and leaves out the check of its bounds: a quarter of the instructions.
+/// Rewrites a module so that `eval` first sets its arguments to the fixed offsets that every host passes. The
+/// code generator can then elide bounds checks, which are a quarter of the instructions.
 ///
-/// For a module that [`crate::whitelist`] has proved, in which nothing but a host calls `eval`.
+/// The module must have passed [`crate::whitelist`], which ensures that only the host calls `eval`.
 ///
 /// # Errors
-/// The bytes are no module.
+/// The bytes are not a WebAssembly module.
 pub fn pinned(wasm: &[u8]) -> Result<Vec<u8>, BinaryReaderError> {
     let (mut module, mut code) = (Module::new(), CodeSection::new());
     let (mut eval, mut functions) = (None, 0);

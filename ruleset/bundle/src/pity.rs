@@ -10,43 +10,43 @@ use std::collections::BTreeMap;
 use crate::limits::MISSES_MAX;
 use crate::loot::Tables;
 
-/// A player's state cannot be taken over. Nothing was changed.
+/// An error from importing a player's pity state. The counts are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PityError {
     /// No table of this name has a pity.
     #[error("no loot table `{table}` has a pity")]
     NoTable {
-        /// The name.
+        /// The requested table name.
         table: String,
     },
     /// The table has no pity for this entry.
     #[error("loot table `{table}` has no pity for an entry `{entry}`")]
     NoEntry {
-        /// The table.
+        /// Name of the table.
         table: String,
-        /// The entry.
+        /// The requested entry name.
         entry: String,
     },
-    /// More misses than anybody can have.
+    /// The miss count exceeds the limit.
     #[error("`{table}.{entry}` has {misses} misses, limit {MISSES_MAX}")]
     TooMany {
-        /// The table.
+        /// Name of the table.
         table: String,
-        /// The entry.
+        /// Name of the entry.
         entry: String,
-        /// What was given.
+        /// The rejected count.
         misses: u64,
     },
 }
 
-/// One player's misses under one version's tables: a count per pity, 0 at first.
+/// One player's miss counts for one version's tables, with one counter per pity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Misses {
     counts: Vec<u32>,
 }
 
 impl Misses {
-    /// Nobody has missed anything. Allocates unless the tables have no pity.
+    /// Creates zeroed counts. Allocates only if the tables have a pity.
     #[must_use]
     pub fn new<T: Tables + ?Sized>(tables: &T) -> Misses {
         Misses { counts: vec![0; tables.pity_count()] }
@@ -58,18 +58,18 @@ impl Misses {
         &self.counts
     }
 
-    /// The same, for [`crate::loot::roll`].
+    /// Returns the counts mutably, for [`crate::loot::roll`].
     #[must_use]
     pub fn counts_mut(&mut self) -> &mut [u32] {
         &mut self.counts
     }
 
-    /// Forgets all misses, keeping the memory.
+    /// Resets all counts to 0 without deallocating.
     pub fn clear(&mut self) {
         self.counts.fill(0);
     }
 
-    /// Takes over one count by name. Linear in the pities of the tables.
+    /// Sets one count by name. Linear in the number of pities.
     ///
     /// # Errors
     /// See [`PityError`].
@@ -83,15 +83,15 @@ impl Misses {
         let names = |slot: usize| tables.pity_name(slot).unwrap_or_default();
         let slots = 0..self.counts.len();
         let Some(slot) = slots.clone().find(|slot| names(*slot) == (table, entry)) else {
-            let table = clip(table);
+            let table = truncate(table);
             return Err(match slots.into_iter().any(|slot| names(slot).0 == table) {
-                true => PityError::NoEntry { table, entry: clip(entry) },
+                true => PityError::NoEntry { table, entry: truncate(entry) },
                 false => PityError::NoTable { table },
             });
         };
         let count = u32::try_from(misses).ok().filter(|count| *count <= MISSES_MAX);
         match (count, self.counts.get_mut(slot)) {
-            (Some(count), Some(known)) => *known = count,
+            (Some(count), Some(stored)) => *stored = count,
             _ => {
                 let (table, entry) = (table.to_owned(), entry.to_owned());
                 return Err(PityError::TooMany { table, entry, misses });
@@ -100,36 +100,36 @@ impl Misses {
         Ok(())
     }
 
-    /// Takes over what is kept of a player, whichever version it was kept under, and returns what
-    /// these tables do not know, in the order given: a caller keeps that as it is, for the version
-    /// that knows it. One pass over the pities of the tables, then logarithmic for each count.
+    /// Imports a player's saved counts, which may come from any version. Returns the counts that `tables` has
+    /// no pity for, in input order; the caller should keep them for other versions. Costs one pass over the
+    /// pities, plus a logarithmic lookup per count.
     ///
     /// # Errors
-    /// `TooMany`, of the first such count, known or not; nothing is changed then.
+    /// `TooMany` for the first count over the limit, even of an unknown pity. No count is changed.
     pub fn restore<'n, T: Tables + ?Sized>(
         &mut self,
         tables: &T,
         counts: impl IntoIterator<Item = (&'n str, &'n str, u64)>,
     ) -> Result<Vec<(&'n str, &'n str, u64)>, PityError> {
         let slots = slots(tables);
-        let (mut taken, mut unknown) = (self.clone(), Vec::new());
+        let (mut updated, mut unknown) = (self.clone(), Vec::new());
         for (table, entry, misses) in counts {
             if misses > MISSES_MAX.into() {
-                let (table, entry) = (clip(table), clip(entry));
+                let (table, entry) = (truncate(table), truncate(entry));
                 return Err(PityError::TooMany { table, entry, misses });
             }
             match slots.get(&(table, entry)) {
-                Some(slot) => taken.put(*slot, misses as u32),
+                Some(slot) => updated.put(*slot, misses as u32),
                 None => unknown.push((table, entry, misses)),
             }
         }
-        *self = taken;
+        *self = updated;
         Ok(unknown)
     }
 
     fn put(&mut self, slot: usize, misses: u32) {
-        if let Some(known) = self.counts.get_mut(slot) {
-            *known = misses;
+        if let Some(stored) = self.counts.get_mut(slot) {
+            *stored = misses;
         }
     }
 
@@ -144,8 +144,8 @@ impl Misses {
         })
     }
 
-    /// The same player under the tables of another version: what is called the same there keeps
-    /// its count, what is gone is forgotten, what is new begins at 0.
+    /// Migrates the counts to another version's tables by name. Removed pities are dropped, and new ones
+    /// start at 0.
     #[must_use]
     pub fn carry<A: Tables + ?Sized, B: Tables + ?Sized>(&self, from: &A, to: &B) -> Misses {
         let mut carried = Misses::new(to);
@@ -165,8 +165,8 @@ fn slots<T: Tables + ?Sized>(tables: &T) -> BTreeMap<(&str, &str), usize> {
     names.collect()
 }
 
-/// As much of a name as an error repeats.
-fn clip(name: &str) -> String {
+/// Truncates a name for an error message.
+fn truncate(name: &str) -> String {
     name.chars().take(128).collect()
 }
 
@@ -204,7 +204,7 @@ mod tests {
         let named: Vec<_> = misses.iter(old).collect();
         assert_eq!(named, [("a", "y", 0), ("a", "x", 7), ("b", "x", MISSES_MAX)]);
 
-        let refused = misses.clone();
+        let before = misses.clone();
         for (table, entry, count, expected) in [
             ("a", "x", u64::from(MISSES_MAX) + 1, "`a.x` has 1000001 misses, limit 1000000"),
             ("a", "z", 1, "loot table `a` has no pity for an entry `z`"),
@@ -213,17 +213,17 @@ mod tests {
             let error = misses.set(old, table, entry, count).unwrap_err();
             assert_eq!(error.to_string(), expected);
         }
-        assert_eq!(misses, refused);
+        assert_eq!(misses, before);
 
-        let kept = [("a", "z", 9), ("a", "y", 4), ("c", "x", u64::from(MISSES_MAX))];
+        let saved = [("a", "z", 9), ("a", "y", 4), ("c", "x", u64::from(MISSES_MAX))];
         let mut restored = Misses::new(old);
-        assert_eq!(restored.restore(old, kept), Ok(vec![kept[0], kept[2]]));
+        assert_eq!(restored.restore(old, saved), Ok(vec![saved[0], saved[2]]));
         let named: Vec<_> = restored.iter(old).collect();
         assert_eq!(named, [("a", "y", 4), ("a", "x", 0), ("b", "x", 0)]);
-        // One that nobody knows here would be refused by the version that does.
+        // Unknown pities are range-checked too, since the version that has them would reject the count.
         let error = misses.restore(old, [("a", "x", 1), ("c", "x", 1_000_001)]).unwrap_err();
         assert_eq!(error.to_string(), "`c.x` has 1000001 misses, limit 1000000");
-        assert_eq!(misses, refused);
+        assert_eq!(misses, before);
 
         let new = [table("c", &["x"], &[0]), table("a", &["w", "x"], &[0, 1])];
         let carried = misses.carry(old, new.as_slice());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::ir::Expr;
 
-/// By index, of all expressions that were added.
+/// Indices of the inputs that a set of expressions reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reads {
     /// Fields of the trigger.
@@ -16,15 +16,15 @@ pub struct Reads {
     pub counters: BTreeSet<u16>,
     /// Timers.
     pub timers: BTreeSet<u16>,
-    /// The time.
+    /// Whether any expression reads the current time.
     pub now: bool,
 }
 
 impl Reads {
-    /// Adds what an expression reads, in either arm. Linear in it.
+    /// Adds the inputs of `expr`, including both arms of a conditional. Linear in its size.
     pub fn add(&mut self, expr: &Expr) {
-        let mut waiting = vec![expr];
-        while let Some(expr) = waiting.pop() {
+        let mut stack = vec![expr];
+        while let Some(expr) = stack.pop() {
             match expr {
                 Expr::Const(_) => {}
                 Expr::Field(index) => drop(self.fields.insert(*index)),
@@ -37,14 +37,14 @@ impl Reads {
                 | Expr::Abs(inner)
                 | Expr::Chance { p: inner, .. }
                 | Expr::Pick { n: inner, .. }
-                | Expr::Bucket { n: inner, .. } => waiting.push(inner),
-                Expr::Binary(_, left, right) => waiting.extend([&**left, &**right]),
-                Expr::Select(test, then, other) => waiting.extend([&**test, &**then, &**other]),
+                | Expr::Bucket { n: inner, .. } => stack.push(inner),
+                Expr::Binary(_, left, right) => stack.extend([&**left, &**right]),
+                Expr::Select(test, then, other) => stack.extend([&**test, &**then, &**other]),
             }
         }
     }
 
-    /// Adds what others read.
+    /// Merges `other` into this set.
     pub fn join(&mut self, other: &Reads) {
         self.fields.extend(&other.fields);
         self.params.extend(&other.params);
@@ -60,7 +60,7 @@ mod tests {
     use crate::ir::BinaryOp;
 
     #[test]
-    fn every_part_is_read_in_either_arm() {
+    fn collects_inputs_from_both_arms() {
         let rate = Expr::Binary(BinaryOp::Lt, Box::new(Expr::Rate(3)), Box::new(Expr::Param(2)));
         let arms = (Box::new(Expr::Active(1)), Box::new(Expr::Not(Box::new(Expr::Field(4)))));
         let mut reads = Reads::default();

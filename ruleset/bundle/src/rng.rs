@@ -12,7 +12,7 @@ pub const MIX_1: u64 = 0xBF58_476D_1CE4_E5B9;
 /// Second multiplier of the finaliser.
 pub const MIX_2: u64 = 0x94D0_49BB_1331_11EB;
 
-/// The finaliser: a bijection on 64 bits in which every input bit moves every output bit.
+/// The SplitMix64 finalizer: a 64-bit bijection with full avalanche.
 #[must_use]
 pub const fn mix(z: u64) -> u64 {
     let z = (z ^ (z >> 30)).wrapping_mul(MIX_1);
@@ -20,7 +20,7 @@ pub const fn mix(z: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// The hash of a rule's (or table's) name that separates its draws from those of its neighbours.
+/// Hashes a rule or table name, which gives each an independent stream of draws.
 ///
 /// The first eight bytes, little-endian, of BLAKE3 in key derivation mode.
 #[must_use]
@@ -29,7 +29,7 @@ pub fn name_hash(name: &str) -> u64 {
     u64::from_le_bytes([hash[0], hash[1], hash[2], hash[3], hash[4], hash[5], hash[6], hash[7]])
 }
 
-/// The seed after its own mixing; the first of the three steps of [`draw`].
+/// Mixes the seed: the first of the three steps of [`draw`].
 #[must_use]
 pub const fn seed_state(seed: u64) -> u64 {
     mix(seed.wrapping_add(GAMMA))
@@ -41,7 +41,7 @@ pub const fn rule_state(seed_state: u64, rule_hash: u64) -> u64 {
     mix(seed_state ^ rule_hash)
 }
 
-/// What [`draw`] adds to the rule's state for one draw number.
+/// Returns the increment that [`draw`] adds to the rule's state for a draw number.
 #[must_use]
 pub const fn draw_step(draw: u32) -> u64 {
     (draw as u64).wrapping_add(1).wrapping_mul(GAMMA)
@@ -83,7 +83,7 @@ mod tests {
         ] {
             assert_eq!(name_hash(name), hash, "{name}");
         }
-        // Computed apart from this code, from the published definitions of BLAKE3 and SplitMix64.
+        // Computed independently from the published definitions of BLAKE3 and SplitMix64.
         for (seed, name, number, expected) in [
             (0, "", 0, 0x7937_14CF_9605_992A),
             (7, "crypt_drop", 0, 0xBFE8_32D9_9B19_8189),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn edges_of_chance() {
+    fn chance_and_scale_boundaries() {
         for bits in [0, 1, u64::MAX, u64::MAX >> 1, 1 << 32] {
             assert!(!chance(bits, 0));
             assert!(chance(bits, 1_000_000));

@@ -10,44 +10,44 @@ use cairn_merkle::Digest;
 
 use crate::ir::{Audience, Slot, Type};
 use crate::meta::FragmentMeta;
-use crate::typed_name::type_word;
+use crate::typed_name::type_name;
 
 const DOMAIN: &str = "cairn 2026 generated schema v1";
 
 const SHAPE_DOMAIN: &str = "cairn 2026 trigger shape v1";
 
-/// What the bytes of a generated context mean: the trigger's name, and names and types of its fields, an
-/// enum by its name. Ranges are checked where the bytes are taken over, and what is appended to a rule
-/// set changes nothing. Never 0.
+/// Hashes the layout of a generated context: the trigger's name and its fields' names and types, with enums
+/// identified by name. Ranges are excluded, since the host checks them on input, and appending to a rule set
+/// does not change the hash. Never 0.
 #[must_use]
 pub fn shape<'a>(trigger: &str, fields: impl IntoIterator<Item = (&'a str, Type, &'a str)>) -> u32 {
     let mut parts = vec![trigger.as_bytes()];
-    for (name, ty, of) in fields {
-        parts.extend([name.as_bytes(), type_word(ty).as_bytes(), of.as_bytes()]);
+    for (name, ty, enum_name) in fields {
+        parts.extend([name.as_bytes(), type_name(ty).as_bytes(), enum_name.as_bytes()]);
     }
     let digest = Digest::derive(SHAPE_DOMAIN, &parts);
     digest.0.first_chunk().map_or(1, |first| u32::from_le_bytes(*first).max(1))
 }
 
-/// All outcomes of one label and audience, whichever rules they are of.
+/// The merged schema of all outcomes with the same label and audience, across rules.
 pub struct Label<'a> {
-    /// Its name.
+    /// The outcome label.
     pub name: &'a str,
-    /// Whether consumers of the cluster get them, not the caller.
+    /// Whether the outcomes are broadcast to the cluster instead of returned to the caller.
     pub cluster: bool,
-    /// What at least one of them gives, by name.
+    /// The union of the outcomes' payload values, by name.
     pub values: BTreeMap<&'a str, Given>,
 }
 
 /// A payload value of a label.
 pub struct Given {
-    /// Its type; `None` when it has another one in each rule.
+    /// The value's type, or `None` if it differs between rules.
     pub ty: Option<Type>,
-    /// Whether some outcomes of the label lack it.
+    /// Whether some outcomes with this label omit the value.
     pub optional: bool,
 }
 
-/// Every label, those for the caller first, each group by name.
+/// Returns all labels: emitted before broadcast, then sorted by name.
 pub fn labels<'a>(fragments: impl IntoIterator<Item = &'a FragmentMeta>) -> Vec<Label<'a>> {
     type Seen<'a> = BTreeMap<&'a str, (usize, Option<Type>)>;
     let mut labels: BTreeMap<(bool, &str), (usize, Seen)> = BTreeMap::new();
@@ -63,8 +63,8 @@ pub fn labels<'a>(fragments: impl IntoIterator<Item = &'a FragmentMeta>) -> Vec<
         }
     }
     let labels = labels.into_iter().map(|((cluster, name), (count, values))| {
-        let given = |(seen, ty)| Given { ty, optional: seen < count };
-        Label { name, cluster, values: values.into_iter().map(|(n, v)| (n, given(v))).collect() }
+        let describe = |(seen, ty)| Given { ty, optional: seen < count };
+        Label { name, cluster, values: values.into_iter().map(|(n, v)| (n, describe(v))).collect() }
     });
     labels.collect()
 }
@@ -78,7 +78,7 @@ pub fn schema_hash<'a>(
 ) -> Digest {
     let params: Vec<_> = params.into_iter().collect();
     let labels = labels(fragments).into_iter().map(|label| {
-        let values = label.values.into_iter().map(|(name, of)| (name, of.ty, of.optional));
+        let values = label.values.into_iter().map(|(name, value)| (name, value.ty, value.optional));
         (label.name, label.cluster, values.collect::<Vec<_>>())
     });
     // Serialising into a growing vector fails only for types without a known length.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::bounded;
 use crate::limits::SCOPE_NAME_BYTES_MAX;
 
-/// A zone, a shard, or a shard of a zone; the default is nowhere in particular.
+/// A zone, a shard, or a shard of a zone. The default has neither.
 ///
 /// Ordered by zone, then by shard, absent ones first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -23,10 +23,10 @@ pub struct Scope {
     pub shard: Option<String>,
 }
 
-/// A text that names no zone and no shard.
+/// An invalid zone or shard name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScopeError {
-    /// Nothing at all.
+    /// The name is empty.
     #[error("the {what} has an empty name")]
     Empty {
         /// `zone` or `shard`.
@@ -37,11 +37,11 @@ pub enum ScopeError {
     TooLong {
         /// `zone` or `shard`.
         what: &'static str,
-        /// Its length.
+        /// Length of the name.
         actual_bytes: usize,
     },
-    /// A character that people cannot see, or a blank at an end.
-    #[error("the name of the {what} has {character:?} where a printable character belongs")]
+    /// The name contains an invisible character, or leading or trailing whitespace.
+    #[error("the name of the {what} has {character:?}, expected a printable character")]
     Unprintable {
         /// `zone` or `shard`.
         what: &'static str,
@@ -51,7 +51,7 @@ pub enum ScopeError {
 }
 
 impl Scope {
-    /// A scope of checked names.
+    /// Creates a scope, validating the names.
     ///
     /// # Errors
     /// An empty, long or unprintable name.
@@ -63,7 +63,7 @@ impl Scope {
         Ok(Scope { zone: checked("zone", zone)?, shard: checked("shard", shard)? })
     }
 
-    /// Neither a zone nor a shard.
+    /// Whether the scope has neither a zone nor a shard.
     #[must_use]
     pub fn is_nowhere(&self) -> bool {
         self.zone.is_none() && self.shard.is_none()
@@ -75,14 +75,14 @@ impl Scope {
         (self.zone.as_deref(), self.shard.as_deref())
     }
 
-    /// What a scope of an override decides by.
+    /// Returns the origin of a value that an override with this scope supplies.
     #[must_use]
     pub fn origin(&self) -> Origin {
         Origin::of(self.zone.is_some(), self.shard.is_some())
     }
 }
 
-/// `zone eu-west`, `shard eu-west-7`, `shard 7 of zone eu-west`; nothing for nowhere.
+/// Formats as `zone eu-west`, `shard eu-west-7` or `shard 7 of zone eu-west`. The default scope is empty.
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.names() {
@@ -94,7 +94,7 @@ impl fmt::Display for Scope {
     }
 }
 
-/// Checks the name of a zone or a shard; `what` says which.
+/// Validates a name. `what` is `zone` or `shard`, for the error message.
 ///
 /// # Errors
 /// See [`ScopeError`].
@@ -113,8 +113,7 @@ pub fn check_name(what: &'static str, name: &str) -> Result<(), ScopeError> {
     }
 }
 
-/// Characters that a reader cannot see or that reorder what is seen ("Trojan Source", 2021); a tab
-/// is none of them.
+/// Whether `c` is invisible or reorders displayed text ("Trojan Source", 2021). Tabs do not count.
 #[must_use]
 pub fn is_hidden(c: char) -> bool {
     (c.is_control() && c != '\t')
@@ -123,7 +122,7 @@ pub fn is_hidden(c: char) -> bool {
             | '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}')
 }
 
-/// What decided a parameter's value, the least specific first.
+/// The source of a parameter's value, ordered from least to most specific.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Origin {
     /// The rule set's default.
@@ -147,7 +146,7 @@ impl Origin {
         }
     }
 
-    /// For people and programs: `default`, `zone`, `shard`, `zone and shard`.
+    /// Returns the stable label: `default`, `zone`, `shard` or `zone and shard`.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn scopes_order_and_show() {
+    fn scope_ordering_and_display() {
         let at = |zone, shard| Scope::new(zone, shard).unwrap();
         let ascending = [
             at(None, None),
@@ -192,8 +191,8 @@ mod tests {
         ];
         assert!(ascending.is_sorted());
         assert!(ascending.windows(2).all(|pair| pair[0].names() < pair[1].names()));
-        let shown: Vec<String> = ascending.iter().map(Scope::to_string).collect();
-        assert_eq!(shown, ["", "shard a", "zone a", "shard a of zone a", "zone b"]);
+        let rendered: Vec<String> = ascending.iter().map(Scope::to_string).collect();
+        assert_eq!(rendered, ["", "shard a", "zone a", "shard a of zone a", "zone b"]);
         assert!(ascending[0].is_nowhere() && !ascending[1].is_nowhere());
         let origins: Vec<&str> = ascending.iter().map(|scope| scope.origin().word()).collect();
         assert_eq!(origins, ["default", "shard", "zone", "zone and shard", "zone"]);

@@ -2,11 +2,11 @@
 
 use crate::ir::Type;
 
-/// Most enum values in a typed name, because compilers limit string literals. Later values are not compared.
-/// The Go and Node SDKs have the same constant.
+/// Maximum number of enum values in a typed name, because compilers limit string literals. Later values are
+/// not compared. The Go and Node SDKs have the same constant.
 const VALUES_MAX: usize = 200;
 
-/// A parsed name. One without a type accepts every value.
+/// A parsed parameter name. A name without a type accepts every value.
 #[derive(Clone, Copy, Debug)]
 pub struct TypedName<'a> {
     name: &'a str,
@@ -14,12 +14,12 @@ pub struct TypedName<'a> {
 }
 
 impl<'a> TypedName<'a> {
-    /// Spells a typed name. `values` are those of the enum, if `ty` is one.
+    /// Formats a typed name. `values` are the enum's values if `ty` is an enum.
     #[must_use]
     pub fn spell(name: &str, ty: Type, values: &[String]) -> String {
         match values.get(..VALUES_MAX).unwrap_or(values) {
-            [] => format!("{name}:{}", type_word(ty)),
-            values => format!("{name}:{}:{}", type_word(ty), values.join(",")),
+            [] => format!("{name}:{}", type_name(ty)),
+            values => format!("{name}:{}:{}", type_name(ty), values.join(",")),
         }
     }
 
@@ -38,19 +38,20 @@ impl<'a> TypedName<'a> {
         self.name
     }
 
-    /// Whether a raw value means what the generated code takes it for. `text` is the name of an enum value.
+    /// Whether a raw value has the type and enum position that the generated code expects. `text` is the name
+    /// of an enum value.
     #[must_use]
     pub fn accepts(self, ty: Type, raw: i64, text: &str) -> bool {
         let Some(expected) = self.expected else { return true };
-        let Some((word, values)) = expected.split_once(':') else {
-            return expected == type_word(ty);
+        let Some((kind, values)) = expected.split_once(':') else {
+            return expected == type_name(ty);
         };
         let is_same = |at| at >= VALUES_MAX || values.split(',').nth(at) == Some(text);
-        word == type_word(ty) && usize::try_from(raw).is_ok_and(is_same)
+        kind == type_name(ty) && usize::try_from(raw).is_ok_and(is_same)
     }
 }
 
-pub(crate) fn type_word(ty: Type) -> &'static str {
+pub(crate) fn type_name(ty: Type) -> &'static str {
     match ty {
         Type::Bool => "bool",
         Type::Int => "int",
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_accepted_only_with_its_expected_meaning() {
+    fn accepts_only_matching_type_and_enum_position() {
         for (name, ty, raw, text, is_accepted) in [
             ("a", Type::Decimal, 1, "", true),
             ("a:int", Type::Int, 1, "", true),

@@ -1,6 +1,6 @@
 //! A whole bundle in one piece: the body of an upload and the content of a `.cairn` file.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 6 | `cairn` and a zero byte |
 //! | 1 | format version |
@@ -25,30 +25,30 @@ use crate::trust::Trust;
 /// The upload format that this build writes, and the only one it reads.
 pub const UPLOAD_FORMAT: u8 = 1;
 
-/// Largest upload.
+/// Maximum size of an upload.
 pub const UPLOAD_BYTES_MAX: usize = HEADER_BYTES + ENVELOPE_BYTES_MAX + BUNDLE_BYTES_MAX;
 
 const MAGIC: &[u8; 6] = b"cairn\0";
 const HEADER_BYTES: usize = MAGIC.len() + 1 + 4;
-const WHAT: &str = "the bundle file";
+const SUBJECT: &str = "the bundle file";
 
-/// A bundle with everything that its manifest names.
+/// A complete bundle: its envelope and all its fragments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upload {
     /// The manifest's bytes and their signatures.
     pub envelope: Envelope,
-    /// What they say.
+    /// The decoded manifest.
     pub manifest: Manifest,
     /// Every fragment, by digest.
     pub blobs: BTreeMap<Digest, Vec<u8>>,
 }
 
 impl Upload {
-    /// Puts a bundle together.
+    /// Assembles a bundle and checks `blobs` against its manifest.
     ///
     /// # Errors
-    /// What [`Envelope::decode`] would say of the envelope or [`Manifest::decode`] of its
-    /// manifest; `MissingBlob`, `ExtraBlob`, `WrongLength` or `WrongDigest` for `blobs`.
+    /// Any error of [`Manifest::decode`]; `MissingBlob`, `ExtraBlob`, `WrongLength` or `WrongDigest` for
+    /// `blobs`.
     pub fn new(
         envelope: Envelope,
         blobs: BTreeMap<Digest, Vec<u8>>,
@@ -67,7 +67,7 @@ impl Upload {
         Ok(Upload { envelope, manifest, blobs })
     }
 
-    /// The bytes; see the module.
+    /// Encodes the bundle in the [upload format](self).
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = head(&self.envelope.encode());
@@ -78,8 +78,8 @@ impl Upload {
         bytes
     }
 
-    /// Reads a bundle whose signatures somebody else will verify: every limit, the manifest, and
-    /// each fragment's length and digest are checked here. A node uses [`Upload::open`].
+    /// Decodes a bundle without verifying its signatures. Checks all limits, the manifest, and each
+    /// fragment's length and digest. Nodes use [`Upload::open`] instead.
     ///
     /// # Errors
     /// Any [`BundleError`] but `Untrusted`.
@@ -89,8 +89,8 @@ impl Upload {
         Upload::read(envelope, manifest, rest)
     }
 
-    /// Reads a bundle as a node does: limits, then the publishers' signatures, and only then what
-    /// the manifest says and the fragments.
+    /// Decodes and verifies a bundle. Checks limits and publisher signatures before parsing the manifest or
+    /// the fragments.
     ///
     /// # Errors
     /// Any [`BundleError`].
@@ -105,12 +105,12 @@ impl Upload {
         // The manifest limits the sum to 64 MiB.
         let expected = expected as usize;
         if rest.len() > expected {
-            return Err(BundleError::TrailingBytes { what: WHAT, extra: rest.len() - expected });
+            return Err(BundleError::TrailingBytes { what: SUBJECT, extra: rest.len() - expected });
         }
         if rest.len() < expected {
             let before = HEADER_BYTES + envelope.encode().len();
             return Err(BundleError::Truncated {
-                what: WHAT,
+                what: SUBJECT,
                 actual: before + rest.len(),
                 expected: before + expected,
             });
@@ -125,7 +125,7 @@ impl Upload {
             blobs.insert(entry.digest, bytes.to_vec());
             rest = after;
         }
-        // Two entries may name one content, and must then agree on its length.
+        // Entries that share a digest must also agree on the length.
         for entry in &manifest.fragments {
             match blobs.get(&entry.digest) {
                 Some(bytes) => entry.verify(bytes)?,
@@ -136,7 +136,7 @@ impl Upload {
     }
 }
 
-/// What comes before the fragments, for whoever sends them one after the other from where they are.
+/// Returns the header and envelope of an upload, for callers that stream the fragments themselves.
 #[must_use]
 pub fn head(envelope: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + envelope.len());
@@ -148,8 +148,7 @@ pub fn head(envelope: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The fragments in the manifest's order, without those whose digest came before: the order in
-/// which an upload has them.
+/// Returns the fragments in upload order: manifest order without duplicate digests.
 pub fn distinct(manifest: &Manifest) -> impl Iterator<Item = &FragmentEntry> {
     let mut seen = BTreeSet::new();
     manifest.fragments.iter().filter(move |entry| seen.insert(entry.digest))
@@ -159,35 +158,36 @@ fn missing(entry: &FragmentEntry) -> BundleError {
     BundleError::MissingBlob { name: entry.name.clone(), digest: entry.digest }
 }
 
-/// Checks the header and takes the envelope off.
+/// Validates the header, and returns the envelope and the remaining bytes.
 fn split(bytes: &[u8]) -> Result<(Envelope, &[u8]), BundleError> {
     if bytes.len() > UPLOAD_BYTES_MAX {
         return Err(BundleError::TooLarge {
-            what: WHAT,
+            what: SUBJECT,
             actual: bytes.len() as u64,
             max: UPLOAD_BYTES_MAX as u64,
         });
     }
-    let cut = |expected| BundleError::Truncated { what: WHAT, actual: bytes.len(), expected };
+    let truncated =
+        |expected| BundleError::Truncated { what: SUBJECT, actual: bytes.len(), expected };
     let Some((magic, rest)) = bytes.split_first_chunk::<6>() else {
-        return Err(cut(HEADER_BYTES));
+        return Err(truncated(HEADER_BYTES));
     };
     if magic != MAGIC {
         return Err(BundleError::Malformed {
-            what: WHAT,
+            what: SUBJECT,
             reason: "it does not begin with the bytes of a Cairn bundle".to_owned(),
         });
     }
-    let Some((&format, rest)) = rest.split_first() else { return Err(cut(HEADER_BYTES)) };
+    let Some((&format, rest)) = rest.split_first() else { return Err(truncated(HEADER_BYTES)) };
     if format != UPLOAD_FORMAT {
         return Err(BundleError::UnknownFormat {
-            what: WHAT,
+            what: SUBJECT,
             found: u64::from(format),
             known: u16::from(UPLOAD_FORMAT),
         });
     }
     let Some((length, rest)) = rest.split_first_chunk::<4>() else {
-        return Err(cut(HEADER_BYTES));
+        return Err(truncated(HEADER_BYTES));
     };
     let length = u32::from_le_bytes(*length) as usize;
     if length > ENVELOPE_BYTES_MAX {
@@ -198,7 +198,7 @@ fn split(bytes: &[u8]) -> Result<(Envelope, &[u8]), BundleError> {
         });
     }
     let Some((envelope, rest)) = rest.split_at_checked(length) else {
-        return Err(cut(HEADER_BYTES + length));
+        return Err(truncated(HEADER_BYTES + length));
     };
     Ok((Envelope::decode(envelope)?, rest))
 }

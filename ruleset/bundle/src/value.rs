@@ -11,8 +11,8 @@ use crate::ir::{DECIMAL_ONE, Slot, Type};
 use crate::limits::NAME_BYTES_MAX;
 use crate::scope::is_hidden;
 
-/// Whether a text can be what a game calls an item or a loot table: anything that a reader sees, at
-/// most [`NAME_BYTES_MAX`] bytes, without blanks at its ends.
+/// Whether `text` is a valid game-defined id for an item or loot table: non-empty, printable, at most
+/// [`NAME_BYTES_MAX`] bytes, and without leading or trailing whitespace.
 #[must_use]
 pub fn is_id(text: &str) -> bool {
     !text.is_empty()
@@ -33,12 +33,12 @@ pub trait Names {
     fn symbol_index(&self, name: &str) -> Option<u32>;
 }
 
-/// A value with its meaning.
+/// A typed value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     /// True or false.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Int(i64),
     /// A decimal, times 10⁶.
     Decimal(i64),
@@ -52,47 +52,47 @@ pub enum Value {
     Symbol(String),
 }
 
-/// A text is not a value of the wanted type.
+/// An error from parsing or range-checking a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
-    /// Not of that type at all.
+    /// The text is not valid for the type.
     #[error("`{text}` is not {wanted}")]
     Malformed {
-        /// As given, at most 128 bytes of it.
+        /// The input, truncated to 128 characters.
         text: String,
-        /// What would be.
+        /// Description of the expected input.
         wanted: &'static str,
     },
     /// More than six digits after the point.
     #[error("`{text}` has {digits} decimals, limit 6")]
     TooPrecise {
-        /// As given.
+        /// The input, possibly truncated.
         text: String,
-        /// How many digits follow the point.
+        /// Number of fractional digits.
         digits: usize,
     },
     /// Does not fit the representation.
     #[error("`{text}` is too large for {wanted}")]
     TooLarge {
-        /// As given.
+        /// The input, possibly truncated.
         text: String,
-        /// The type.
+        /// Description of the expected type.
         wanted: &'static str,
     },
     /// Outside the declared range.
     #[error("{value} is outside {min} to {max}")]
     OutOfRange {
-        /// The value.
+        /// The rejected value.
         value: Value,
-        /// Smallest allowed.
+        /// Inclusive minimum.
         min: Value,
-        /// Largest allowed.
+        /// Inclusive maximum.
         max: Value,
     },
 }
 
 impl Value {
-    /// Gives a raw value its meaning. An index without a name becomes `#index`.
+    /// Interprets a raw value as `ty`. An enum or symbol index without a name becomes `#index`.
     #[must_use]
     pub fn from_raw(ty: Type, raw: i64, names: &dyn Names) -> Value {
         let named = |name: Option<&str>| name.map_or_else(|| format!("#{raw}"), str::to_owned);
@@ -108,8 +108,8 @@ impl Value {
         }
     }
 
-    /// The value as an input is written, in rules as in JSON: `2.0`, `"1h30m"`, `"crypt"`. Instants
-    /// that have no date are milliseconds.
+    /// Formats the value as a literal for rules or JSON: `2.0`, `"1h30m"`, `"crypt"`. Instants outside the
+    /// date range are written as milliseconds.
     #[must_use]
     pub fn written(&self) -> String {
         match self {
@@ -139,13 +139,13 @@ impl fmt::Display for Value {
     }
 }
 
-/// Reads a text as a value of type `ty`, in its representation.
+/// Parses `text` into the raw representation of `ty`.
 ///
-/// Accepted are `true`/`false`, whole numbers, decimals with at most six digits after the point,
-/// durations such as `1h30m` or `250ms`, RFC 3339 instants or milliseconds, names.
+/// Accepts `true`/`false`, integers, decimals with at most six fractional digits, durations such as `1h30m`
+/// or `250ms`, RFC 3339 instants or milliseconds, and enum or symbol names.
 ///
 /// # Errors
-/// Says what was expected. Ranges are [`check`]'s.
+/// The text is not valid for `ty`. Use [`check`] to validate the range.
 pub fn parse(ty: Type, text: &str, names: &dyn Names) -> Result<i64, ValueError> {
     match ty {
         Type::Bool => match text {
@@ -171,17 +171,17 @@ pub fn parse(ty: Type, text: &str, names: &dyn Names) -> Result<i64, ValueError>
 /// Checks a raw value against its slot.
 ///
 /// # Errors
-/// The value and both ends of the range.
+/// `OutOfRange`, with the value and both bounds.
 pub fn check(slot: &Slot, raw: i64, names: &dyn Names) -> Result<(), ValueError> {
     if raw >= slot.min && raw <= slot.max {
         return Ok(());
     }
     // An index outside its enum has no name: show numbers.
-    let meaning = |raw| match slot.ty {
+    let typed = |raw| match slot.ty {
         Type::Enum(_) | Type::Symbol | Type::Bool => Value::Int(raw),
         ty => Value::from_raw(ty, raw, names),
     };
-    let (value, min, max) = (meaning(raw), meaning(slot.min), meaning(slot.max));
+    let (value, min, max) = (typed(raw), typed(slot.min), typed(slot.max));
     Err(ValueError::OutOfRange { value, min, max })
 }
 
@@ -202,9 +202,9 @@ pub fn decimal_text(raw: i64) -> String {
 /// Reads a decimal exactly.
 ///
 /// # Errors
-/// Not digits, more than six after the point, or beyond ± 9.2 × 10¹².
+/// The text is not a decimal, has more than six fractional digits, or exceeds ± 9.2 × 10¹².
 pub fn parse_decimal(text: &str) -> Result<i64, ValueError> {
-    const WANTED: &str = "a decimal such as 1.25";
+    const EXPECTED: &str = "a decimal such as 1.25";
     let (negative, digits) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text),
@@ -212,14 +212,15 @@ pub fn parse_decimal(text: &str) -> Result<i64, ValueError> {
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
     let plain = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
     if !plain(whole) || !plain(fraction) {
-        return Err(malformed(text, WANTED));
+        return Err(malformed(text, EXPECTED));
     }
     if fraction.len() > 6 {
-        return Err(ValueError::TooPrecise { text: clip(text), digits: fraction.len() });
+        return Err(ValueError::TooPrecise { text: truncate(text), digits: fraction.len() });
     }
-    let too_large = || ValueError::TooLarge { text: clip(text), wanted: "a decimal" };
+    let too_large = || ValueError::TooLarge { text: truncate(text), wanted: "a decimal" };
     let whole: i128 = whole.parse().map_err(|_| too_large())?;
-    let fraction: i128 = format!("{fraction:0<6}").parse().map_err(|_| malformed(text, WANTED))?;
+    let fraction: i128 =
+        format!("{fraction:0<6}").parse().map_err(|_| malformed(text, EXPECTED))?;
     let magnitude = whole
         .checked_mul(i128::from(DECIMAL_ONE))
         .and_then(|whole| whole.checked_add(fraction))
@@ -250,17 +251,17 @@ pub fn duration_text(ms: i64) -> String {
 /// Reads a duration: whole numbers with `d h m s ms`, largest unit first, each at most once.
 ///
 /// # Errors
-/// Anything else, or more than 2⁶³ − 1 milliseconds.
+/// The syntax is invalid, or the duration exceeds 2⁶³ − 1 milliseconds.
 pub fn parse_duration(text: &str) -> Result<i64, ValueError> {
-    const WANTED: &str = "a duration such as 1h30m or 250ms";
+    const EXPECTED: &str = "a duration such as 1h30m or 250ms";
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text),
     };
     if rest.is_empty() {
-        return Err(malformed(text, WANTED));
+        return Err(malformed(text, EXPECTED));
     }
-    let too_large = || ValueError::TooLarge { text: clip(text), wanted: "a duration" };
+    let too_large = || ValueError::TooLarge { text: truncate(text), wanted: "a duration" };
     let mut total: i64 = 0;
     let mut first_allowed = 0;
     while !rest.is_empty() {
@@ -270,7 +271,7 @@ pub fn parse_duration(text: &str) -> Result<i64, ValueError> {
         let (unit, tail) = tail.split_at(letters);
         let position = UNITS.iter().position(|(name, _)| *name == unit);
         let Some(position) = position.filter(|at| *at >= first_allowed && digits > 0) else {
-            return Err(malformed(text, WANTED));
+            return Err(malformed(text, EXPECTED));
         };
         first_allowed = position + 1;
         let number: i64 = number.parse().map_err(|_| too_large())?;
@@ -284,7 +285,8 @@ pub fn parse_duration(text: &str) -> Result<i64, ValueError> {
     Ok(if negative { -total } else { total })
 }
 
-/// RFC 3339 with milliseconds in UTC; plain milliseconds for years that it cannot write.
+/// Formats an instant as RFC 3339 in UTC with milliseconds, or as plain milliseconds outside the years 1970
+/// to 9999.
 #[must_use]
 pub fn instant_text(ms: i64) -> String {
     match DateTime::<Utc>::from_timestamp_millis(ms) {
@@ -298,7 +300,7 @@ pub fn instant_text(ms: i64) -> String {
 /// Reads RFC 3339 or milliseconds since the Unix epoch.
 ///
 /// # Errors
-/// Anything else.
+/// The text is in neither format.
 pub fn parse_instant(text: &str) -> Result<i64, ValueError> {
     if let Ok(ms) = text.parse() {
         return Ok(ms);
@@ -309,10 +311,10 @@ pub fn parse_instant(text: &str) -> Result<i64, ValueError> {
 }
 
 fn malformed(text: &str, wanted: &'static str) -> ValueError {
-    ValueError::Malformed { text: clip(text), wanted }
+    ValueError::Malformed { text: truncate(text), wanted }
 }
 
-fn clip(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(128).collect()
 }
 
@@ -343,8 +345,8 @@ mod tests {
     }
 
     #[test]
-    fn values_are_written_as_inputs_are() {
-        for (value, written) in [
+    fn values_format_as_literals() {
+        for (value, expected) in [
             (Value::Bool(true), "true"),
             (Value::Int(-7), "-7"),
             (Value::Decimal(2_000_000), "2.0"),
@@ -355,7 +357,7 @@ mod tests {
             (Value::Instant(-1), "-1"),
             (Value::Enum("crypt".to_owned()), "\"crypt\""),
         ] {
-            assert_eq!(value.written(), written);
+            assert_eq!(value.written(), expected);
         }
     }
 
@@ -389,7 +391,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_panics(text in ".{0,40}") {
+        fn parsers_never_panic(text in ".{0,40}") {
             let _ = (parse_decimal(&text), parse_duration(&text), parse_instant(&text));
         }
     }

@@ -21,75 +21,75 @@ use crate::layout::{CTX_SLOTS_MAX, MEMORY_PAGES, OUT_SLOTS_MAX, OutShape, PARAMS
 use crate::limits::CODE_BYTES_MAX;
 use crate::meta::{FragmentMeta, MetaError, SECTION, Segment};
 
-/// Most functions of a module.
+/// Maximum number of functions per module.
 pub const FUNCTIONS_MAX: u32 = 1_024;
-/// Most locals of one function, besides its two arguments.
+/// Maximum number of locals per function, excluding its two arguments.
 pub const LOCALS_MAX: u32 = 4_096;
-/// Most types of a module; ours have one.
+/// Maximum number of types per module. The compiler emits one.
 pub const TYPES_MAX: u32 = 16;
-/// Most instructions that one call of `eval` may execute.
+/// Maximum number of instructions executed per call of `eval`.
 pub const COST_MAX: u64 = 1_000_000;
-/// Most rules of a fragment.
+/// Maximum number of rules per fragment.
 pub const RULES_MAX: usize = 4_096;
 
-/// Most outcomes of a rule, as the language has it. An outcome's index has eight bits.
+/// Maximum number of outcomes per rule, matching the language's limit. An outcome's index has eight bits.
 pub const OUTCOMES_MAX: usize = 8;
 
-/// A module is not one of ours. It was not loaded.
+/// The reason that a module failed validation and was not loaded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WhitelistError {
-    /// More bytes than a fragment may have.
+    /// The module exceeds the size limit of a code fragment.
     #[error("module is {actual_bytes} bytes, limit {CODE_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// Size of the module.
         actual_bytes: usize,
     },
-    /// Not valid WebAssembly of the subset, trailing bytes included.
+    /// The module is not valid in the allowed WebAssembly subset, or has trailing bytes.
     #[error("not valid WebAssembly at offset {offset}: {reason}")]
     Invalid {
-        /// Where, in bytes from the start.
+        /// Byte offset in the module.
         offset: usize,
-        /// The validator's words.
+        /// The validator's error message.
         reason: String,
     },
-    /// A section that no fragment has, or has twice.
+    /// A forbidden or duplicate section.
     #[error("{section} at offset {offset} is not allowed in a fragment")]
     Section {
-        /// Where.
+        /// Byte offset in the module.
         offset: usize,
-        /// Which.
+        /// Description of the section.
         section: String,
     },
-    /// A section or an export that every fragment has.
-    #[error("module lacks {what}")]
+    /// A required section or export is missing.
+    #[error("module is missing {what}")]
     Missing {
-        /// What it lacks.
+        /// Description of the missing item.
         what: &'static str,
     },
-    /// The one memory has another size.
+    /// The memory does not have the required fixed size.
     #[error(
         "memory at offset {offset} is {minimum} to {maximum:?} pages, must be exactly {MEMORY_PAGES}"
     )]
     Memory {
-        /// Where.
+        /// Byte offset in the module.
         offset: usize,
-        /// Its minimum.
+        /// Declared minimum, in pages.
         minimum: u64,
-        /// Its maximum.
+        /// Declared maximum, in pages.
         maximum: Option<u64>,
     },
-    /// An export that no fragment has, or one of the wrong kind or type.
+    /// An unexpected export, or one of the wrong kind or type.
     #[error("export `{name}` at offset {offset} must not exist or has the wrong type")]
     Export {
-        /// Where.
+        /// Byte offset in the module.
         offset: usize,
-        /// Its name.
+        /// Name of the export.
         name: String,
     },
     /// An instruction outside the whitelist.
     #[error("instruction {opcode} at offset {offset} in function {function} is not allowed")]
     Opcode {
-        /// Where.
+        /// Byte offset in the module.
         offset: usize,
         /// Index of the function.
         function: u32,
@@ -101,49 +101,49 @@ pub enum WhitelistError {
         "function {function} calls function {callee} at offset {offset}; calls go forward only"
     )]
     BackwardCall {
-        /// Where.
+        /// Byte offset in the module.
         offset: usize,
         /// Index of the caller.
         function: u32,
         /// Index of the callee.
         callee: u32,
     },
-    /// Too many of something.
+    /// A count exceeds its limit.
     #[error("{what}: {actual}, limit {max}")]
     Limit {
-        /// Of what.
+        /// The kind of item counted.
         what: &'static str,
-        /// How many.
+        /// The count found.
         actual: u64,
-        /// How many may be.
+        /// The limit.
         max: u64,
     },
-    /// The description does not decode.
+    /// The fragment metadata does not decode.
     #[error(transparent)]
     Meta(#[from] MetaError),
 }
 
-/// What was proved.
+/// The result of validating a module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
-    /// The description that the module carries, with its sizes checked against the layout.
+    /// The module's metadata, with its sizes checked against the layout.
     pub meta: FragmentMeta,
-    /// Exactly how many instructions a call of `eval` executes.
+    /// Exact number of instructions that a call of `eval` executes.
     pub cost: u64,
 }
 
-/// Proves a module and returns its description.
+/// Validates a module and returns its metadata.
 ///
 /// # Errors
-/// The first thing that is wrong, with its offset.
+/// The first violation found, with its offset.
 pub fn prove(wasm: &[u8]) -> Result<FragmentMeta, WhitelistError> {
     examine(wasm).map(|proof| proof.meta)
 }
 
-/// Proves a module and returns its description and cost.
+/// Validates a module and returns its metadata and cost.
 ///
 /// # Errors
-/// The first thing that is wrong, with its offset.
+/// The first violation found, with its offset.
 pub fn examine(wasm: &[u8]) -> Result<Proof, WhitelistError> {
     if wasm.len() > CODE_BYTES_MAX {
         return Err(WhitelistError::TooLong { actual_bytes: wasm.len() });
@@ -153,7 +153,8 @@ pub fn examine(wasm: &[u8]) -> Result<Proof, WhitelistError> {
     let mut allocations = FuncValidatorAllocations::default();
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.map_err(invalid)?;
-        // Ours first: a forbidden section or a huge count is refused before it costs anything.
+        // Check the whitelist first, so that the validator spends nothing on a forbidden section or a huge
+        // count.
         examiner.payload(&payload)?;
         if let ValidPayload::Func(function, body) = validator.payload(&payload).map_err(invalid)? {
             let index = function.index;
@@ -175,7 +176,7 @@ fn limit(what: &'static str, actual: u64, max: u64) -> Result<(), WhitelistError
     if actual > max { Err(WhitelistError::Limit { what, actual, max }) } else { Ok(()) }
 }
 
-/// Instructions of one function: its own and the calls it makes.
+/// A function's own instruction count and its callees.
 #[derive(Default)]
 struct Cost {
     own: u64,
@@ -303,7 +304,7 @@ impl Examiner {
             let (operator, offset) = operator.map_err(invalid)?;
             cost.own += 1;
             match operator {
-                // Planted: a function may call itself.
+                // Seeded defect: allows direct recursion.
                 Operator::Call { function_index }
                     if cfg!(cairn_planted = "loader") && function_index == index =>
                 {
@@ -333,7 +334,7 @@ impl Examiner {
         let eval = self.eval.ok_or(missing("the export `eval(i32, i32)`"))?;
         let meta = self.meta.ok_or(missing("the custom section `cairn`"))?;
 
-        // Backwards over the functions: a callee's total is known before its callers'.
+        // Iterate in reverse, so that a callee's total is known before its callers need it.
         let mut totals = vec![0u64; self.costs.len()];
         for (index, cost) in self.costs.iter().enumerate().rev() {
             let callees = cost
@@ -358,7 +359,8 @@ impl Examiner {
     }
 }
 
-/// Straight-line integer code. Division may trap and is allowed; see the module's head.
+/// Whether an operator is straight-line integer code. Division is allowed although it may trap; see the
+/// module docs.
 fn allowed(operator: &Operator<'_>) -> bool {
     use Operator as O;
     matches!(

@@ -19,7 +19,7 @@ const NAME_BYTES_MAX: usize = 255;
 pub enum Kind {
     /// `true` or `false`.
     Bool,
-    /// A whole number.
+    /// An integer.
     Int,
     /// A decimal; its raw value is in millionths.
     Decimal,
@@ -42,7 +42,7 @@ impl Kind {
         matches!(self, Kind::Symbol | Kind::Text)
     }
 
-    /// Its name in the language.
+    /// Returns the type's name in the rule language.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -85,13 +85,13 @@ impl CellType {
         CellType { kind, min, max, is_list: false }
     }
 
-    /// The same with this range of raw values. A narrow range takes fewer bytes per cell.
+    /// Restricts the range of raw values. A narrow range takes fewer bytes per cell.
     #[must_use]
     pub fn within(self, min: i64, max: i64) -> CellType {
         CellType { min, max, ..self }
     }
 
-    /// A list of such values.
+    /// Returns the list type with this item type.
     #[must_use]
     pub fn list(self) -> CellType {
         CellType { is_list: true, ..self }
@@ -127,14 +127,14 @@ pub enum Reference {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Column {
-    /// Its name.
+    /// The column name.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// The type of its cells.
+    /// The cell type.
     pub ty: CellType,
     /// Whether a cell may be empty.
     pub is_optional: bool,
-    /// The target of its values, if they are references.
+    /// The target of the column's values, if they are references.
     pub references: Option<Reference>,
     /// The designer's description.
     pub doc: String,
@@ -152,10 +152,10 @@ impl Column {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TableDef {
-    /// Its name.
+    /// The table name.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// Its columns, in the order of their declaration.
+    /// The columns, in declaration order.
     #[serde(deserialize_with = "bounded::list::<COLUMNS_MAX, _, _>")]
     pub columns: Vec<Column>,
     /// Index of the key column: a required int, enum, symbol or text.
@@ -197,12 +197,12 @@ impl TableDef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ParamDef {
-    /// Its name.
+    /// The parameter name.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// Its type.
+    /// The value type.
     pub ty: CellType,
-    /// Its unit, for display.
+    /// The unit, for display.
     pub unit: Option<String>,
     /// The designer's description.
     pub doc: String,
@@ -219,7 +219,7 @@ impl ParamDef {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct ParamEntry {
     pub(super) def: ParamDef,
-    /// The scopes of its overrides, ascending.
+    /// The scopes of the overrides, in ascending order.
     #[serde(deserialize_with = "bounded::list::<OVERRIDES_MAX, _, _>")]
     pub(super) scopes: Vec<Scope>,
 }
@@ -280,16 +280,16 @@ impl Catalog {
 }
 
 fn check_names<'a>(
-    what: &str,
+    kind: &str,
     names: impl ExactSizeIterator<Item = &'a String> + Clone,
     max: usize,
 ) -> Result<(), ContentError> {
     if names.len() > max {
-        return invalid(format!("{} {what}, limit {max}", names.len()));
+        return invalid(format!("{} {kind}, limit {max}", names.len()));
     }
     match names.clone().zip(names.skip(1)).find(|(before, name)| before >= name) {
         Some((_, name)) => {
-            invalid(format!("`{name}` is repeated or out of order among the {what}"))
+            invalid(format!("`{name}` is repeated or out of order among the {kind}"))
         }
         None => Ok(()),
     }
@@ -312,6 +312,6 @@ pub fn check_path(path: &str) -> Result<(), ContentError> {
     } else {
         return Ok(());
     };
-    let shown: String = path.chars().take(200).collect();
-    invalid(format!("the path {shown:?} {reason}"))
+    let excerpt: String = path.chars().take(200).collect();
+    invalid(format!("the path {excerpt:?} {reason}"))
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use super::catalog::{CellType, Kind};
 use crate::value::Value;
 
-/// Bytes of the length before each text in a list.
+/// Size of the length prefix of each string in a list.
 pub(super) const LENGTH_BYTES: usize = 4;
 
 /// The value of a table cell or of a parameter. It borrows from the image, and reading it allocates nothing.
@@ -16,7 +16,7 @@ pub enum Cell<'a> {
     Empty,
     /// `true` or `false`.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Int(i64),
     /// A decimal, in millionths.
     Decimal(i64),
@@ -71,7 +71,7 @@ impl<'a> Cell<'a> {
         }
     }
 
-    /// The list, if it is one.
+    /// Returns the list, or `None` for any other cell.
     #[must_use]
     pub fn list(self) -> Option<List<'a>> {
         match self {
@@ -96,7 +96,7 @@ impl<'a> Cell<'a> {
     }
 }
 
-/// For people: text is quoted and escaped, a list is in brackets, and an empty cell is `(empty)`.
+/// Human-readable form: text is quoted and escaped, a list is in brackets, and an empty cell is `(empty)`.
 impl fmt::Display for Cell<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self, self.to_value()) {

@@ -15,13 +15,13 @@ use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 /// Added to [`Manifest::language`] in a bundle with content, which releases before 0.5 then reject as too new.
 pub const LANGUAGE_OFFSET: u32 = 1_000;
 
-/// Begins a chunk's name, which continues with its position. No other fragment's name has this character.
+/// A chunk's name is this prefix and its position. No other fragment's name contains this character.
 const PREFIX: char = '@';
 
 const BYTES_MIN: usize = 32 << 10;
-/// Largest chunk.
+/// Maximum size of a chunk.
 pub const BYTES_MAX: usize = 256 << 10;
-/// A boundary follows where so many upper bits of the rolling hash are zero: on average every 64 KiB.
+/// Number of leading zero bits in the rolling hash that marks a boundary: on average every 64 KiB.
 const ZERO_BITS: u32 = 16;
 
 /// The gear hash's value for each byte: the first outputs of SplitMix64 from the seed 0.
@@ -78,7 +78,7 @@ pub(crate) fn dialect(manifest: &Manifest) -> u32 {
     }
 }
 
-/// Removes a bundle's content, which leaves the manifest of its rules alone.
+/// Removes a bundle's content chunks from its manifest, leaving only the rules.
 pub fn detach(manifest: &mut Manifest) {
     manifest.language = dialect(manifest);
     manifest.fragments.retain(|entry| !is_chunk(entry));

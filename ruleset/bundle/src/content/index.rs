@@ -49,7 +49,7 @@ const START_BITS: u32 = BUNDLE_BYTES_MAX.next_power_of_two().ilog2();
 const START_MASK: u32 = (1 << START_BITS) - 1;
 
 impl Slots {
-    /// `None` unless the keys ascend, which proves them unique.
+    /// Builds the hash table. Returns `None` unless the keys strictly ascend, which proves them unique.
     fn of(rows: &Rows, key: usize, stream: &[u8]) -> Option<Slots> {
         let mut slots = Slots(vec![0; rows.starts.len() * 2 + 1]);
         let mut previous = None;
@@ -67,7 +67,7 @@ impl Slots {
         Some(slots)
     }
 
-    /// The first slot to try for a key, and the upper bits of its slot.
+    /// Returns the first slot to probe for a key, and the key's hash tag.
     #[inline]
     fn home(&self, key: Key<'_>) -> (usize, u32) {
         let hash = hash(key);
@@ -79,7 +79,7 @@ impl Slots {
         if at + 1 < self.0.len() { at + 1 } else { 0 }
     }
 
-    /// The first row that `row_at` accepts, among those whose key may be `key`.
+    /// Returns the first row that `row_at` accepts, among those whose hash tag matches `key`.
     #[inline]
     pub(super) fn find<T>(&self, key: Key<'_>, row_at: impl Fn(usize) -> Option<T>) -> Option<T> {
         let (mut at, tag) = self.home(key);

@@ -33,15 +33,15 @@ pub use view::{Content, File, Param, Row, Table};
 /// Version of the stream.
 pub const FORMAT: u8 = 1;
 
-/// Most files of a version.
+/// Maximum number of files in a version.
 pub const FILES_MAX: usize = 5_000;
-/// Longest path of a file, including the name of its `files` block.
+/// Maximum length of a file's path, including the name of its `files` block.
 pub const PATH_BYTES_MAX: usize = 1_024;
-/// Most data tables of a version.
+/// Maximum number of data tables in a version.
 pub const TABLES_MAX: usize = 1_024;
-/// Most rows of a data table.
+/// Maximum number of rows in a data table.
 pub const ROWS_MAX: usize = 500_000;
-/// Most columns of a data table.
+/// Maximum number of columns in a data table.
 pub const COLUMNS_MAX: usize = 256;
 
 /// Content that is invalid or over a limit.

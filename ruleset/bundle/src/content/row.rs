@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::catalog::{CellType, Column, Kind};
 use super::cell::{Cell, Key, List, read_raw, width};
 
-/// Bytes of the field of a text or a list.
+/// Size of a text or list field, which holds an end offset.
 const END_BYTES: usize = 4;
 
 #[derive(Clone, Debug)]
@@ -17,9 +17,9 @@ pub(super) struct Field {
     pub(super) ty: CellType,
     /// The field's bytes in the row.
     pub(super) at: Range<usize>,
-    /// Index of its presence bit, if the column is optional.
+    /// Index of the presence bit, if the column is optional.
     pub(super) bit: Option<usize>,
-    /// Whether it holds an end offset.
+    /// Whether the field holds an end offset instead of a value.
     pub(super) is_variable: bool,
     /// Position of the previous end offset.
     previous: Option<usize>,
@@ -56,7 +56,7 @@ impl Layout {
         Layout::of(&[Column::new("", ty.clone())])
     }
 
-    /// The end offset at `position`, or without one the end of the fields.
+    /// Returns the end offset stored at `position`, or the end of the fixed fields for `None`.
     #[inline]
     fn end(&self, row: &[u8], position: Option<usize>) -> Option<usize> {
         let Some(position) = position else { return Some(self.fixed) };

@@ -52,18 +52,18 @@ fn sample() -> Draft {
 }
 
 #[test]
-fn content_reads_as_it_was_written() {
+fn content_round_trips() {
     let stream = sample().encode().unwrap();
     let index = Index::of(&stream).unwrap();
     let content = Content::new(&index, &stream);
 
     let weapons = content.table("weapons").unwrap();
-    let shown = |key: &str| {
+    let render = |key: &str| {
         let cells = weapons.row(key).unwrap().cells().map(|(_, cell)| cell.to_string());
         cells.collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(shown("axe"), r#""axe" -5 (empty) (empty) []"#);
-    assert_eq!(shown("épée"), r#""épée" 1000 common ["sharp", ""] [-9223372036854.775808, 1.5]"#);
+    assert_eq!(render("axe"), r#""axe" -5 (empty) (empty) []"#);
+    assert_eq!(render("épée"), r#""épée" 1000 common ["sharp", ""] [-9223372036854.775808, 1.5]"#);
     assert!(weapons.row("bow").is_none() && weapons.row(0).is_none());
     assert_eq!(weapons.position("épée"), Some(1));
     let tiers = content.table("tiers").unwrap();
@@ -85,14 +85,14 @@ fn content_reads_as_it_was_written() {
 
 /// The golden file was written by release 0.5.0. Its bytes are part of versions' digests.
 #[test]
-fn the_format_is_frozen() {
+fn encoding_matches_golden_file() {
     assert_eq!(sample().encode().unwrap(), include_bytes!("format-1.bin"));
     let lengths: Vec<usize> = chunk::split(&noise(400_000)).map(<[u8]>::len).collect();
     assert_eq!(lengths, [65_610, 180_925, 80_293, 37_534, 35_638]);
 }
 
 #[test]
-fn damaged_content_is_refused_or_reads_without_a_panic() {
+fn corrupt_content_never_panics() {
     let stream = sample().encode().unwrap();
     for at in 0..stream.len() {
         assert!(at == 0 || Index::of(&stream[..at]).is_err(), "{at}");
@@ -124,7 +124,7 @@ fn paths_cannot_escape_or_conflict() {
 }
 
 #[test]
-fn a_repeated_key_or_a_value_out_of_range_is_refused() {
+fn duplicate_key_or_out_of_range_value_is_rejected() {
     let def = TableDef::new("t", vec![Column::new("k", CellType::new(Kind::Int).within(1, 9))], 0);
     let mut draft = Draft::default();
     assert!(draft.add_table(def.clone(), &[vec![Datum::Raw(10)]]).is_err());

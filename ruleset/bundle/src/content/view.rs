@@ -104,9 +104,9 @@ impl<'a> Content<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct File<'a> {
-    /// The name of its `files` block, `/`, and its path in that directory. See [`super::check_path`].
+    /// The name of the `files` block, `/`, and the path within that directory. See [`super::check_path`].
     pub path: &'a str,
-    /// Its content, byte for byte.
+    /// The file's unmodified content.
     pub bytes: &'a [u8],
 }
 
@@ -121,13 +121,13 @@ pub struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
-    /// Its position among the version's data tables.
+    /// Returns the table's position among the version's data tables.
     #[must_use]
     pub fn index(self) -> usize {
         self.index
     }
 
-    /// Its name, columns and key.
+    /// Returns the table's definition: name, columns and key.
     #[must_use]
     pub fn def(self) -> &'a TableDef {
         self.def
@@ -165,7 +165,7 @@ impl<'a> Table<'a> {
         })
     }
 
-    /// The row whose key is written like this, as in a URL or on a command line.
+    /// Looks up a row by the text form of its key, as used in a URL or on a command line.
     #[must_use]
     pub fn row_named(self, key: &str) -> Option<Row<'a>> {
         match self.key_column().ty.kind {
@@ -208,7 +208,7 @@ pub struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// Its key.
+    /// Returns the value of the key column.
     #[must_use]
     pub fn key(self) -> Key<'a> {
         self.rows.layout.key(self.bytes, self.def.key).unwrap_or(Key::Int(0))
@@ -250,25 +250,24 @@ pub struct Param<'a> {
 }
 
 impl<'a> Param<'a> {
-    /// Its name and type.
+    /// Returns the parameter's name and type.
     #[must_use]
     pub fn def(self) -> &'a ParamDef {
         self.def
     }
 
-    /// Its value where no override applies.
+    /// Returns the value that is used when no override applies.
     #[must_use]
     pub fn default(self) -> Cell<'a> {
         self.value(0)
     }
 
-    /// Its overrides, in ascending order of their scopes.
+    /// Returns the overrides, sorted by scope.
     pub fn overrides(self) -> impl ExactSizeIterator<Item = (&'a Scope, Cell<'a>)> + Clone {
         self.scopes.iter().enumerate().map(move |(at, scope)| (scope, self.value(1 + at)))
     }
 
-    /// Its value in a scope, and the source of that value. The most specific override wins, as in
-    /// [`crate::page`].
+    /// Returns the value in `scope` and its origin. The most specific override wins, as in [`crate::page`].
     #[must_use]
     pub fn at(self, scope: &Scope) -> (Cell<'a>, Origin) {
         let applies = |own: &Scope| {

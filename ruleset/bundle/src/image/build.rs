@@ -9,7 +9,7 @@ use zerocopy::{FromBytes as _, Immutable, IntoBytes};
 use super::error::ImageError;
 use super::record::{
     CHECKED_FROM, Counter, DayRange, Entry, Field, Fragment, Group, Header, Info, MAGIC,
-    OverrideRecord, Param, Pity, SECTIONS, SECTIONS_OF_3, ScopeRecord, Section, SlotRecord, Span,
+    OverrideRecord, Param, Pity, SECTIONS, SECTIONS_V3, ScopeRecord, Section, SlotRecord, Span,
     Table, TableId, Text, Timer,
 };
 use super::{FragmentView, IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_NEWEST, Image, head_bytes};
@@ -25,13 +25,13 @@ use crate::page::Overrides as _;
 use crate::schedule::Clockwork;
 use crate::whitelist::{self, WhitelistError};
 
-/// Largest sum of a table's weights.
+/// Maximum sum of a table's weights.
 const WEIGHT_MAX: u64 = 1 << 31;
 
-/// Builds the image of a bundle: verifies every blob against the manifest, proves every module,
-/// checks that the parts agree. `blobs` answers with a blob's bytes by digest.
+/// Builds a bundle's image. Verifies every blob against the manifest, validates every module and checks that
+/// the parts are consistent. `blobs` looks up a blob by digest.
 ///
-/// The manifest must have been opened through [`crate::envelope::Envelope::open`] or built here.
+/// The manifest must come from [`crate::envelope::Envelope::open`] or from a local build.
 ///
 /// # Errors
 /// See [`ImageError`].
@@ -42,8 +42,8 @@ pub fn build(
     build_after::<&[u8]>(manifest, blobs, None)
 }
 
-/// The same after another version, which [`build`] of this very program made: modules that both have are
-/// taken from there and not proved a second time.
+/// Like [`build`], but reuses modules from the image `before` without validating them again. That image must
+/// have been built by the same binary.
 ///
 /// # Errors
 /// See [`ImageError`].
@@ -72,18 +72,19 @@ pub fn build_head<B: AsRef<[u8]>>(
     blobs: &dyn Fn(&Digest) -> Option<Vec<u8>>,
     before: Option<&Image<B>>,
 ) -> Result<Vec<u8>, ImageError> {
-    // Before anything is decoded: a newer dialect may have segments and code that this build would
-    // call malformed, and the one thing to say is who is too old.
+    // Check the dialect before decoding. A newer dialect's segments and code could look malformed, which
+    // would hide that this build is too old.
     if !(1..=DIALECT).contains(&chunk::dialect(manifest)) {
         return Err(ImageError::Dialect { actual: manifest.language });
     }
-    let known = before.into_iter().flat_map(Image::fragments);
-    let known: BTreeMap<Digest, FragmentView<'_>> = known.map(|code| (code.digest, code)).collect();
+    let cached = before.into_iter().flat_map(Image::fragments);
+    let cached: BTreeMap<Digest, FragmentView<'_>> =
+        cached.map(|code| (code.digest, code)).collect();
     let mut parts = Parts::default();
     for entry in manifest.fragments.iter().filter(|entry| !chunk::is_chunk(entry)) {
         let name = entry.name.clone();
-        let known = known.get(&entry.digest).filter(|_| entry.kind == FragmentKind::Code);
-        let bytes = known.map(|code| code.wasm.to_vec()).or_else(|| blobs(&entry.digest));
+        let cached = cached.get(&entry.digest).filter(|_| entry.kind == FragmentKind::Code);
+        let bytes = cached.map(|code| code.wasm.to_vec()).or_else(|| blobs(&entry.digest));
         let bytes = verified(entry, bytes)?;
         let segment = |source: MetaError| ImageError::Segment { name: name.clone(), source };
         match entry.kind {
@@ -91,21 +92,21 @@ pub fn build_head<B: AsRef<[u8]>>(
             FragmentKind::Params => parts.params.push(Params::decode(&bytes).map_err(segment)?),
             FragmentKind::Loot => parts.loot.push(LootTables::decode(&bytes).map_err(segment)?),
             FragmentKind::Timers => parts.timers.push(Timers::decode(&bytes).map_err(segment)?),
-            FragmentKind::Code => match proved(known, &bytes) {
+            FragmentKind::Code => match validated_meta(cached, &bytes) {
                 Ok(meta) if meta.name == name => {
                     parts.code.push(Code { meta, digest: entry.digest, wasm: bytes });
                 }
                 Ok(meta) => {
-                    let reason = format!("its module calls itself `{}`", meta.name);
+                    let reason = format!("its module is named `{}`", meta.name);
                     return Err(contradiction("fragment", &name, reason));
                 }
                 Err(source) => return Err(ImageError::Refused { name, source }),
             },
         }
     }
-    let whole = parts.whole()?;
-    whole.check(manifest)?;
-    let mut bytes = write(manifest, &whole)?;
+    let bundle = parts.into_bundle()?;
+    bundle.check(manifest)?;
+    let mut bytes = write(manifest, &bundle)?;
     seal(&mut bytes, manifest, blobs)?;
     Ok(bytes)
 }
@@ -135,9 +136,12 @@ fn seal(
     Ok(())
 }
 
-/// What a module says of itself, once nothing in it is forbidden.
-fn proved(known: Option<&FragmentView<'_>>, wasm: &[u8]) -> Result<FragmentMeta, WhitelistError> {
-    match known.and_then(|code| code.meta().ok()) {
+/// Returns a module's metadata, after validating the module against the whitelist unless it is cached.
+fn validated_meta(
+    cached: Option<&FragmentView<'_>>,
+    wasm: &[u8],
+) -> Result<FragmentMeta, WhitelistError> {
+    match cached.and_then(|code| code.meta().ok()) {
         Some(meta) => Ok(meta),
         None => whitelist::prove(wasm),
     }
@@ -162,7 +166,7 @@ struct Parts {
     code: Vec<Code>,
 }
 
-struct Whole {
+struct DecodedBundle {
     schema: Schema,
     params: Params,
     loot: LootTables,
@@ -171,7 +175,7 @@ struct Whole {
 }
 
 impl Parts {
-    fn whole(self) -> Result<Whole, ImageError> {
+    fn into_bundle(self) -> Result<DecodedBundle, ImageError> {
         fn one<T>(kind: FragmentKind, mut parts: Vec<T>) -> Result<T, ImageError> {
             let count = parts.len();
             match parts.pop() {
@@ -179,7 +183,7 @@ impl Parts {
                 _ => Err(ImageError::Segments { kind, count }),
             }
         }
-        Ok(Whole {
+        Ok(DecodedBundle {
             schema: one(FragmentKind::Schema, self.schemas)?,
             params: one(FragmentKind::Params, self.params)?,
             loot: one(FragmentKind::Loot, self.loot)?,
@@ -189,8 +193,8 @@ impl Parts {
     }
 }
 
-impl Whole {
-    /// What [`Image::open`] cannot see, or would name less clearly.
+impl DecodedBundle {
+    /// Checks the invariants that [`Image::open`] cannot check or would report less clearly.
     fn check(&self, manifest: &Manifest) -> Result<(), ImageError> {
         let dialect = self.schema.dialect;
         if !(1..=DIALECT).contains(&dialect) {
@@ -200,7 +204,7 @@ impl Whole {
             let reason = format!("its schema has dialect {dialect}, not {}", manifest.language);
             return Err(contradiction("language of", &manifest.ruleset, reason));
         }
-        // Games that were built for a context believe its name and its hash.
+        // Games rely on the name and hash of the context that they were built for.
         if self.schema.context != manifest.context {
             let reason = format!("its schema belongs to `{}`", self.schema.context);
             return Err(contradiction("context", &manifest.context, reason));
@@ -222,23 +226,23 @@ impl Whole {
             let reason = format!("{values} values for {definitions} definitions");
             return Err(contradiction("parameters", &manifest.ruleset, reason));
         }
-        let outside = |param: &ParamMeta, value: i64, place: String| {
+        let check_range = |param: &ParamMeta, value: i64, in_scope: String| {
             let Slot { min, max, .. } = param.slot;
             if (min..=max).contains(&value) {
                 return Ok(());
             }
-            let reason = format!("{value}{place} is outside {min} to {max}");
+            let reason = format!("{value}{in_scope} is outside {min} to {max}");
             Err(contradiction("parameter", &param.name, reason))
         };
         for (param, value) in self.schema.params.iter().zip(&self.params.values) {
-            outside(param, *value, String::new())?;
+            check_range(param, *value, String::new())?;
         }
-        // The decoder saw to their order and to their indices.
-        for known in &self.params.overrides {
-            let param = self.schema.params.get(usize::from(known.param));
-            let scope = self.params.scopes.get(usize::from(known.scope));
+        // The decoder has already validated the overrides' order and indices.
+        for entry in &self.params.overrides {
+            let param = self.schema.params.get(usize::from(entry.param));
+            let scope = self.params.scopes.get(usize::from(entry.scope));
             if let (Some(param), Some(scope)) = (param, scope) {
-                outside(param, known.value, format!(" in {scope}"))?;
+                check_range(param, entry.value, format!(" in {scope}"))?;
             }
         }
         for table in &self.loot.tables {
@@ -265,9 +269,9 @@ fn check_table(table: &TableDef) -> Result<(), ImageError> {
         let kind = if entry.guaranteed { "guaranteed" } else { "weighted" };
         return fail(format!("{kind} entry `{}` has weight {}", entry.name, entry.weight));
     }
-    let (few, many) = table.draws().range();
-    if few > many || !(1..=TABLE_ROLLS_MAX).contains(&many) {
-        return fail(format!("{few} to {many} rolls, limit 1 to {TABLE_ROLLS_MAX}"));
+    let (min, max) = table.draws().range();
+    if min > max || !(1..=TABLE_ROLLS_MAX).contains(&max) {
+        return fail(format!("{min} to {max} rolls, limit 1 to {TABLE_ROLLS_MAX}"));
     }
     let pities = table.pities.len();
     if pities > PITIES_MAX {
@@ -295,11 +299,12 @@ fn check_table(table: &TableDef) -> Result<(), ImageError> {
     if total > WEIGHT_MAX {
         return fail(format!("weights sum to {total}, limit {WEIGHT_MAX}"));
     }
-    // What is drawn needs an entry that can always be; where nothing is drawn, what is given does.
+    // A weighted table needs an unconditional weighted entry. Any other table needs an unconditional
+    // guaranteed entry, unless it has chance entries.
     let weighted = table.entries.iter().any(|entry| !entry.guaranteed);
-    let can = |entry: &EntryDef| !entry.conditional && entry.guaranteed != weighted;
+    let is_unconditional = |entry: &EntryDef| !entry.conditional && entry.guaranteed != weighted;
     let may_give_nothing = !weighted && table.entries.iter().any(|entry| entry.chance().is_some());
-    if !may_give_nothing && !table.entries.iter().any(can) {
+    if !may_give_nothing && !table.entries.iter().any(is_unconditional) {
         return fail("no entry is unconditional".to_owned());
     }
     Ok(())
@@ -318,7 +323,7 @@ impl Writer {
         }
     }
 
-    /// How many records of a size a section holds.
+    /// Returns the number of records of type `R` in a section.
     fn count<R>(&self, section: Section) -> u32 {
         let bytes = self.sections.get(section as usize).map_or(0, Vec::len);
         (bytes / size_of::<R>()) as u32
@@ -345,17 +350,17 @@ impl Writer {
         Span { offset: offset.into(), length: (blob.len() as u32).into() }
     }
 
-    fn group<R>(&mut self, section: Section, of: Section, name: &str, count: usize) {
+    fn group<R>(&mut self, section: Section, members: Section, name: &str, count: usize) {
         let name = self.text(name);
-        let first = self.count::<R>(of);
+        let first = self.count::<R>(members);
         let group = Group { name, first: first.into(), count: (count as u32).into() };
         self.push(section, &group);
     }
 }
 
-fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
+fn write(manifest: &Manifest, bundle: &DecodedBundle) -> Result<Vec<u8>, ImageError> {
     let mut writer = Writer { sections: Default::default(), texts: BTreeMap::new() };
-    let schema = &whole.schema;
+    let schema = &bundle.schema;
     let info = Info {
         ruleset: writer.text(&manifest.ruleset),
         version: writer.text(&manifest.version),
@@ -375,7 +380,7 @@ fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
             writer.push(Section::EnumValues, &text);
         }
     }
-    write_params(&mut writer, whole);
+    write_params(&mut writer, bundle);
     for def in &schema.triggers {
         writer.group::<Field>(Section::Triggers, Section::Fields, &def.name, def.fields.len());
         for field in &def.fields {
@@ -392,7 +397,7 @@ fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
         };
         writer.push(Section::Counters, &counter);
     }
-    for def in &whole.timers.timers {
+    for def in &bundle.timers.timers {
         let (expression, zone, period_ms) = match &def.schedule {
             Schedule::Cron { expression, zone } => (expression.as_str(), zone.as_str(), 0),
             Schedule::Every { period_ms } => ("", "", *period_ms),
@@ -415,14 +420,14 @@ fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
             writer.push(Section::Days, &range);
         }
     }
-    if whole.timers.timers.iter().any(|def| def.except.until_ms.is_some()) {
-        for def in &whole.timers.timers {
+    if bundle.timers.timers.iter().any(|def| def.except.until_ms.is_some()) {
+        for def in &bundle.timers.timers {
             writer.push(Section::Ends, &I64::from(def.except.until_ms.unwrap_or(-1)));
         }
     }
-    write_tables(&mut writer, &whole.loot.tables);
-    write_later(&mut writer, &whole.loot.tables);
-    for code in &whole.code {
+    write_tables(&mut writer, &bundle.loot.tables);
+    write_loot_extensions(&mut writer, &bundle.loot.tables);
+    for code in &bundle.code {
         let (on_kind, on) = match code.meta.on {
             On::Trigger(index) => (0u16, index),
             On::Timer(index) => (1, index),
@@ -437,12 +442,12 @@ fn write(manifest: &Manifest, whole: &Whole) -> Result<Vec<u8>, ImageError> {
         };
         writer.push(Section::Fragments, &fragment);
     }
-    finish(manifest, &writer, &whole.loot.tables)
+    finish(manifest, &writer, &bundle.loot.tables)
 }
 
-fn write_params(writer: &mut Writer, whole: &Whole) {
-    let params = &whole.schema.params;
-    for (def, value) in params.iter().zip(&whole.params.values) {
+fn write_params(writer: &mut Writer, bundle: &DecodedBundle) {
+    let params = &bundle.schema.params;
+    for (def, value) in params.iter().zip(&bundle.params.values) {
         let param = Param {
             name: writer.text(&def.name),
             unit: writer.text(def.unit.as_deref().unwrap_or("")),
@@ -453,16 +458,16 @@ fn write_params(writer: &mut Writer, whole: &Whole) {
         writer.push(Section::Params, &param);
         writer.push(Section::Values, &I64::from(*value));
     }
-    for (index, scope) in whole.params.scopes.iter().enumerate() {
-        let own: Vec<(u16, i64)> = whole.params.of_scope(index as u16).collect();
+    for (index, scope) in bundle.params.scopes.iter().enumerate() {
+        let overrides: Vec<(u16, i64)> = bundle.params.of_scope(index as u16).collect();
         let record = ScopeRecord {
             zone: writer.text(scope.zone.as_deref().unwrap_or("")),
             shard: writer.text(scope.shard.as_deref().unwrap_or("")),
             first: writer.count::<OverrideRecord>(Section::Overrides).into(),
-            count: (own.len() as u32).into(),
+            count: (overrides.len() as u32).into(),
         };
         writer.push(Section::Scopes, &record);
-        for (param, value) in own {
+        for (param, value) in overrides {
             let record = OverrideRecord { param: param.into(), value: value.into() };
             writer.push(Section::Overrides, &record);
         }
@@ -483,8 +488,8 @@ fn write_tables(writer: &mut Writer, tables: &[TableDef]) {
             entry_first: writer.count::<Entry>(Section::Entries).into(),
             entry_count: (def.entries.len() as u32).into(),
             guaranteed: guaranteed.into(),
-            rolls_few: def.rolls.0.into(),
-            rolls_many: def.rolls.1.into(),
+            rolls_min: def.rolls.0.into(),
+            rolls_max: def.rolls.1.into(),
             pity_first: writer.count::<Pity>(Section::Pities).into(),
             pity_count: (def.pities.len() as u32).into(),
         };
@@ -508,8 +513,8 @@ fn write_tables(writer: &mut Writer, tables: &[TableDef]) {
                 name: writer.text(&entry.name),
                 item: writer.text(item),
                 weight: entry.weight.into(),
-                few: entry.count.0.into(),
-                many: entry.count.1.into(),
+                count_min: entry.count.0.into(),
+                count_max: entry.count.1.into(),
                 table: table.into(),
                 gives: gives.into(),
                 conditional: u16::from(entry.conditional).into(),
@@ -519,8 +524,8 @@ fn write_tables(writer: &mut Writer, tables: &[TableDef]) {
     }
 }
 
-/// What only the newer format has room for.
-fn write_later(writer: &mut Writer, tables: &[TableDef]) {
+/// Writes the loot sections that format 4 added.
+fn write_loot_extensions(writer: &mut Writer, tables: &[TableDef]) {
     let pities = || tables.iter().flat_map(|def| &def.pities);
     if pities().any(|pity| pity.or_better != 0) {
         for pity in pities() {
@@ -541,10 +546,10 @@ fn finish(
     writer: &Writer,
     tables: &[TableDef],
 ) -> Result<Vec<u8>, ImageError> {
-    let plain = writer.sections.iter().skip(SECTIONS_OF_3).all(Vec::is_empty);
+    let plain = writer.sections.iter().skip(SECTIONS_V3).all(Vec::is_empty);
     let (format, count) = match plain {
         _ if tables.iter().any(TableDef::is_extended) => (IMAGE_FORMAT_NEWEST, SECTIONS),
-        true => (IMAGE_FORMAT, SECTIONS_OF_3),
+        true => (IMAGE_FORMAT, SECTIONS_V3),
         false => (IMAGE_FORMAT_IDS, SECTIONS),
     };
     let head = head_bytes(count);

@@ -13,11 +13,11 @@ use crate::ir::Type;
 use crate::layout::{CTX_SLOTS_MAX, PARAMS_MAX};
 use crate::limits::{PITIES_MAX, TABLE_ROLLS_MAX};
 
-fn bad<T>(what: &'static str, index: usize) -> Result<T, ImageError> {
+fn malformed<T>(what: &'static str, index: usize) -> Result<T, ImageError> {
     Err(ImageError::Malformed { what, index })
 }
 
-/// Most records of a kind that is referred to by a `u16`.
+/// Maximum number of records in a section that is indexed by `u16`.
 const INDEX_MAX: usize = u16::MAX as usize;
 
 struct Checker<'a, B> {
@@ -32,22 +32,26 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
     {
         match <[R]>::ref_from_bytes(self.image.section(section)) {
             Ok(records) => Ok(records),
-            Err(_) => bad(what, 0),
+            Err(_) => malformed(what, 0),
         }
     }
 
-    fn few<R>(&self, section: Section, what: &'static str) -> Result<&'a [R], ImageError>
+    fn bounded_records<R>(
+        &self,
+        section: Section,
+        what: &'static str,
+    ) -> Result<&'a [R], ImageError>
     where
         R: FromBytes + KnownLayout + Immutable + Unaligned,
     {
         let records = self.records(section, what)?;
-        if records.len() > INDEX_MAX { bad(what, records.len()) } else { Ok(records) }
+        if records.len() > INDEX_MAX { malformed(what, records.len()) } else { Ok(records) }
     }
 
     fn text(&self, text: Text, what: &'static str, index: usize) -> Result<&'a str, ImageError> {
         let start = text.offset.get() as usize;
         let end = start.saturating_add(text.length.get() as usize);
-        self.texts.get(start..end).map_or_else(|| bad(what, index), Ok)
+        self.texts.get(start..end).map_or_else(|| malformed(what, index), Ok)
     }
 
     fn groups(
@@ -56,12 +60,12 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
         members: usize,
         what: &'static str,
     ) -> Result<&'a [Group], ImageError> {
-        let groups = self.few::<Group>(section, what)?;
+        let groups = self.bounded_records::<Group>(section, what)?;
         for (index, group) in groups.iter().enumerate() {
             self.text(group.name, what, index)?;
             let end = group.first.get() as usize + group.count.get() as usize;
             if end > members {
-                return bad(what, index);
+                return malformed(what, index);
             }
         }
         Ok(groups)
@@ -74,34 +78,34 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
         what: &'static str,
         index: usize,
     ) -> Result<(i64, i64), ImageError> {
-        let Some(slot) = slot.read() else { return bad(what, index) };
+        let Some(slot) = slot.read() else { return malformed(what, index) };
         let values = match slot.ty {
             Type::Enum(of) => match enums.get(usize::from(of)) {
                 Some(group) => i64::from(group.count.get()),
-                None => return bad(what, index),
+                None => return malformed(what, index),
             },
             Type::Bool => 2,
             _ => i64::MAX,
         };
         let bounded = matches!(slot.ty, Type::Enum(_) | Type::Bool);
         if slot.min > slot.max || (bounded && (slot.min < 0 || slot.max >= values)) {
-            return bad(what, index);
+            return malformed(what, index);
         }
         Ok((slot.min, slot.max))
     }
 
     fn span(&self, span: Span, what: &'static str, index: usize) -> Result<(), ImageError> {
         let end = span.offset.get() as usize + span.length.get() as usize;
-        if end > self.image.section(Section::Blobs).len() { bad(what, index) } else { Ok(()) }
+        if end > self.image.section(Section::Blobs).len() { malformed(what, index) } else { Ok(()) }
     }
 
     fn params(&self, enums: &[Group]) -> Result<usize, ImageError> {
-        let params = self.few::<Param>(Section::Params, "parameter")?;
+        let params = self.bounded_records::<Param>(Section::Params, "parameter")?;
         let values = self.records::<I64>(Section::Values, "parameter value")?;
         let order = self.records::<U16>(Section::ParamsByName, "parameter order")?;
         let count = params.len();
         if values.len() != count || order.len() != count || count > PARAMS_MAX {
-            return bad("parameter count", count);
+            return malformed("parameter count", count);
         }
         for (index, (param, value)) in params.iter().zip(values).enumerate() {
             for text in [param.name, param.unit, param.doc] {
@@ -109,17 +113,17 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             }
             let (min, max) = self.slot(&param.slot, enums, "parameter", index)?;
             if value.get() < min || value.get() > max {
-                return bad("parameter value", index);
+                return malformed("parameter value", index);
             }
         }
         let mut previous = None;
         for (index, at) in order.iter().enumerate() {
             let Some(param) = params.get(usize::from(at.get())) else {
-                return bad("parameter order", index);
+                return malformed("parameter order", index);
             };
             let name = self.text(param.name, "parameter", index)?;
             if previous.is_some_and(|previous| previous >= name) {
-                return bad("parameter order", index);
+                return malformed("parameter order", index);
             }
             previous = Some(name);
         }
@@ -127,9 +131,9 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
         Ok(count)
     }
 
-    /// Scopes ascend, their runs follow one another without gaps, and every value is in its range.
+    /// Checks that scopes are sorted, their override ranges are contiguous, and every value is in range.
     fn overrides(&self, params: &[Param], enums: &[Group]) -> Result<(), ImageError> {
-        let scopes = self.few::<ScopeRecord>(Section::Scopes, "scope")?;
+        let scopes = self.bounded_records::<ScopeRecord>(Section::Scopes, "scope")?;
         let overrides = self.records::<OverrideRecord>(Section::Overrides, "override")?;
         let mut previous = None;
         let mut end = 0;
@@ -137,44 +141,46 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             let names =
                 (self.text(scope.zone, "scope", index)?, self.text(scope.shard, "scope", index)?);
             let first = scope.first.get() as usize;
-            if names == ("", "") || first != end || previous.is_some_and(|known| known >= names) {
-                return bad("scope", index);
+            if names == ("", "") || first != end || previous.is_some_and(|entry| entry >= names) {
+                return malformed("scope", index);
             }
             previous = Some(names);
             end = first + scope.count.get() as usize;
-            let Some(own) = overrides.get(first..end) else { return bad("scope", index) };
+            let Some(own) = overrides.get(first..end) else { return malformed("scope", index) };
             let mut before = None;
-            for (at, known) in (first..).zip(own) {
-                let param = known.param.get();
-                let Some(def) = params.get(usize::from(param)) else { return bad("override", at) };
+            for (at, entry) in (first..).zip(own) {
+                let param = entry.param.get();
+                let Some(def) = params.get(usize::from(param)) else {
+                    return malformed("override", at);
+                };
                 let (min, max) = self.slot(&def.slot, enums, "parameter", usize::from(param))?;
-                let value = known.value.get();
+                let value = entry.value.get();
                 if value < min || value > max || before >= Some(param) {
-                    return bad("override", at);
+                    return malformed("override", at);
                 }
                 before = Some(param);
             }
         }
-        if end != overrides.len() { bad("override", end) } else { Ok(()) }
+        if end != overrides.len() { malformed("override", end) } else { Ok(()) }
     }
 
     fn tables(&self) -> Result<usize, ImageError> {
         let entries = self.records::<Entry>(Section::Entries, "loot entry")?;
         let pities = self.records::<Pity>(Section::Pities, "pity")?;
-        let tables = self.few::<Table>(Section::Tables, "loot table")?;
+        let tables = self.bounded_records::<Table>(Section::Tables, "loot table")?;
         let mut pity_end = 0;
         for (index, table) in tables.iter().enumerate() {
             self.text(table.name, "loot table", index)?;
             let entry_end = table.entry_first.get() as usize + table.entry_count.get() as usize;
-            // A player's state has one count per pity: they follow one another without gaps.
+            // Player state has one counter per pity, so the pity ranges must be contiguous.
             let pity_first = table.pity_first.get() as usize;
-            let rolls = table.rolls_many.get();
+            let rolls = table.rolls_max.get();
             if entry_end > entries.len()
                 || pity_first != pity_end
                 || rolls == 0
                 || rolls > TABLE_ROLLS_MAX
             {
-                return bad("loot table", index);
+                return malformed("loot table", index);
             }
             pity_end = pity_first + table.pity_count.get() as usize;
             let own = pities.get(pity_first..pity_end);
@@ -183,30 +189,30 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
                     && u32::from(pity.entry.get()) < table.entry_count.get()
             };
             if !own.is_some_and(|own| own.len() <= PITIES_MAX && own.iter().all(fits)) {
-                return bad("pity", pity_first);
+                return malformed("pity", pity_first);
             }
         }
         if pity_end != pities.len() {
-            return bad("pity", pity_end);
+            return malformed("pity", pity_end);
         }
         for (index, entry) in entries.iter().enumerate() {
             self.text(entry.name, "loot entry", index)?;
             self.text(entry.item, "loot entry", index)?;
             let table = usize::from(entry.table.get());
             if entry.gives.get() > 1 || (entry.gives.get() == 1 && table >= tables.len()) {
-                return bad("loot entry", index);
+                return malformed("loot entry", index);
             }
         }
-        self.better(tables, pities)?;
+        self.or_better_masks(tables, pities)?;
         self.ids(tables.len())?;
         Ok(tables.len())
     }
 
-    /// What ends the wait of a pity is another entry of its table.
-    fn better(&self, tables: &[Table], pities: &[Pity]) -> Result<(), ImageError> {
+    /// Checks that each pity's `or_better` mask contains only other entries of the same table.
+    fn or_better_masks(&self, tables: &[Table], pities: &[Pity]) -> Result<(), ImageError> {
         let better = self.records::<U64>(Section::OrBetter, "end of a pity")?;
         if !better.is_empty() && better.len() != pities.len() {
-            return bad("end of a pity", better.len());
+            return malformed("end of a pity", better.len());
         }
         for (index, (entries, pity)) in better.iter().zip(pities).enumerate() {
             let table = tables.get(usize::from(pity.table.get()));
@@ -214,22 +220,22 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             let all = if count < 64 { (1u64 << count) - 1 } else { u64::MAX };
             let own = 1u64.checked_shl(pity.entry.get().into()).unwrap_or(0);
             if entries.get() & !(all & !own) != 0 {
-                return bad("end of a pity", index);
+                return malformed("end of a pity", index);
             }
         }
         Ok(())
     }
 
-    /// Ids ascend, each of a table.
+    /// Checks that table ids are sorted, unique and refer to existing tables.
     fn ids(&self, tables: usize) -> Result<(), ImageError> {
         let mut previous = None;
-        let ids = self.few::<TableId>(Section::TableIds, "id of a loot table")?;
-        for (index, known) in ids.iter().enumerate() {
-            let id = self.text(known.id, "id of a loot table", index)?;
+        let ids = self.bounded_records::<TableId>(Section::TableIds, "id of a loot table")?;
+        for (index, record) in ids.iter().enumerate() {
+            let id = self.text(record.id, "id of a loot table", index)?;
             if previous.is_some_and(|previous| previous >= id)
-                || usize::from(known.table.get()) >= tables
+                || usize::from(record.table.get()) >= tables
             {
-                return bad("id of a loot table", index);
+                return malformed("id of a loot table", index);
             }
             previous = Some(id);
         }
@@ -239,10 +245,12 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
 
 pub(super) fn check<B: AsRef<[u8]>>(image: &Image<B>) -> Result<(), ImageError> {
     let Ok(texts) = std::str::from_utf8(image.section(Section::Texts)) else {
-        return bad("text section", 0);
+        return malformed("text section", 0);
     };
     let checker = Checker { image, texts };
-    let [info] = checker.records::<Info>(Section::Info, "head")? else { return bad("head", 0) };
+    let [info] = checker.records::<Info>(Section::Info, "head")? else {
+        return malformed("head", 0);
+    };
     for text in [info.ruleset, info.version, info.context] {
         checker.text(text, "head", 0)?;
     }
@@ -261,33 +269,33 @@ pub(super) fn check<B: AsRef<[u8]>>(image: &Image<B>) -> Result<(), ImageError> 
     }
     let triggers = checker.groups(Section::Triggers, fields.len(), "trigger")?;
 
-    let counters = checker.few::<Counter>(Section::Counters, "counter")?;
+    let counters = checker.bounded_records::<Counter>(Section::Counters, "counter")?;
     for (index, counter) in counters.iter().enumerate() {
         checker.text(counter.name, "counter", index)?;
         if usize::from(counter.trigger.get()) >= triggers.len() {
-            return bad("counter", index);
+            return malformed("counter", index);
         }
     }
     let days = checker.records::<DayRange>(Section::Days, "exception")?.len();
-    let timers = checker.few::<Timer>(Section::Timers, "timer")?;
+    let timers = checker.bounded_records::<Timer>(Section::Timers, "timer")?;
     for (index, timer) in timers.iter().enumerate() {
         for text in [timer.name, timer.expression, timer.zone, timer.except_zone] {
             checker.text(text, "timer", index)?;
         }
         let end = timer.except_first.get() as usize + timer.except_count.get() as usize;
         if end > days {
-            return bad("timer", index);
+            return malformed("timer", index);
         }
     }
     let ends = checker.records::<I64>(Section::Ends, "end of a timer")?.len();
     if ends != 0 && ends != timers.len() {
-        return bad("end of a timer", ends);
+        return malformed("end of a timer", ends);
     }
     let params = checker.params(enums)?;
     let tables = checker.tables()?;
 
     for (index, fragment) in
-        checker.few::<Fragment>(Section::Fragments, "fragment")?.iter().enumerate()
+        checker.bounded_records::<Fragment>(Section::Fragments, "fragment")?.iter().enumerate()
     {
         checker.text(fragment.name, "fragment", index)?;
         checker.span(fragment.wasm, "fragment", index)?;
@@ -296,14 +304,14 @@ pub(super) fn check<B: AsRef<[u8]>>(image: &Image<B>) -> Result<(), ImageError> 
         let own_fields = match fragment.on_kind.get() {
             0 => match triggers.get(on) {
                 Some(trigger) => trigger.count.get() as usize,
-                None => return bad("fragment", index),
+                None => return malformed("fragment", index),
             },
             1 if on < timers.len() => 0,
-            _ => return bad("fragment", index),
+            _ => return malformed("fragment", index),
         };
         let view = u16::try_from(index).ok().and_then(|index| image.fragment(index));
         let Some(Ok(meta)) = view.map(|view| view.meta()) else {
-            return bad("fragment description", index);
+            return malformed("fragment description", index);
         };
         let shape = [
             (usize::from(meta.fields), own_fields),
@@ -319,7 +327,7 @@ pub(super) fn check<B: AsRef<[u8]>>(image: &Image<B>) -> Result<(), ImageError> 
             && loot.into_iter().all(|loot| in_range(loot.table))
             && view.is_some_and(|view| view.on == meta.on && view.name == meta.name);
         if !agrees {
-            return bad("fragment description", index);
+            return malformed("fragment description", index);
         }
     }
     Ok(())

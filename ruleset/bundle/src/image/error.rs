@@ -8,31 +8,31 @@ use crate::manifest::FragmentKind;
 use crate::meta::MetaError;
 use crate::whitelist::WhitelistError;
 
-/// An image cannot be opened, or none can be built. Nothing was written or mapped.
+/// An error from opening or building an image. Nothing was written or mapped.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ImageError {
     /// The file is not an image.
     #[error("not an image: it does not start with `CAIRNIMG`")]
     NotAnImage,
-    /// Another format: rebuild the image from its bundle.
+    /// The format is unsupported. Rebuild the image from its bundle.
     #[error(
         "image has format {actual}, the newest that this build reads is {expected}; rebuild it from the bundle"
     )]
     Format {
         /// The format found.
         actual: u32,
-        /// The newest format read here.
+        /// The newest supported format.
         expected: u32,
     },
-    /// Shorter or longer than its header says.
+    /// The image's size differs from the size in its header.
     #[error("image is {actual_bytes} bytes, its header says {stated_bytes}")]
     Length {
-        /// Bytes present.
+        /// Actual size.
         actual_bytes: u64,
-        /// Bytes stated.
+        /// Size according to the header.
         stated_bytes: u64,
     },
-    /// A bit flipped on disk: rebuild the image from its bundle.
+    /// The image is corrupt. Rebuild it from its bundle.
     #[error("image does not match its checksum; rebuild it from the bundle")]
     Checksum,
     /// A record refers to something outside the image.
@@ -40,7 +40,7 @@ pub enum ImageError {
     Malformed {
         /// Kind of record.
         what: &'static str,
-        /// Its index.
+        /// Index of the record.
         index: usize,
     },
     /// The bundle was written in a newer version of the rule language.
@@ -49,39 +49,39 @@ pub enum ImageError {
         /// The dialect found.
         actual: u32,
     },
-    /// A blob of the bundle is not there.
+    /// One of the bundle's blobs is missing.
     #[error("fragment `{name}` ({digest}) is not in the store")]
     Missing {
-        /// The fragment.
+        /// Name of the fragment.
         name: String,
-        /// Its digest.
+        /// Digest of the missing blob.
         digest: Digest,
     },
-    /// A blob is not what the manifest says.
+    /// A blob does not match the manifest.
     #[error(transparent)]
     Bundle(#[from] BundleError),
     /// A data segment does not decode.
     #[error("fragment `{name}` does not decode")]
     Segment {
-        /// The fragment.
+        /// Name of the fragment.
         name: String,
-        /// Why.
+        /// The decoding error.
         source: MetaError,
     },
-    /// A code fragment is not one of ours.
+    /// A code fragment failed whitelist validation.
     #[error("fragment `{name}` is refused by the loader")]
     Refused {
-        /// The fragment.
+        /// Name of the fragment.
         name: String,
-        /// Why.
+        /// The whitelist violation.
         source: WhitelistError,
     },
-    /// A bundle has exactly one segment of each data kind.
+    /// The bundle does not have exactly one segment of each data kind.
     #[error("bundle has {count} segments of kind {kind:?}, must have 1")]
     Segments {
-        /// The kind.
+        /// The missing or duplicated kind.
         kind: FragmentKind,
-        /// How many there are.
+        /// Number of segments found.
         count: usize,
     },
     /// Two parts of the bundle contradict each other.
@@ -89,15 +89,15 @@ pub enum ImageError {
     Contradiction {
         /// Kind of part.
         what: &'static str,
-        /// Its name.
+        /// Name of the part.
         name: String,
-        /// How.
+        /// Description of the inconsistency.
         reason: String,
     },
-    /// More than 4 GiB, or more records than an index can name.
+    /// The image would exceed 4 GiB, or have more records than an index can address.
     #[error("image would be {bytes} bytes, limit 4 GiB")]
     TooLarge {
-        /// Its size.
+        /// Size that the image would have.
         bytes: u64,
     },
 }

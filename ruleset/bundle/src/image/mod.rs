@@ -1,4 +1,4 @@
-//! The local image of one version: what readers map.
+//! The local, memory-mappable image of one version.
 //!
 //! A header, a table of sections, then sections of fixed-size little-endian records with alignment
 //! one, so a mapping at any address is read in place. [`build()`] creates it from a manifest and
@@ -27,23 +27,22 @@ pub use view::{
 use crate::content::{Content, Index};
 use crate::limits::DIALECT;
 pub use record::CHECKED_FROM;
-use record::{Header, Info, MAGIC, SECTIONS, SECTIONS_OF_3, Section, Span, Text};
+use record::{Header, Info, MAGIC, SECTIONS, SECTIONS_V3, Section, Span, Text};
 
-/// Version of the format that every game reads. A bundle that it has room for is written in it.
+/// The base image format, which every game reads. It is used unless a bundle needs a newer format.
 pub const IMAGE_FORMAT: u32 = 3;
-/// Version of the format with the game's own ids of tables, pities that more than one entry ends, and
-/// timers that end.
+/// The image format that adds game-defined table ids, pities that several entries reset, and timer end dates.
 pub const IMAGE_FORMAT_IDS: u32 = 4;
 /// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables: the newest that
 /// this build reads. It has the sections of [`IMAGE_FORMAT_IDS`].
 pub const IMAGE_FORMAT_NEWEST: u32 = 5;
 
-/// Bytes of the head of an image with so many sections.
+/// Returns the size of the header plus a table of `sections` sections.
 fn head_bytes(sections: usize) -> usize {
     size_of::<Header>() + sections * size_of::<Span>()
 }
 
-/// A checked image over bytes: a mapping, a vector, a slice.
+/// A validated image, backed by a memory map, a vector or a slice.
 #[derive(Clone, Debug)]
 pub struct Image<B> {
     bytes: B,
@@ -56,8 +55,8 @@ pub struct Image<B> {
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
-    /// Checks an image once. Linear in its bytes; allocates only to decode the fragments' descriptions and
-    /// to index the content.
+    /// Validates an image in linear time. Allocates only to decode fragment metadata and to index the
+    /// content.
     ///
     /// # Errors
     /// `NotAnImage`, `Format`, `Length`, `Checksum` or `Malformed`; `Contradiction` for invalid content.
@@ -69,11 +68,11 @@ impl<B: AsRef<[u8]>> Image<B> {
         let format = all.get(8..12).and_then(|word| word.try_into().ok()).map(u32::from_le_bytes);
         let short = ImageError::Length {
             actual_bytes: all.len() as u64,
-            stated_bytes: head_bytes(SECTIONS_OF_3) as u64,
+            stated_bytes: head_bytes(SECTIONS_V3) as u64,
         };
         let count = match format {
             None => return Err(short),
-            Some(IMAGE_FORMAT) => SECTIONS_OF_3,
+            Some(IMAGE_FORMAT) => SECTIONS_V3,
             Some(IMAGE_FORMAT_IDS | IMAGE_FORMAT_NEWEST) => SECTIONS,
             Some(actual) => {
                 return Err(ImageError::Format { actual, expected: IMAGE_FORMAT_NEWEST });
@@ -168,7 +167,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         self.records(Section::Info).first()
     }
 
-    /// Digest of the bundle; the image's name.
+    /// Digest of the bundle, which also identifies the image.
     #[must_use]
     pub fn bundle(&self) -> Digest {
         self.bundle
@@ -204,7 +203,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         self.info().map_or(0, |info| info.dialect.get())
     }
 
-    /// The bytes.
+    /// Returns the encoded image.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         self.bytes.as_ref()

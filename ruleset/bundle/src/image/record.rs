@@ -8,8 +8,8 @@ use crate::ir::{Slot, Type};
 /// First bytes of every image.
 pub(super) const MAGIC: [u8; 8] = *b"CAIRNIMG";
 
-/// Sections in file order. Append only; a new one is a new format version. Those behind
-/// [`SECTIONS_OF_3`] are written only where one of them holds something.
+/// Sections in file order. Append only: a new section requires a new format version. Sections past
+/// [`SECTIONS_V3`] are written only if at least one of them is non-empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(usize)]
 pub(super) enum Section {
@@ -47,26 +47,26 @@ pub(super) enum Section {
     Tables,
     /// [`Entry`] per entry.
     Entries,
-    /// [`Pity`] per pity: its place is its slot in a player's state.
+    /// [`Pity`] per pity. The record's index is its slot in the player state.
     Pities,
     /// [`Fragment`] per code fragment.
     Fragments,
-    /// Modules and descriptions, referred to by [`Span`].
+    /// Wasm modules and their metadata, referred to by [`Span`].
     Blobs,
-    /// `U64` per pity: the entries that end its wait beside its own; empty when no pity has any.
+    /// `U64` per pity: bitmask of the other entries that also reset it. Empty if all masks are zero.
     OrBetter,
-    /// [`TableId`] per loot table that the game knows by an id, sorted by these.
+    /// [`TableId`] per loot table that has a game-defined id, sorted by id.
     TableIds,
-    /// `I64` per timer: from when on it never fires, -1 for never; empty when all fire for ever.
+    /// `I64` per timer: its end time, or -1 for none. Empty if no timer has an end time.
     Ends,
 }
 
-/// How many sections there are.
+/// Number of sections in the newest format.
 pub(super) const SECTIONS: usize = Section::Ends as usize + 1;
-/// How many of them format 3 has.
-pub(super) const SECTIONS_OF_3: usize = Section::Blobs as usize + 1;
+/// Number of sections in format 3.
+pub(super) const SECTIONS_V3: usize = Section::Blobs as usize + 1;
 
-/// A piece of the text section.
+/// A byte range in the text section.
 #[derive(Clone, Copy, Debug, Default, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
 #[repr(C)]
 pub(super) struct Text {
@@ -74,7 +74,7 @@ pub(super) struct Text {
     pub(super) length: U32,
 }
 
-/// A piece of the blob section, or a whole section of the file.
+/// A byte range in the blob section, or the range of a section in the file.
 #[derive(Clone, Copy, Debug, Default, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
 #[repr(C)]
 pub(super) struct Span {
@@ -82,14 +82,14 @@ pub(super) struct Span {
     pub(super) length: U32,
 }
 
-/// The fixed head of the file; a [`Span`] for each section follows it.
+/// The fixed-size file header. One [`Span`] per section follows it.
 #[derive(Clone, Copy, Debug, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
 #[repr(C)]
 pub(super) struct Header {
     pub(super) magic: [u8; 8],
     pub(super) format: U32,
     pub(super) sections: U32,
-    /// Of the whole file.
+    /// Size of the whole file.
     pub(super) length: U64,
     /// BLAKE3 of everything after this field.
     pub(super) checksum: [u8; 32],
@@ -97,7 +97,7 @@ pub(super) struct Header {
     pub(super) bundle: [u8; 32],
 }
 
-/// Where the checksummed part of the file starts.
+/// Offset of the first byte that the checksum covers.
 pub const CHECKED_FROM: usize = 8 + 4 + 4 + 8 + 32;
 
 #[derive(Clone, Copy, Debug, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
@@ -110,7 +110,7 @@ pub(super) struct Info {
     pub(super) dialect: U32,
 }
 
-/// A named run of records in another section.
+/// A named range of records in another section.
 #[derive(Clone, Copy, Debug, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
 #[repr(C)]
 pub(super) struct Group {
@@ -123,23 +123,28 @@ pub(super) struct Group {
 #[repr(C)]
 pub(super) struct SlotRecord {
     kind: U16,
-    of: U16,
+    enum_id: U16,
     min: I64,
     max: I64,
 }
 
 impl SlotRecord {
     pub(super) fn new(slot: &Slot) -> SlotRecord {
-        let (kind, of) = match slot.ty {
+        let (kind, enum_id) = match slot.ty {
             Type::Bool => (0, 0),
             Type::Int => (1, 0),
             Type::Decimal => (2, 0),
             Type::Duration => (3, 0),
             Type::Instant => (4, 0),
-            Type::Enum(of) => (5, of),
+            Type::Enum(enum_id) => (5, enum_id),
             Type::Symbol => (6, 0),
         };
-        SlotRecord { kind: kind.into(), of: of.into(), min: slot.min.into(), max: slot.max.into() }
+        SlotRecord {
+            kind: kind.into(),
+            enum_id: enum_id.into(),
+            min: slot.min.into(),
+            max: slot.max.into(),
+        }
     }
 
     pub(super) fn read(&self) -> Option<Slot> {
@@ -149,7 +154,7 @@ impl SlotRecord {
             2 => Type::Decimal,
             3 => Type::Duration,
             4 => Type::Instant,
-            5 => Type::Enum(self.of.get()),
+            5 => Type::Enum(self.enum_id.get()),
             6 => Type::Symbol,
             _ => return None,
         };
@@ -164,14 +169,14 @@ pub(super) struct Param {
     pub(super) unit: Text,
     pub(super) doc: Text,
     pub(super) slot: SlotRecord,
-    /// 1 when a unit is named.
+    /// 1 if the parameter has a unit.
     pub(super) has_unit: U16,
 }
 
 #[derive(Clone, Copy, Debug, FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned)]
 #[repr(C)]
 pub(super) struct ScopeRecord {
-    /// Empty when the scope names none; a name is never empty.
+    /// Empty if the scope has no zone. Valid names are never empty.
     pub(super) zone: Text,
     pub(super) shard: Text,
     pub(super) first: U32,
@@ -233,10 +238,10 @@ pub(super) struct Table {
     pub(super) name: Text,
     pub(super) entry_first: U32,
     pub(super) entry_count: U32,
-    /// Bit by entry.
+    /// Bitmask over the table's entries.
     pub(super) guaranteed: U64,
-    pub(super) rolls_few: U32,
-    pub(super) rolls_many: U32,
+    pub(super) rolls_min: U32,
+    pub(super) rolls_max: U32,
     pub(super) pity_first: U32,
     pub(super) pity_count: U32,
 }
@@ -245,7 +250,7 @@ pub(super) struct Table {
 #[repr(C)]
 pub(super) struct Pity {
     pub(super) table: U16,
-    /// Within its table.
+    /// Index within the table.
     pub(super) entry: U16,
     pub(super) after: U32,
     pub(super) soft_from: U32,
@@ -263,12 +268,12 @@ pub(super) struct TableId {
 #[repr(C)]
 pub(super) struct Entry {
     pub(super) name: Text,
-    /// The item; empty when the entry gives a table.
+    /// Item name. Empty if the entry refers to a nested table.
     pub(super) item: Text,
     /// As [`crate::ir::EntryDef::weight`].
     pub(super) weight: U32,
-    pub(super) few: U32,
-    pub(super) many: U32,
+    pub(super) count_min: U32,
+    pub(super) count_max: U32,
     pub(super) table: U16,
     /// 0 item, 1 table.
     pub(super) gives: U16,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use proptest::prelude::*;
 
-use super::{IMAGE_FORMAT, IMAGE_FORMAT_IDS, Image, ImageError, SECTIONS_OF_3, build};
+use super::{IMAGE_FORMAT, IMAGE_FORMAT_IDS, Image, ImageError, SECTIONS_V3, build};
 use crate::inclusion;
 use crate::ir::{
     CounterDef, Days, EntryDef, EnumDef, Except, FieldDef, Loot, Missed, PityDef, Schedule, Slot,
@@ -170,8 +170,8 @@ fn try_build(segments: &Segments) -> Result<Vec<u8>, ImageError> {
     build(&manifest, &|digest| blobs.get(digest).cloned())
 }
 
-/// The same with everything that the first formats have no room for.
-fn later() -> Segments {
+/// Returns `segments()` extended with every feature that needs format 4.
+fn segments_v4() -> Segments {
     let mut segments = segments();
     segments.loot.tables[0].id = Some("game:rare/金币".into());
     segments.loot.tables[1].id = Some("Gems_01".into());
@@ -181,10 +181,10 @@ fn later() -> Segments {
 }
 
 #[test]
-fn what_is_new_has_a_format_of_its_own_and_nothing_else_does() {
+fn format_4_is_used_only_for_its_features() {
     let plain = try_build(&segments()).unwrap();
     assert_eq!(Image::open(plain).unwrap().format(), IMAGE_FORMAT);
-    let segments = later();
+    let segments = segments_v4();
     let image = Image::open(try_build(&segments).unwrap()).unwrap();
     assert_eq!(image.format(), IMAGE_FORMAT_IDS);
     for (name, index) in [("rare", 0), ("game:rare/金币", 0), ("gems", 1), ("Gems_01", 1)] {
@@ -198,26 +198,26 @@ fn what_is_new_has_a_format_of_its_own_and_nothing_else_does() {
 }
 
 #[test]
-fn what_is_new_and_does_not_fit_is_refused() {
+fn invalid_format_4_fields_are_rejected() {
     type Change = fn(&mut Segments);
-    let wrong: [(&str, Change); 7] = [
-        ("the name of a table", |s| s.loot.tables[0].id = Some("gems".into())),
-        ("two of a kind", |s| s.loot.tables[0].id = Some("Gems_01".into())),
-        ("nothing to be seen", |s| s.loot.tables[0].id = Some(" ".into())),
+    let cases: [(&str, Change); 7] = [
+        ("id equals a table name", |s| s.loot.tables[0].id = Some("gems".into())),
+        ("duplicate id", |s| s.loot.tables[0].id = Some("Gems_01".into())),
+        ("blank id", |s| s.loot.tables[0].id = Some(" ".into())),
         ("no such entry", |s| s.loot.tables[0].pities[1].or_better = 1 << 9),
         ("its own entry", |s| s.loot.tables[0].pities[1].or_better = 0b100),
         ("a guaranteed entry", |s| s.loot.tables[0].pities[1].or_better = 0b1000),
-        ("before time", |s| s.timers.timers[0].except.until_ms = Some(-1)),
+        ("negative end time", |s| s.timers.timers[0].except.until_ms = Some(-1)),
     ];
-    for (what, change) in wrong {
-        let mut segments = later();
+    for (case, change) in cases {
+        let mut segments = segments_v4();
         change(&mut segments);
-        assert!(matches!(try_build(&segments), Err(ImageError::Segment { .. })), "{what}");
+        assert!(matches!(try_build(&segments), Err(ImageError::Segment { .. })), "{case}");
     }
 }
 
 #[test]
-fn an_image_answers_what_the_program_says() {
+fn accessors_match_source_segments() {
     let segments = segments();
     let image = Image::open(try_build(&segments).unwrap()).unwrap();
     assert_eq!((image.ruleset(), image.version(), image.context()), ("hunt", "1.2.3", "hunt@3"));
@@ -241,10 +241,8 @@ fn an_image_answers_what_the_program_says() {
             assert_eq!(image.page(&scope), segments.params.at(&scope), "{scope}");
         }
     }
-    let overrides: Vec<_> = image
-        .overrides()
-        .map(|known| (known.zone, known.shard, known.param, known.value))
-        .collect();
+    let overrides: Vec<_> =
+        image.overrides().map(|view| (view.zone, view.shard, view.param, view.value)).collect();
     let (eu, seven) = (Some("eu"), Some("eu-7"));
     assert_eq!(
         overrides,
@@ -306,9 +304,9 @@ fn extended_tables_have_formats_that_older_readers_refuse() {
     }
 }
 
-/// What the compiler would not let through, each in one table of an otherwise sound bundle.
+/// Each case breaks one table of a valid bundle in a way that the compiler would reject.
 #[test]
-fn tables_that_no_roll_could_keep_are_refused() {
+fn invalid_loot_tables_are_rejected() {
     let check = |change: &dyn Fn(&mut TableDef), expected: &str| {
         let mut segments = segments();
         change(&mut segments.loot.tables[0]);
@@ -342,7 +340,7 @@ fn tables_that_no_roll_could_keep_are_refused() {
 }
 
 #[test]
-fn rolls_equal_those_of_the_definitions() {
+fn image_rolls_match_definition_rolls() {
     let segments = segments();
     let image = Image::open(try_build(&segments).unwrap()).unwrap();
     let (mut our_misses, mut their_misses) = ([0; 3], [0; 3]);
@@ -358,7 +356,7 @@ fn rolls_equal_those_of_the_definitions() {
 }
 
 #[test]
-fn one_byte_more_or_less_does_not_open() {
+fn truncated_or_padded_image_is_rejected() {
     let bytes = try_build(&segments()).unwrap();
     for end in 0..bytes.len() {
         assert!(Image::open(&bytes[..end]).is_err(), "{end} of {}", bytes.len());
@@ -367,7 +365,7 @@ fn one_byte_more_or_less_does_not_open() {
 }
 
 #[test]
-fn no_flipped_bit_opens() {
+fn bit_flips_are_detected() {
     let bytes = try_build(&segments()).unwrap();
     for at in 0..bytes.len() {
         let mut flipped = bytes.clone();
@@ -376,7 +374,7 @@ fn no_flipped_bit_opens() {
     }
 }
 
-/// Whoever can write the checksum can write anything: references are checked all the same.
+/// Recomputes the checksum, so that corrupt bytes reach the reference checks.
 fn reseal(bytes: &mut [u8]) {
     let checksum = Digest::of(&bytes[super::CHECKED_FROM..]);
     bytes[24..56].copy_from_slice(&checksum.0);
@@ -384,11 +382,11 @@ fn reseal(bytes: &mut [u8]) {
 
 proptest! {
     #[test]
-    fn resealed_damage_never_panics(
+    fn corruption_with_valid_checksum_never_panics(
         flips in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..5),
         newer in any::<bool>(),
     ) {
-        let mut bytes = try_build(&if newer { later() } else { segments() }).unwrap();
+        let mut bytes = try_build(&if newer { segments_v4() } else { segments() }).unwrap();
         for (at, byte) in flips {
             let at = at.index(bytes.len());
             bytes[at] = byte;
@@ -411,12 +409,12 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn random_bytes_never_panic(noise in prop::collection::vec(any::<u8>(), 0..600)) {
         let _ = Image::open(&noise);
         let mut headed = [&b"CAIRNIMG"[..], &IMAGE_FORMAT.to_le_bytes(), &noise].concat();
         if headed.len() > 60 {
             let length = headed.len() as u64;
-            headed[12..16].copy_from_slice(&(SECTIONS_OF_3 as u32).to_le_bytes());
+            headed[12..16].copy_from_slice(&(SECTIONS_V3 as u32).to_le_bytes());
             headed[16..24].copy_from_slice(&length.to_le_bytes());
             reseal(&mut headed);
         }
@@ -425,7 +423,7 @@ proptest! {
 }
 
 #[test]
-fn contradictions_are_named() {
+fn errors_identify_the_inconsistent_part() {
     type Change = Box<dyn Fn(&mut Segments)>;
     let cases: Vec<(&str, Change)> = vec![
         ("values", Box::new(|s| s.params.values.push(1))),
@@ -455,100 +453,100 @@ fn contradictions_are_named() {
         ("counter", Box::new(|s| s.schema.counters[0].trigger = 4)),
         ("field", Box::new(|s| s.schema.triggers[0].fields[1].slot.ty = Type::Enum(3))),
     ];
-    for (word, change) in cases {
+    for (expected, change) in cases {
         let mut segments = segments();
         change(&mut segments);
-        let error = try_build(&segments).expect_err(word).to_string();
-        assert!(error.contains(word), "{word}: {error}");
+        let error = try_build(&segments).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{expected}: {error}");
     }
 }
 
 #[test]
-fn the_manifest_tells_the_truth_about_the_context() {
+fn manifest_must_match_schema() {
     let (manifest, blobs) = bundle(&segments());
     let image = |manifest| build(&manifest, &|digest| blobs.get(digest).cloned());
     assert!(image(manifest.clone()).is_ok());
-    for (word, lie) in [
+    for (expected, mismatched) in [
         ("hash", Manifest { context_hash: Digest::of(b"another"), ..manifest.clone() }),
         ("dialect", Manifest { language: 2, ..manifest.clone() }),
         ("hunt@4", Manifest { context: "hunt@4".into(), ..manifest }),
     ] {
-        let error = image(lie).expect_err(word).to_string();
-        assert!(error.contains(word), "{word}: {error}");
+        let error = image(mismatched).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{expected}: {error}");
     }
 }
 
-/// An agent, and a game on an agent's machine, that are older than the rules.
+/// Covers both an agent (`build`) and a game (`open`) that are older than the rules.
 #[test]
-fn a_newer_dialect_is_refused_by_its_name_before_anything_is_decoded() {
+fn newer_dialect_is_rejected_before_decoding() {
     let (manifest, _) = bundle(&segments());
     let newer = Manifest { language: 2, ..manifest };
-    // No blob is even asked for: whatever a newer compiler writes, this is what is said.
+    // No blob is requested, so the error does not depend on what a newer compiler emits.
     let error = build(&newer, &|_| None).unwrap_err().to_string();
     assert_eq!(error, "the rules are in dialect 2, this build reads 1 to 1; update it first");
     let mut bytes = try_build(&segments()).unwrap();
-    let place = {
+    let offset = {
         let image = Image::open(bytes.as_slice()).unwrap();
         let info = image.info().unwrap();
         std::ptr::from_ref(&info.dialect).addr() - bytes.as_ptr().addr()
     };
-    bytes[place] = 2;
+    bytes[offset] = 2;
     reseal(&mut bytes);
     assert_eq!(Image::open(bytes).unwrap_err().to_string(), error);
 }
 
-/// Lists are refused by their stated length, before memory is spent on them.
+/// Oversized lists are rejected by their length prefix, before allocation.
 #[test]
 fn segments_have_limits() {
-    fn cap<S: Segment>(limit: usize, of: impl Fn(usize) -> S) {
-        assert!(S::decode(&of(limit).encode()).is_ok(), "{} of {limit}", S::WHAT);
-        let more = S::decode(&of(limit + 1).encode());
+    fn check_limit<S: Segment>(limit: usize, make: impl Fn(usize) -> S) {
+        assert!(S::decode(&make(limit).encode()).is_ok(), "{} of {limit}", S::WHAT);
+        let more = S::decode(&make(limit + 1).encode());
         assert!(matches!(more, Err(MetaError::Malformed { .. })), "{} above {limit}", S::WHAT);
     }
     let base = segments();
     let schema = &base.schema;
     let names = |count| vec![String::new(); count];
-    cap(limits::SYMBOLS_MAX, |n| Schema { symbols: names(n), ..schema.clone() });
+    check_limit(limits::SYMBOLS_MAX, |n| Schema { symbols: names(n), ..schema.clone() });
     let enums = |count, values| vec![EnumDef { name: String::new(), values: names(values) }; count];
-    cap(limits::ENUMS_MAX, |n| Schema { enums: enums(n, 1), ..schema.clone() });
-    cap(limits::ENUM_VALUES_MAX, |n| Schema { enums: enums(1, n), ..schema.clone() });
-    cap(limits::PARAMS_MAX, |n| Schema {
+    check_limit(limits::ENUMS_MAX, |n| Schema { enums: enums(n, 1), ..schema.clone() });
+    check_limit(limits::ENUM_VALUES_MAX, |n| Schema { enums: enums(1, n), ..schema.clone() });
+    check_limit(limits::PARAMS_MAX, |n| Schema {
         params: vec![schema.params[0].clone(); n],
         ..schema.clone()
     });
-    cap(limits::PARAMS_MAX, |n| Params { values: vec![0; n], ..Params::default() });
-    cap(limits::TRIGGERS_MAX, |n| Schema {
+    check_limit(limits::PARAMS_MAX, |n| Params { values: vec![0; n], ..Params::default() });
+    check_limit(limits::TRIGGERS_MAX, |n| Schema {
         triggers: vec![schema.triggers[0].clone(); n],
         ..schema.clone()
     });
-    cap(limits::FIELDS_MAX, |n| {
+    check_limit(limits::FIELDS_MAX, |n| {
         let fields = vec![schema.triggers[0].fields[0].clone(); n];
         Schema { triggers: vec![TriggerDef { name: String::new(), fields }], ..schema.clone() }
     });
-    cap(limits::COUNTERS_MAX, |n| Schema {
+    check_limit(limits::COUNTERS_MAX, |n| Schema {
         counters: vec![schema.counters[0].clone(); n],
         ..schema.clone()
     });
-    cap(limits::TIMERS_MAX, |n| Timers { timers: vec![base.timers.timers[0].clone(); n] });
+    check_limit(limits::TIMERS_MAX, |n| Timers { timers: vec![base.timers.timers[0].clone(); n] });
     let table = &base.loot.tables[1];
-    cap(limits::TABLES_MAX, |n| LootTables { tables: vec![table.clone(); n] });
-    cap(limits::ENTRIES_MAX, |n| {
+    check_limit(limits::TABLES_MAX, |n| LootTables { tables: vec![table.clone(); n] });
+    check_limit(limits::ENTRIES_MAX, |n| {
         let entries = vec![table.entries[0].clone(); n];
         LootTables { tables: vec![TableDef { entries, ..table.clone() }] }
     });
-    cap(limits::PITIES_MAX, |n| {
+    check_limit(limits::PITIES_MAX, |n| {
         let pities = vec![table.pities[0].clone(); n];
         LootTables { tables: vec![TableDef { pities, ..table.clone() }] }
     });
     let timer = &base.timers.timers[1];
-    cap(limits::EXCEPT_MAX, |n| {
+    check_limit(limits::EXCEPT_MAX, |n| {
         let except = Except { days: vec![timer.except.days[0]; n], ..timer.except.clone() };
         Timers { timers: vec![TimerDef { except, ..timer.clone() }] }
     });
 }
 
 #[test]
-fn missing_and_wrong_blobs_are_named() {
+fn missing_and_corrupt_blobs_are_reported() {
     let (manifest, blobs) = bundle(&segments());
     let missing = build(&manifest, &|_| None);
     assert!(matches!(missing, Err(ImageError::Missing { name, .. }) if name == "loot"));

@@ -15,43 +15,43 @@ use crate::page::{self, Key, Overrides, Page};
 use crate::scope::Scope;
 use crate::value::Names;
 
-/// A slot that cannot be read; never seen in a checked image.
+/// Fallback for an undecodable slot, which cannot occur in a validated image.
 const NO_SLOT: Slot = Slot { ty: Type::Int, min: 0, max: 0 };
 
 /// One parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParamView<'a> {
-    /// Its slot in the parameter page.
+    /// Slot in the parameter page.
     pub index: u16,
-    /// Its name.
+    /// Parameter name.
     pub name: &'a str,
     /// Type and range.
     pub slot: Slot,
-    /// Its value in this version, wherever no override applies.
+    /// The value that is used when no override applies.
     pub default: i64,
-    /// Unit for people.
+    /// Display unit.
     pub unit: Option<&'a str>,
-    /// The designer's words.
+    /// Documentation from the rule source.
     pub doc: &'a str,
 }
 
 /// One override of a parameter. It names a zone, a shard, or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OverrideView<'a> {
-    /// The zone.
+    /// The zone that the override is limited to, if any.
     pub zone: Option<&'a str>,
-    /// The shard.
+    /// The shard that the override is limited to, if any.
     pub shard: Option<&'a str>,
     /// Index of the parameter.
     pub param: u16,
-    /// Its value there.
+    /// The parameter's value in this scope.
     pub value: i64,
 }
 
 /// One field of a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FieldView<'a> {
-    /// Its name.
+    /// Field name.
     pub name: &'a str,
     /// Type and range.
     pub slot: Slot,
@@ -60,35 +60,35 @@ pub struct FieldView<'a> {
 /// One trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TriggerView<'a> {
-    /// Its index.
+    /// Position among the image's triggers.
     pub index: u16,
-    /// Its name.
+    /// Trigger name.
     pub name: &'a str,
-    /// How many fields it has.
+    /// Number of fields.
     pub field_count: usize,
 }
 
 /// One loot table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableView<'a> {
-    /// Its index.
+    /// Position among the image's loot tables.
     pub index: u16,
-    /// Its name.
+    /// Table name.
     pub name: &'a str,
-    /// How many entries it has.
+    /// Number of entries.
     pub entry_count: usize,
-    /// Fewest and most entries drawn for each roll asked.
+    /// Minimum and maximum number of draws per roll.
     pub rolls: (u32, u32),
 }
 
 /// One entry of a loot table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryView<'a> {
-    /// Its name.
+    /// Entry name, unique within the table.
     pub name: &'a str,
-    /// What it gives, its weight and count.
+    /// The entry's reward, weight and count.
     pub entry: loot::Entry<'a>,
-    /// Whether it has a condition.
+    /// Whether the entry has a condition.
     pub conditional: bool,
     /// As [`crate::ir::EntryDef::guaranteed`].
     pub guaranteed: bool,
@@ -105,45 +105,45 @@ impl EntryView<'_> {
 /// One code fragment.
 #[derive(Clone, Copy, Debug)]
 pub struct FragmentView<'a> {
-    /// Its index.
+    /// Position among the image's code fragments.
     pub index: u16,
-    /// Its name.
+    /// Fragment name, as in the manifest.
     pub name: &'a str,
-    /// What makes it run.
+    /// The trigger or timer that runs the fragment.
     pub on: On,
     /// Digest of the module.
     pub digest: Digest,
-    /// The module.
+    /// The WebAssembly module.
     pub wasm: &'a [u8],
     pub(super) meta: &'a [u8],
 }
 
 impl FragmentView<'_> {
-    /// Decodes the description. Allocates.
+    /// Decodes the fragment's metadata. Allocates.
     ///
     /// # Errors
-    /// Never for a checked image.
+    /// Never fails for a validated image.
     pub fn meta(&self) -> Result<FragmentMeta, MetaError> {
         FragmentMeta::decode(self.meta)
     }
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
-    /// How many parameters there are.
+    /// Returns the number of parameters.
     #[must_use]
     pub fn param_count(&self) -> usize {
         self.section(Section::Values).len() / 8
     }
 
-    /// The parameters at a place. Allocates the page; costs a copy of the defaults, three binary
-    /// searches and a store for each override that applies.
+    /// Resolves the parameter values for `scope`. Allocates the page, and costs a copy of the defaults, three
+    /// binary searches and one store per matching override.
     #[must_use]
     pub fn page(&self, scope: &Scope) -> Page {
         let values = self.records::<I64>(Section::Values).iter().map(|value| value.get());
         Page::resolve(values.collect(), self, scope.zone.as_deref(), scope.shard.as_deref())
     }
 
-    /// Which of this version's overrides apply at a place: equal keys, equal pages.
+    /// Returns the cache key of the page for `scope`. Within a version, equal keys imply equal pages.
     #[must_use]
     pub fn page_key(&self, scope: &Scope) -> Key {
         page::key(self, scope.zone.as_deref(), scope.shard.as_deref())
@@ -154,12 +154,12 @@ impl<B: AsRef<[u8]>> Image<B> {
         self.records::<ScopeRecord>(Section::Scopes).iter().flat_map(|scope| {
             let (zone, shard) = self.scope_names(scope);
             let (first, count) = (scope.first.get(), scope.count.get());
-            let own = self.group::<OverrideRecord>(Section::Overrides, first, count).iter();
-            own.map(move |known| OverrideView {
+            let records = self.group::<OverrideRecord>(Section::Overrides, first, count).iter();
+            records.map(move |record| OverrideView {
                 zone,
                 shard,
-                param: known.param.get(),
-                value: known.value.get(),
+                param: record.param.get(),
+                value: record.value.get(),
             })
         })
     }
@@ -190,7 +190,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         let params = self.records::<Param>(Section::Params);
         let texts = self.section(Section::Texts);
         let found = order.binary_search_by(|index| {
-            // Bytes order as their strings do, and need no check for UTF-8 here.
+            // Byte order equals string order, so UTF-8 validation is unnecessary.
             let param = params.get(usize::from(index.get())).map(|param| param.name);
             bytes_of(texts, param.unwrap_or_default()).cmp(name.as_bytes())
         });
@@ -202,7 +202,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         (0..self.param_count() as u16).filter_map(|index| self.param(index))
     }
 
-    /// How many triggers there are.
+    /// Returns the number of triggers.
     #[must_use]
     pub fn trigger_count(&self) -> usize {
         self.records::<Group>(Section::Triggers).len()
@@ -234,7 +234,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         })
     }
 
-    /// How many counters there are.
+    /// Returns the number of counters.
     #[must_use]
     pub fn counter_count(&self) -> usize {
         self.records::<Counter>(Section::Counters).len()
@@ -247,7 +247,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         Some((self.text(counter.name), counter.max.get()))
     }
 
-    /// The same without the name, which costs more to read.
+    /// Returns a counter's maximum value. Cheaper than [`Image::counter_limit`], which also reads the name.
     #[must_use]
     pub fn counter_max(&self, index: u16) -> Option<i64> {
         let counter = self.records::<Counter>(Section::Counters).get(usize::from(index))?;
@@ -264,7 +264,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         })
     }
 
-    /// How many timers there are.
+    /// Returns the number of timers.
     #[must_use]
     pub fn timer_count(&self) -> usize {
         self.records::<Timer>(Section::Timers).len()
@@ -309,7 +309,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         }
     }
 
-    /// How many loot tables there are.
+    /// Returns the number of loot tables.
     #[must_use]
     pub fn table_count(&self) -> usize {
         self.tables().len()
@@ -327,24 +327,24 @@ impl<B: AsRef<[u8]>> Image<B> {
             index,
             name: self.text(table.name),
             entry_count: table.entry_count.get() as usize,
-            rolls: loot::Draws::unpack((table.rolls_few.get(), table.rolls_many.get())).range(),
+            rolls: loot::Draws::unpack((table.rolls_min.get(), table.rolls_max.get())).range(),
         })
     }
 
-    /// What the game calls loot tables, sorted.
+    /// Returns the game-defined loot table ids, sorted.
     pub fn table_ids(&self) -> impl Iterator<Item = &str> {
-        self.records::<TableId>(Section::TableIds).iter().map(|known| self.text(known.id))
+        self.records::<TableId>(Section::TableIds).iter().map(|record| self.text(record.id))
     }
 
-    /// A loot table by what the game calls it, with a binary search, or by name, which is linear.
+    /// Looks up a loot table by game-defined id (binary search) or by name (linear search).
     #[must_use]
     pub fn table_named(&self, name: &str) -> Option<TableView<'_>> {
         let ids = self.records::<TableId>(Section::TableIds);
         let texts = self.section(Section::Texts);
-        // Bytes order as their strings do. No id is the name of a table.
-        let known = ids.binary_search_by(|known| bytes_of(texts, known.id).cmp(name.as_bytes()));
-        if let Some(known) = known.ok().and_then(|at| ids.get(at)) {
-            return self.table(known.table.get());
+        // Byte order equals string order. Ids never collide with table names.
+        let found = ids.binary_search_by(|found| bytes_of(texts, found.id).cmp(name.as_bytes()));
+        if let Some(found) = found.ok().and_then(|at| ids.get(at)) {
+            return self.table(found.table.get());
         }
         (0..self.table_count() as u16)
             .filter_map(|index| self.table(index))
@@ -382,11 +382,11 @@ impl<B: AsRef<[u8]>> Image<B> {
             0 => Gives::Item(self.text(entry.item)),
             _ => Gives::Table(entry.table.get()),
         };
-        let count = (entry.few.get(), entry.many.get());
+        let count = (entry.count_min.get(), entry.count_max.get());
         loot::Entry { gives, weight: entry.weight.get(), count }
     }
 
-    /// How many enums there are.
+    /// Returns the number of enums.
     #[must_use]
     pub fn enum_count(&self) -> usize {
         self.records::<Group>(Section::Enums).len()
@@ -406,7 +406,7 @@ impl<B: AsRef<[u8]>> Image<B> {
         self.group::<Text>(Section::EnumValues, first, count).iter().map(|text| self.text(*text))
     }
 
-    /// How many code fragments there are.
+    /// Returns the number of code fragments.
     #[must_use]
     pub fn fragment_count(&self) -> usize {
         self.records::<Fragment>(Section::Fragments).len()
@@ -450,7 +450,7 @@ impl<B: AsRef<[u8]>> Tables for Image<B> {
         Some(Head {
             entry_count: table.entry_count.get() as usize,
             guaranteed: table.guaranteed.get(),
-            rolls: (table.rolls_few.get(), table.rolls_many.get()),
+            rolls: (table.rolls_min.get(), table.rolls_max.get()),
             pity_first: table.pity_first.get() as usize,
             pity_count: table.pity_count.get() as usize,
         })
@@ -498,8 +498,8 @@ impl<B: AsRef<[u8]>> Overrides for Image<B> {
     fn of_scope(&self, scope: u16) -> impl Iterator<Item = (u16, i64)> {
         let scope = self.records::<ScopeRecord>(Section::Scopes).get(usize::from(scope));
         let (first, count) = scope.map_or((0, 0), |scope| (scope.first.get(), scope.count.get()));
-        let own = self.group::<OverrideRecord>(Section::Overrides, first, count).iter();
-        own.map(|known| (known.param.get(), known.value.get()))
+        let records = self.group::<OverrideRecord>(Section::Overrides, first, count).iter();
+        records.map(|record| (record.param.get(), record.value.get()))
     }
 }
 

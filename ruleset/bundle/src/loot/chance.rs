@@ -87,7 +87,7 @@ impl Chance {
         (u128::from(bits) * u128::from(denominator)) >> 64 < u128::from(numerator)
     }
 
-    /// The fraction as stored. No bits give the denominator 0.
+    /// Returns the stored numerator and denominator. The denominator is nonzero for every bit pattern.
     #[inline]
     fn parts(self) -> (u64, u64) {
         let value = u64::from(self.0 % (1 << FORM_SHIFT));

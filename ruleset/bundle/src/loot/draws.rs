@@ -3,7 +3,7 @@
 /// Marks a table that draws without replacement, in the first number of its `rolls`.
 const UNIQUE: u32 = 1 << 31;
 
-/// How many entries a roll draws by weight, and whether it can draw one twice.
+/// The number of weighted draws per roll, and whether they are made with replacement.
 ///
 /// Both are stored in a table's `rolls`, so tables keep their layout and their public types. With
 /// replacement, `rolls` is the plain range.
@@ -14,7 +14,7 @@ pub struct Draws {
 }
 
 impl Draws {
-    /// Takes the fewest and the most draws, up to [`crate::limits::TABLE_ROLLS_MAX`].
+    /// Takes the minimum and maximum number of draws, up to [`crate::limits::TABLE_ROLLS_MAX`].
     #[must_use]
     pub fn new(range: (u32, u32), is_unique: bool) -> Draws {
         Draws { range, is_unique }
@@ -23,18 +23,18 @@ impl Draws {
     /// Reads a table's `rolls`.
     #[must_use]
     #[inline]
-    pub fn unpack((few, many): (u32, u32)) -> Draws {
-        Draws { range: (few & !UNIQUE, many), is_unique: few & UNIQUE != 0 }
+    pub fn unpack((min, max): (u32, u32)) -> Draws {
+        Draws { range: (min & !UNIQUE, max), is_unique: min & UNIQUE != 0 }
     }
 
     /// The inverse of [`Draws::unpack`].
     #[must_use]
     pub fn pack(self) -> (u32, u32) {
-        let (few, many) = self.range;
-        (if self.is_unique { few | UNIQUE } else { few }, many)
+        let (min, max) = self.range;
+        (if self.is_unique { min | UNIQUE } else { min }, max)
     }
 
-    /// The fewest and the most draws.
+    /// Returns the minimum and maximum number of draws.
     #[must_use]
     #[inline]
     pub fn range(self) -> (u32, u32) {

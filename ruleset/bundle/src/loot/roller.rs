@@ -1,4 +1,4 @@
-//! The roller, on tables that are looked up once a request.
+//! The loot roller. Each table is looked up once per request.
 
 use super::{
     Chance, DEPTH_MAX, Draws, Drop, Entry, Gives, Head, LootError, Pity, ROLLS_MAX, Roll, Tables,
@@ -6,17 +6,17 @@ use super::{
 use crate::limits::{MISSES_MAX, PITIES_MAX};
 use crate::rng;
 
-/// Where the roller finds tables: [`Indexed`], or a copy that is laid out for it.
+/// The roller's source of tables: [`Indexed`], or a copy with an optimized layout.
 pub trait Source<'a> {
-    /// `None` when there is no such table.
+    /// Returns the table with this index, if it exists.
     fn table(&self, table: u16) -> Option<impl Table<'a> + use<'a, Self>>;
     /// As [`Tables::pity_count`].
     fn pity_count(&self) -> usize;
 }
 
-/// One table.
+/// A handle to one loot table.
 pub trait Table<'a>: Copy {
-    /// Bit by entry: those of [`Head::guaranteed`], and the others.
+    /// Returns two entry bitmasks: [`Head::guaranteed`], and the weighted entries.
     fn entries(self) -> (u64, u64);
     /// As [`Head::rolls`].
     fn rolls(self) -> (u32, u32);
@@ -26,7 +26,7 @@ pub trait Table<'a>: Copy {
     fn weights(self, mask: u64) -> u64;
     /// As [`Tables::entry`].
     fn entry(self, index: usize) -> Option<Entry<'a>>;
-    /// Its pities, each with its slot.
+    /// Returns the table's pities with their slots.
     fn pities(self) -> impl Iterator<Item = (usize, Pity)>;
 }
 
@@ -73,16 +73,16 @@ impl<'a, T: Tables + ?Sized> Table<'a> for (&'a T, u16, Head) {
     }
 }
 
-/// As [`super::roll`], handing over each thing as it falls.
+/// Like [`super::roll`], but passes each drop to a callback.
 ///
 /// # Errors
-/// As there.
+/// See [`LootError`].
 #[inline]
 pub fn roll_each<'a>(
     tables: &impl Source<'a>,
     request: &Roll<'_>,
     misses: &mut [u32],
-    falls: impl FnMut(Drop<'a>),
+    on_drop: impl FnMut(Drop<'a>),
 ) -> Result<(), LootError> {
     let (actual_count, expected_count) = (misses.len(), tables.pity_count());
     if actual_count != expected_count {
@@ -90,7 +90,7 @@ pub fn roll_each<'a>(
     }
     let state = rng::rule_state(rng::seed_state(request.seed), request.rule_hash);
     let (masks, draw) = (request.masks, request.draw_base);
-    let mut roller = Roller { tables, masks, state, draw, rolls: 0, misses, falls };
+    let mut roller = Roller { tables, masks, state, draw, rolls: 0, misses, on_drop };
     roller.request(request.table, request.count, 0)
 }
 
@@ -101,20 +101,20 @@ struct Roller<'r, S, F> {
     draw: u32,
     rolls: u32,
     misses: &'r mut [u32],
-    falls: F,
+    on_drop: F,
 }
 
-/// The weighted entries of one table that are eligible.
+/// The eligible weighted entries of one table.
 #[derive(Clone, Copy)]
-struct Open<T> {
+struct Candidates<T> {
     table: T,
-    /// Bit by entry.
+    /// Bitmask over the table's entries.
     mask: u64,
-    /// Sum of their weights.
+    /// Total weight of the entries in `mask`.
     total: u64,
 }
 
-/// The positions of the ones, lowest first.
+/// Returns the indices of the set bits, lowest first.
 #[inline]
 pub(super) fn ones(mut mask: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
@@ -142,12 +142,12 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         if self.rolls > ROLLS_MAX { Err(LootError::TooManyRolls) } else { Ok(()) }
     }
 
-    /// A number between two, both included; takes a draw only when they differ.
-    fn between(&mut self, (few, many): (u32, u32)) -> u32 {
-        if many <= few {
-            return few;
+    /// Returns a number in the inclusive range. Consumes a draw only if the bounds differ.
+    fn between(&mut self, (min, max): (u32, u32)) -> u32 {
+        if max <= min {
+            return min;
         }
-        few + self.scaled(u64::from(many - few) + 1) as u32
+        min + self.scaled(u64::from(max - min) + 1) as u32
     }
 
     fn request(&mut self, at: u16, count: u32, depth: u32) -> Result<(), LootError> {
@@ -164,10 +164,11 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         for index in ones(mask & guaranteed) {
             match Chance::unpack(table.weight(index)) {
                 Some(_) => independent |= 1 << index,
-                None => self.give(at, table, index, depth)?,
+                None => self.award(at, table, index, depth)?,
             }
         }
-        let all = Open { table, mask: mask & weighted, total: table.weights(mask & weighted) };
+        let all =
+            Candidates { table, mask: mask & weighted, total: table.weights(mask & weighted) };
         if all.total == 0 {
             if weighted != 0 || guaranteed == 0 {
                 return Err(LootError::NothingEligible { table: at, mask });
@@ -180,13 +181,13 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
             if independent != 0 {
                 self.trials(at, table, independent, depth)?;
             }
-            let mut open = all;
+            let mut candidates = all;
             for _ in 0..self.between(draws.range()) {
-                let index = self.choose(open);
-                self.give(at, table, index, depth)?;
+                let index = self.choose(candidates);
+                self.award(at, table, index, depth)?;
                 if draws.is_unique() {
-                    open = open.without(index);
-                    if open.total == 0 {
+                    candidates = candidates.without(index);
+                    if candidates.total == 0 {
                         break;
                     }
                 }
@@ -215,55 +216,56 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
                 *misses = if is_hit { 0 } else { *misses + 1 };
             }
             match is_hit {
-                true => self.give(at, table, index, depth)?,
+                true => self.award(at, table, index, depth)?,
                 false => self.spend()?,
             }
         }
         Ok(())
     }
 
-    /// Chooses an entry by pity or by weight, and counts what it missed.
+    /// Chooses an entry by pity or by weight, and updates the miss counts.
     #[inline(always)]
-    fn choose(&mut self, open: Open<impl Table<'a>>) -> usize {
-        let presses = |(pity, misses): (Pity, u32)| misses >= pity.after || pity.extra(misses) > 0;
-        let is_pressed = open.waiting(self.misses).any(presses);
-        let chosen = match is_pressed {
-            true => self.pressed(open),
-            false => open.drawn(self.scaled(open.total), |_| 0),
+    fn choose(&mut self, candidates: Candidates<impl Table<'a>>) -> usize {
+        let is_active =
+            |(pity, misses): (Pity, u32)| misses >= pity.after || pity.extra(misses) > 0;
+        let has_active_pity = candidates.pity_misses(self.misses).any(is_active);
+        let chosen = match has_active_pity {
+            true => self.choose_with_pity(candidates),
+            false => candidates.select(self.scaled(candidates.total), |_| 0),
         };
-        for (slot, pity) in open.pities() {
+        for (slot, pity) in candidates.pities() {
             if let Some(misses) = self.misses.get_mut(slot) {
-                let over = pity.ends_with(chosen);
-                *misses = if over { 0 } else { (*misses).min(MISSES_MAX - 1) + 1 };
+                let resets = pity.ends_with(chosen);
+                *misses = if resets { 0 } else { (*misses).min(MISSES_MAX - 1) + 1 };
             }
         }
         chosen
     }
 
-    /// Chooses where a pity is due, or its entry weighs more by now.
+    /// Chooses an entry when a pity has reached its hard or soft threshold.
     #[inline(never)]
-    fn pressed(&mut self, open: Open<impl Table<'a>>) -> usize {
+    fn choose_with_pity(&mut self, candidates: Candidates<impl Table<'a>>) -> usize {
         let mut due: Option<Pity> = None;
-        // Entries that weigh more by now, with by how much.
-        let mut heavier = [(0, 0); PITIES_MAX];
-        let mut heavier_count = 0;
-        for (pity, misses) in open.waiting(self.misses) {
+        // Entries under soft pity, with their extra weight.
+        let mut boosted = [(0, 0); PITIES_MAX];
+        let mut boosted_count = 0;
+        for (pity, misses) in candidates.pity_misses(self.misses) {
             if misses >= pity.after {
                 due = due.or(Some(pity));
             } else if pity.extra(misses) > 0
-                && let Some(slot) = heavier.get_mut(heavier_count)
+                && let Some(slot) = boosted.get_mut(boosted_count)
             {
                 *slot = (usize::from(pity.entry), pity.extra(misses));
-                heavier_count += 1;
+                boosted_count += 1;
             }
         }
-        let heavier = heavier.get(..heavier_count).unwrap_or(&[]);
+        let boosted = boosted.get(..boosted_count).unwrap_or(&[]);
         // A total over 2³² cannot come out of the compiler; scaling would only be biased.
-        let total = open.total + heavier.iter().map(|(_, extra)| *extra).sum::<u64>();
-        // What is due is drawn all the same: what follows is drawn as ever, and something better may
-        // fall in its place, as often as it always does.
-        let drawn = open.drawn(self.scaled(total), |index| {
-            heavier.iter().filter(|(at, _)| *at == index).map(|(_, extra)| *extra).sum()
+        let total = candidates.total + boosted.iter().map(|(_, extra)| *extra).sum::<u64>();
+        // Draw even if a pity is due. This keeps later draw numbers stable, and lets `or_better` entries drop
+        // at their normal rate.
+        let drawn = candidates.select(self.scaled(total), |index| {
+            boosted.iter().filter(|(at, _)| *at == index).map(|(_, extra)| *extra).sum()
         });
         match due {
             Some(pity) if !pity.ends_with(drawn) => usize::from(pity.entry),
@@ -272,7 +274,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
     }
 
     #[inline(always)]
-    fn give(
+    fn award(
         &mut self,
         at: u16,
         table: impl Table<'a>,
@@ -285,7 +287,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         match entry.gives {
             Gives::Item(_) if count == 0 => Ok(()),
             Gives::Item(item) => {
-                (self.falls)(Drop { table: at, entry: index as u16, item, count });
+                (self.on_drop)(Drop { table: at, entry: index as u16, item, count });
                 Ok(())
             }
             Gives::Table(inner) => self.request(inner, count, depth + 1),
@@ -293,12 +295,12 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
     }
 }
 
-impl<'a, T: Table<'a>> Open<T> {
-    /// The entries that are left after one of them was drawn.
+impl<'a, T: Table<'a>> Candidates<T> {
+    /// Removes a drawn entry from the candidates.
     #[inline]
     fn without(self, index: usize) -> Self {
         let mask = self.mask & !1_u64.unbounded_shl(index as u32);
-        Open { mask, total: self.total - u64::from(self.table.weight(index)), ..self }
+        Candidates { mask, total: self.total - u64::from(self.table.weight(index)), ..self }
     }
 
     /// The pities whose entries are eligible, with their slots.
@@ -309,21 +311,22 @@ impl<'a, T: Table<'a>> Open<T> {
             .filter(move |(_, pity)| pity.entry < 64 && self.mask >> pity.entry & 1 == 1)
     }
 
-    /// The same with their misses.
+    /// Returns the pities of eligible entries, with their miss counts.
     #[inline(always)]
-    fn waiting(self, misses: &[u32]) -> impl Iterator<Item = (Pity, u32)> {
+    fn pity_misses(self, misses: &[u32]) -> impl Iterator<Item = (Pity, u32)> {
         self.pities().filter_map(|(slot, pity)| Some((pity, *misses.get(slot)?)))
     }
 
-    /// The entry on which a number falls that is below the sum of all weights and what they weigh `extra`.
+    /// Selects the entry whose cumulative weight range contains `rest`, which must be below the total weight
+    /// including `extra`.
     #[inline(always)]
-    fn drawn(self, mut rest: u64, extra: impl Fn(usize) -> u64) -> usize {
-        let falls = |index: &usize| {
+    fn select(self, mut rest: u64, extra: impl Fn(usize) -> u64) -> usize {
+        let is_selected = |index: &usize| {
             let is_below;
             (rest, is_below) =
                 rest.overflowing_sub(u64::from(self.table.weight(*index)) + extra(*index));
             is_below
         };
-        ones(self.mask).find(falls).unwrap_or(usize::MAX)
+        ones(self.mask).find(is_selected).unwrap_or(usize::MAX)
     }
 }

@@ -40,8 +40,8 @@ fn request(table: u16, count: u32, seed: u64) -> Roll<'static> {
     Roll { table, count, seed, rule_hash: 42, draw_base: 3, masks: &all }
 }
 
-/// Names and counts of what falls.
-fn fall(tables: &[TableDef], roll: &Roll<'_>, misses: &mut Misses) -> Vec<(String, u32)> {
+/// Rolls and returns the name and count of each drop.
+fn roll_items(tables: &[TableDef], roll: &Roll<'_>, misses: &mut Misses) -> Vec<(String, u32)> {
     let mut out = Vec::new();
     super::roll(tables, roll, misses.counts_mut(), &mut out).unwrap();
     out.iter().map(|drop| (drop.item.to_owned(), drop.count)).collect()
@@ -51,10 +51,10 @@ fn roll_once(seed: u64, mask: u64) -> Vec<(String, u32)> {
     let tables = tables();
     let masks = |table: u16| if table == 0 { mask } else { u64::MAX };
     let roll = Roll { masks: &masks, ..request(0, 1, seed) };
-    fall(&tables, &roll, &mut Misses::new(tables.as_slice()))
+    roll_items(&tables, &roll, &mut Misses::new(tables.as_slice()))
 }
 
-fn refused(tables: &[TableDef], roll: &Roll<'_>) -> LootError {
+fn roll_error(tables: &[TableDef], roll: &Roll<'_>) -> LootError {
     let mut misses = Misses::new(tables);
     super::roll(tables, roll, misses.counts_mut(), &mut Vec::new()).unwrap_err()
 }
@@ -82,39 +82,39 @@ fn distribution_follows_weights() {
 }
 
 #[test]
-fn masks_exclude() {
+fn masks_exclude_entries() {
     for seed in 0..2_000 {
         assert_eq!(roll_once(seed, 0b010), [("crown".to_owned(), 1)]);
     }
-    let nobody = Roll { masks: &|_| 0, ..request(0, 1, 1) };
+    let none_eligible = Roll { masks: &|_| 0, ..request(0, 1, 1) };
     let expected = LootError::NothingEligible { table: 0, mask: 0 };
-    assert_eq!(refused(&tables(), &nobody), expected);
+    assert_eq!(roll_error(&tables(), &none_eligible), expected);
 }
 
 #[test]
-fn hostile_tables_end() {
-    let circle = [table("circle", vec![entry("self", Loot::Table(0), 1, (2, 2))])];
-    assert!(matches!(refused(&circle, &request(0, 1, 1)), LootError::TooDeep { .. }));
-    // Guaranteed entries go around a circle as well.
-    let circle = [table("circle", vec![entry("self", Loot::Table(0), 0, (2, 2))])];
-    assert!(matches!(refused(&circle, &request(0, 1, 1)), LootError::TooDeep { .. }));
-    assert_eq!(refused(&tables(), &request(1, u32::MAX, 1)), LootError::TooManyRolls);
-    assert_eq!(refused(&tables(), &request(9, 1, 1)), LootError::NoTable { table: 9 });
+fn invalid_tables_and_requests_return_errors() {
+    let cycle = [table("circle", vec![entry("self", Loot::Table(0), 1, (2, 2))])];
+    assert!(matches!(roll_error(&cycle, &request(0, 1, 1)), LootError::TooDeep { .. }));
+    // Guaranteed entries can form a cycle too.
+    let cycle = [table("circle", vec![entry("self", Loot::Table(0), 0, (2, 2))])];
+    assert!(matches!(roll_error(&cycle, &request(0, 1, 1)), LootError::TooDeep { .. }));
+    assert_eq!(roll_error(&tables(), &request(1, u32::MAX, 1)), LootError::TooManyRolls);
+    assert_eq!(roll_error(&tables(), &request(9, 1, 1)), LootError::NoTable { table: 9 });
     let other = super::roll(tables().as_slice(), &request(1, 1, 1), &mut [0], &mut Vec::new());
     assert_eq!(other, Err(LootError::OtherMisses { actual_count: 1, expected_count: 0 }));
 }
 
 #[test]
-fn a_call_gives_at_most_its_limit() {
+fn drops_per_call_are_limited() {
     let tables = tables();
     let mut out = Vec::new();
     super::roll(tables.as_slice(), &request(1, ROLLS_MAX, 1), &mut [], &mut out).unwrap();
     assert_eq!(out.len(), ROLLS_MAX as usize);
-    assert_eq!(refused(&tables, &request(1, ROLLS_MAX + 1, 1)), LootError::TooManyRolls);
+    assert_eq!(roll_error(&tables, &request(1, ROLLS_MAX + 1, 1)), LootError::TooManyRolls);
 }
 
 #[test]
-fn guaranteed_entries_come_once_per_request_and_first() {
+fn guaranteed_entries_drop_first_and_once_per_request() {
     let mut chest = table("chest", vec![item("coin", 3), item("key", 0), item("gem", 1)]);
     chest.rolls = (2, 2);
     let bag = table("bag", vec![entry("chest", Loot::Table(0), 1, (3, 3))]);
@@ -122,75 +122,74 @@ fn guaranteed_entries_come_once_per_request_and_first() {
     let tables = [chest, bag, kit];
     let mut none = Misses::default();
     for seed in 0..200 {
-        let chest = fall(&tables, &request(0, 3, seed), &mut none);
+        let chest = roll_items(&tables, &request(0, 3, seed), &mut none);
         assert_eq!(chest.len(), 1 + 3 * 2);
         assert_eq!(chest[0].0, "key");
         assert!(chest[1..].iter().all(|(item, _)| item != "key"));
         // Each draw of the bag is one request for three rolls of the chest.
-        let bag = fall(&tables, &request(1, 2, seed), &mut none);
+        let bag = roll_items(&tables, &request(1, 2, seed), &mut none);
         assert_eq!(bag.len(), 2 * (1 + 3 * 2));
         assert_eq!((bag[0].0.as_str(), bag[7].0.as_str()), ("key", "key"));
-        // Nothing is drawn of a table whose entries are all guaranteed.
-        let kit = fall(&tables, &request(2, 5, seed), &mut none);
+        // A table with only guaranteed entries makes no draws.
+        let kit = roll_items(&tables, &request(2, 5, seed), &mut none);
         assert_eq!(kit, [("boots".to_owned(), 1), ("torch".to_owned(), 1)]);
-        assert_eq!(fall(&tables, &request(0, 0, seed), &mut none), []);
-        // Conditional ones may be left out, all of a kit too.
+        assert_eq!(roll_items(&tables, &request(0, 0, seed), &mut none), []);
+        // The mask can exclude guaranteed entries, even all of them.
         let bare = Roll { masks: &|_| 0b101, ..request(0, 1, seed) };
-        assert!(fall(&tables, &bare, &mut none).iter().all(|(item, _)| item != "key"));
+        assert!(roll_items(&tables, &bare, &mut none).iter().all(|(item, _)| item != "key"));
         let nothing = Roll { masks: &|_| 0, ..request(2, 1, seed) };
-        assert_eq!(fall(&tables, &nothing, &mut none), []);
+        assert_eq!(roll_items(&tables, &nothing, &mut none), []);
     }
 }
 
 #[test]
-fn rolls_of_a_range_are_drawn_evenly_for_each_roll_asked() {
+fn draw_count_is_uniform_within_range() {
     let mut spoils = table("spoils", vec![item("coin", 1)]);
     spoils.rolls = (0, 3);
     let tables = [spoils];
     let mut lengths = [0u32; 4];
     for seed in 0..40_000 {
-        lengths[fall(&tables, &request(0, 1, seed), &mut Misses::default()).len()] += 1;
+        lengths[roll_items(&tables, &request(0, 1, seed), &mut Misses::default()).len()] += 1;
     }
     assert!(lengths.iter().all(|count| (9_600..10_400).contains(count)), "{lengths:?}");
 }
 
-/// The bound is sharp, an entry that is not eligible neither counts nor comes, and the state goes
-/// in and out.
+/// The threshold is exact, an ineligible entry neither misses nor drops, and miss counts carry across calls.
 #[test]
-fn a_pity_ends_every_drought() {
+fn pity_forces_drop_at_threshold() {
     let mut rare = table("rare", vec![item("gold", 1_000_000_000), item("crown", 1)]);
     rare.pities = vec![pity(1, 50)];
     let tables = [rare];
     let mut misses = Misses::new(tables.as_slice());
     let crown = ("crown".to_owned(), 1);
-    for life in 0..3 {
-        let before = fall(&tables, &request(0, 50, life), &mut misses);
+    for seed in 0..3 {
+        let before = roll_items(&tables, &request(0, 50, seed), &mut misses);
         assert!(!before.contains(&crown));
         assert_eq!(misses.counts_mut(), [50]);
-        let without = Roll { masks: &|_| 0b01, ..request(0, 1_000, life) };
-        assert!(!fall(&tables, &without, &mut misses).contains(&crown));
+        let without = Roll { masks: &|_| 0b01, ..request(0, 1_000, seed) };
+        assert!(!roll_items(&tables, &without, &mut misses).contains(&crown));
         assert_eq!(misses.counts_mut(), [50]);
-        assert_eq!(fall(&tables, &request(0, 1, life), &mut misses)[0], crown);
+        assert_eq!(roll_items(&tables, &request(0, 1, seed), &mut misses)[0], crown);
         assert_eq!(misses.counts_mut(), [0]);
     }
-    // Misses of a version that waited longer are simply enough, and never overflow.
+    // A count left by a version with a higher threshold triggers the pity and does not overflow.
     misses.counts_mut()[0] = MISSES_MAX;
-    assert_eq!(fall(&tables, &request(0, 1, 9), &mut misses)[0], crown);
+    assert_eq!(roll_items(&tables, &request(0, 1, 9), &mut misses)[0], crown);
 }
 
 #[test]
-fn pities_that_are_due_together_follow_one_another_as_declared() {
+fn simultaneous_pities_trigger_in_declaration_order() {
     let mut rare =
         table("rare", vec![item("gold", 1_000_000_000), item("a", 1), item("b", 1), item("c", 1)]);
     rare.pities = vec![pity(3, 3), pity(1, 3), pity(2, 3)];
     let tables = [rare];
     let mut misses = Misses::new(tables.as_slice());
-    let drops = fall(&tables, &request(0, 9, 1), &mut misses);
+    let drops = roll_items(&tables, &request(0, 9, 1), &mut misses);
     let names: Vec<&str> = drops.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["gold", "gold", "gold", "c", "a", "b", "gold", "c", "a"]);
 }
 
-/// The chance of the `n`-th draw after `n` misses is (weight + extra) / (sum + extra), by counting.
+/// Checks by sampling that the drop rate after `n` misses is (weight + extra) / (sum + extra).
 #[test]
 fn soft_pity_adds_its_steps_exactly() {
     let mut rare = table("rare", vec![item("gold", 90), item("crown", 10)]);
@@ -201,21 +200,21 @@ fn soft_pity_adds_its_steps_exactly() {
         for seed in 0..50_000 {
             let mut misses = Misses::new(tables.as_slice());
             misses.counts_mut()[0] = missed;
-            let crown = fall(&tables, &request(0, 1, seed), &mut misses)[0].0 == "crown";
+            let crown = roll_items(&tables, &request(0, 1, seed), &mut misses)[0].0 == "crown";
             assert_eq!(misses.counts_mut(), [if crown { 0 } else { missed + 1 }]);
             crowns += u32::from(crown);
         }
         let p = f64::from(10 + extra) / f64::from(100 + extra);
         let sigma = (50_000.0 * p * (1.0 - p)).sqrt();
-        let off = (f64::from(crowns) - 50_000.0 * p).abs();
-        assert!(off < 4.0 * sigma, "{missed} misses: {crowns}, expected {}", 50_000.0 * p);
+        let deviation = (f64::from(crowns) - 50_000.0 * p).abs();
+        assert!(deviation < 4.0 * sigma, "{missed} misses: {crowns}, expected {}", 50_000.0 * p);
     }
 }
 
-/// "Four stars or better within ten": five stars end the wait, and fall as often as ever in the draw that
-/// would have ended it.
+/// "Four stars or better within ten": a five-star drop resets the pity, and keeps its normal rate in the
+/// forced draw.
 #[test]
-fn what_is_better_ends_the_wait_of_what_is_less() {
+fn better_entry_resets_pity() {
     let mut banner = table("banner", vec![item("three", 90), item("four", 5), item("five", 5)]);
     banner.pities = vec![PityDef { or_better: 0b100, ..pity(1, 9) }];
     let tables = [banner];
@@ -223,10 +222,10 @@ fn what_is_better_ends_the_wait_of_what_is_less() {
     for seed in 0..50_000 {
         let mut misses = Misses::new(tables.as_slice());
         misses.counts_mut()[0] = 9;
-        let fell = fall(&tables, &request(0, 1, seed), &mut misses).remove(0).0;
-        assert_ne!(fell, "three");
+        let dropped = roll_items(&tables, &request(0, 1, seed), &mut misses).remove(0).0;
+        assert_ne!(dropped, "three");
         assert_eq!(misses.counts_mut(), [0]);
-        fives += u32::from(fell == "five");
+        fives += u32::from(dropped == "five");
     }
     assert!((2_300..2_700).contains(&fives), "{fives} of 50,000, expected 2,500");
 }
@@ -241,7 +240,7 @@ fn failed_trials_count_against_the_limit() {
     assert_eq!(rolled(Roll { masks: &|_| 0, ..request(0, u32::MAX, 1) }), Ok(()));
 }
 
-/// A second implementation, for comparison alone: it lays every unit of weight out as one ticket.
+/// A naive reference implementation that expands each unit of weight into one ticket.
 struct Oracle<'a> {
     tables: &'a [TableDef],
     masks: &'a [u64],
@@ -260,11 +259,11 @@ impl Oracle<'_> {
         u64::try_from((u128::from(bits >> 32) * u128::from(n)) >> 32).unwrap()
     }
 
-    fn ranged(&mut self, (few, many): (u32, u32)) -> u32 {
-        if few == many { few } else { few + self.number(u64::from(many - few + 1)) as u32 }
+    fn ranged(&mut self, (min, max): (u32, u32)) -> u32 {
+        if min == max { min } else { min + self.number(u64::from(max - min + 1)) as u32 }
     }
 
-    fn give(&mut self, at: usize, index: usize) {
+    fn award(&mut self, at: usize, index: usize) {
         let entry = &self.tables[at].entries[index];
         let count = self.ranged(entry.count);
         match entry.loot {
@@ -284,7 +283,7 @@ impl Oracle<'_> {
             || pity.is_some_and(|pity| self.misses[at][index] >= pity.after)
         {
             self.misses[at][index] = 0;
-            self.give(at, index);
+            self.award(at, index);
         } else if pity.is_some() {
             self.misses[at][index] += 1;
         }
@@ -296,23 +295,27 @@ impl Oracle<'_> {
         }
         let table = &self.tables[at];
         let eligible = |index: usize| self.masks[at] >> index & 1 == 1;
-        let open: Vec<bool> = (0..table.entries.len()).map(eligible).collect();
-        for (index, open) in open.iter().enumerate() {
-            if *open && table.entries[index].weight == 0 {
-                self.give(at, index);
+        let available: Vec<bool> = (0..table.entries.len()).map(eligible).collect();
+        for (index, available) in available.iter().enumerate() {
+            if *available && table.entries[index].weight == 0 {
+                self.award(at, index);
             }
         }
         for _ in 0..count {
-            (0..open.len()).filter(|index| open[*index]).for_each(|index| self.trial(at, index));
+            (0..available.len())
+                .filter(|index| available[*index])
+                .for_each(|index| self.trial(at, index));
             let weighted = table.entries.iter().map(|entry| !entry.guaranteed);
-            let mut open: Vec<bool> = weighted.zip(&open).map(|(a, b)| a && *b).collect();
+            let mut available: Vec<bool> = weighted.zip(&available).map(|(a, b)| a && *b).collect();
             for _ in 0..self.ranged(table.draws().range()) {
-                if !open.contains(&true) {
+                if !available.contains(&true) {
                     break;
                 }
                 let mut tickets = Vec::new();
                 let mut forced = None;
-                for (index, entry) in table.entries.iter().enumerate().filter(|(i, _)| open[*i]) {
+                for (index, entry) in
+                    table.entries.iter().enumerate().filter(|(i, _)| available[*i])
+                {
                     let mut weight = entry.weight;
                     let missed = self.misses[at][index];
                     let pity = table.pities.iter().find(|p| usize::from(p.entry) == index);
@@ -326,32 +329,32 @@ impl Oracle<'_> {
                 }
                 for pity in table.pities.iter().rev() {
                     let index = usize::from(pity.entry);
-                    if open[index] && self.misses[at][index] >= pity.after {
+                    if available[index] && self.misses[at][index] >= pity.after {
                         forced = Some(pity);
                     }
                 }
                 let drawn = tickets[self.number(tickets.len() as u64) as usize];
-                let over = |pity: &PityDef, index: usize| {
+                let resets = |pity: &PityDef, index: usize| {
                     usize::from(pity.entry) == index || pity.or_better >> index & 1 == 1
                 };
                 let index = match forced {
-                    Some(pity) if !over(pity, drawn) => usize::from(pity.entry),
+                    Some(pity) if !resets(pity, drawn) => usize::from(pity.entry),
                     _ => drawn,
                 };
                 for pity in &table.pities {
                     let missed = &mut self.misses[at][usize::from(pity.entry)];
-                    if open[usize::from(pity.entry)] {
-                        *missed = if over(pity, index) { 0 } else { *missed + 1 };
+                    if available[usize::from(pity.entry)] {
+                        *missed = if resets(pity, index) { 0 } else { *missed + 1 };
                     }
                 }
-                open[index] = !table.draws().is_unique();
-                self.give(at, index);
+                available[index] = !table.draws().is_unique();
+                self.award(at, index);
             }
         }
     }
 }
 
-/// Tables of which each may lead to the ones after it; with masks under which all can be rolled.
+/// Generates tables that refer only to later tables, and masks that leave each table rollable.
 fn any_tables() -> impl Strategy<Value = (Vec<TableDef>, Vec<u64>)> {
     let entry = (0u32..6, 0u32..3, 0u32..3, any::<bool>(), 0u16..4);
     let pity = (0u16..5, 0u32..6, 0u32..4, 0u32..5, 0u64..64);
@@ -366,41 +369,41 @@ fn any_tables() -> impl Strategy<Value = (Vec<TableDef>, Vec<u64>)> {
         let mut tables = Vec::new();
         let mut masks = Vec::new();
         let count = drawn.len();
-        for (at, (entries, (few, more), pities, mask, (is_unique, chances))) in
+        for (at, (entries, (min, spread), pities, mask, (is_unique, chances))) in
             drawn.into_iter().enumerate()
         {
             let mut entries: Vec<EntryDef> = entries
                 .into_iter()
                 .enumerate()
-                .map(|(index, (weight, few, more, nested, inner))| {
+                .map(|(index, (weight, min, spread, nested, inner))| {
                     let inner = at + 1 + usize::from(inner);
                     let loot = match nested && inner < count {
                         true => Loot::Table(inner as u16),
                         false => Loot::Item(format!("{at}.{index}")),
                     };
-                    // The first is weighted and, below, eligible.
+                    // The first entry is always weighted, and the mask below keeps it eligible.
                     let weight = if index == 0 { weight + 1 } else { weight };
-                    super::tests::entry(&format!("{at}.{index}"), loot, weight, (few, few + more))
+                    super::tests::entry(&format!("{at}.{index}"), loot, weight, (min, min + spread))
                 })
                 .collect();
             let weighted: Vec<u16> = (0..entries.len() as u16)
                 .filter(|index| !entries[usize::from(*index)].guaranteed)
                 .collect();
-            let mut of_table: Vec<PityDef> = Vec::new();
+            let mut table_pities: Vec<PityDef> = Vec::new();
             let least = pities.len() as u32;
             for (entry, after, soft_from, soft_step, better) in pities {
                 let entry = weighted[usize::from(entry) % weighted.len()];
-                if of_table.iter().all(|known| known.entry != entry) {
+                if table_pities.iter().all(|known| known.entry != entry) {
                     let after = after + least;
                     let soft_from = soft_from.min(after - 1);
                     let others = weighted.iter().filter(|other| **other != entry);
                     let or_better = better & others.fold(0_u64, |all, other| all | 1 << *other);
-                    of_table.push(PityDef { entry, after, soft_from, soft_step, or_better });
+                    table_pities.push(PityDef { entry, after, soft_from, soft_step, or_better });
                 }
             }
             for (sevenths, has_pity) in chances {
                 let (index, chance) = (entries.len(), Chance::new(sevenths, 7).unwrap());
-                of_table.extend(has_pity.then(|| super::tests::pity(index as u16, 2)));
+                table_pities.extend(has_pity.then(|| super::tests::pity(index as u16, 2)));
                 entries.push(EntryDef {
                     name: format!("{at}.{index}"),
                     weight: chance.pack(),
@@ -410,14 +413,14 @@ fn any_tables() -> impl Strategy<Value = (Vec<TableDef>, Vec<u64>)> {
             }
             masks.push(mask | 1);
             let name = format!("table_{at}");
-            let rolls = Draws::new((few, few + more), is_unique).pack();
-            tables.push(TableDef { name, entries, rolls, pities: of_table, id: None });
+            let rolls = Draws::new((min, min + spread), is_unique).pack();
+            tables.push(TableDef { name, entries, rolls, pities: table_pities, id: None });
         }
         (tables, masks)
     })
 }
 
-/// Misses by table and entry, from the one count per pity.
+/// Converts per-pity miss counts into a matrix indexed by table and entry.
 fn by_entry(tables: &[TableDef], misses: &Misses) -> Vec<Vec<u32>> {
     let mut found: Vec<Vec<u32>> =
         tables.iter().map(|table| vec![0; table.entries.len()]).collect();
@@ -433,7 +436,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_roll_is_the_oracles(
+    fn rolls_match_oracle(
         (tables, masks) in any_tables(),
         seed in any::<u64>(),
         counts in prop::collection::vec(0u32..4, 1..6),
@@ -449,8 +452,8 @@ proptest! {
             out: Vec::new(),
         };
         for count in counts {
-            let of = |table: u16| masks[usize::from(table)];
-            let roll = Roll { masks: &of, ..request(0, count, seed) };
+            let mask_of = |table: u16| masks[usize::from(table)];
+            let roll = Roll { masks: &mask_of, ..request(0, count, seed) };
             let mut out = Vec::new();
             super::roll(tables.as_slice(), &roll, misses.counts_mut(), &mut out).unwrap();
             let found: Vec<_> = (out.iter())
@@ -463,16 +466,16 @@ proptest! {
         }
     }
 
-    /// Never more misses in a row than declared, plus one for each pity declared before.
+    /// Consecutive misses never exceed the threshold plus the number of pities declared earlier.
     #[test]
-    fn no_drought_is_longer_than_its_pity(
+    fn pity_bounds_consecutive_misses(
         (tables, masks) in any_tables(),
         seeds in prop::collection::vec(any::<u64>(), 1..40),
     ) {
         let mut misses = Misses::new(tables.as_slice());
         for seed in seeds {
-            let of = |table: u16| masks[usize::from(table)];
-            let roll = Roll { masks: &of, ..request(0, 2, seed) };
+            let mask_of = |table: u16| masks[usize::from(table)];
+            let roll = Roll { masks: &mask_of, ..request(0, 2, seed) };
             super::roll(tables.as_slice(), &roll, misses.counts_mut(), &mut Vec::new()).unwrap();
             let missed = by_entry(&tables, &misses);
             for (table, missed) in tables.iter().zip(missed) {
@@ -484,28 +487,28 @@ proptest! {
         }
     }
 
-    /// A state that goes out as names and comes in again is the state that stayed.
+    /// Exporting miss counts by name and importing them again does not change later rolls.
     #[test]
-    fn a_state_survives_every_split_into_requests(
+    fn pity_state_round_trips_between_requests(
         (tables, masks) in any_tables(),
         seeds in prop::collection::vec((any::<u64>(), any::<bool>()), 1..20),
     ) {
         let tables = tables.as_slice();
-        let (mut kept, mut sent) = (Misses::new(tables), Misses::new(tables));
+        let (mut kept, mut restored) = (Misses::new(tables), Misses::new(tables));
         for (seed, store) in seeds {
-            let of = |table: u16| masks[usize::from(table)];
-            let roll = Roll { masks: &of, ..request(0, 1, seed) };
-            prop_assert_eq!(fall(tables, &roll, &mut kept), fall(tables, &roll, &mut sent));
+            let mask_of = |table: u16| masks[usize::from(table)];
+            let roll = Roll { masks: &mask_of, ..request(0, 1, seed) };
+            prop_assert_eq!(roll_items(tables, &roll, &mut kept), roll_items(tables, &roll, &mut restored));
             if store {
-                let stored: Vec<(String, String, u32)> = (sent.iter(tables))
+                let stored: Vec<(String, String, u32)> = (restored.iter(tables))
                     .map(|(table, entry, count)| (table.to_owned(), entry.to_owned(), count))
                     .collect();
-                sent = Misses::new(tables);
+                restored = Misses::new(tables);
                 for (table, entry, count) in stored {
-                    sent.set(tables, &table, &entry, count.into()).unwrap();
+                    restored.set(tables, &table, &entry, count.into()).unwrap();
                 }
             }
-            prop_assert_eq!(&kept, &sent);
+            prop_assert_eq!(&kept, &restored);
         }
     }
 }

@@ -9,39 +9,38 @@ use crate::bounded;
 use crate::limits::{OVERRIDES_MAX, PARAMS_MAX, SCOPES_MAX};
 use crate::scope::Scope;
 
-/// Version of a parameter segment that holds overrides. One without any is written in [`FORMAT`],
-/// as before there were overrides: its bytes, and so its digest, are what they always were. A build
-/// that knows no overrides refuses this version by its number instead of leaving them out.
+/// Format version of a parameter segment with overrides. A segment without overrides uses [`FORMAT`], which
+/// keeps its digest stable. Builds that predate overrides reject this version instead of ignoring them.
 pub const PARAMS_FORMAT: u8 = 3;
 
-/// The parameters' values, in slot order, and what they are elsewhere; see [`crate::page`].
+/// Default parameter values in slot order, and their overrides; see [`crate::page`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Params {
     /// One per [`super::Schema::params`].
     #[serde(deserialize_with = "bounded::list::<PARAMS_MAX, _, _>")]
     pub values: Vec<i64>,
-    /// Where overrides apply: ascending, each once, each with an override at least.
+    /// The scopes that have at least one override, sorted and unique.
     #[serde(deserialize_with = "bounded::list::<SCOPES_MAX, _, _>")]
     pub scopes: Vec<Scope>,
-    /// Ascending by scope, then by parameter, each pair once.
+    /// Overrides sorted by scope, then by parameter. Each pair is unique.
     #[serde(deserialize_with = "bounded::list::<{ PARAMS_MAX * OVERRIDES_MAX }, _, _>")]
     pub overrides: Vec<Override>,
 }
 
-/// One override, as it travels.
+/// The encoded form of an override.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Override {
     /// Index of the scope in [`Params::scopes`].
     pub scope: u16,
     /// Index of the parameter.
     pub param: u16,
-    /// Its value there.
+    /// The parameter's value in this scope.
     pub value: i64,
 }
 
 impl Params {
-    /// The segment of parameters that are each given by a default and by overrides of distinct
-    /// scopes; at most [`SCOPES_MAX`] of them in all.
+    /// Builds the segment from each parameter's default and overrides. A parameter's scopes must be distinct,
+    /// and there may be at most [`SCOPES_MAX`] scopes in total.
     #[must_use]
     pub fn of<'a, O>(params: impl IntoIterator<Item = (i64, O)>) -> Params
     where
@@ -62,11 +61,11 @@ impl Params {
         Params { values, scopes: found.into_keys().cloned().collect(), overrides }
     }
 
-    /// Checks that scopes and overrides are in their one order, that every scope is a place and is
-    /// used, and that no parameter has more than [`OVERRIDES_MAX`]. Linear.
+    /// Checks in linear time that scopes and overrides are in canonical order, that every scope is valid and
+    /// used, and that no parameter has more than [`OVERRIDES_MAX`] overrides.
     ///
     /// # Errors
-    /// What is wrong, in words. Ranges are the schema's.
+    /// A description of the first violation. Value ranges are checked separately, against the schema.
     pub fn check(&self) -> Result<(), String> {
         for (index, scope) in self.scopes.iter().enumerate() {
             let (zone, shard) = scope.names();
@@ -81,24 +80,24 @@ impl Params {
         let mut counts = vec![0; self.values.len()];
         let mut previous = None;
         let mut used = 0;
-        for (index, known) in self.overrides.iter().enumerate() {
-            let place = (known.scope, known.param);
-            if previous.is_some_and(|previous| previous >= place) {
+        for (index, entry) in self.overrides.iter().enumerate() {
+            let key = (entry.scope, entry.param);
+            if previous.is_some_and(|previous| previous >= key) {
                 return Err(format!("override {index} is out of order"));
             }
-            previous = Some(place);
-            let scope = usize::from(known.scope);
-            // Ascending without gaps: every scope has its turn.
+            previous = Some(key);
+            let scope = usize::from(entry.scope);
+            // Scope indices must ascend without gaps, so that every scope is used.
             if scope > used {
                 return Err(format!("scope {used} has no override"));
             }
             used = scope + 1;
-            let Some(count) = counts.get_mut(usize::from(known.param)) else {
-                return Err(format!("override {index} is of no parameter"));
+            let Some(count) = counts.get_mut(usize::from(entry.param)) else {
+                return Err(format!("override {index} has an unknown parameter"));
             };
             *count += 1;
             if *count > OVERRIDES_MAX {
-                let param = known.param;
+                let param = entry.param;
                 return Err(format!("parameter {param} has more than {OVERRIDES_MAX} overrides"));
             }
         }
@@ -168,21 +167,21 @@ mod tests {
     }
 
     #[test]
-    fn without_overrides_the_bytes_are_those_of_the_version_before() {
+    fn segment_without_overrides_uses_base_format() {
         let plain = Params { values: vec![1_250_000, -5, 1], ..Params::default() };
-        // Written down before overrides existed: postcard's list of zigzag numbers.
+        // Golden bytes from before overrides existed: a postcard list of zigzag varints.
         assert_eq!(plain.encode(), [2, 3, 0xa0, 0xcb, 0x98, 0x01, 9, 2]);
         assert_eq!(Params::decode(&plain.encode()), Ok(plain));
     }
 
     #[test]
-    fn overrides_travel_behind_a_version_of_their_own() {
+    fn overrides_use_their_own_format_version() {
         let params = sample();
         assert_eq!(params.check(), Ok(()));
         let bytes = params.encode();
         assert_eq!(bytes.first(), Some(&PARAMS_FORMAT));
         assert_eq!(Params::decode(&bytes), Ok(params));
-        // What a build without overrides says to them: it reads one version, the first.
+        // Builds that predate overrides read only `FORMAT`, and so reject this segment.
         assert_ne!(PARAMS_FORMAT, FORMAT);
         let newer = MetaError::Format { what: Params::WHAT, actual: 4, newest: 3 };
         assert_eq!(Params::decode(&[&[4], &bytes[1..]].concat()), Err(newer));
@@ -190,8 +189,8 @@ mod tests {
 
     #[test]
     fn only_the_canonical_form_is_read() {
-        type Spoil<'a> = &'a dyn Fn(&mut Params);
-        let cases: [(&str, Spoil<'_>); 11] = [
+        type Corrupt<'a> = &'a dyn Fn(&mut Params);
+        let cases: [(&str, Corrupt<'_>); 11] = [
             ("out of order", &|p| p.scopes.swap(0, 1)),
             ("out of order", &|p| p.scopes[1] = p.scopes[0].clone()),
             ("out of order", &|p| p.overrides.swap(0, 1)),
@@ -200,21 +199,21 @@ mod tests {
             ("3 scopes, and overrides for 2", &|p| {
                 p.overrides.pop();
             }),
-            ("of no parameter", &|p| p.overrides[0].param = 3),
+            ("unknown parameter", &|p| p.overrides[0].param = 3),
             ("names neither", &|p| p.scopes[0] = Scope::default()),
             ("has no override", &|p| p.overrides[3].scope = 9),
             ("printable", &|p| p.scopes[0].zone = Some("\u{7}".into())),
             ("empty", &|p| p.scopes[0].zone = Some(String::new())),
         ];
-        for (wanted, spoil) in cases {
+        for (expected, corrupt) in cases {
             let mut params = sample();
-            spoil(&mut params);
-            let reason = params.check().expect_err(wanted);
-            assert!(reason.contains(wanted), "{reason}");
+            corrupt(&mut params);
+            let reason = params.check().expect_err(expected);
+            assert!(reason.contains(expected), "{reason}");
             let malformed = MetaError::Malformed { what: Params::WHAT, reason };
             assert_eq!(Params::decode(&params.encode()), Err(malformed));
         }
-        // The version of overrides without any, and a number longer than it needs.
+        // The override format with no overrides, then an overlong varint.
         let plain = Params { values: vec![1], ..Params::default() };
         let bytes = postcard::to_extend(&plain, vec![PARAMS_FORMAT]).unwrap();
         assert!(matches!(Params::decode(&bytes), Err(MetaError::Malformed { .. })));
@@ -226,7 +225,7 @@ mod tests {
         assert_eq!(Params::decode(&longer), Err(malformed));
     }
 
-    /// Parameters that each have so many overrides, in scopes of their own.
+    /// Returns `params` parameters with `overrides` overrides each, all in distinct scopes.
     fn many(params: usize, overrides: usize) -> Params {
         let scopes: Vec<Scope> =
             (0..params * overrides).map(|n| scope(Some(&format!("{n:06}")), None)).collect();
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_hold_at_n_and_no_further() {
+    fn override_and_scope_limits_are_exact() {
         let full = many(1, OVERRIDES_MAX);
         assert_eq!(Params::decode(&full.encode()).as_ref(), Ok(&full));
         let reason = Params::decode(&many(1, OVERRIDES_MAX + 1).encode()).unwrap_err().to_string();
@@ -246,7 +245,7 @@ mod tests {
         let over = many(SCOPES_MAX + 1, 1);
         assert!(matches!(Params::decode(&over.encode()), Err(MetaError::Malformed { .. })));
 
-        // A length that is only claimed is refused before anything is made for it.
+        // An oversized length prefix is rejected before allocation.
         let mut claimed = vec![PARAMS_FORMAT, 0];
         claimed.extend(postcard::to_stdvec(&u32::MAX).unwrap());
         assert!(matches!(Params::decode(&claimed), Err(MetaError::Malformed { .. })));

@@ -8,7 +8,7 @@ use super::zone::Zone;
 use crate::ir::{Days, Except};
 use crate::limits::{EXCEPT_DAYS_MAX, EXCEPT_MAX};
 
-/// Exceptions in their zone.
+/// Excluded date ranges and their time zone.
 #[derive(Clone, Debug)]
 pub(super) struct Calendar {
     zone: Zone,
@@ -16,8 +16,7 @@ pub(super) struct Calendar {
 }
 
 impl Calendar {
-    /// # Errors
-    /// `Zone` or `Except`.
+    /// Validates the date ranges and resolves the zone.
     pub(super) fn new(except: &Except) -> Result<Calendar, ScheduleError> {
         let count = except.days.len();
         if count == 0 {
@@ -41,8 +40,8 @@ impl Calendar {
         Ok(Calendar { zone: read_zone(&except.zone)?, days: except.days.clone() })
     }
 
-    /// The exception that the local date of an instant is part of.
-    pub(super) fn holding(&self, t: i64) -> Option<Days> {
+    /// Returns the excluded range that contains the local date of `t`.
+    pub(super) fn range_at(&self, t: i64) -> Option<Days> {
         if self.days.is_empty() {
             return None;
         }
@@ -50,7 +49,7 @@ impl Calendar {
         self.day(u32::try_from(since.num_days()).ok()?)
     }
 
-    /// The exception that a date is part of.
+    /// Returns the excluded range that contains `day`.
     pub(super) fn day(&self, day: u32) -> Option<Days> {
         let after = self.days.partition_point(|days| days.first <= day);
         self.days.get(after.checked_sub(1)?).copied().filter(|days| day <= days.last)
@@ -63,7 +62,7 @@ impl Calendar {
     }
 }
 
-/// `2026-12-24`, from days since 1970-01-01.
+/// Formats days since 1970-01-01 as a date, such as `2026-12-24`.
 #[must_use]
 pub fn date_text(day: u32) -> String {
     let date = NaiveDate::default().checked_add_signed(TimeDelta::days(day.into()));

@@ -2,15 +2,15 @@
 //! those sets, so a schedule that never fires is detected without searching centuries. The compiler suggests
 //! fixes for a [`Mistake`].
 
-/// One of the five fields, and what it may hold.
+/// One of the five cron fields, with its valid values.
 #[derive(Debug)]
 pub struct Field {
     name: &'static str,
-    /// Its least value.
+    /// Minimum value.
     pub least: u32,
-    /// Its greatest value. Sunday is 7 as well as 0.
+    /// Maximum value. Sunday is both 7 and 0.
     pub most: u32,
-    /// Names of its values, from the least on.
+    /// Names of the values, starting at the minimum.
     pub names: &'static [&'static str],
 }
 
@@ -20,7 +20,7 @@ pub const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 pub const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 
-/// In the order of an expression.
+/// The five fields in expression order.
 pub const FIELDS: [Field; 5] = [
     Field { name: "minute", least: 0, most: 59, names: &[] },
     Field { name: "hour", least: 0, most: 23, names: &[] },
@@ -29,32 +29,31 @@ pub const FIELDS: [Field; 5] = [
     Field { name: "day of week", least: 0, most: 7, names: &DAYS },
 ];
 
-/// Why an element of a field's list cannot be read, with the text at fault.
+/// A parse error in one list element of a cron field, with the offending text.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Mistake<'a> {
-    /// No whole number from 1.
+    /// The step is not a positive integer.
     Step(&'a str),
-    /// No value of the field, at this byte of the element.
+    /// An invalid value, and its byte offset in the element.
     Value(&'a str, usize),
     /// A range whose first value is above its last.
     Backwards(&'a str, u32, u32),
 }
 
-/// Why an expression is not taken.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CronError {
-    /// The field, its value, what it may be.
+    /// A message with the field, its value and the valid range.
     Malformed(String),
-    /// No day that is asked for is in a month that is asked for.
+    /// None of the selected days exists in any selected month.
     Never,
 }
 
-/// The expression in numbers alone, each field `*` or a list: what every cron reads alike. Linear in
-/// its length, which is bounded by the caller.
+/// Normalizes each field to `*` or a list of numbers, which all cron implementations interpret alike. Linear
+/// in the expression's length, which the caller bounds.
 ///
 /// # Errors
-/// The first field that is not right, with its value and what it may hold; or that no date fits.
-pub(super) fn plain(expression: &str) -> Result<String, CronError> {
+/// A field is invalid, or no date matches.
+pub(super) fn normalize(expression: &str) -> Result<String, CronError> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     let [minute, hour, day, month, weekday] = fields.as_slice() else {
         let order = FIELDS.map(|field| field.name).join(", ");
@@ -74,7 +73,7 @@ pub(super) fn plain(expression: &str) -> Result<String, CronError> {
             _ => list(*bits),
         });
     }
-    // A day of the week that is asked for comes in every month.
+    // A selected weekday occurs in every month, so only date-only schedules can be empty.
     let every_weekday = bits[4] == 0x7f;
     let fits = |month: u32| {
         let longest = match month {
@@ -90,31 +89,31 @@ pub(super) fn plain(expression: &str) -> Result<String, CronError> {
     Ok(lists.join(" "))
 }
 
-/// The numbers of the bits.
+/// Formats the indices of the set bits as a comma-separated list.
 fn list(bits: u64) -> String {
     let numbers = (0..64).filter(|bit| bits >> bit & 1 == 1).map(|bit| bit.to_string());
     numbers.collect::<Vec<_>>().join(",")
 }
 
 impl Field {
-    /// The values of a list, as bits; Sunday is 0.
+    /// Parses a list into a bit set. Sunday is bit 0.
     fn read(&self, text: &str) -> Result<u64, String> {
         let mut bits = 0;
         for part in text.split(',') {
             let (first, last, step) =
                 self.part(part).ok().filter(|_| part != "*" || text == "*").ok_or_else(|| {
                     let Field { name, least, most, .. } = self;
-                    format!("the {name} `{text}` is no list of {least} to {most}")
+                    format!("the {name} `{text}` is not a list of {least} to {most}")
                 })?;
             bits |= (first..=last).step_by(step).fold(0, |bits, value| bits | 1_u64 << value);
         }
         Ok(if self.most == 7 { bits & 0x7f | bits >> 7 } else { bits })
     }
 
-    /// First, last and step of an element of a list.
+    /// Parses a list element into its first value, last value and step.
     ///
     /// # Errors
-    /// Its first mistake, that of the step before all.
+    /// The first error found. The step is checked first.
     pub fn part<'a>(&self, part: &'a str) -> Result<(u32, u32, usize), Mistake<'a>> {
         let (range, step) = match part.split_once('/') {
             Some((range, step)) => {
@@ -143,7 +142,7 @@ impl Field {
     }
 }
 
-/// Digits alone: a sign is not one.
+/// Parses a number that consists only of digits, without a sign.
 pub fn number(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
@@ -156,36 +155,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_list_is_refused_with_its_field() {
+    fn errors_name_the_invalid_field() {
         for (expression, expected) in [
-            ("60 19 * * *", "the minute `60` is no list of 0 to 59"),
-            ("0 1,* * * *", "the hour `1,*` is no list of 0 to 23"),
-            ("0 19 0 * *", "the day of month `0` is no list of 1 to 31"),
-            ("0 19 * DECEMBER *", "the month `DECEMBER` is no list of 1 to 12"),
-            ("0 19 * * FRI-SUN", "the day of week `FRI-SUN` is no list of 0 to 7"),
-            ("*/0 * * * *", "the minute `*/0` is no list of 0 to 59"),
-            (", 20 * * FRI", "the minute `,` is no list of 0 to 59"),
-            ("+5 20 * * FRI", "the minute `+5` is no list of 0 to 59"),
+            ("60 19 * * *", "the minute `60` is not a list of 0 to 59"),
+            ("0 1,* * * *", "the hour `1,*` is not a list of 0 to 23"),
+            ("0 19 0 * *", "the day of month `0` is not a list of 1 to 31"),
+            ("0 19 * DECEMBER *", "the month `DECEMBER` is not a list of 1 to 12"),
+            ("0 19 * * FRI-SUN", "the day of week `FRI-SUN` is not a list of 0 to 7"),
+            ("*/0 * * * *", "the minute `*/0` is not a list of 0 to 59"),
+            (", 20 * * FRI", "the minute `,` is not a list of 0 to 59"),
+            ("+5 20 * * FRI", "the minute `+5` is not a list of 0 to 59"),
             ("0 20 * *", "4 fields instead of 5 (minute, hour, day of month, month, day of week)"),
         ] {
             let expected = Err(CronError::Malformed(expected.to_owned()));
-            assert_eq!(plain(expression), expected, "{expression}");
+            assert_eq!(normalize(expression), expected, "{expression}");
         }
     }
 
     #[test]
-    fn a_date_that_never_comes_is_known_without_a_search() {
+    fn impossible_dates_are_detected() {
         for expression in ["0 0 30-31 FEB *", "0 0 31 4,6 *", "0 0 31 2-2 */1", "0 0 30 2 0-6"] {
-            assert_eq!(plain(expression), Err(CronError::Never), "{expression}");
+            assert_eq!(normalize(expression), Err(CronError::Never), "{expression}");
         }
         for expression in ["0 0 29 2 *", "0 0 30 2 MON", "0 0 31 1-2 *", "0 0 1/7 * *", "* * * * *"]
         {
-            assert!(plain(expression).is_ok(), "{expression}");
+            assert!(normalize(expression).is_ok(), "{expression}");
         }
     }
 
     #[test]
-    fn what_is_usual_is_read() {
+    fn common_expressions_are_normalized() {
         for (expression, expected) in [
             ("0 20 * * FRI", "0 20 * * 5"),
             ("0 20 * * 5-7", "0 20 * * 0,5,6"),
@@ -198,44 +197,44 @@ mod tests {
             ("5/15 * * * *", "5,20,35,50 * * * *"),
             ("0 0 * * */2", "0 0 * * 0,2,4,6"),
         ] {
-            assert_eq!(plain(expression), Ok(expected.to_owned()), "{expression}");
+            assert_eq!(normalize(expression), Ok(expected.to_owned()), "{expression}");
         }
     }
 
     proptest! {
         #[test]
-        fn nothing_panics_and_what_passes_the_library_reads(expression in "[-*/, 0-9A-Za-z]{0,24}") {
-            if let Ok(plain) = plain(&expression) {
+        fn arbitrary_input_is_rejected_or_parseable(expression in "[-*/, 0-9A-Za-z]{0,24}") {
+            if let Ok(plain) = normalize(&expression) {
                 prop_assert!(CronParser::new().parse(&plain).is_ok(), "{expression}: {plain}");
             }
         }
 
         #[test]
-        fn lists_and_ranges_that_pass_the_library_reads(
+        fn normalization_is_parseable_and_idempotent(
             minute in part(0, 59), hour in part(0, 23), day in part(1, 31), month in part(1, 12), weekday in part(0, 7),
         ) {
             let expression = [minute, hour, day, month, weekday].join(" ");
-            match plain(&expression) {
+            match normalize(&expression) {
                 Ok(plain) => {
                     prop_assert!(CronParser::new().parse(&plain).is_ok(), "{expression}: {plain}");
-                    prop_assert_eq!(super::plain(&plain), Ok(plain.clone()));
+                    prop_assert_eq!(super::normalize(&plain), Ok(plain.clone()));
                 }
                 Err(CronError::Never) => {}
-                Err(CronError::Malformed(said)) => {
-                    // A range that runs backwards, or `*` beside others.
-                    prop_assert!(said.contains('-') || said.contains('*'), "{said}");
+                Err(CronError::Malformed(message)) => {
+                    // Either a reversed range, or `*` in a list.
+                    prop_assert!(message.contains('-') || message.contains('*'), "{message}");
                 }
             }
         }
     }
 
-    fn part(least: u32, most: u32) -> impl Strategy<Value = String> {
+    fn part(min: u32, max: u32) -> impl Strategy<Value = String> {
         let one = prop_oneof![
             Just("*".to_owned()),
-            (1..=most).prop_map(|step| format!("*/{step}")),
-            (least..=most).prop_map(|value| value.to_string()),
-            (least..=most, least..=most).prop_map(|(first, last)| format!("{first}-{last}")),
-            (least..=most, least..=most, 1..=most)
+            (1..=max).prop_map(|step| format!("*/{step}")),
+            (min..=max).prop_map(|value| value.to_string()),
+            (min..=max, min..=max).prop_map(|(first, last)| format!("{first}-{last}")),
+            (min..=max, min..=max, 1..=max)
                 .prop_map(|(first, last, step)| format!("{first}-{last}/{step}")),
         ];
         proptest::collection::vec(one, 1..3).prop_map(|parts| parts.join(","))

@@ -1,7 +1,6 @@
-//! When timers fire: on a cron schedule in an IANA time zone or at a fixed interval, except on
-//! excluded dates, with each instant shifted by its jitter.
+//! Timer schedules: cron in an IANA time zone or a fixed interval, with excluded dates and jitter.
 //!
-//! [`Plan`] is the schedule as written. [`Clockwork`] is what a timer follows:
+//! [`Plan`] is the nominal schedule. [`Clockwork`] is the effective one:
 //! - an instant is skipped if its local date is excluded, or if it is at or after the timer's end;
 //! - every other one is moved by an offset in `[0, jitter)`, a pure function of the rule set's
 //!   name, the timer's name and the instant as planned: every node agrees on it, and a new version
@@ -13,8 +12,8 @@
 //! yields `None`.
 
 mod calendar;
-mod change;
 pub mod cron;
+mod dst;
 mod plan;
 mod windows;
 mod zone;
@@ -24,65 +23,66 @@ use crate::rng;
 use calendar::Calendar;
 
 pub use calendar::date_text;
-pub use change::{Change, Shift, YEARS, Zones};
+pub use dst::{Change, Shift, YEARS, Zones};
 pub use plan::{EXPRESSION_BYTES_MAX, PERIOD_MS_MAX, PERIOD_MS_MIN, Plan};
 pub use windows::Windows;
 pub use zone::{Local, Zone, zone_names, zones_version};
 
-/// A schedule that cannot be run.
+/// An invalid schedule.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScheduleError {
     /// Not a cron expression of five fields.
     #[error("`{expression}` is not a cron expression: {reason}")]
     Cron {
-        /// As written.
+        /// The cron expression.
         expression: String,
-        /// Which part, and why.
+        /// The invalid field and its problem.
         reason: String,
     },
-    /// A date that never comes, such as 30 February.
+    /// The expression matches no date, such as 30 February.
     #[error("`{expression}` never matches")]
     Never {
-        /// As written.
+        /// The cron expression.
         expression: String,
     },
     /// Not in the IANA database of this build.
     #[error("time zone `{zone}` is not known; use an IANA name such as `Europe/Paris` or `UTC`")]
     Zone {
-        /// As written.
+        /// The unknown zone name.
         zone: String,
     },
     /// A period outside its limits.
-    #[error("period is {period_ms} ms, allowed are {PERIOD_MS_MIN} to {PERIOD_MS_MAX}")]
+    #[error("period is {period_ms} ms, expected {PERIOD_MS_MIN} to {PERIOD_MS_MAX}")]
     Period {
-        /// As written.
+        /// The rejected period.
         period_ms: u64,
     },
-    /// A jitter that could bring instants out of their order, or longer than a day.
-    #[error("jitter is {jitter_ms} ms, allowed are 0 to {jitter_ms_max} here")]
+    /// The jitter could reorder firings, or exceeds one day.
+    #[error("jitter is {jitter_ms} ms, expected 0 to {jitter_ms_max} for this schedule")]
     Jitter {
-        /// As written.
+        /// The rejected jitter.
         jitter_ms: u64,
-        /// The longest that this schedule allows.
+        /// Maximum jitter for this schedule.
         jitter_ms_max: u64,
     },
-    /// Exceptions that are not in order, or too many.
+    /// The excluded date ranges are unsorted, too long or too many.
     #[error("exceptions are malformed: {reason}")]
     Except {
-        /// Which, and why.
+        /// The invalid range and its problem.
         reason: String,
     },
 }
 
-/// What a timer follows, parsed once, for hosts that ask often.
+/// A timer's effective schedule, including jitter, excluded dates and end time. Parsed once for repeated
+/// queries.
 #[derive(Clone, Debug)]
 pub struct Clockwork {
     plan: Plan,
-    /// Of the rule set's and the timer's name.
+    /// Hash of the rule set and timer names, which seeds the jitter.
     hash: u64,
     jitter_ms: u64,
     calendar: Calendar,
-    /// From when on nothing happens.
+    /// End time, or `i64::MAX` for none.
     until_ms: i64,
 }
 
@@ -90,7 +90,7 @@ impl Clockwork {
     /// Parses a timer of a rule set.
     ///
     /// # Errors
-    /// What is wrong with it, in terms of what was written.
+    /// The schedule, jitter or excluded dates are invalid.
     pub fn new(ruleset: &str, timer: &TimerDef) -> Result<Clockwork, ScheduleError> {
         let plan = Plan::new(&timer.schedule)?;
         let calendar = Calendar::new(&timer.except)?;
@@ -109,15 +109,15 @@ impl Clockwork {
     /// The first instant after `t`.
     #[must_use]
     pub fn next_after(&self, t: i64) -> Option<i64> {
-        // The one planned before `t` may have been moved past it; earlier ones cannot: no instant
-        // is moved as far as the next.
-        let moved = || self.plan.previous_at_or_before(t).filter(|_| self.jitter_ms > 0);
-        let mut planned = moved().or_else(|| self.plan.next_after(t))?;
+        // Jitter may shift the last planned instant past `t`. It cannot do so for earlier ones, since no
+        // instant is shifted as far as its successor.
+        let previous = || self.plan.previous_at_or_before(t).filter(|_| self.jitter_ms > 0);
+        let mut planned = previous().or_else(|| self.plan.next_after(t))?;
         loop {
-            let after = match self.calendar.holding(planned) {
-                // On to the first moment after these dates.
+            let after = match self.calendar.range_at(planned) {
+                // Skip to the end of the excluded range.
                 Some(days) => self.calendar.start_of(days.last + 1)? - 1,
-                None => match self.moved(planned) {
+                None => match self.jittered(planned) {
                     instant if instant > t => {
                         return Some(instant).filter(|instant| *instant < self.until_ms);
                     }
@@ -134,9 +134,9 @@ impl Clockwork {
         let t = t.min(self.until_ms - 1);
         let mut planned = self.plan.previous_at_or_before(t)?;
         loop {
-            let before = match self.calendar.holding(planned) {
+            let before = match self.calendar.range_at(planned) {
                 Some(days) => self.calendar.start_of(days.first)? - 1,
-                None => match self.moved(planned) {
+                None => match self.jittered(planned) {
                     instant if instant <= t => return Some(instant),
                     _ => planned - 1,
                 },
@@ -145,13 +145,13 @@ impl Clockwork {
         }
     }
 
-    /// When what began at `start` and takes so long is over: at the timer's end at the latest.
+    /// Returns the end of the active window that begins at `start`, capped at the timer's end time.
     #[must_use]
     pub fn end_of(&self, start: i64, duration_ms: u64) -> i64 {
         start.saturating_add_unsigned(duration_ms).min(self.until_ms.max(start))
     }
 
-    /// Whether less than `duration_ms` has passed since the last instant, and the timer goes on.
+    /// Whether the timer last fired less than `duration_ms` ago and has not reached its end time.
     #[must_use]
     pub fn active_at(&self, duration_ms: u64, now: i64) -> bool {
         duration_ms > 0
@@ -161,15 +161,15 @@ impl Clockwork {
                 .is_some_and(|instant| now.abs_diff(instant) < duration_ms)
     }
 
-    /// When a planned instant really happens.
-    fn moved(&self, planned: i64) -> i64 {
+    /// Applies jitter to a planned instant.
+    fn jittered(&self, planned: i64) -> i64 {
         if self.jitter_ms == 0 {
             return planned;
         }
-        let room = self.plan.next_after(planned).map_or(u64::MAX, |next| next.abs_diff(planned));
-        // At most a day, so within what `scale` is exact for.
+        let gap = self.plan.next_after(planned).map_or(u64::MAX, |next| next.abs_diff(planned));
+        // Jitter is at most a day, which is within the exact range of `scale`.
         let bits = rng::draw(planned.unsigned_abs(), self.hash, 0);
-        planned + rng::scale(bits, self.jitter_ms.min(room)) as i64
+        planned + rng::scale(bits, self.jitter_ms.min(gap)) as i64
     }
 }
 
@@ -180,11 +180,11 @@ pub fn active_at(ruleset: &str, timer: &TimerDef, now: i64) -> bool {
     Clockwork::new(ruleset, timer).is_ok_and(|clock| clock.active_at(timer.duration_ms, now))
 }
 
-/// The zone that is meant by `written`, which is none: its name in another case, its city alone, or an
-/// abbreviation that is used for one zone only.
-pub fn zone_of(written: &str) -> Option<&'static str> {
-    /// Those of a standard or a summer time that no zone of the database is called.
-    const SHORT: [(&str, &str); 9] = [
+/// Suggests an IANA name for an invalid zone name: one that differs in case, a bare city name, or an
+/// unambiguous abbreviation.
+pub fn zone_of(input: &str) -> Option<&'static str> {
+    /// Standard and daylight time abbreviations that are not themselves zone names.
+    const ABBREVIATIONS: [(&str, &str); 9] = [
         ("PST", "America/Los_Angeles"),
         ("PDT", "America/Los_Angeles"),
         ("MDT", "America/Denver"),
@@ -195,31 +195,32 @@ pub fn zone_of(written: &str) -> Option<&'static str> {
         ("JST", "Asia/Tokyo"),
         ("KST", "Asia/Seoul"),
     ];
-    let written = &*written.replace(' ', "_");
-    // Below `Etc` the sign of an offset is turned round.
-    let tail = |name: &str| {
+    let input = &*input.replace(' ', "_");
+    // Skip `Etc/` zones, whose offsets have inverted signs.
+    let matches_city = |name: &str| {
         let city = name.rsplit_once('/').filter(|(area, _)| *area != "Etc");
-        city.is_some_and(|(_, city)| city.eq_ignore_ascii_case(written))
+        city.is_some_and(|(_, city)| city.eq_ignore_ascii_case(input))
     };
-    let short = SHORT.iter().find(|(short, _)| short.eq_ignore_ascii_case(written));
+    let short = ABBREVIATIONS.iter().find(|(short, _)| short.eq_ignore_ascii_case(input));
     zone_names()
-        .find(|name| name.eq_ignore_ascii_case(written))
+        .find(|name| name.eq_ignore_ascii_case(input))
         .or_else(|| short.map(|(_, name)| *name))
-        .or_else(|| zone_names().find(|name| tail(name)))
+        .or_else(|| zone_names().find(|name| matches_city(name)))
 }
 
-/// Whether a text that names no zone is an abbreviation or an offset. Names that are spelt like it
-/// belong to zones that are hours away.
+/// Whether an invalid zone name looks like an abbreviation or a UTC offset. Spelling suggestions would
+/// mislead here, because similar names are hours apart.
 #[must_use]
-pub fn is_short_zone(written: &str) -> bool {
-    let letters = written.bytes().take_while(u8::is_ascii_alphabetic).count();
-    let rest = written.get(letters..).unwrap_or("");
+pub fn is_short_zone(input: &str) -> bool {
+    let letters = input.bytes().take_while(u8::is_ascii_alphabetic).count();
+    let rest = input.get(letters..).unwrap_or("");
     letters <= 5
         && rest.len() <= 6
         && rest.bytes().all(|b| b.is_ascii_digit() || b"+-:".contains(&b))
 }
 
-/// The instant of a local time in a zone: the first of two, and after a gap as late as it lies in it.
+/// Converts a local time to an instant. An ambiguous time resolves to its first occurrence, and a skipped
+/// time is shifted forward by the length of the gap.
 ///
 /// # Errors
 /// `Zone`.

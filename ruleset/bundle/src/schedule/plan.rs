@@ -12,8 +12,8 @@ use croner::{Cron, parser::CronParser};
 
 use super::ScheduleError;
 use super::calendar::Calendar;
-use super::change::{self, Change, Shift, Zones};
 use super::cron::{self, CronError};
+use super::dst::{self, Change, Shift, Zones};
 use super::zone::{Local, Zone};
 use crate::ir::{Except, INSTANT_MAX, Schedule};
 use crate::limits::JITTER_MS_MAX;
@@ -22,17 +22,17 @@ use crate::limits::JITTER_MS_MAX;
 pub const PERIOD_MS_MIN: u64 = 1_000;
 /// Longest period of `every`: 366 days.
 pub const PERIOD_MS_MAX: u64 = 366 * 86_400_000;
-/// Most bytes of a cron expression.
+/// Maximum length of a cron expression.
 pub const EXPRESSION_BYTES_MAX: usize = 128;
 
-/// Where patterns are looked at: 2024-01-01, a Monday in a leap year.
+/// Reference date for analyzing patterns: 2024-01-01, a Monday in a leap year.
 const START_MS: i64 = 1_704_067_200_000;
-/// How far from a change of offset it is looked for; no zone ever moved by more than a day.
-const CHANGE_MS: i64 = 25 * 3_600_000;
-/// Most candidates looked at around a change: one per minute of the stretch, twice.
+/// Search radius for offset transitions. No zone has ever shifted by more than a day.
+const TRANSITION_RADIUS_MS: i64 = 25 * 3_600_000;
+/// Maximum number of candidates examined around a transition: two per minute of the search window.
 const CANDIDATES_MAX: usize = 2 * 4 * 25 * 60;
 
-/// A schedule that was parsed once, for hosts that ask often.
+/// A nominal schedule, parsed once for repeated queries.
 #[derive(Clone, Debug)]
 pub struct Plan(Kind);
 
@@ -46,7 +46,7 @@ impl Plan {
     /// Parses a schedule.
     ///
     /// # Errors
-    /// What is wrong with it, in terms of what was written.
+    /// The period, time zone or cron expression is invalid.
     pub fn new(schedule: &Schedule) -> Result<Plan, ScheduleError> {
         match schedule {
             Schedule::Every { period_ms } => {
@@ -64,41 +64,39 @@ impl Plan {
         }
     }
 
-    /// The longest jitter that keeps instants in their order: less than the least distance between
-    /// two of them by local time, and a day at most. For cron it walks over the pattern, some
-    /// thousand steps at most.
+    /// Returns the maximum jitter that cannot reorder firings: less than [`Plan::gap_ms`], and at most one
+    /// day.
     #[must_use]
     pub fn jitter_ms_max(&self) -> u64 {
         self.gap_ms().saturating_sub(1).min(JITTER_MS_MAX)
     }
 
-    /// A distance below which no two instants are, however far apart they really are: for cron as if it
-    /// fired every day. Looks at one day.
+    /// Returns a cheap lower bound on [`Plan::gap_ms`], by treating a cron schedule as firing every day.
     #[must_use]
     pub fn gap_ms_least(&self) -> u64 {
         match &self.0 {
             Kind::Every { period_ms } => period_ms.unsigned_abs(),
             Kind::Cron { cron, .. } => gaps_of_days(cron)
-                .map_or(0, |(least, over_night)| least.unwrap_or(over_night).min(over_night)),
+                .map_or(0, |(intraday, over_night)| intraday.unwrap_or(over_night).min(over_night)),
         }
     }
 
-    /// The least distance between two instants, for cron by local time; it walks over the pattern, some
-    /// thousand steps at most.
+    /// Returns the minimum interval between two firings. For cron this is in local time, and takes up to a
+    /// few thousand steps.
     #[must_use]
     pub fn gap_ms(&self) -> u64 {
         match &self.0 {
             Kind::Every { period_ms } => period_ms.unsigned_abs(),
-            Kind::Cron { cron, .. } => least_gap_ms(cron),
+            Kind::Cron { cron, .. } => min_gap_ms(cron),
         }
     }
 
-    /// What changes of summer time do to local times of a cron, dates of `except` left out: the
-    /// ones that are skipped, and the ones that occur twice. Neither for a period, nor where the
-    /// hour field is `*`, which keeps its pace. `zones` remembers each zone's changes.
+    /// Returns the local times that DST transitions skip, and those that they repeat, ignoring the dates in
+    /// `except`. Fixed intervals and schedules whose hour field is `*` are unaffected. `zones` caches the
+    /// transitions.
     ///
     /// # Errors
-    /// Exceptions that are malformed.
+    /// `except` is invalid.
     pub fn changes(
         &self,
         except: &Except,
@@ -107,17 +105,17 @@ impl Plan {
         match &self.0 {
             Kind::Cron { cron, zone, repeats: false } => {
                 let calendar = Calendar::new(except)?;
-                Ok(change::of(cron, zones.changes(*zone), &calendar))
+                Ok(dst::affected_times(cron, zones.changes(*zone), &calendar))
             }
             _ => Ok([None, None]),
         }
     }
 
-    /// The last end of what begins at an instant of a cron and takes so long, where a change of summer
-    /// time lies between the two. None for a period.
+    /// Finds the last active window of `duration_ms` that spans a DST transition. Always `None` for a fixed
+    /// interval.
     ///
     /// # Errors
-    /// Exceptions that are malformed.
+    /// `except` is invalid.
     pub fn shift(
         &self,
         duration_ms: u64,
@@ -127,7 +125,7 @@ impl Plan {
         let Kind::Cron { cron, zone, .. } = &self.0 else { return Ok(None) };
         let calendar = Calendar::new(except)?;
         let duration = Duration::milliseconds(i64::try_from(duration_ms).unwrap_or(i64::MAX));
-        Ok(change::shift(cron, zones.changes(*zone), &calendar, duration))
+        Ok(dst::shift(cron, zones.changes(*zone), &calendar, duration))
     }
 
     /// The first instant after `t`.
@@ -208,10 +206,7 @@ impl Plan {
     }
 }
 
-/// A zone by its IANA name.
-///
-/// # Errors
-/// `Zone`.
+/// Looks up a zone by its IANA name.
 pub(super) fn read_zone(zone: &str) -> Result<Zone, ScheduleError> {
     Zone::named(zone).ok_or_else(|| ScheduleError::Zone { zone: zone.to_owned() })
 }
@@ -222,51 +217,50 @@ fn ms_of(at: DateTime<Utc>) -> u64 {
     at.timestamp_millis().abs_diff(START_MS)
 }
 
-/// The numbers of a minute or hour field as [`cron::plain`] writes it, ascending.
-fn numbers(field: &str, most: u64) -> Vec<u64> {
+/// The numbers of a minute or hour field as [`cron::normalize`] writes it, ascending.
+fn numbers(field: &str, max: u64) -> Vec<u64> {
     match field {
-        "*" => (0..=most).collect(),
+        "*" => (0..=max).collect(),
         list => list.split(',').filter_map(|number| number.parse().ok()).collect(),
     }
 }
 
-/// The least distance by local time between two instants of a cron on one day, where a day has several,
-/// and between the last one of a day and the first one of the next.
+/// Returns the minimum local-time gap between firings within a day (if there are several), and the gap from
+/// one day's last firing to the next day's first.
 fn gaps_of_days(cron: &Cron) -> Option<(Option<u64>, u64)> {
     let mut fields = cron.as_str().split_whitespace();
     let (minutes, hours) = (numbers(fields.next()?, 59), numbers(fields.next()?, 23));
-    let least = |numbers: &[u64]| numbers.windows(2).map(|pair| pair[1] - pair[0]).min();
-    // From the last minute of an hour to the first one of the next hour that there is.
-    let back = minutes.last()? - minutes.first()?;
-    let over_hour = least(&hours).map(|hours| hours * 60 - back);
-    let shortest = [least(&minutes), over_hour].into_iter().flatten().min();
-    let over_night = (24 + hours.first()? - hours.last()?) * 60 - back;
+    let min_gap = |numbers: &[u64]| numbers.windows(2).map(|pair| pair[1] - pair[0]).min();
+    // The gap across hours runs from the last minute of one selected hour to the first minute of the next.
+    let minute_span = minutes.last()? - minutes.first()?;
+    let over_hour = min_gap(&hours).map(|hours| hours * 60 - minute_span);
+    let shortest = [min_gap(&minutes), over_hour].into_iter().flatten().min();
+    let over_night = (24 + hours.first()? - hours.last()?) * 60 - minute_span;
     Some((shortest.map(|minutes| minutes * 60_000), over_night * 60_000))
 }
 
-/// The least distance between two instants of a cron by local time: 60 s to 366 days.
-fn least_gap_ms(cron: &Cron) -> u64 {
+/// Returns the minimum local-time gap between a cron's firings: 60 s to 366 days.
+fn min_gap_ms(cron: &Cron) -> u64 {
     let fields: Vec<&str> = cron.as_str().split_whitespace().collect();
     let [_, _, days @ ..] = fields.as_slice() else { return 0 };
-    let Some((least, over_night)) = gaps_of_days(cron) else { return 0 };
-    let Ok(whole) = CronParser::new().parse(&format!("0 0 {}", days.join(" "))) else { return 0 };
+    let Some((intraday, over_night)) = gaps_of_days(cron) else { return 0 };
+    let Ok(daily) = CronParser::new().parse(&format!("0 0 {}", days.join(" "))) else { return 0 };
     let start = DateTime::<Utc>::from_timestamp_millis(START_MS).unwrap_or_default();
-    let mut gap = least.unwrap_or(366 * DAY_MS);
+    let mut gap = intraday.unwrap_or(366 * DAY_MS);
     if over_night < gap {
-        let mut at = whole.find_next_occurrence(&start, true).ok();
-        // How long it takes until everything begins again: a week, the years from one leap day to the
-        // next, or, for combinations of dates and days of the week, 28 years.
+        let mut at = daily.find_next_occurrence(&start, true).ok();
+        // The pattern repeats after a week (weekdays only), a leap cycle (dates only) or 28 years (both).
         let cycle_days = match *days {
             ["*", "*", _] => 7,
             [_, _, "*"] => 4 * 366,
             _ => 28 * 366,
         };
         while let Some(now) = at.filter(|now| ms_of(*now) < cycle_days * DAY_MS) {
-            at = whole.find_next_occurrence(&now, false).ok();
+            at = daily.find_next_occurrence(&now, false).ok();
             if let Some(next) = at {
-                let nights = (ms_of(next) - ms_of(now)) / DAY_MS - 1;
-                gap = gap.min(over_night + nights * DAY_MS);
-                if nights == 0 {
+                let skipped_days = (ms_of(next) - ms_of(now)) / DAY_MS - 1;
+                gap = gap.min(over_night + skipped_days * DAY_MS);
+                if skipped_days == 0 {
                     break;
                 }
             }
@@ -280,18 +274,18 @@ fn parse(expression: &str) -> Result<Cron, ScheduleError> {
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(fail(format!("{} bytes, limit {EXPRESSION_BYTES_MAX}", expression.len())));
     }
-    // The subset that every cron knows. `@daily`, `L`, `W`, `#` and `?` differ between crons.
-    if let Some(odd) =
+    // Accept only portable syntax. `@daily`, `L`, `W`, `#` and `?` differ between implementations.
+    if let Some(invalid) =
         expression.chars().find(|c| !(c.is_ascii_alphanumeric() || "*,-/ ".contains(*c)))
     {
-        return Err(fail(format!("unexpected character `{odd}`")));
+        return Err(fail(format!("unexpected character `{invalid}`")));
     }
-    let plain = cron::plain(expression).map_err(|error| match error {
+    let plain = cron::normalize(expression).map_err(|error| match error {
         CronError::Malformed(reason) => fail(reason),
         CronError::Never => ScheduleError::Never { expression: expression.to_owned() },
     })?;
     let cron = CronParser::new().parse(&plain).map_err(|error| fail(error.to_string()))?;
-    // A date that comes at all comes within the eight years that may lie between two leap days.
+    // Any possible date occurs within eight years, the longest gap between leap days.
     let probe = DateTime::<Utc>::from_timestamp_millis(0)
         .map(|start| cron.find_next_occurrence(&start, true));
     match probe {
@@ -301,20 +295,21 @@ fn parse(expression: &str) -> Result<Cron, ScheduleError> {
 }
 
 fn local(zone: Zone, t: i64) -> Option<NaiveDateTime> {
-    // Whole seconds: the cron library keeps a fraction that it is given.
+    // Truncate to seconds, because the cron library would carry the fraction into its results.
     zone.local(t)?.naive_local().with_nanosecond(0)
 }
 
-/// By how much the zone's offset differs around `t`: zero far from a change. Two local times that
-/// lie further apart than this come in the order of their instants.
+/// Returns the variation of the zone's offset around `t`, which is zero away from transitions. Local times
+/// further apart than this are ordered like their instants.
 fn spread(zone: Zone, t: i64) -> Duration {
     let offset = |ms| zone.offset(ms).local_minus_utc();
-    let (before, at, after) = (offset(t - CHANGE_MS), offset(t), offset(t + CHANGE_MS));
-    let (least, most) = (before.min(at).min(after), before.max(at).max(after));
-    Duration::seconds(i64::from(most - least))
+    let (before, at, after) =
+        (offset(t - TRANSITION_RADIUS_MS), offset(t), offset(t + TRANSITION_RADIUS_MS));
+    let (min, max) = (before.min(at).min(after), before.max(at).max(after));
+    Duration::seconds(i64::from(max - min))
 }
 
-/// The instants of one local time: one, two when it occurs twice and `repeats`, never none.
+/// Returns the instant of a local time, and a second one if the time is ambiguous and `repeats` is set.
 pub(super) fn instants(zone: Zone, at: NaiveDateTime, repeats: bool) -> [Option<i64>; 2] {
     match zone.instants(at) {
         Local::Once(only) | Local::Skipped(only) => [Some(only), None],

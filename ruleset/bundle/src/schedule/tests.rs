@@ -58,7 +58,7 @@ fn friday_night_in_paris() {
 }
 
 #[test]
-fn summer_time_loses_and_repeats_nothing() {
+fn dst_neither_skips_nor_repeats_firings() {
     // 2026-03-29 02:00 → 03:00 in Paris.
     let half = cron("30 2 * * *", "Europe/Paris");
     assert_eq!(
@@ -69,7 +69,7 @@ fn summer_time_loses_and_repeats_nothing() {
     let first = at("2026-10-25T02:30:00+02:00");
     assert_eq!(plan(&half).next_after(at("2026-10-24T12:00:00Z")), Some(first));
     assert_eq!(plan(&half).next_after(first), Some(at("2026-10-26T02:30:00+01:00")));
-    // A quarter-hourly job keeps its pace through both.
+    // A quarter-hourly job keeps its interval through both transitions.
     let quarter = cron("*/15 * * * *", "Europe/Paris");
     for start in ["2026-03-28T22:00:00Z", "2026-10-24T22:00:00Z"] {
         let mut t = at(start);
@@ -84,7 +84,7 @@ fn summer_time_loses_and_repeats_nothing() {
 }
 
 #[test]
-fn next_and_previous_agree_around_changes() {
+fn next_and_previous_agree_around_transitions() {
     for zone in ["Europe/Paris", "America/New_York", "Australia/Lord_Howe", "Pacific/Apia"] {
         for expression in ["30 2 * * *", "*/20 * * * *", "0 1,2,3 * * SUN", "0 0 * * *"] {
             let clockwork = plan(&cron(expression, zone));
@@ -104,7 +104,7 @@ fn next_and_previous_agree_around_changes() {
 }
 
 #[test]
-fn a_change_far_ahead_keeps_the_order_of_instants() {
+fn distant_transition_preserves_firing_order() {
     // 2026-10-04 02:00 → 02:30 on Lord Howe: 02:15 happens at 02:45, after 02:35.
     let clockwork = plan(&cron("15,35 2 * * SUN", "Australia/Lord_Howe"));
     let (first, second) = (at("2026-10-04T02:35:00+11:00"), at("2026-10-04T02:45:00+11:00"));
@@ -117,7 +117,7 @@ fn a_change_far_ahead_keeps_the_order_of_instants() {
 }
 
 #[test]
-fn every_is_aligned() {
+fn intervals_are_aligned_to_unix_epoch() {
     let every = Schedule::Every { period_ms: 1_000 };
     assert_eq!(plan(&every).next_after(999), Some(1_000));
     assert_eq!(plan(&every).next_after(1_000), Some(2_000));
@@ -155,7 +155,7 @@ fn bad_schedules_are_refused() {
 }
 
 #[test]
-fn odd_instants_answer_none() {
+fn out_of_range_instants_do_not_panic() {
     for schedule in [cron("0 20 * * FRI", "Asia/Kolkata"), Schedule::Every { period_ms: 1_000 }] {
         for t in [i64::MIN, -1, i64::MAX, INSTANT_MAX, INSTANT_MAX - 1, 0, 1] {
             let _ = plan(&schedule).next_after(t);
@@ -178,7 +178,7 @@ fn exceptions_are_local_dates() {
     assert!(!clockwork.active_at(86_400_000, at("2026-12-24T00:31:00+01:00")));
     let new_year = clockwork.next_after(at("2026-12-31T12:00:00Z"));
     assert_eq!(new_year, Some(at("2027-01-02T00:30:00+01:00")));
-    // A year of seconds is passed in one step.
+    // A year of excluded one-second ticks is skipped in one step.
     let mut tick = timer(Schedule::Every { period_ms: 1_000 });
     tick.except = except("Asia/Tokyo", &[("2026-01-01", "2026-12-31")]);
     let clockwork = Clockwork::new("hunt", &tick).unwrap();
@@ -189,7 +189,7 @@ fn exceptions_are_local_dates() {
 
 /// A date that a zone never had (Samoa crossed the date line) and midnights that do not exist.
 #[test]
-fn exceptions_of_odd_dates_end() {
+fn exclusions_handle_nonexistent_local_times() {
     for (zone, first, last) in [
         ("Pacific/Apia", "2011-12-30", "2011-12-30"),
         ("America/Sao_Paulo", "2017-10-15", "2017-10-15"),
@@ -214,7 +214,7 @@ fn exceptions_of_odd_dates_end() {
 }
 
 #[test]
-fn a_jitter_is_spread_evenly_agreed_on_and_shorter_than_every_gap() {
+fn jitter_is_uniform_deterministic_and_bounded() {
     let mut hourly = timer(cron("0 * * * *", "UTC"));
     hourly.jitter_ms = 600_000;
     let clockwork = Clockwork::new("hunt", &hourly).unwrap();
@@ -233,29 +233,29 @@ fn a_jitter_is_spread_evenly_agreed_on_and_shorter_than_every_gap() {
     }
     assert!(tenths.iter().all(|count| (150..250).contains(count)), "{tenths:?}");
     assert_eq!(found, instants(&Clockwork::new("hunt", &hourly).unwrap()));
-    // Another timer, and the same one of another rule set, are moved differently.
+    // Jitter depends on both the timer name and the rule set name.
     let other = TimerDef { name: "dawn".into(), ..hourly.clone() };
     assert_ne!(found, instants(&Clockwork::new("hunt", &other).unwrap()));
     assert_ne!(found, instants(&Clockwork::new("other", &hourly).unwrap()));
 
-    let most = |schedule: Schedule| plan(&schedule).jitter_ms_max();
-    assert_eq!(most(Schedule::Every { period_ms: 5_000 }), 4_999);
+    let jitter_max = |schedule: Schedule| plan(&schedule).jitter_ms_max();
+    assert_eq!(jitter_max(Schedule::Every { period_ms: 5_000 }), 4_999);
     for (expression, gap_ms) in [
         ("* * * * *", 60_000),
         ("0,20 * * * *", 1_200_000),
         ("50,5 * * * *", 900_000),
-        // Over midnight of days that follow one another, or do not.
+        // Gaps across midnight, with consecutive and non-consecutive days.
         ("0 1,23 * * *", 7_200_000),
         ("0 1,23 1 * *", 79_200_000),
         ("0 1,23 28,1 2,3 *", 7_200_000),
         ("0 1,23 * * MON,WED", 79_200_000),
         ("0 1,23 * * MON,SUN", 7_200_000),
-        // From the end of a year to its beginning, and of a month before a leap day.
+        // Gaps across the end of the year, and around a leap day.
         ("0 1,23 1,31 1,12 *", 7_200_000),
         ("0 1,23 29 2 *", 79_200_000),
         ("0 1,23 1 3 MON", 7_200_000),
     ] {
-        assert_eq!(most(cron(expression, "UTC")), gap_ms - 1, "{expression}");
+        assert_eq!(jitter_max(cron(expression, "UTC")), gap_ms - 1, "{expression}");
         let mut timer = timer(cron(expression, "UTC"));
         timer.jitter_ms = gap_ms - 1;
         assert!(Clockwork::new("hunt", &timer).is_ok());
@@ -264,7 +264,7 @@ fn a_jitter_is_spread_evenly_agreed_on_and_shorter_than_every_gap() {
         let expected = ScheduleError::Jitter { jitter_ms: gap_ms, jitter_ms_max: gap_ms - 1 };
         assert_eq!(refused, expected);
     }
-    assert_eq!(most(cron("0 0 1 1 *", "UTC")), crate::limits::JITTER_MS_MAX);
+    assert_eq!(jitter_max(cron("0 0 1 1 *", "UTC")), crate::limits::JITTER_MS_MAX);
 }
 
 #[test]
@@ -279,16 +279,20 @@ fn malformed_exceptions_are_refused() {
         }
     };
     let range = |first, last| Days { first, last };
-    let of = |days: &[Days]| Except { zone: "UTC".into(), days: days.to_vec(), until_ms: None };
-    check(of(&[range(20_000, 20_365), range(20_366, 20_366)]), "");
-    let fail = |what: &str| format!("exceptions are malformed: {what}");
-    check(of(&[range(1, 0)]), &fail("1970-01-02 to 1970-01-01 is not in order"));
-    check(of(&[range(0, 5), range(5, 6)]), &fail("1970-01-06 to 1970-01-07 is not in order"));
-    check(of(&[range(0, 366)]), &fail("1970-01-01 to 1971-01-02 is over 366 days"));
+    let utc_except =
+        |days: &[Days]| Except { zone: "UTC".into(), days: days.to_vec(), until_ms: None };
+    check(utc_except(&[range(20_000, 20_365), range(20_366, 20_366)]), "");
+    let fail = |reason: &str| format!("exceptions are malformed: {reason}");
+    check(utc_except(&[range(1, 0)]), &fail("1970-01-02 to 1970-01-01 is not in order"));
+    check(
+        utc_except(&[range(0, 5), range(5, 6)]),
+        &fail("1970-01-06 to 1970-01-07 is not in order"),
+    );
+    check(utc_except(&[range(0, 366)]), &fail("1970-01-01 to 1971-01-02 is over 366 days"));
     let many: Vec<Days> = (0..65).map(|day| range(day * 2, day * 2)).collect();
-    check(of(&many[..64]), "");
-    check(of(&many), &fail("65 of them, limit 64"));
-    let unknown = Except { zone: "Mars/Olympus".into(), ..of(&[range(0, 0)]) };
+    check(utc_except(&many[..64]), "");
+    check(utc_except(&many), &fail("65 of them, limit 64"));
+    let unknown = Except { zone: "Mars/Olympus".into(), ..utc_except(&[range(0, 0)]) };
     check(
         unknown,
         "time zone `Mars/Olympus` is not known; use an IANA name such as `Europe/Paris` or `UTC`",
@@ -296,7 +300,7 @@ fn malformed_exceptions_are_refused() {
 }
 
 #[test]
-fn changes_of_summer_time_are_found() {
+fn dst_transitions_are_detected() {
     let mut zones = Zones::default();
     let mut check =
         |expression: &str, zone: &str, except: &Except, expected: [Option<(&str, usize)>; 2]| {
@@ -321,7 +325,7 @@ fn changes_of_summer_time_are_found() {
         &never,
         [Some(("2024-10-06 02:15:00", 14)), None],
     );
-    // Cuba goes back at one in the night, but not in 2026; what is excepted does not count.
+    // Cuba ends DST at 01:00, except in 2026. Excluded dates are not counted.
     check("30 0 1-7 11 *", "America/Havana", &never, [None, Some(("2024-11-03 00:30:00", 13))]);
     let first = except("America/Havana", &[("2024-11-03", "2024-11-03")]);
     check("30 0 1-7 11 *", "America/Havana", &first, [None, Some(("2025-11-02 00:30:00", 12))]);
@@ -353,13 +357,13 @@ fn any_timer() -> impl Strategy<Value = TimerDef> {
     (schedule, 0.0f64..=1.0, days, 0usize..5).prop_map(|(schedule, jitter, days, zone)| {
         let mut timer = timer(schedule);
         timer.jitter_ms = (plan(&timer.schedule).jitter_ms_max() as f64 * jitter) as u64;
-        let mut free = 0;
+        let mut offset = 0;
         for (first, more) in days {
-            // Around the change of March 2026, and that of November.
-            let first = day("2026-02-25") + free + first / 4;
+            // Cluster the exclusions around the DST transitions of March 2026.
+            let first = day("2026-02-25") + offset + first / 4;
             let last = first + more;
             timer.except.days.push(Days { first, last });
-            free = last + 1 - day("2026-02-25");
+            offset = last + 1 - day("2026-02-25");
         }
         if !timer.except.days.is_empty() {
             timer.except.zone = ZONES[zone].into();
@@ -368,8 +372,8 @@ fn any_timer() -> impl Strategy<Value = TimerDef> {
     })
 }
 
-/// What should happen, made of the planned instants one by one.
-fn list(timer: &TimerDef, from: i64, to: i64) -> Vec<i64> {
+/// Reference model: enumerates the planned instants and applies exclusions and jitter to each.
+fn expected_instants(timer: &TimerDef, from: i64, to: i64) -> Vec<i64> {
     let plan = plan(&timer.schedule);
     let hash = rng::name_hash(&format!("hunt/timer.{}", timer.name));
     let mut found = Vec::new();
@@ -397,27 +401,27 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_clockwork_keeps_to_the_list(
+    fn schedule_matches_reference_model(
         timer in any_timer(),
-        asked in prop::collection::vec((0i64..40 * 86_400_000, 0usize..400, -1i64..=1), 1..30),
+        queries in prop::collection::vec((0i64..40 * 86_400_000, 0usize..400, -1i64..=1), 1..30),
         duration_ms in 1u64..100_000_000,
     ) {
         let start = at("2026-02-20T00:00:00Z");
         let clockwork = Clockwork::new("hunt", &timer).unwrap();
-        // As far back as the last instant may lie.
+        // Look back far enough to include the previous firing.
         let back = match &timer.schedule {
             Schedule::Cron { expression, .. } if expression.contains("2-5") => 500,
             _ => 50,
         };
-        let all = list(&timer, start - back * 86_400_000, start + 100 * 86_400_000);
+        let all = expected_instants(&timer, start - back * 86_400_000, start + 100 * 86_400_000);
         prop_assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "out of order");
         let from = all.partition_point(|instant| *instant < start);
         let end = start + 60 * 86_400_000;
         let known = (all.partition_point(|instant| *instant < end) - from).max(1);
-        for (free, near, off) in asked {
-            // Anywhere, and right at what should happen.
-            let close = all.get(from + near % known).map_or(start, |instant| instant + off);
-            for t in [start + free, close] {
+        for (offset, near, delta) in queries {
+            // Query a random time, and one within a millisecond of a firing.
+            let close = all.get(from + near % known).map_or(start, |instant| instant + delta);
+            for t in [start + offset, close] {
                 let after = all.partition_point(|instant| *instant <= t);
                 let previous = after.checked_sub(1).map(|index| all[index]);
                 prop_assert_eq!(clockwork.next_after(t), all.get(after).copied());
@@ -432,9 +436,9 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The distances that are computed are those between the instants of two days.
+    /// The computed gaps match the minimum observed over a day of firings.
     #[test]
-    fn gaps_are_those_of_the_instants(
+    fn computed_gaps_match_observed_gaps(
         minutes in prop::collection::btree_set(0_u32..60, 1..12),
         hours in prop::collection::btree_set(0_u32..24, 1..12),
     ) {

@@ -6,17 +6,18 @@ use std::sync::Arc;
 use super::Clockwork;
 use crate::ir::{INSTANT_MAX, TimerDef};
 
-/// The timers of a rule set, for hosts that ask at every evaluation: most answers are two comparisons,
-/// and a schedule is asked once each time its timer begins or ends. Clones share the schedules.
+/// A cache of a rule set's active timers, for hosts that query on every evaluation. A hit costs two
+/// comparisons, and a schedule is consulted only when its timer starts or ends. Clones share the schedules.
 #[derive(Clone, Debug)]
 pub struct Windows {
-    /// With its duration; `None` for a schedule that cannot be run, which is never active.
+    /// Each schedule with its duration. `None` if the timer is invalid or has no duration, and so is never
+    /// active.
     timers: Arc<[Option<(Clockwork, u64)>]>,
     active: Vec<bool>,
-    /// The instants for which each answer holds.
-    each: Vec<Range<i64>>,
-    /// Those for which all of them do.
-    all: Range<i64>,
+    /// The time range in which each entry of `active` is valid.
+    ranges: Vec<Range<i64>>,
+    /// The intersection of those per-timer ranges.
+    valid: Range<i64>,
 }
 
 impl Windows {
@@ -27,49 +28,49 @@ impl Windows {
             clockwork.filter(|_| timer.duration_ms > 0).map(|clock| (clock, timer.duration_ms))
         };
         let timers: Arc<[_]> = timers.into_iter().map(parsed).collect();
-        let (active, each) = (vec![false; timers.len()], vec![0..0; timers.len()]);
-        Windows { timers, active, each, all: 0..0 }
+        let (active, ranges) = (vec![false; timers.len()], vec![0..0; timers.len()]);
+        Windows { timers, active, ranges, valid: 0..0 }
     }
 
-    /// Whether what was last asked for holds at this instant, too.
+    /// Whether the cached result is valid at `now_ms`.
     #[must_use]
     #[inline]
     pub fn hold(&self, now_ms: i64) -> bool {
-        self.all.contains(&now_ms)
+        self.valid.contains(&now_ms)
     }
 
-    /// Which timers were active at the instant that was last asked for; none before that.
+    /// Returns the result of the last call to [`Windows::at`]. Initially no timer is active.
     #[must_use]
     #[inline]
     pub fn active(&self) -> &[bool] {
         &self.active
     }
 
-    /// Takes over what a clone was asked for last. Allocates nothing.
+    /// Copies the cached state from a clone, without allocating.
     pub fn follow(&mut self, other: &Windows) {
         if Arc::ptr_eq(&self.timers, &other.timers) {
             self.active.clone_from_slice(&other.active);
-            self.each.clone_from_slice(&other.each);
-            self.all = other.all.clone();
+            self.ranges.clone_from_slice(&other.ranges);
+            self.valid = other.valid.clone();
         }
     }
 
-    /// Whether each timer is active at an instant, as [`Clockwork::active_at`] says.
+    /// Returns whether each timer is active at `now_ms`, according to [`Clockwork::active_at`].
     pub fn at(&mut self, now_ms: i64) -> &[bool] {
         if !(0..INSTANT_MAX).contains(&now_ms) {
-            // No schedule says anything of that, and what is remembered reaches up to here.
+            // Schedules are undefined here, but cached ranges may be unbounded, so invalidate them.
             self.active.fill(false);
-            self.each.fill(0..0);
-            self.all = 0..0;
+            self.ranges.fill(0..0);
+            self.valid = 0..0;
         } else if !self.hold(now_ms) {
-            self.all = 0..INSTANT_MAX;
-            let answers = self.active.iter_mut().zip(&mut self.each);
-            for (timer, (active, holds)) in self.timers.iter().zip(answers) {
+            self.valid = 0..INSTANT_MAX;
+            let cached = self.active.iter_mut().zip(&mut self.ranges);
+            for (timer, (active, range)) in self.timers.iter().zip(cached) {
                 let Some((clock, duration_ms)) = timer else { continue };
-                if !holds.contains(&now_ms) {
-                    (*active, *holds) = clock.window(*duration_ms, now_ms);
+                if !range.contains(&now_ms) {
+                    (*active, *range) = clock.window(*duration_ms, now_ms);
                 }
-                self.all = self.all.start.max(holds.start)..self.all.end.min(holds.end);
+                self.valid = self.valid.start.max(range.start)..self.valid.end.min(range.end);
             }
         }
         &self.active
@@ -77,7 +78,7 @@ impl Windows {
 }
 
 impl Clockwork {
-    /// Whether the timer is active, and for which instants that answer holds.
+    /// Returns whether the timer is active, and the time range for which that result is valid.
     fn window(&self, duration_ms: u64, now_ms: i64) -> (bool, Range<i64>) {
         let last = self.previous_at_or_before(now_ms);
         let next = self.next_after(now_ms).unwrap_or(i64::MAX);
@@ -106,12 +107,12 @@ mod tests {
         Schedule::Cron { expression: expression.to_owned(), zone: zone.to_owned() }
     }
 
-    /// Some hours around a change of summer time in Paris.
-    const AROUND: i64 = 1_793_494_800_000;
+    /// Start of the random walk: 2026-11-01T01:00:00Z.
+    const START_MS: i64 = 1_793_494_800_000;
 
     proptest! {
         #[test]
-        fn whatever_was_asked_before_the_answer_is_the_schedules(
+        fn cached_state_matches_schedule_in_any_query_order(
             steps in prop::collection::vec((-7_200_000i64..7_200_000, 0u8..8), 1..60),
         ) {
             let hour = 3_600_000;
@@ -119,7 +120,7 @@ mod tests {
                 timer("night", cron("0 3 * * *", "Europe/Paris"), 2 * hour as u64, None),
                 timer("often", Schedule::Every { period_ms: 60_000 }, 20_000, None),
                 timer("longer_than_its_period", Schedule::Every { period_ms: 60_000 }, 90_000, None),
-                timer("ends", cron("30 * * * *", "UTC"), hour as u64, Some(AROUND + hour)),
+                timer("ends", cron("30 * * * *", "UTC"), hour as u64, Some(START_MS + hour)),
                 timer("moment", cron("* * * * *", "UTC"), 0, None),
                 timer("broken", cron("never", "UTC"), 5, None),
             ];
@@ -128,12 +129,12 @@ mod tests {
                 .map(|timer| TimerDef { jitter_ms: u64::from(timer.name == "night") * 60_000, ..timer })
                 .collect();
             let mut windows = Windows::new("hunt", &timers);
-            let mut now = AROUND;
+            let mut now = START_MS;
             for (step, scale) in steps {
                 now += step >> (3 * scale);
-                let truth: Vec<bool> =
+                let expected: Vec<bool> =
                     timers.iter().map(|timer| super::super::active_at("hunt", timer, now)).collect();
-                prop_assert_eq!(windows.at(now), &truth[..], "at {}", now);
+                prop_assert_eq!(windows.at(now), &expected[..], "at {}", now);
             }
         }
     }

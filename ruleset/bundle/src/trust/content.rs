@@ -20,8 +20,8 @@ use super::{
     KeyEntry, KeyList, ROOT_CHANGES_MAX, Role, RootError, SignedKeyList, Threshold, TrustError,
 };
 
-/// Most revoked keys in a list. A further one takes the place of the oldest of which nothing
-/// stays valid: a key that no list names is refused as well.
+/// Maximum number of revoked keys per list. At the limit, the oldest key without still-valid digests is
+/// evicted. That is safe, because unlisted keys are rejected too.
 pub const REVOKED_MAX: usize = 64;
 
 /// The format of a part that this build writes, and the only one it reads.
@@ -30,31 +30,31 @@ const PART_FORMAT: u8 = 1;
 /// The roles that a scope limits to some channels.
 const SCOPED_ROLES: [Role; 2] = [Role::Operator, Role::Bridge];
 
-/// A key that may sign nothing more.
+/// A revoked key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revoked {
-    /// The key, whose it was, and what it was allowed to sign.
+    /// The key's entry at the time of revocation.
     pub entry: KeyEntry,
-    /// Digests of what it signed and what stays valid: bundles and directives.
+    /// Digests of the bundles and directives that remain valid despite the revocation.
     pub valid: Vec<Digest>,
 }
 
 /// The next list of a cluster, before the root signs it.
 #[derive(Clone, Debug)]
 pub struct Draft {
-    /// Who may sign what.
+    /// The authorized keys and their roles.
     pub list: KeyList,
-    /// Who may no longer, oldest first.
+    /// Revoked keys, oldest first.
     pub revoked: Vec<Revoked>,
     pub(super) lineage: Lineage,
     /// The channel patterns of the keys that are limited to some channels.
     pub(super) scopes: BTreeMap<KeyId, Vec<String>>,
-    /// Whether it was read from a list with fields that this build does not know.
+    /// Whether the decoded list had fields that this build does not know.
     pub(super) is_partial: bool,
 }
 
 impl Draft {
-    /// The first list of a new cluster, or what a list of format 1 says of its cluster.
+    /// Creates the first list of a new cluster, or converts a format 1 list.
     #[must_use]
     pub fn of(root: PublicKey, list: KeyList) -> Draft {
         Draft {
@@ -82,8 +82,8 @@ impl Draft {
         Ok(())
     }
 
-    /// Announces the next root by the digest of its key ([`super::digest_of`]): no other can
-    /// succeed `root` from then on. Where one is announced already, its secret key is needed too.
+    /// Commits to the next root key by its digest ([`super::digest_of`]), so that no other key can succeed
+    /// `root`. Replacing an earlier announcement requires that key as `announced`.
     ///
     /// # Errors
     /// `NeedsBoth`, or any other [`RootError`]; nothing was changed.
@@ -99,7 +99,7 @@ impl Draft {
         self.lineage.change(root, Some(next), announced)
     }
 
-    /// Makes the announced next root the root, and announces the one after it.
+    /// Rotates to the announced root key, and announces its successor.
     ///
     /// # Errors
     /// `NotAnnounced`, or any other [`RootError`]; nothing was changed.
@@ -110,27 +110,27 @@ impl Draft {
         self.lineage.change(root, Some(next), None)
     }
 
-    /// Revokes a key: of what it signed only `valid` stays so. Said again of the same key, it adds
-    /// to what stays valid.
+    /// Revokes a key. Its signatures stay valid only for the digests in `valid`. Revoking a key again adds to
+    /// those digests.
     ///
     /// # Errors
-    /// `UnknownKey`, or `MalformedList` when there is no room for a further revoked key.
+    /// `UnknownKey`, or `MalformedList` if the revocation list is full.
     pub fn revoke(&mut self, key: KeyId, valid: &[Digest]) -> Result<(), TrustError> {
-        let is_it = |entry: &KeyEntry| entry.key.id() == key;
-        if let Some(at) = self.list.entries.iter().position(is_it) {
+        let is_target = |entry: &KeyEntry| entry.key.id() == key;
+        if let Some(at) = self.list.entries.iter().position(is_target) {
             if self.revoked.len() >= REVOKED_MAX {
-                let spent = self.revoked.iter().position(|revoked| revoked.valid.is_empty());
-                let spent = spent.ok_or_else(|| {
+                let evictable = self.revoked.iter().position(|revoked| revoked.valid.is_empty());
+                let evictable = evictable.ok_or_else(|| {
                     TrustError::malformed(format!(
                         "the limit of {REVOKED_MAX} revoked keys is reached; all have kept digests"
                     ))
                 })?;
-                self.revoked.remove(spent);
+                self.revoked.remove(evictable);
             }
             let entry = self.list.entries.remove(at);
             self.revoked.push(Revoked { entry, valid: Vec::new() });
         }
-        let revoked = self.revoked.iter_mut().find(|revoked| is_it(&revoked.entry));
+        let revoked = self.revoked.iter_mut().find(|revoked| is_target(&revoked.entry));
         let revoked = revoked.ok_or(TrustError::UnknownKey { key })?;
         revoked.valid.extend_from_slice(valid);
         revoked.valid.sort_unstable();
@@ -141,8 +141,8 @@ impl Draft {
     /// Signs the list.
     ///
     /// # Errors
-    /// `UnknownKey` when `root` is not the root, `MalformedList` when the list breaks its own
-    /// rules, is longer than [`KEY_LIST_BYTES_MAX`], or came from a newer Cairn with more in it.
+    /// `UnknownKey` if `root` is not the current root. `MalformedList` if the list is invalid, exceeds
+    /// [`KEY_LIST_BYTES_MAX`] or has fields from a newer release.
     pub fn sign(&self, root: &SecretKey) -> Result<SignedKeyList, TrustError> {
         if root.public() != self.lineage.root() {
             return Err(TrustError::UnknownKey { key: root.public().id() });
@@ -182,7 +182,10 @@ impl Draft {
                 Some(channels) => Part::of(&Scope::split(entry, channels)),
             });
         let revoked = self.revoked.iter().map(|revoked| {
-            Part::of(&Former { entry: Entry::of(&revoked.entry), valid: revoked.valid.clone() })
+            Part::of(&RevokedEntry {
+                entry: Entry::of(&revoked.entry),
+                valid: revoked.valid.clone(),
+            })
         });
         let list = List {
             origin: self.lineage.origin,
@@ -195,33 +198,36 @@ impl Draft {
         postcard::to_stdvec(&list).unwrap_or_default()
     }
 
-    /// Reads a signed list, and checks nothing of what it says.
+    /// Decodes a list without validating its contents.
     pub(super) fn decode(bytes: &[u8]) -> Result<Draft, TrustError> {
         let (list, rest) =
             postcard::take_from_bytes::<List>(bytes).map_err(TrustError::malformed)?;
         let mut is_partial = !rest.is_empty();
-        let more = &mut is_partial;
-        let changes: Result<Vec<Change>, _> =
-            list.changes.iter().map(|part| part.read("a change of the root", more)).collect();
+        let has_unknown = &mut is_partial;
+        let changes: Result<Vec<Change>, _> = list
+            .changes
+            .iter()
+            .map(|part| part.read("a change of the root", has_unknown))
+            .collect();
         let lineage = Lineage { origin: list.origin, changes: changes? };
         let (mut entries, mut scopes) = (Vec::new(), BTreeMap::new());
         for part in &list.entries {
             // Without a scope, the second half of the pair is missing.
-            let entry = match part.read::<(Entry, Scope)>("a key", more) {
+            let entry = match part.read::<(Entry, Scope)>("a key", has_unknown) {
                 Ok((mut entry, Scope { roles, channels })) => {
                     entry.roles.extend(roles);
                     entry.roles.sort_unstable();
                     scopes.insert(entry.key.id(), channels);
                     entry
                 }
-                Err(_) => part.read("a key", more)?,
+                Err(_) => part.read("a key", has_unknown)?,
             };
-            entries.push(entry.entry(more));
+            entries.push(entry.entry(has_unknown));
         }
         let mut revoked = Vec::new();
         for part in &list.revoked {
-            let Former { entry, valid } = part.read("a revoked key", more)?;
-            revoked.push(Revoked { entry: entry.entry(more), valid });
+            let RevokedEntry { entry, valid } = part.read("a revoked key", has_unknown)?;
+            revoked.push(Revoked { entry: entry.entry(has_unknown), valid });
         }
         let list = KeyList { serial: list.serial, entries, threshold: list.threshold };
         Ok(Draft { list, revoked, lineage, scopes, is_partial })
@@ -241,7 +247,7 @@ struct List {
     revoked: Vec<Part>,
 }
 
-/// A part of the list: its format, its length, its fields.
+/// A versioned, length-prefixed record in the list.
 #[derive(Serialize, Deserialize)]
 struct Part {
     format: u8,
@@ -255,7 +261,11 @@ impl Part {
         Part { format: PART_FORMAT, fields }
     }
 
-    fn read<T: DeserializeOwned>(&self, what: &str, more: &mut bool) -> Result<T, TrustError> {
+    fn read<T: DeserializeOwned>(
+        &self,
+        what: &str,
+        has_unknown: &mut bool,
+    ) -> Result<T, TrustError> {
         if self.format != PART_FORMAT {
             let found = self.format;
             return Err(TrustError::malformed(format!(
@@ -264,7 +274,7 @@ impl Part {
         }
         let (value, rest) = postcard::take_from_bytes(&self.fields)
             .map_err(|error| TrustError::malformed(format!("{what}: {error}")))?;
-        *more |= !rest.is_empty();
+        *has_unknown |= !rest.is_empty();
         Ok(value)
     }
 }
@@ -274,7 +284,7 @@ struct Entry {
     key: PublicKey,
     #[serde(deserialize_with = "bounded::name")]
     name: String,
-    /// Numbers, not [`Role`]: one that a later version adds allows nothing here, and is skipped.
+    /// Raw numbers instead of [`Role`], so that roles from newer releases decode and grant nothing.
     #[serde(deserialize_with = "bounded::list::<{ super::ROLES_MAX }, _, _>")]
     roles: Vec<u8>,
 }
@@ -285,12 +295,12 @@ impl Entry {
         Entry { key: entry.key, name: entry.name.clone(), roles }
     }
 
-    fn entry(self, more: &mut bool) -> KeyEntry {
+    fn entry(self, has_unknown: &mut bool) -> KeyEntry {
         let mut roles = Vec::new();
         for number in self.roles {
             match ROLES.into_iter().find(|role| *role as u8 == number) {
                 Some(role) => roles.push(role),
-                None => *more = true,
+                None => *has_unknown = true,
             }
         }
         KeyEntry { key: self.key, name: self.name, roles }
@@ -319,7 +329,7 @@ impl Scope {
 const ROLES: [Role; 4] = [Role::Publisher, Role::Operator, Role::Controller, Role::Bridge];
 
 #[derive(Serialize, Deserialize)]
-struct Former {
+struct RevokedEntry {
     entry: Entry,
     /// 32 bytes each, in a list of at most [`KEY_LIST_BYTES_MAX`].
     #[serde(deserialize_with = "bounded::list::<{ KEY_LIST_BYTES_MAX / 32 }, _, _>")]
@@ -331,8 +341,8 @@ mod tests {
     use super::*;
     use crate::trust::Keyring;
 
-    /// A list as a later version may write it.
-    fn later(change: impl FnOnce(&mut List)) -> Result<Keyring, TrustError> {
+    /// Opens a list as a newer release might write it: with `change` applied and a trailing field.
+    fn open_future_list(change: impl FnOnce(&mut List)) -> Result<Keyring, TrustError> {
         let root = SecretKey::from_seed([1; 32]);
         let key = SecretKey::from_seed([2; 32]).public();
         let entry = KeyEntry { key, name: "ci".to_owned(), roles: vec![Role::Publisher] };
@@ -344,8 +354,8 @@ mod tests {
     }
 
     #[test]
-    fn later_fields_and_roles_are_skipped_and_never_lost() {
-        let keyring = later(|list| {
+    fn unknown_fields_and_roles_are_skipped_but_prevent_signing() {
+        let keyring = open_future_list(|list| {
             list.entries[0].fields.extend(b"more");
             let entry = Entry {
                 key: SecretKey::from_seed([3; 32]).public(),
@@ -362,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scoped_key_has_a_golden_list_in_which_older_releases_see_no_operator() {
+    fn scoped_roles_are_hidden_from_older_releases() {
         let root = SecretKey::from_seed([1; 32]);
         let key = SecretKey::from_seed([2; 32]).public();
         let roles = vec![Role::Publisher, Role::Operator];
@@ -374,8 +384,8 @@ mod tests {
         assert_eq!(hex, include_str!("scoped-key.hex").trim());
 
         let list: List = postcard::from_bytes(&bytes).unwrap();
-        let as_before: Entry = postcard::from_bytes(&list.entries[0].fields).unwrap();
-        assert_eq!(as_before.roles, [Role::Publisher as u8]);
+        let legacy: Entry = postcard::from_bytes(&list.entries[0].fields).unwrap();
+        assert_eq!(legacy.roles, [Role::Publisher as u8]);
 
         let signed = SignedKeyList::seal(KEYRING_FORMAT, &root, bytes).unwrap();
         let keyring = Keyring::open(&root.public(), &signed).unwrap();
@@ -384,8 +394,8 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_later_format_is_refused_by_name() {
-        let error = later(|list| list.entries[0].format = 2).unwrap_err().to_string();
+    fn unknown_part_format_is_rejected() {
+        let error = open_future_list(|list| list.entries[0].format = 2).unwrap_err().to_string();
         assert!(error.contains("a key has format 2, this build reads format 1"), "{error}");
     }
 }

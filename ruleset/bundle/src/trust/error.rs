@@ -4,20 +4,19 @@ use crate::key::KeyId;
 
 use super::Role;
 
-/// Why something signed is not believed. It was not acted on.
+/// A signature verification error. The signed data was not acted on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
-    /// A key that the root did not list, or that it revoked: what such a key signed stays valid only
-    /// where the key list names it.
+    /// The key is not listed, or it is revoked and the key list does not exempt this digest.
     #[error("key {key} is not in the key list, or was revoked")]
     UnknownKey {
-        /// The key.
+        /// Id of the signing key.
         key: KeyId,
     },
-    /// A listed key that may not do this.
+    /// The key is listed but does not have the required role.
     #[error("key {key} does not have the role {role:?}")]
     WrongRole {
-        /// The key.
+        /// Id of the signing key.
         key: KeyId,
         /// The role that was needed.
         role: Role,
@@ -25,43 +24,43 @@ pub enum TrustError {
     /// The signature does not match the bytes, the domain or the key.
     #[error("the signature of key {key} does not match")]
     BadSignature {
-        /// The key.
+        /// Id of the signing key.
         key: KeyId,
     },
     /// Signatures must be in ascending order of their keys, each key once.
     #[error("the signature of key {key} is repeated or out of order")]
     Order {
-        /// The key.
+        /// Id of the duplicate or misplaced key.
         key: KeyId,
     },
-    /// Fewer keys signed than the role demands.
+    /// There are fewer signatures than the role's threshold.
     #[error("{have} of {need} signatures for the role {role:?}")]
     TooFew {
-        /// The role.
+        /// The required role.
         role: Role,
-        /// How many were there.
+        /// Number of signatures present.
         have: usize,
-        /// How many are needed.
+        /// Number of signatures required.
         need: usize,
     },
-    /// More signatures than anything may carry.
+    /// The number of signatures exceeds the limit.
     #[error("{actual} signatures, limit {max}")]
     TooMany {
-        /// How many.
+        /// Number of signatures present.
         actual: usize,
-        /// The limit.
+        /// Maximum number of signatures.
         max: usize,
     },
-    /// The key list does not decode, or breaks a rule of its own.
+    /// The key list does not decode or fails validation.
     #[error("invalid key list: {reason}")]
     MalformedList {
-        /// What is wrong.
+        /// Description of the problem.
         reason: String,
     },
 }
 
 impl TrustError {
-    /// What to do about it.
+    /// Returns advice on fixing the error.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {

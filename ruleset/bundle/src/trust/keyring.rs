@@ -7,8 +7,8 @@ use crate::key::{KeyId, PublicKey, Signature};
 use super::lineage::{Lineage, digest_of};
 use super::{Draft, KeyEntry, KeyList, Revoked, Role, SignedKeyList, TrustError, verify};
 
-/// What a node believes of its cluster: who is root, who may sign what, and what a revoked key
-/// signed that stays valid. Made from a signed list alone, so it is never inconsistent.
+/// A cluster's verified trust state: its root, authorized keys and revocations. It can only be built from a
+/// signed list, so it is always consistent.
 #[derive(Clone, Debug)]
 pub struct Keyring {
     content: Draft,
@@ -16,35 +16,35 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// Opens `list` with a pinned root key: the present one, or a former one from which the list
-    /// tells the way to the present one.
+    /// Verifies `list` against a pinned root key, which may be the current root or any earlier one in the
+    /// list's rotation history.
     ///
     /// # Errors
     /// `UnknownKey` when `root` is not among the roots of the list, `BadSignature`,
     /// `MalformedList`.
     pub fn open(root: &PublicKey, list: &SignedKeyList) -> Result<Keyring, TrustError> {
         let content = list.content(root)?;
-        if !content.lineage.knows(root) {
+        if !content.lineage.contains(root) {
             return Err(TrustError::UnknownKey { key: list.signed.signature.key });
         }
-        Keyring::believe(content, list)
+        Keyring::verified(content, list)
     }
 
-    /// Checks every signature of the list, whatever its cluster.
-    pub(super) fn believe(content: Draft, list: &SignedKeyList) -> Result<Keyring, TrustError> {
+    /// Verifies all signatures of the list, without checking which cluster it belongs to.
+    pub(super) fn verified(content: Draft, list: &SignedKeyList) -> Result<Keyring, TrustError> {
         list.check_signature(&content.lineage.root())?;
         content.lineage.check().map_err(TrustError::malformed)?;
         content.check()?;
         Ok(Keyring { content, signed: list.clone() })
     }
 
-    /// The cluster's id: the digest of its first root key, whoever is root today.
+    /// Returns the cluster's id: the digest of its first root key, which rotation does not change.
     #[must_use]
     pub fn cluster(&self) -> Digest {
         digest_of(&self.content.lineage.origin)
     }
 
-    /// The present root.
+    /// Returns the current root key.
     #[must_use]
     pub fn root(&self) -> PublicKey {
         self.content.lineage.root()
@@ -59,10 +59,10 @@ impl Keyring {
     /// Whether `key` was the root once and is no longer.
     #[must_use]
     pub fn is_former_root(&self, key: &PublicKey) -> bool {
-        *key != self.root() && self.content.lineage.knows(key)
+        *key != self.root() && self.content.lineage.contains(key)
     }
 
-    /// Who may sign what.
+    /// Returns the authorized keys and their roles.
     #[must_use]
     pub fn list(&self) -> &KeyList {
         &self.content.list
@@ -75,7 +75,7 @@ impl Keyring {
         self.content.scopes.get(&key).map(Vec::as_slice)
     }
 
-    /// Who may no longer, oldest first.
+    /// Returns the revoked keys, oldest first.
     #[must_use]
     pub fn revoked(&self) -> &[Revoked] {
         &self.content.revoked
@@ -87,7 +87,7 @@ impl Keyring {
         &self.signed
     }
 
-    /// The next list, to be changed and signed: the same with a higher serial.
+    /// Returns an editable copy of the list with the next serial.
     #[must_use]
     pub fn draft(&self) -> Draft {
         let mut draft = self.content.clone();
@@ -95,11 +95,11 @@ impl Keyring {
         draft
     }
 
-    /// As [`super::Trust::verify`], for something with a digest: what a revoked key signed is believed
-    /// when the list names that digest.
+    /// Like [`super::Trust::verify`], but also accepts a revoked key if the list exempts `digest` from the
+    /// revocation.
     ///
     /// # Errors
-    /// The first reason found.
+    /// The first check that fails.
     pub fn verify(
         &self,
         role: Role,

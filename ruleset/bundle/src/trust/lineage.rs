@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::{PublicKey, SecretKey, halves};
 
-/// Most changes of roots and announcements in the life of a cluster. Further ones are refused: with
-/// one replacement a year that is a generation of people.
+/// Maximum number of root rotations and announcements in a cluster's lifetime. Further changes are rejected.
+/// At one rotation a year, this lasts about three decades.
 pub const ROOT_CHANGES_MAX: usize = 32;
 
 const DOMAIN: &str = "cairn 2026 root succession v1";
@@ -19,41 +19,39 @@ const DOMAIN: &str = "cairn 2026 root succession v1";
 /// A change of the root, or of the announced next root, that is not valid. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RootError {
-    /// A key that wants to be root, and was not announced.
+    /// The new root key was not announced.
     #[error("the key {key} is not the announced next root")]
     NotAnnounced {
         /// The digest of the key's 32 bytes.
         key: Digest,
     },
-    /// Another next root may only be announced with the consent of the one announced now.
+    /// Replacing the announced next root requires a signature from the currently announced key.
     #[error("changing the next root requires the signature of the announced one, {announced}")]
     NeedsBoth {
         /// The digest of the announced key's 32 bytes.
         announced: Digest,
     },
-    /// A signature under a change does not match.
+    /// A signature on a change is invalid.
     #[error("change {position} of the root is not signed by its keys")]
     BadSignature {
-        /// Which change, from 1.
+        /// One-based position of the change in the history.
         position: usize,
     },
-    /// Neither the root nor the announcement is another one.
+    /// The change affects neither the root nor the announced next root.
     #[error("this changes neither the root nor the announced next root")]
     Unchanged,
-    /// The cluster has used up its changes.
+    /// The history has reached [`ROOT_CHANGES_MAX`].
     #[error("the limit of {ROOT_CHANGES_MAX} root changes is reached")]
     TooMany,
 }
 
 impl RootError {
-    /// What to do about it.
+    /// Returns advice on fixing the error.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {
             Self::NotAnnounced { .. } => "use the secret key that the list announces as next root",
-            Self::NeedsBoth { .. } => {
-                "sign with both: the present root's key and the announced one's"
-            }
+            Self::NeedsBoth { .. } => "sign with both the current root key and the announced one",
             Self::BadSignature { .. } => "the list was altered, or not made by `cairn keys`",
             Self::Unchanged => "name another key, or leave it as it is",
             Self::TooMany => "create a new cluster with `cairn keys new`",
@@ -61,46 +59,46 @@ impl RootError {
     }
 }
 
-/// What a public key is announced by: the plain digest of its 32 bytes.
+/// Returns the digest by which a next root is announced: the plain hash of the key's 32 bytes.
 #[must_use]
 pub fn digest_of(key: &PublicKey) -> Digest {
     Digest::of(&key.to_bytes())
 }
 
-/// A signature whose key is known by its digest alone until it signs.
+/// A co-signature by the announced next root. It includes the key, of which only the digest was known before.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Consent {
+struct Cosignature {
     key: PublicKey,
     #[serde(with = "halves")]
     signature: [u8; 64],
 }
 
-/// One change. Who signs it is `root`; an announcement that replaces another one needs the
-/// replaced key's consent too.
+/// One rotation or announcement, signed by `root`. Replacing an announcement also requires the replaced key's
+/// co-signature.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Change {
     root: PublicKey,
     next: Option<Digest>,
     #[serde(with = "halves")]
     signature: [u8; 64],
-    consent: Option<Consent>,
+    consent: Option<Cosignature>,
 }
 
 impl Change {
-    fn says(&self) -> (PublicKey, Option<Digest>) {
+    fn payload(&self) -> (PublicKey, Option<Digest>) {
         (self.root, self.next)
     }
 }
 
-/// How two histories of one cluster relate.
+/// The relation of another root history to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
     Same,
-    /// The other goes on from here.
+    /// The other history extends this one.
     Ahead,
-    /// The other ends before this one.
+    /// The other history is a proper prefix of this one.
     Behind,
-    /// Both go on, differently.
+    /// The histories diverge.
     Forked,
 }
 
@@ -125,12 +123,12 @@ impl Lineage {
     }
 
     /// Whether `key` is or was the root.
-    pub(super) fn knows(&self, key: &PublicKey) -> bool {
+    pub(super) fn contains(&self, key: &PublicKey) -> bool {
         self.origin == *key || self.changes.iter().any(|change| change.root == *key)
     }
 
     pub(super) fn relation(&self, other: &Lineage) -> Relation {
-        let agree = |(ours, theirs): (&Change, &Change)| ours.says() == theirs.says();
+        let agree = |(ours, theirs): (&Change, &Change)| ours.payload() == theirs.payload();
         if self.origin != other.origin || !self.changes.iter().zip(&other.changes).all(agree) {
             return Relation::Forked;
         }
@@ -141,7 +139,7 @@ impl Lineage {
         }
     }
 
-    /// Adds a change, signed by who is root after it.
+    /// Appends a change, signed by the resulting root.
     pub(super) fn change(
         &mut self,
         root: &SecretKey,
@@ -149,7 +147,7 @@ impl Lineage {
         announced: Option<&SecretKey>,
     ) -> Result<(), RootError> {
         let mut changed = self.clone();
-        let consents = root.public() == self.root() && self.next().is_some();
+        let needs_consent = root.public() == self.root() && self.next().is_some();
         changed.changes.push(Change {
             root: root.public(),
             next,
@@ -159,7 +157,7 @@ impl Lineage {
         let statement = changed.statement(changed.changes.len());
         if let Some(change) = changed.changes.last_mut() {
             change.signature = root.sign(DOMAIN, &statement).bytes;
-            change.consent = announced.filter(|_| consents).map(|key| Consent {
+            change.consent = announced.filter(|_| needs_consent).map(|key| Cosignature {
                 key: key.public(),
                 signature: key.sign(DOMAIN, &statement).bytes,
             });
@@ -169,12 +167,12 @@ impl Lineage {
         Ok(())
     }
 
-    /// What the signatures under change `count` cover: everything up to and with it, so that no
-    /// change can be moved to another history.
+    /// Returns the message signed by change number `count`. It covers all changes up to and including that
+    /// one, so a change cannot be replayed in another history.
     fn statement(&self, count: usize) -> Vec<u8> {
-        let said: Vec<_> = self.changes[..count].iter().map(Change::says).collect();
-        // Into memory: there is nothing that could fail.
-        postcard::to_stdvec(&(self.origin, said)).unwrap_or_default()
+        let history: Vec<_> = self.changes[..count].iter().map(Change::payload).collect();
+        // Serializing into memory cannot fail.
+        postcard::to_stdvec(&(self.origin, history)).unwrap_or_default()
     }
 
     pub(super) fn check(&self) -> Result<(), RootError> {

@@ -30,7 +30,7 @@ pub use succession::{Refusal, Succession, place, succession};
 
 const ROLES_MAX: usize = 8;
 
-/// What a key may do. Append only: the position is the wire format.
+/// A key's signing permission. Append only: the variant index is part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
     /// Signs bundles.
@@ -46,12 +46,12 @@ pub enum Role {
 /// One key of the list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyEntry {
-    /// The key.
+    /// The public key.
     pub key: PublicKey,
-    /// Whose it is, for people.
+    /// Human-readable name of the key's owner.
     #[serde(deserialize_with = "bounded::name")]
     pub name: String,
-    /// What it may do.
+    /// The roles granted to the key.
     #[serde(deserialize_with = "bounded::list::<ROLES_MAX, _, _>")]
     pub roles: Vec<Role>,
 }
@@ -73,14 +73,14 @@ impl KeyEntry {
     }
 }
 
-/// How many different keys must sign, for each role. One suffices by default.
+/// The number of distinct signatures that each role requires. The default is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Threshold {
-    /// Under a bundle.
+    /// Required publisher signatures on a bundle.
     pub publisher: u8,
-    /// Under what an operator signs.
+    /// Required operator signatures.
     pub operator: u8,
-    /// Under what the controller signs.
+    /// Required controller signatures.
     pub controller: u8,
 }
 
@@ -104,12 +104,12 @@ impl Threshold {
 /// The keys of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyList {
-    /// Grows with every list that the root signs, so that an older list can be refused.
+    /// Increases with every list that the root signs, so that older lists can be rejected.
     pub serial: u64,
-    /// The keys, each once.
+    /// The authorized keys, without duplicates.
     #[serde(deserialize_with = "bounded::list::<KEYS_MAX, _, _>")]
     pub entries: Vec<KeyEntry>,
-    /// How many must sign.
+    /// Required number of signatures per role.
     pub threshold: Threshold,
 }
 
@@ -134,19 +134,19 @@ impl KeyList {
         }
         for role in [Role::Publisher, Role::Operator, Role::Controller] {
             if !(1..=SIGNATURES_MAX).contains(&self.threshold.of(role)) {
-                return Err(malformed("a threshold is zero or above the most signatures allowed"));
+                return Err(malformed("a threshold is zero or above the signature limit"));
             }
         }
         Ok(())
     }
 }
 
-/// What a node believes: the root key it was started with, and the list that key signed.
+/// A node's trust anchor: the pinned root key and the key list that it signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trust {
     /// The pinned key.
     pub root: PublicKey,
-    /// The keys it listed.
+    /// The verified key list.
     pub list: KeyList,
 }
 
@@ -159,12 +159,11 @@ impl Trust {
         Ok(Trust { root, list: list.open(&root)? })
     }
 
-    /// Checks that enough keys with `role` signed `bytes` in `domain`. Strict: every signature
-    /// must be listed, in the role, valid, and in ascending order of keys, so that no byte of
-    /// something accepted can be changed.
+    /// Verifies that enough keys with `role` signed `bytes` in `domain`. To prevent malleability, every
+    /// signature must be valid, come from a listed key with that role, and be sorted by key.
     ///
     /// # Errors
-    /// The first reason found.
+    /// The first check that fails.
     pub fn verify(
         &self,
         role: Role,
@@ -175,14 +174,14 @@ impl Trust {
         verify(&self.list, role, domain, bytes, signatures, |key| self.entry(key))
     }
 
-    /// The listed key called `key`.
+    /// Looks up a listed key by id.
     #[must_use]
     pub fn entry(&self, key: KeyId) -> Option<&KeyEntry> {
         self.list.entries.iter().find(|entry| entry.key.id() == key)
     }
 }
 
-/// See [`Trust::verify`]; `entry_of` says what is known of a key.
+/// Implements [`Trust::verify`], with `entry_of` as the key lookup.
 fn verify<'a>(
     list: &KeyList,
     role: Role,

@@ -8,18 +8,18 @@ use super::{Draft, KeyList, Keyring, Role, TrustError};
 
 /// The format of a list that [`SignedKeyList::sign`] writes: names, roles, thresholds.
 pub const KEY_LIST_FORMAT: u8 = 1;
-/// The format of a list that [`Draft::sign`] writes: that, and what a [`Keyring`] knows beyond.
+/// The format that [`Draft::sign`] writes. It adds the root history, revocations and scopes of a [`Keyring`].
 pub const KEYRING_FORMAT: u8 = 2;
 
-/// Largest encoded list: it fits a gossip frame of 32 KiB with its frame around it.
+/// Maximum size of an encoded list. With framing, it fits in a 32 KiB gossip frame.
 pub const KEY_LIST_BYTES_MAX: usize = 31 << 10;
 
 const DOMAINS: [(u8, &str); 2] =
     [(KEY_LIST_FORMAT, "cairn 2026 key list v1"), (KEYRING_FORMAT, "cairn 2026 key list v2")];
 
-/// A key list with the root's signature, as it lies in a trust directory.
+/// A key list with the root's signature, as stored in a key directory.
 ///
-/// With serde it is the bytes of [`SignedKeyList::encode`].
+/// It serializes as the bytes of [`SignedKeyList::encode`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Vec<u8>", try_from = "Vec<u8>")]
 pub struct SignedKeyList {
@@ -27,19 +27,19 @@ pub struct SignedKeyList {
     pub(super) signed: Signed,
 }
 
-/// What follows the format: the length of the list leads it.
+/// The body after the format byte: the length-prefixed list and its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Signed {
-    /// As it was signed, never encoded anew.
+    /// The list exactly as it was signed. It is never re-encoded.
     pub(super) list: Vec<u8>,
     pub(super) signature: Signature,
 }
 
 impl SignedKeyList {
-    /// Signs `list` with the root key, in format 1. What only a [`Draft`] can say is not in it.
+    /// Signs `list` with the root key in format 1. Use a [`Draft`] for revocations, scopes and root rotation.
     ///
     /// # Errors
-    /// `MalformedList` when the list breaks its own rules, or has a role that came after this format.
+    /// `MalformedList` if the list is invalid or uses a role that format 1 does not support.
     pub fn sign(root: &SecretKey, list: &KeyList) -> Result<SignedKeyList, TrustError> {
         list.check()?;
         if list.entries.iter().any(|entry| entry.roles.contains(&Role::Bridge)) {
@@ -60,7 +60,7 @@ impl SignedKeyList {
         Ok(sealed)
     }
 
-    /// A version byte, then postcard.
+    /// Encodes the list as a format byte followed by postcard.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![self.format];
@@ -68,7 +68,7 @@ impl SignedKeyList {
         bytes
     }
 
-    /// Reads what [`SignedKeyList::encode`] wrote; believes nothing yet.
+    /// Decodes the output of [`SignedKeyList::encode`] without verifying the signature.
     ///
     /// # Errors
     /// `MalformedList`.
@@ -85,8 +85,8 @@ impl SignedKeyList {
         Ok(signed)
     }
 
-    /// Checks the root's signature, then reads the list. `root` may also be a former root, when
-    /// the list tells how its own root came after that one.
+    /// Verifies the root's signature and returns the list. `root` may also be an earlier root in the list's
+    /// rotation history.
     ///
     /// # Errors
     /// `UnknownKey` when another key signed, `BadSignature`, `MalformedList`.
@@ -94,7 +94,7 @@ impl SignedKeyList {
         Keyring::open(root, self).map(|keyring| keyring.list().clone())
     }
 
-    /// Whether `root` signed it.
+    /// Verifies that `root` signed the list.
     pub(super) fn check_signature(&self, root: &PublicKey) -> Result<(), TrustError> {
         let Signed { list, signature } = &self.signed;
         if signature.key != root.id() {
@@ -106,7 +106,8 @@ impl SignedKeyList {
         }
     }
 
-    /// What it says when `root` is the cluster's first one; believes nothing yet.
+    /// Decodes the contents without verifying them. A format 1 list has no history, so `root` becomes its
+    /// origin.
     pub(super) fn content(&self, root: &PublicKey) -> Result<Draft, TrustError> {
         match self.format {
             KEYRING_FORMAT => Draft::decode(&self.signed.list),

@@ -16,38 +16,38 @@ use cairn_merkle::Digest;
 use super::lineage::Relation;
 use super::{Keyring, SignedKeyList, TrustError};
 
-/// What a received key list is to a node that has another.
+/// The result of comparing a received key list with the current one.
 #[derive(Clone, Debug)]
 pub enum Succession {
-    /// It stands from now on.
+    /// The received list is valid and supersedes the current one.
     Accept(Box<Keyring>),
-    /// The node has this one, or a later one.
+    /// The received list is the same as the current one, or older.
     Older,
-    /// It is not to be believed; nothing changes.
+    /// The received list failed verification.
     Refused(Refusal),
 }
 
-/// Why a received key list was refused.
+/// The reason for rejecting a received key list.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It is of another cluster.
+    /// The list belongs to another cluster.
     #[error("the key list is for cluster {}, but this one is {}", theirs.short(), ours.short())]
     OtherCluster {
-        /// The id of ours.
+        /// The local cluster's id.
         ours: Digest,
         /// The id that the list carries.
         theirs: Digest,
     },
-    /// Its root, or the next one that it announces, contradicts what was announced before.
+    /// The list's root or next root contradicts an earlier announcement.
     #[error("the key list's root or next root contradicts an earlier announcement")]
     Forked,
-    /// A signature is missing or wrong, or the list breaks a rule.
+    /// A signature is missing or wrong, or the list is invalid.
     #[error(transparent)]
     Untrusted(#[from] TrustError),
 }
 
 impl Refusal {
-    /// What to do about it.
+    /// Returns advice on fixing the error.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {
@@ -61,45 +61,45 @@ impl Refusal {
     }
 }
 
-/// Decides what `received` is to a node that believes `present`. Pure; at most some milliseconds,
-/// whatever the list says.
+/// Decides whether `received` supersedes the current list. Has no side effects, and takes at most a few
+/// milliseconds for any input.
 #[must_use]
-pub fn succession(present: &Keyring, received: &SignedKeyList) -> Succession {
-    match judge(present, received) {
+pub fn succession(current: &Keyring, received: &SignedKeyList) -> Succession {
+    match evaluate(current, received) {
         Ok(Some(keyring)) => Succession::Accept(Box::new(keyring)),
         Ok(None) => Succession::Older,
         Err(refusal) => Succession::Refused(refusal),
     }
 }
 
-fn judge(present: &Keyring, received: &SignedKeyList) -> Result<Option<Keyring>, Refusal> {
-    if present.signed() == received {
+fn evaluate(current: &Keyring, received: &SignedKeyList) -> Result<Option<Keyring>, Refusal> {
+    if current.signed() == received {
         return Ok(None);
     }
-    let ours = present.lineage();
+    let ours = current.lineage();
     let content = received.content(&ours.origin)?;
     let theirs = content.lineage.clone();
     if theirs.origin != ours.origin {
         let theirs = super::digest_of(&theirs.origin);
-        return Err(Refusal::OtherCluster { ours: present.cluster(), theirs });
+        return Err(Refusal::OtherCluster { ours: current.cluster(), theirs });
     }
-    let keyring = Keyring::believe(content, received)?;
+    let keyring = Keyring::verified(content, received)?;
     let is_later = match ours.relation(&theirs) {
         Relation::Ahead => true,
         Relation::Behind => false,
         Relation::Forked => return Err(Refusal::Forked),
-        Relation::Same => rank(&keyring) > rank(present),
+        Relation::Same => rank(&keyring) > rank(current),
     };
     Ok(is_later.then_some(keyring))
 }
 
-/// Where a list stands among all of its cluster, as one number: the same at every node. Lists with
-/// one number are the same, but for a chance of 2⁻³². Says nothing of who signed it.
+/// Returns a list's sort key among the lists of its cluster, which is the same on every node. Distinct lists
+/// collide with probability at most 2⁻³². Does not verify signatures.
 ///
 /// # Errors
 /// `MalformedList`.
-pub fn place(present: &Keyring, received: &SignedKeyList) -> Result<u64, TrustError> {
-    let content = received.content(&present.lineage().origin)?;
+pub fn place(current: &Keyring, received: &SignedKeyList) -> Result<u64, TrustError> {
+    let content = received.content(&current.lineage().origin)?;
     let changes = content.lineage.changes.len() as u64;
     let Digest([a, b, c, d, ..]) = Digest::of(&received.signed.list);
     let serial = content.list.serial.min((1 << 24) - 1);

@@ -46,11 +46,11 @@ fn invalid_overrides_are_reported() {
         (scoped("eu", "", "true"), &["C0501 7:13 `true` is not an int"]),
         (
             scoped(" eu", "", "6"),
-            &["C1006 6:12 the name of the zone has ' ' where a printable character belongs"],
+            &["C1006 6:12 the name of the zone has ' ', expected a printable character"],
         ),
         (
             scoped("e\\nu", "", "6"),
-            &["C1006 6:12 the name of the zone has '\\n' where a printable character belongs"],
+            &["C1006 6:12 the name of the zone has '\\n', expected a printable character"],
         ),
         (
             "  override {\n    shard = \"\"\n    value = 6\n  }\n".to_owned(),

@@ -8,51 +8,51 @@ use croner::Cron;
 use super::calendar::Calendar;
 use super::zone::Zone;
 
-/// Years that are looked at, both included. The core has no clock: these are fixed, so that equal
-/// sources have equal warnings, and end where many zone databases do.
+/// The inclusive range of years that is checked. It is fixed so that warnings do not depend on the clock, and
+/// ends where many zone databases do.
 pub const YEARS: (i32, i32) = (2024, 2037);
 
-/// Between two looks at a zone's offset. Zones keep an offset for a month at least.
+/// Interval at which a zone's offset is sampled. Zones keep an offset for at least a month.
 const STEP: TimeDelta = TimeDelta::days(10);
 
-/// Local times of one schedule that a zone's changes skip, or let occur twice.
+/// A summary of a schedule's local times that DST transitions skip or repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The first time, local.
+    /// The first affected local time.
     pub first: NaiveDateTime,
-    /// The last such time, local.
+    /// The last affected local time.
     pub last: NaiveDateTime,
-    /// In how many of the [`YEARS`] it happens.
+    /// Number of affected [`YEARS`].
     pub years: usize,
 }
 
-/// A local time that is not the one which was counted on: a change of summer time lies before it.
+/// The end of an active window, shifted in local time by a DST transition within the window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shift {
-    /// The time that was meant, local.
+    /// The local end time without the transition.
     pub meant: NaiveDateTime,
-    /// The time that it is, local.
+    /// The actual local end time.
     pub is: NaiveDateTime,
 }
 
-/// Local times between two of a zone's offsets.
+/// The range of local times that an offset transition skips or repeats.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Between {
+pub(super) struct Transition {
     from: NaiveDateTime,
     to: NaiveDateTime,
-    /// They do not occur; otherwise they occur twice.
+    /// True for a gap, false for an overlap.
     skipped: bool,
 }
 
-/// The changes of zones, each looked for once.
+/// A cache of each zone's offset transitions.
 #[derive(Debug, Default)]
 pub struct Zones {
-    known: BTreeMap<&'static str, Vec<Between>>,
+    transitions: BTreeMap<&'static str, Vec<Transition>>,
 }
 
 impl Zones {
-    pub(super) fn changes(&mut self, zone: Zone) -> &[Between] {
-        self.known.entry(zone.name()).or_insert_with(|| changes(zone))
+    pub(super) fn changes(&mut self, zone: Zone) -> &[Transition] {
+        self.transitions.entry(zone.name()).or_insert_with(|| changes(zone))
     }
 }
 
@@ -61,7 +61,7 @@ fn offset(zone: Zone, at: NaiveDateTime) -> TimeDelta {
     TimeDelta::seconds(offset.local_minus_utc().into())
 }
 
-fn changes(zone: Zone) -> Vec<Between> {
+fn changes(zone: Zone) -> Vec<Transition> {
     let year =
         |year| NaiveDate::from_ymd_opt(year, 1, 1).unwrap_or_default().and_time(Default::default());
     let (mut at, end) = (year(YEARS.0), year(YEARS.1 + 1));
@@ -76,20 +76,24 @@ fn changes(zone: Zone) -> Vec<Between> {
                 if offset(zone, middle) == before { low = middle } else { high = middle }
             }
             let (from, to) = (high + before.min(after), high + before.max(after));
-            found.push(Between { from, to, skipped: after > before });
+            found.push(Transition { from, to, skipped: after > before });
         }
         at = next;
     }
     found
 }
 
-/// How a cron's local times are skipped and doubled; dates of `calendar` do not count.
-pub(super) fn of(cron: &Cron, between: &[Between], calendar: &Calendar) -> [Option<Change>; 2] {
+/// Returns the cron's skipped and repeated local times, ignoring dates that `calendar` excludes.
+pub(super) fn affected_times(
+    cron: &Cron,
+    transitions: &[Transition],
+    calendar: &Calendar,
+) -> [Option<Change>; 2] {
     [true, false].map(|skipped| {
         let (mut first, mut last) = (None, None);
         let mut years: Vec<i32> = Vec::new();
-        for between in between.iter().filter(|between| between.skipped == skipped) {
-            let Some(at) = within(cron, between) else { continue };
+        for transition in transitions.iter().filter(|one| one.skipped == skipped) {
+            let Some(at) = within(cron, transition) else { continue };
             let since = at.date().signed_duration_since(NaiveDate::default()).num_days();
             if u32::try_from(since).is_ok_and(|day| calendar.day(day).is_some()) {
                 continue;
@@ -104,29 +108,29 @@ pub(super) fn of(cron: &Cron, between: &[Between], calendar: &Calendar) -> [Opti
     })
 }
 
-/// The last end of what begins with a cron and takes so long that a change of the clocks moves; dates of
-/// `calendar` do not count.
+/// Finds the last active window of length `duration` that spans a transition, ignoring dates that `calendar`
+/// excludes.
 pub(super) fn shift(
     cron: &Cron,
-    between: &[Between],
+    transitions: &[Transition],
     calendar: &Calendar,
     duration: TimeDelta,
 ) -> Option<Shift> {
-    between.iter().rev().find_map(|change| {
+    transitions.iter().rev().find_map(|change| {
         let start = cron.find_previous_occurrence(&change.from.and_utc(), false).ok()?.naive_utc();
         let meant = start.checked_add_signed(duration).filter(|meant| *meant >= change.to)?;
         let since = start.date().signed_duration_since(NaiveDate::default()).num_days();
         if u32::try_from(since).is_ok_and(|day| calendar.day(day).is_some()) {
             return None;
         }
-        let by = change.to - change.from;
-        Some(Shift { meant, is: if change.skipped { meant + by } else { meant - by } })
+        let delta = change.to - change.from;
+        Some(Shift { meant, is: if change.skipped { meant + delta } else { meant - delta } })
     })
 }
 
 /// The first local time of a cron in `[from, to)`.
-fn within(cron: &Cron, between: &Between) -> Option<NaiveDateTime> {
-    let from: DateTime<Utc> = between.from.and_utc();
+fn within(cron: &Cron, transition: &Transition) -> Option<NaiveDateTime> {
+    let from: DateTime<Utc> = transition.from.and_utc();
     let found = cron.find_next_occurrence(&from, true).ok()?.naive_utc();
-    (found < between.to).then_some(found)
+    (found < transition.to).then_some(found)
 }

@@ -14,15 +14,14 @@ use crate::ir::{INSTANT_MAX, TableDef};
 use crate::limits::{PITIES_MAX, TABLES_MAX, TIMERS_MAX};
 use crate::value::is_id;
 
-/// Version of a segment with such lists.
+/// Format version of a segment with extension lists.
 pub const BESIDE_FORMAT: u8 = 3;
 /// Version of a loot segment with an [extended](TableDef::is_extended) table. It has the layout of
 /// [`BESIDE_FORMAT`], and its lists may be empty.
 pub const EXTENDED_LOOT_FORMAT: u8 = 4;
 
-/// Beside the loot tables.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct BesideLoot {
+struct LootExtensions {
     /// Ascending by table.
     #[serde(deserialize_with = "bounded::list::<TABLES_MAX, _, _>")]
     ids: Vec<TableId>,
@@ -43,46 +42,45 @@ struct OrBetter {
     table: u16,
     /// Index within the table.
     pity: u16,
-    /// Bit by entry.
+    /// Bitmask over the table's entries.
     entries: u64,
 }
 
-/// Beside the timers.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct BesideTimers {
+struct TimerExtensions {
     /// Ascending by timer.
     #[serde(deserialize_with = "bounded::list::<TIMERS_MAX, _, _>")]
-    ends: Vec<End>,
+    ends: Vec<TimerEnd>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct End {
+struct TimerEnd {
     timer: u16,
     until_ms: i64,
 }
 
-impl BesideLoot {
-    fn of(tables: &[TableDef]) -> BesideLoot {
-        let mut beside = BesideLoot::default();
+impl LootExtensions {
+    fn of(tables: &[TableDef]) -> LootExtensions {
+        let mut extensions = LootExtensions::default();
         for (def, table) in tables.iter().zip(0u16..) {
-            beside.ids.extend(def.id.clone().map(|id| TableId { table, id }));
+            extensions.ids.extend(def.id.clone().map(|id| TableId { table, id }));
             let pities = def.pities.iter().zip(0u16..).filter(|(pity, _)| pity.or_better != 0);
-            let of = |(pity, at): (&crate::ir::PityDef, u16)| OrBetter {
+            let to_record = |(pity, at): (&crate::ir::PityDef, u16)| OrBetter {
                 table,
                 pity: at,
                 entries: pity.or_better,
             };
-            beside.or_better.extend(pities.map(of));
+            extensions.or_better.extend(pities.map(to_record));
         }
-        beside
+        extensions
     }
 
     fn is_empty(&self) -> bool {
         self.ids.is_empty() && self.or_better.is_empty()
     }
 
-    /// Puts everything in its place.
-    fn into_tables(self, tables: &mut [TableDef]) -> Result<(), String> {
+    /// Validates the extensions and applies them to `tables`.
+    fn apply(self, tables: &mut [TableDef]) -> Result<(), String> {
         let names: BTreeSet<String> = tables.iter().map(|table| table.name.clone()).collect();
         let mut known = BTreeSet::new();
         let mut previous = None;
@@ -99,33 +97,33 @@ impl BesideLoot {
         }
         let mut previous = None;
         for OrBetter { table, pity, entries } in self.or_better {
-            let place = (table, pity);
-            let def = tables.get_mut(usize::from(table)).filter(|_| previous < Some(place));
-            previous = Some(place);
+            let key = (table, pity);
+            let def = tables.get_mut(usize::from(table)).filter(|_| previous < Some(key));
+            previous = Some(key);
             let set = def.and_then(|def| {
-                let open = (def.entries.iter().take(64).enumerate())
+                let weighted = (def.entries.iter().take(64).enumerate())
                     .filter(|(_, entry)| !entry.guaranteed)
-                    .fold(0, |open: u64, (at, _)| open | 1 << at);
+                    .fold(0, |weighted: u64, (at, _)| weighted | 1 << at);
                 let pity = def.pities.get_mut(usize::from(pity))?;
                 let own = 1u64.checked_shl(pity.entry.into()).unwrap_or(0);
                 pity.or_better = entries;
-                (entries != 0 && entries & !(open & !own) == 0).then_some(())
+                (entries != 0 && entries & !(weighted & !own) == 0).then_some(())
             });
             if set.is_none() {
-                return Err(format!("pity {pity} of table {table} ends with no entry of it"));
+                return Err(format!("pity {pity} of table {table} has an invalid `or_better`"));
             }
         }
         Ok(())
     }
 }
 
-/// A version byte, the segment as ever, and what is beside it, if anything.
-fn encoded<T: Serialize, B: Serialize>(segment: &T, beside: Option<&B>) -> Vec<u8> {
+/// Encodes a version byte, the base segment and the extensions, if any.
+fn encoded<T: Serialize, B: Serialize>(segment: &T, extensions: Option<&B>) -> Vec<u8> {
     // See `Segment::encode` for why neither can fail.
-    match beside {
+    match extensions {
         None => postcard::to_extend(segment, vec![FORMAT]).unwrap_or_default(),
-        Some(beside) => {
-            postcard::to_extend(&(segment, beside), vec![BESIDE_FORMAT]).unwrap_or_default()
+        Some(extensions) => {
+            postcard::to_extend(&(segment, extensions), vec![BESIDE_FORMAT]).unwrap_or_default()
         }
     }
 }
@@ -137,34 +135,36 @@ fn decoded<T: DeserializeOwned, B: DeserializeOwned>(
     match bytes.first().copied().unwrap_or(0) {
         FORMAT => Ok((body(what, bytes)?, None)),
         BESIDE_FORMAT => {
-            let (segment, beside) = body(what, bytes)?;
-            Ok((segment, Some(beside)))
+            let (segment, extensions) = body(what, bytes)?;
+            Ok((segment, Some(extensions)))
         }
         actual => Err(MetaError::Format { what, actual, newest: BESIDE_FORMAT }),
     }
 }
 
-/// Where the first format would have done, equal content would have two digests.
-const EMPTY: &str = "it says nothing that its first format has no room for";
+/// Empty extension lists are rejected, because equal content would otherwise have two digests.
+const EMPTY_EXTENSIONS: &str = "its extension lists are empty";
 
 impl Segment for LootTables {
     const WHAT: &'static str = "loot segment";
 
     fn encode(&self) -> Vec<u8> {
-        let beside = BesideLoot::of(&self.tables);
+        let extensions = LootExtensions::of(&self.tables);
         if self.tables.iter().any(TableDef::is_extended) {
             let format = vec![EXTENDED_LOOT_FORMAT];
-            return postcard::to_extend(&(self, beside), format).unwrap_or_default();
+            return postcard::to_extend(&(self, extensions), format).unwrap_or_default();
         }
-        encoded(self, (!beside.is_empty()).then_some(&beside))
+        encoded(self, (!extensions.is_empty()).then_some(&extensions))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
         let format = bytes.first().copied().unwrap_or(0);
-        let (mut loot, beside): (LootTables, Option<BesideLoot>) = match format {
+        let (mut loot, extensions): (LootTables, Option<LootExtensions>) = match format {
             FORMAT | BESIDE_FORMAT => decoded(what, bytes)?,
-            EXTENDED_LOOT_FORMAT => body(what, bytes).map(|(loot, beside)| (loot, Some(beside)))?,
+            EXTENDED_LOOT_FORMAT => {
+                body(what, bytes).map(|(loot, extensions)| (loot, Some(extensions)))?
+            }
             actual => return Err(MetaError::Format { what, actual, newest: EXTENDED_LOOT_FORMAT }),
         };
         let malformed = |reason| MetaError::Malformed { what, reason };
@@ -173,12 +173,12 @@ impl Segment for LootTables {
         if is_extended != (format == EXTENDED_LOOT_FORMAT) {
             return Err(malformed(format!("its tables do not belong in format {format}")));
         }
-        match beside {
+        match extensions {
             None => {}
-            Some(beside) if beside.is_empty() && !is_extended => {
-                return Err(malformed(EMPTY.to_owned()));
+            Some(extensions) if extensions.is_empty() && !is_extended => {
+                return Err(malformed(EMPTY_EXTENSIONS.to_owned()));
             }
-            Some(beside) => beside.into_tables(&mut loot.tables).map_err(malformed)?,
+            Some(extensions) => extensions.apply(&mut loot.tables).map_err(malformed)?,
         }
         Ok(loot)
     }
@@ -188,28 +188,29 @@ impl Segment for Timers {
     const WHAT: &'static str = "timer segment";
 
     fn encode(&self) -> Vec<u8> {
-        let ends =
-            self.timers.iter().zip(0u16..).filter_map(|(def, timer)| {
-                def.except.until_ms.map(|until_ms| End { timer, until_ms })
-            });
-        let beside = BesideTimers { ends: ends.collect() };
-        encoded(self, (!beside.ends.is_empty()).then_some(&beside))
+        let ends = self.timers.iter().zip(0u16..).filter_map(|(def, timer)| {
+            def.except.until_ms.map(|until_ms| TimerEnd { timer, until_ms })
+        });
+        let extensions = TimerExtensions { ends: ends.collect() };
+        encoded(self, (!extensions.ends.is_empty()).then_some(&extensions))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
-        let (mut timers, beside): (Timers, Option<BesideTimers>) = decoded(what, bytes)?;
+        let (mut timers, extensions): (Timers, Option<TimerExtensions>) = decoded(what, bytes)?;
         let malformed = |reason| MetaError::Malformed { what, reason };
-        let Some(BesideTimers { ends }) = beside else { return Ok(timers) };
+        let Some(TimerExtensions { ends }) = extensions else { return Ok(timers) };
         if ends.is_empty() {
-            return Err(malformed(EMPTY.to_owned()));
+            return Err(malformed(EMPTY_EXTENSIONS.to_owned()));
         }
         let mut previous = None;
-        for End { timer, until_ms } in ends {
+        for TimerEnd { timer, until_ms } in ends {
             let def = timers.timers.get_mut(usize::from(timer));
             let fits = previous < Some(timer) && (0..=INSTANT_MAX).contains(&until_ms);
             let Some(def) = def.filter(|_| fits) else {
-                return Err(malformed(format!("the end of timer {timer} is out of place")));
+                return Err(malformed(format!(
+                    "the end of timer {timer} is out of order or range"
+                )));
             };
             previous = Some(timer);
             def.except.until_ms = Some(until_ms);
