@@ -2,113 +2,113 @@
 
 use std::path::PathBuf;
 
-/// What is wrong with one file, so that it cannot be part of a rule set.
+/// An error that prevents one file or subfolder from being loaded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The file, or the folder as a whole, is over a limit.
     #[error("{path}: {actual_bytes} bytes of rules, limit {limit_bytes}")]
     TooLarge {
-        /// Where.
+        /// The file at which the limit was exceeded.
         path: String,
-        /// How much there is.
+        /// Size of the file, or total size of the files so far.
         actual_bytes: u64,
-        /// How much may be.
+        /// The limit that was exceeded.
         limit_bytes: u64,
     },
     /// Too many files.
     #[error("{path}: more than {limit} rule files")]
     TooMany {
-        /// The folder.
+        /// The folder or import at which the limit was exceeded.
         path: String,
-        /// How many may be.
+        /// Maximum number of files.
         limit: usize,
     },
     /// Folders nested too deeply.
     #[error("{path}: folders are nested deeper than {limit}")]
     TooDeep {
-        /// The folder that is not entered.
+        /// The folder that exceeds the limit.
         path: String,
-        /// How deep they may be.
+        /// Maximum nesting depth.
         limit: usize,
     },
     /// Not UTF-8.
     #[error("{path}:{line}: byte {offset} is not UTF-8 but {byte:#04x}{}",
         if *utf16 { "; the file seems to be UTF-16" } else { "" })]
     NotText {
-        /// The file.
+        /// Name of the file.
         path: String,
-        /// Its line, from 1.
+        /// One-based line of the first invalid byte.
         line: usize,
-        /// Of the first wrong byte.
+        /// Offset of the first invalid byte.
         offset: usize,
-        /// The byte.
+        /// The first invalid byte.
         byte: u8,
-        /// It begins with the byte order mark of UTF-16.
+        /// Whether the file starts with a UTF-16 byte order mark.
         utf16: bool,
     },
-    /// A symbolic link, a socket, a device.
+    /// The entry is a symbolic link, socket, pipe or device.
     #[error("{path}: not a regular file")]
     NotAFile {
-        /// What was found.
+        /// Name of the entry.
         path: String,
     },
-    /// The system refused to read it.
+    /// An I/O error occurred.
     #[error("{path}: {reason}")]
     Unreadable {
-        /// The file.
+        /// Name of the file or folder.
         path: String,
-        /// The system's words.
+        /// The operating system's error message.
         reason: String,
     },
 }
 
 impl Fault {
-    /// What to do about it.
+    /// Returns advice on fixing the error.
     pub fn hint(&self) -> &'static str {
         match self {
             Fault::TooLarge { .. } => "split the rules into more files, or into two rule sets",
             Fault::TooMany { .. } => "merge small files, or split the rule set in two",
             Fault::TooDeep { .. } => "move the rules up; folders have no meaning to the compiler",
             Fault::NotText { utf16: true, .. } => {
-                "save the file as UTF-8, which editors offer beside the name under \"save as\""
+                "save the file as UTF-8; most editors offer the encoding under \"save as\""
             }
             Fault::NotText { .. } => {
-                "save the file as UTF-8; one letter in an older encoding is enough to stop here"
+                "save the file as UTF-8; a single character in a legacy encoding causes this error"
             }
             Fault::NotAFile { .. } => {
-                "put the file itself there: what a link points to can change unseen"
+                "replace it with a regular file: a link's target can change unnoticed"
             }
             Fault::Unreadable { .. } => "check the file's permissions",
         }
     }
 }
 
-/// Why a folder gives no sources.
+/// An error from loading a rule folder.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SourcesError {
     /// There is no such folder or file, or it cannot be listed.
     #[error("cannot read {path}: {reason}")]
     Missing {
-        /// As given.
+        /// The requested path.
         path: PathBuf,
-        /// The system's words.
+        /// The operating system's error message.
         reason: String,
     },
-    /// It holds no rules.
+    /// The folder contains no rule files.
     #[error("no *.rules.hcl file in {path}")]
     Empty {
-        /// As given.
+        /// The requested path.
         path: PathBuf,
     },
-    /// It is a file of tests, or a folder that holds no rules beside its tests.
+    /// The path is a test file, or a folder with only test files.
     #[error("{path} {}", if *.is_folder { "holds tests, and no *.rules.hcl file" } else { "is a test file" })]
     TestsOnly {
-        /// As given.
+        /// The requested path.
         path: PathBuf,
-        /// Whether it is a folder.
+        /// Whether the path is a folder.
         is_folder: bool,
     },
-    /// Files that cannot be read: all of them, in order of their names.
+    /// The errors of all unreadable files, sorted by name.
     #[error("{}", join(.0))]
     Faults(Vec<Fault>),
 }
@@ -117,7 +117,7 @@ fn join(faults: &[Fault]) -> String {
     faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// What is wrong with the byte at `offset`, the first that is not UTF-8.
+/// Builds a [`Fault::NotText`] for a file whose first invalid UTF-8 byte is at `offset`.
 pub fn not_text(name: &str, bytes: &[u8], offset: usize) -> Fault {
     let before = bytes.get(..offset).unwrap_or_default();
     Fault::NotText {

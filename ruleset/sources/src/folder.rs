@@ -12,7 +12,7 @@ use crate::snapshot::Snapshot;
 
 /// A rule set's folder as the compiler's [`Inputs`]. Use a new one for each compilation.
 ///
-/// Like imports, paths may reach the folder above the rule set's own, and no further.
+/// Like imports, paths are confined to the parent of the rule set's folder.
 #[derive(Debug)]
 pub struct Folder {
     seen: RefCell<Snapshot>,
@@ -55,7 +55,7 @@ impl Inputs for Folder {
         let mut found = Files::default();
         match over {
             Some(problem) => found.problems.push(problem),
-            None => files::read(&|from, most| self.read(from, most), set, listing, &mut found),
+            None => files::read(&|from, max| self.read(from, max), set, listing, &mut found),
         }
         found
     }

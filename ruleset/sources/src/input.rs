@@ -16,8 +16,8 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    pub(crate) fn of(about: &Metadata) -> Stamp {
-        Stamp { length_bytes: about.len(), revision: platform::revision(about) }
+    pub(crate) fn of(metadata: &Metadata) -> Stamp {
+        Stamp { length_bytes: metadata.len(), revision: platform::revision(metadata) }
     }
 
     pub(crate) fn at(path: &Path) -> Option<Stamp> {
@@ -52,28 +52,30 @@ pub(crate) fn locate(rules: &Path, from: &str) -> Result<PathBuf, Problem> {
     let root = base.parent().unwrap_or(&base);
     let path = base.join(&name);
     let real = match (path.parent(), path.file_name()) {
-        (Some(folder), Some(leaf)) => fs::canonicalize(folder).map_err(failed)?.join(leaf),
+        (Some(folder), Some(file_name)) => {
+            fs::canonicalize(folder).map_err(failed)?.join(file_name)
+        }
         _ => root.to_owned(),
     };
     if real.starts_with(root) { Ok(real) } else { Err(escapes(from)) }
 }
 
-/// Reads a regular file, which problems call `name`.
+/// Reads a regular file of at most `bytes_max` bytes. `name` identifies it in errors.
 pub(crate) fn read(path: &Path, name: &str, bytes_max: u64) -> Result<Vec<u8>, Problem> {
     let failed = |error| unreadable(name, &error);
     let file = platform::open(path).map_err(failed)?.ok_or_else(|| irregular(name))?;
-    let about = file.metadata().map_err(failed)?;
-    if !about.is_file() {
+    let metadata = file.metadata().map_err(failed)?;
+    if !metadata.is_file() {
         return Err(irregular(name));
     }
     let too_large = |length: u64| {
         Problem::error(name, format!("the file has {length} bytes, limit {bytes_max}"))
             .help("split the file")
     };
-    if about.len() > bytes_max {
-        return Err(too_large(about.len()));
+    if metadata.len() > bytes_max {
+        return Err(too_large(metadata.len()));
     }
-    let mut bytes = Vec::with_capacity(about.len() as usize);
+    let mut bytes = Vec::with_capacity(metadata.len() as usize);
     // The file may grow while it is read.
     let length = file.take(bytes_max + 1).read_to_end(&mut bytes).map_err(failed)? as u64;
     if length > bytes_max { Err(too_large(length)) } else { Ok(bytes) }

@@ -1,5 +1,5 @@
-//! Reading a rule folder: every `*.rules.hcl` below it, and what they import, capped before a byte
-//! is read.
+//! Loads a rule folder: every `*.rules.hcl` file under it and their imports. Size limits are checked before
+//! reading.
 //!
 //! The command line, the language server, `dev` and build scripts all read through this crate, so
 //! that the same folder is the same rule set to each of them. Names are relative and use `/`, and
@@ -15,10 +15,10 @@ mod fault;
 mod files;
 mod folder;
 mod input;
-mod overlooked;
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
+mod skipped;
 mod snapshot;
 mod syntax;
 pub mod table;
@@ -34,50 +34,49 @@ use platform::open;
 
 pub use fault::{Fault, SourcesError, not_text};
 pub use folder::Folder;
-pub use overlooked::{OVERLOOKED_COUNT_MAX, Overlooked, Why, overlooked};
+pub use skipped::{OVERLOOKED_COUNT_MAX, Overlooked, Why, overlooked};
 pub use snapshot::Snapshot;
 
-/// Largest source file. A larger one is refused by its length, before it is read.
+/// Maximum size of a source file, checked before it is read.
 pub const FILE_BYTES_MAX: u64 = limits::SOURCE_BYTES_MAX as u64;
-/// Largest sum of all source files of one rule set.
+/// Maximum total size of a rule set's source files.
 pub const FOLDER_BYTES_MAX: u64 = limits::RULESET_BYTES_MAX as u64;
-/// Most source files of one rule set; more is refused.
+/// Maximum number of source files per rule set.
 pub const FILE_COUNT_MAX: usize = limits::FILE_COUNT_MAX;
-/// Deepest nesting of folders; deeper ones are refused.
+/// Maximum nesting depth of folders.
 pub const FOLDER_DEPTH_MAX: usize = 16;
 
-/// Which files are read.
+/// The selection of files to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// The rules, and what they import.
+    /// Rule files and their imports.
     Rules,
-    /// The rules, what they import, and the tests. All count together.
+    /// Rule files, their imports and test files. The limits apply to their total.
     RulesAndTests,
-    /// The rules and the tests that lie there. Imports are not followed.
+    /// Rule and test files under the folder, without following imports.
     Here,
-    /// As `Here`, without the folders farther down.
+    /// Like `Here`, but without subfolders.
     Flat,
 }
 
-/// A source and where it lies.
+/// A source file and its location on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// What the compiler reads.
+    /// The name and text that are passed to the compiler.
     pub source: Source,
-    /// Absolute, without symbolic links: two names of one file have one path.
+    /// The canonical path, so that aliases of one file compare equal.
     pub path: PathBuf,
 }
 
 /// Reads a folder of rules, or one rule file.
 ///
 /// # Errors
-/// [`SourcesError`], with every unreadable file named at once. Nothing is half read: either all
-/// sources come back or none.
+/// A [`SourcesError`] that lists every unreadable file. There are no partial results.
 pub fn read(path: &Path) -> Result<Vec<Source>, SourcesError> {
     Ok(sources(find(path, Which::Rules)?))
 }
 
-/// As [`read`], and the files that hold tests, too. Both count together.
+/// Like [`read`], but includes test files, which count toward the same limits.
 ///
 /// # Errors
 /// As [`read`].
@@ -85,7 +84,7 @@ pub fn read_with_tests(path: &Path) -> Result<Vec<Source>, SourcesError> {
     Ok(sources(find(path, Which::RulesAndTests)?))
 }
 
-/// The rules and tests that lie in a folder itself: nothing farther down, nothing imported.
+/// Reads the rule and test files directly in a folder, ignoring subfolders and imports.
 ///
 /// # Errors
 /// As [`read`].
@@ -93,11 +92,10 @@ pub fn read_flat(path: &Path) -> Result<Vec<Source>, SourcesError> {
     Ok(sources(find(path, Which::Flat)?))
 }
 
-/// Reads one file that a rule set in the folder `base` imports as `name`; `None` when it is not
-/// there.
+/// Reads the file that the rule set in `base` imports as `name`. Returns `None` if it does not exist.
 ///
 /// # Errors
-/// [`Fault`]: it cannot be part of the rule set.
+/// The file is unreadable, too large, not UTF-8 or not a regular file.
 pub fn read_import(base: &Path, name: &str) -> Result<Option<String>, Fault> {
     let unreadable = |error: std::io::Error| Fault::Unreadable {
         path: name.to_owned(),
@@ -116,49 +114,49 @@ fn sources(found: Vec<Found>) -> Vec<Source> {
     found.into_iter().map(|found| found.source).collect()
 }
 
-/// As [`read`], with the place of every file.
+/// Like [`read`], but also returns each file's path.
 ///
 /// # Errors
 /// As [`read`].
-pub fn find(path: &Path, which: Which) -> Result<Vec<Found>, SourcesError> {
+pub fn find(path: &Path, selection: Which) -> Result<Vec<Found>, SourcesError> {
     let missing = |error: std::io::Error| SourcesError::Missing {
         path: path.to_owned(),
         reason: error.to_string(),
     };
     let is_folder = fs::metadata(path).map_err(missing)?.is_dir();
     let base = real_base(path, is_folder).map_err(missing)?;
-    let mut walk = Walk::new(which);
+    let mut walk = Walk::new(selection);
     if is_folder {
-        // Listing the top folder itself must work; what lies below is judged entry by entry.
+        // An unreadable top folder is fatal. Errors below it are collected per entry.
         fs::read_dir(&base).map_err(missing)?;
         walk.folder(&base, "", 0);
     } else if let Some(name) = path.file_name() {
         walk.file(base.join(name), name.to_string_lossy().into_owned());
     }
-    if !matches!(which, Which::Here | Which::Flat) {
-        walk.imported(&base);
+    if !matches!(selection, Which::Here | Which::Flat) {
+        walk.read_imports(&base);
     }
     walk.found.sort_by(|a, b| a.source.name.cmp(&b.source.name));
     walk.faults.sort_by_key(ToString::to_string);
-    let lie_there = matches!(which, Which::Here | Which::Flat);
+    let is_local = matches!(selection, Which::Here | Which::Flat);
     let is_test = |found: &Found| found.source.name.ends_with(TEST_SUFFIX);
     let path = path.to_owned();
     match (walk.faults.is_empty(), walk.found.is_empty()) {
         (false, _) => Err(SourcesError::Faults(walk.faults)),
         (true, true) => Err(SourcesError::Empty { path }),
-        // The compiler would ask for a `ruleset` block, which has no place among tests.
-        (true, false) if !lie_there && walk.found.iter().all(is_test) => {
+        // The compiler would report a missing `ruleset` block, which is misleading for test files.
+        (true, false) if !is_local && walk.found.iter().all(is_test) => {
             Err(SourcesError::TestsOnly { path, is_folder })
         }
         (true, false) => Ok(walk.found),
     }
 }
 
-/// The folder that names count from, of a rule set that is a folder or one file, without symbolic
-/// links.
+/// Returns the canonical folder that a rule set's file names are relative to. `path` is a folder or a single
+/// rule file.
 ///
 /// # Errors
-/// The system's: it is not there, say.
+/// The path does not exist or cannot be resolved.
 pub fn base(path: &Path) -> std::io::Result<PathBuf> {
     real_base(path, fs::metadata(path)?.is_dir())
 }
@@ -168,23 +166,22 @@ fn real_base(path: &Path, is_folder: bool) -> std::io::Result<PathBuf> {
     fs::canonicalize(if folder.as_os_str().is_empty() { Path::new(".") } else { folder })
 }
 
-/// Where the file lies that a rule set in the folder `base` knows as `name`. The folder is absolute;
-/// where symbolic links may be on the way to it, it comes from [`base`].
+/// Resolves the source name `name` against the folder `base`. The folder must be absolute, and must come from
+/// [`base`] if its path may contain symbolic links.
 pub fn import_path(base: &Path, name: &str) -> PathBuf {
     match name.strip_prefix("../") {
-        Some(beside) => base.parent().unwrap_or(base).join(beside),
+        Some(sibling) => base.parent().unwrap_or(base).join(sibling),
         None => base.join(name),
     }
 }
 
-/// A path as people and tools of a repository read it: relative when it lies below the working
-/// directory, else as it is.
+/// Shortens a path for display, by making it relative if it is under the working directory.
 pub fn shown(path: &Path) -> &Path {
-    let here = std::env::current_dir().and_then(fs::canonicalize);
-    here.ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(platform::simplified(path))
+    let cwd = std::env::current_dir().and_then(fs::canonicalize);
+    cwd.ok().and_then(|cwd| path.strip_prefix(cwd).ok()).unwrap_or(platform::simplified(path))
 }
 
-/// Whether a path is one that [`read`] would take in.
+/// Whether [`read`] would treat the path as a rule file.
 pub fn is_source(path: &Path) -> bool {
     path.file_name().is_some_and(|name| {
         let name = name.to_string_lossy();
@@ -192,26 +189,26 @@ pub fn is_source(path: &Path) -> bool {
     })
 }
 
-/// Whether a file has the name of rules or of tests; it may be a hidden one.
+/// Whether the path has the suffix of a rule or test file, even if it is hidden.
 pub fn is_ours(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     [SUFFIX, TEST_SUFFIX].iter().any(|suffix| name.ends_with(suffix))
 }
 
 struct Walk {
-    which: Which,
+    selection: Which,
     found: Vec<Found>,
     faults: Vec<Fault>,
     total_bytes: u64,
 }
 
 impl Walk {
-    fn new(which: Which) -> Walk {
-        Walk { which, found: Vec::new(), faults: Vec::new(), total_bytes: 0 }
+    fn new(selection: Which) -> Walk {
+        Walk { selection, found: Vec::new(), faults: Vec::new(), total_bytes: 0 }
     }
 
-    fn takes(&self, name: &str) -> bool {
-        name.ends_with(SUFFIX) || self.which != Which::Rules && name.ends_with(TEST_SUFFIX)
+    fn accepts(&self, name: &str) -> bool {
+        name.ends_with(SUFFIX) || self.selection != Which::Rules && name.ends_with(TEST_SUFFIX)
     }
 
     fn folder(&mut self, path: &Path, prefix: &str, depth: usize) {
@@ -228,15 +225,15 @@ impl Walk {
                 Ok(entry) => entry,
                 Err(error) => return self.unreadable(prefix, &error),
             };
-            let leaf = entry.file_name().to_string_lossy().into_owned();
-            if leaf.starts_with('.') {
+            let file_name = entry.file_name().to_string_lossy().into_owned();
+            if file_name.starts_with('.') {
                 continue;
             }
-            let name = if prefix.is_empty() { leaf } else { format!("{prefix}/{leaf}") };
+            let name = if prefix.is_empty() { file_name } else { format!("{prefix}/{file_name}") };
             match entry.file_type() {
-                Ok(kind) if kind.is_dir() && self.which == Which::Flat => {}
+                Ok(kind) if kind.is_dir() && self.selection == Which::Flat => {}
                 Ok(kind) if kind.is_dir() => self.folder(&entry.path(), &name, depth + 1),
-                Ok(_) if self.takes(&name) => {
+                Ok(_) if self.accepts(&name) => {
                     if self.found.len() >= FILE_COUNT_MAX {
                         let path = if prefix.is_empty() { ".".into() } else { prefix.to_owned() };
                         return self.faults.push(Fault::TooMany { path, limit: FILE_COUNT_MAX });
@@ -249,9 +246,9 @@ impl Walk {
         }
     }
 
-    /// Reads what the files import, and what that imports, each file once. What is not there is left
-    /// to the compiler, which knows the line that asks for it.
-    fn imported(&mut self, base: &Path) {
+    /// Reads the transitive imports, each once. Missing files are left to the compiler, which can point to
+    /// the `import` line.
+    fn read_imports(&mut self, base: &Path) {
         let mut known: BTreeSet<String> =
             self.found.iter().map(|found| found.source.name.clone()).collect();
         let mut next = 0;
@@ -270,16 +267,15 @@ impl Walk {
         }
     }
 
-    /// Reads a file that a rule set in `base` imports; nothing outside the folder above is read.
+    /// Reads one import of the rule set in `base`. Imports cannot leave the parent of `base`.
     fn import(&mut self, base: &Path, name: String) {
         let root = base.parent().unwrap_or(base);
         let at = import_path(base, &name);
-        // A folder on the way may be a link to somewhere else; the file itself may not be
-        // one, so its own name is not followed.
+        // Canonicalize only the folder: it may contain symbolic links, but the file itself must not be one.
         let folder = at.parent().map_or(Ok(PathBuf::new()), fs::canonicalize);
         match (folder, at.file_name()) {
-            (Ok(folder), Some(leaf)) if folder.starts_with(root) => {
-                let at = folder.join(leaf);
+            (Ok(folder), Some(file_name)) if folder.starts_with(root) => {
+                let at = folder.join(file_name);
                 let is_missing = fs::symlink_metadata(&at)
                     .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
                 if !is_missing {
@@ -310,19 +306,19 @@ impl Walk {
             limit_bytes,
         };
         let file = open(path).map_err(unreadable)?;
-        // Of what is open, not of what stands under the name by now.
-        let about = match &file {
+        // Query the open handle, since the path may have been replaced in the meantime.
+        let metadata = match &file {
             Some(file) => file.metadata().map_err(unreadable)?,
             None => return Err(Fault::NotAFile { path: name.to_owned() }),
         };
-        let Some(file) = file.filter(|_| about.is_file()) else {
+        let Some(file) = file.filter(|_| metadata.is_file()) else {
             return Err(Fault::NotAFile { path: name.to_owned() });
         };
-        if about.len() > FILE_BYTES_MAX {
-            return Err(too_large(about.len(), FILE_BYTES_MAX));
+        if metadata.len() > FILE_BYTES_MAX {
+            return Err(too_large(metadata.len(), FILE_BYTES_MAX));
         }
-        // The file may grow while it is read: the caps hold for what is read. One byte more than
-        // allowed shows that there is more.
+        // The file may grow during the read, so enforce the limits on the bytes read. One extra byte detects
+        // an overrun.
         let left = FOLDER_BYTES_MAX.saturating_sub(self.total_bytes);
         let mut bytes = Vec::new();
         file.take(FILE_BYTES_MAX.min(left) + 1).read_to_end(&mut bytes).map_err(unreadable)?;
@@ -331,7 +327,7 @@ impl Walk {
             return Err(too_large(read, FILE_BYTES_MAX));
         }
         if read > left {
-            return Err(too_large(self.total_bytes + about.len().max(read), FOLDER_BYTES_MAX));
+            return Err(too_large(self.total_bytes + metadata.len().max(read), FOLDER_BYTES_MAX));
         }
         self.total_bytes += read;
         String::from_utf8(bytes).map_err(|error| {
@@ -361,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_come_sorted_and_tests_and_hidden_files_stay_out() {
+    fn read_sorts_sources_and_skips_tests_and_hidden_files() {
         let dir = folder(&[
             ("z.rules.hcl", b"z"),
             ("a/b.rules.hcl", b"b"),
@@ -378,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_at_the_limit_is_read_and_one_byte_more_is_refused() {
+    fn file_size_limit_is_exact() {
         let limit = FILE_BYTES_MAX as usize;
         let dir = folder(&[("a.rules.hcl", &vec![b'#'; limit])]);
         assert_eq!(read(dir.path()).unwrap()[0].text.len(), limit);
@@ -388,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn every_bad_file_is_named_at_once() {
+    fn all_bad_files_are_reported_together() {
         let dir = folder(&[("a.rules.hcl", b"ok \xff"), ("b.rules.hcl", b"fine")]);
         std::os::unix::fs::symlink("b.rules.hcl", dir.path().join("c.rules.hcl")).unwrap();
         let error = read(dir.path()).unwrap_err().to_string();
@@ -399,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_another_encoding_is_told_by_its_line() {
+    fn encoding_errors_report_the_line() {
         let utf16 = [0xff, 0xfe, b'r', 0, b'u', 0];
         let dir = folder(&[("a.rules.hcl", b"# ok\n# gr\xf6n"), ("b.rules.hcl", &utf16)]);
         let error = read(dir.path()).unwrap_err().to_string();
@@ -411,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn imported_files_are_read_once_and_nothing_beyond_the_folder_above() {
+    fn imports_are_deduplicated_and_confined_to_parent_folder() {
         let dir = folder(&[
             ("hunt/a.rules.hcl", b"import \"../shared/z.rules.hcl\" {}\nimport \"../away/x.rules.hcl\" {}\n"),
             ("shared/z.rules.hcl", b"import \"../hunt/b.rules.hcl\" {}\nimport \"y.rules.hcl\" {}\nimport \"z.rules.hcl\" {}\nimport \"gone.rules.hcl\" {}\n"),
@@ -423,7 +419,7 @@ mod tests {
         let expected = ["../shared/y.rules.hcl", "../shared/z.rules.hcl", "a.rules.hcl"];
         assert_eq!(names(&dir.path().join("hunt")), expected);
         assert_eq!(names(&dir.path().join("hunt/a.rules.hcl")), expected);
-        // A link leads out of the folder above: refused, not followed.
+        // A symbolic link that leaves the parent folder is rejected.
         let outside = folder(&[("x.rules.hcl", b"# x")]);
         std::os::unix::fs::symlink(outside.path(), dir.path().join("away")).unwrap();
         let error = read(&dir.path().join("hunt")).unwrap_err().to_string();
@@ -431,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_to_the_folder_and_dots_behind_it_mean_what_the_system_means() {
+    fn symlinks_and_dot_dot_resolve_like_the_os() {
         let dir = folder(&[
             ("p/hunt/a.rules.hcl", b"import \"../shared/z.rules.hcl\" {}\n"),
             ("p/hunt/sub/note", b""),
@@ -441,8 +437,8 @@ mod tests {
         ]);
         let home = fs::canonicalize(dir.path()).unwrap();
         std::os::unix::fs::symlink("../p/hunt", dir.path().join("q/link")).unwrap();
-        for way in ["p/hunt", "q/link", "p/hunt/sub/..", "q/link/a.rules.hcl"] {
-            let found = find(&dir.path().join(way), Which::Rules).unwrap();
+        for route in ["p/hunt", "q/link", "p/hunt/sub/..", "q/link/a.rules.hcl"] {
+            let found = find(&dir.path().join(route), Which::Rules).unwrap();
             let found: Vec<_> = found
                 .iter()
                 .map(|found| {
@@ -452,7 +448,7 @@ mod tests {
                 .collect();
             let (imported, own) = (found[0], found[1]);
             assert_eq!(imported, ("../shared/z.rules.hcl", "p/shared/z.rules.hcl", "# right"));
-            assert_eq!((own.0, own.1), ("a.rules.hcl", "p/hunt/a.rules.hcl"), "{way}");
+            assert_eq!((own.0, own.1), ("a.rules.hcl", "p/hunt/a.rules.hcl"), "{route}");
         }
         let here = find(&dir.path().join("q/link"), Which::Here).unwrap();
         let here: Vec<_> = here.iter().map(|found| found.source.name.as_str()).collect();
@@ -460,11 +456,11 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_is_refused_and_not_waited_for() {
+    fn fifo_is_rejected_without_blocking() {
         let dir = folder(&[("a.rules.hcl", b"# a")]);
         let pipe = dir.path().join("b.rules.hcl");
-        let made = std::process::Command::new("mkfifo").arg(&pipe).status().unwrap();
-        assert!(made.success());
+        let status = std::process::Command::new("mkfifo").arg(&pipe).status().unwrap();
+        assert!(status.success());
         for path in [dir.path(), &pipe] {
             let error = read(path).unwrap_err().to_string();
             assert_eq!(error, "b.rules.hcl: not a regular file");
@@ -472,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_number_and_bytes_are_limited() {
+    fn depth_file_count_and_total_size_are_limited() {
         let deep = |depth: usize| folder(&[(&format!("{}a.rules.hcl", "d/".repeat(depth)), b"")]);
         assert_eq!(read(deep(FOLDER_DEPTH_MAX).path()).unwrap().len(), 1);
         let error = read(deep(FOLDER_DEPTH_MAX + 1).path()).unwrap_err().to_string();
@@ -498,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_alone_are_no_rule_set_and_are_read_where_they_lie() {
+    fn test_files_alone_are_not_a_rule_set() {
         let dir = folder(&[("a.test.hcl", b"t"), ("b/b.test.hcl", b"t")]);
         let file = dir.path().join("a.test.hcl");
         for (path, is_folder) in [(dir.path().to_owned(), true), (file.clone(), false)] {
@@ -514,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_empty_folder_says_so() {
+    fn missing_or_empty_folder_is_an_error() {
         let dir = folder(&[]);
         assert!(matches!(read(dir.path()), Err(SourcesError::Empty { .. })));
         let gone = dir.path().join("gone");

@@ -48,7 +48,7 @@ impl Snapshot {
         self.sets.values().flat_map(Listing::paths)
     }
 
-    /// As [`crate::overlooked()`], without the files that a `files` block carries, such as Nomad's `*.hcl`.
+    /// Like [`super::overlooked()`], but omits files that a `files` block includes, such as Nomad's `*.hcl`.
     #[must_use]
     pub fn overlooked(&self, folder: &Path, read: &[Source]) -> Vec<Overlooked> {
         let mut found = crate::overlooked(folder, read);

@@ -10,11 +10,12 @@ use cairn_ruleset::data::{FileSet, Problem};
 use super::globs::Globs;
 use crate::input::{self, Stamp};
 
-/// Most directory entries that one block examines, selected or not; more is an error.
+/// Maximum number of directory entries that a block may examine, selected or not.
 const ENTRIES_MAX: usize = 200_000;
 /// Entries with these names are left out. `.git` is a file in a submodule or a worktree.
 const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"];
-/// Also left out: Finder and Explorer create these unasked, which would change the digest on one machine.
+/// Also ignored: Finder and Explorer create these automatically, which would make the digest
+/// machine-dependent.
 const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
 /// The selection of one block. It stops growing at one file over the limit.
@@ -69,8 +70,8 @@ impl Listing {
         if !self.prefix.is_empty() {
             self.prefix.push('/');
         }
-        let about = fs::symlink_metadata(&self.folder);
-        if !about.map_err(|error| input::unreadable(from, &error))?.is_dir() {
+        let metadata = fs::symlink_metadata(&self.folder);
+        if !metadata.map_err(|error| input::unreadable(from, &error))?.is_dir() {
             return Err(Problem::error(from, "`from` is a file or a link, not a folder")
                 .help("name the folder itself, and select single files with `include`"));
         }
@@ -85,16 +86,17 @@ impl Listing {
                     return Err(Problem::error(from, message).help("`exclude` large subfolders"));
                 }
                 let entry = entry.map_err(failed)?;
-                let leaf = entry.file_name().to_string_lossy().into_owned();
-                let path = format!("{parent}{leaf}");
+                let file_name = entry.file_name().to_string_lossy().into_owned();
+                let path = format!("{parent}{file_name}");
                 let is_ignored =
-                    VERSION_CONTROL.iter().chain(&FILE_MANAGERS).any(|name| *name == leaf);
+                    VERSION_CONTROL.iter().chain(&FILE_MANAGERS).any(|name| *name == file_name);
                 if is_ignored || exclude.matches(&path) {
                     continue;
                 }
-                let is_wanted = set.include.is_empty() || include.matches(&path);
+                let is_included = set.include.is_empty() || include.matches(&path);
                 // A link to a folder may hide files that `include` selects.
-                if (!is_wanted || crate::is_ours(Path::new(&leaf))) && !entry.path().is_dir() {
+                if (!is_included || crate::is_ours(Path::new(&file_name))) && !entry.path().is_dir()
+                {
                     continue;
                 }
                 match self.entry(set, &entry, &path) {
@@ -110,7 +112,7 @@ impl Listing {
         Ok(())
     }
 
-    /// The stamp of a file that can be carried; `None` for a folder.
+    /// Validates an entry. Returns the stamp of a file, or `None` for a folder.
     fn entry(&self, set: &FileSet, entry: &DirEntry, path: &str) -> Result<Option<Stamp>, Problem> {
         let name = self.name(path).replace(char::is_control, "\u{fffd}");
         let refuse = |message: &str, help: &str| Err(Problem::error(&name, message).help(help));
@@ -121,13 +123,13 @@ impl Listing {
         if let Err(error) = check_path(&format!("{}/{path}", set.name)) {
             return refuse(&error.to_string(), rename);
         }
-        let about =
+        let metadata =
             crate::platform::metadata(entry).map_err(|error| input::unreadable(&name, &error))?;
-        if about.is_symlink() {
+        if metadata.is_symlink() {
             let help = "replace it with a copy of its target, or add it to `exclude`";
             refuse("a version cannot carry a symbolic link", help)
-        } else if about.is_file() || about.is_dir() {
-            Ok(about.is_file().then(|| Stamp::of(&about)))
+        } else if metadata.is_file() || metadata.is_dir() {
+            Ok(metadata.is_file().then(|| Stamp::of(&metadata)))
         } else {
             refuse("a version cannot carry a device, a pipe or a socket", "add it to `exclude`")
         }

@@ -17,13 +17,13 @@ use crate::syntax::{Format, Text};
 use globs::Globs;
 pub(crate) use listing::Listing;
 
-/// Most problems that one block reports. Errors come first, and the rest are counted.
+/// Maximum number of problems reported per block. Errors come first, and the excess is only counted.
 const PROBLEMS_MAX: usize = 100;
 
-/// Reads a file of at most so many bytes, by its path relative to the rule set's folder.
+/// Reads a file, given its path relative to the rule set's folder and a size limit.
 type ReadFile<'a> = &'a dyn Fn(&str, u64) -> Result<Vec<u8>, Problem>;
 
-/// An error for `set` if all blocks together are over a limit of a version.
+/// Returns an error for `set` if all blocks together exceed a version's file count or size limit.
 pub(crate) fn over_limit<'a>(
     set: &FileSet,
     all: impl Iterator<Item = &'a Listing> + Clone,
@@ -87,21 +87,21 @@ fn check<'a>(
     files: impl Iterator<Item = &'a (String, Vec<u8>)>,
     problems: &mut Vec<Problem>,
 ) {
-    let mut sound = Vec::new();
+    let mut valid = Vec::new();
     for (path, bytes) in files {
         let name = listing.name(path);
         problems.extend(private_key::warning(&name, bytes));
         let Some(format) = Format::of(path) else { continue };
         match Text::decode(&name, format, bytes).and_then(|text| text.check(problems)) {
-            Ok(()) => sound.push((path.as_str(), format, bytes.as_slice())),
+            Ok(()) => valid.push((path.as_str(), format, bytes.as_slice())),
             Err(problem) => problems.push(problem),
         }
     }
     #[cfg(feature = "schemas")]
-    schemas::validate(read_file, set, listing, &sound, problems);
+    schemas::validate(read_file, set, listing, &valid, problems);
     #[cfg(not(feature = "schemas"))]
     for (_, schema) in &set.schemas {
-        let _ = (read_file, &sound);
+        let _ = (read_file, &valid);
         let help = "enable the feature `schemas` of cairn-sources, or run `cairn check`";
         problems.push(Problem::warning(schema, "the schema was not applied").help(help));
     }

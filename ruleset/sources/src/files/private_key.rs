@@ -9,7 +9,7 @@ const EXTENSIONS: [&str; 5] = [".key", ".p12", ".pfx", ".jks", ".keystore"];
 const MARKERS: [&str; 4] =
     ["PRIVATE KEY-----", "PRIVATE KEY BLOCK-----", "PuTTY-User-Key-File-", "AGE-SECRET-KEY-1"];
 
-/// A warning if the file seems to hold a private key. It does not quote the file.
+/// Returns a warning if the file appears to contain a private key. The warning never quotes the content.
 pub(super) fn warning(name: &str, bytes: &[u8]) -> Option<Problem> {
     let marker = MARKERS.iter().filter_map(|marker| memmem::find(bytes, marker.as_bytes())).min();
     let lower = name.to_ascii_lowercase();

@@ -1,4 +1,4 @@
-//! Validates carried files against JSON Schemas.
+//! Validates bundled files against JSON Schemas.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,11 +13,11 @@ use super::{Globs, Listing, ReadFile};
 use crate::input;
 use crate::syntax::{At, Format, Text};
 
-/// Largest schema file.
+/// Maximum size of a schema file.
 const SCHEMA_BYTES_MAX: u64 = 4 << 20;
-/// Most files that one schema may consist of.
+/// Maximum number of files that one schema may reference.
 const PARTS_MAX: usize = 256;
-/// Most violations that are reported for one file and schema.
+/// Maximum number of violations reported per file and schema.
 const VIOLATIONS_MAX: usize = 10;
 /// The URI of the rule set's folder. It is deep enough that a reference which escapes stays recognizable.
 const BASE: &str = "cairn:///above/parent/rules/";
@@ -141,7 +141,7 @@ fn load(read_file: ReadFile<'_>, schema: &str) -> Result<Validator, Problem> {
     }
 }
 
-/// The path, relative to the rule set's folder, that a URI below [`BASE`]'s root stands for.
+/// Converts a URI under [`BASE`]'s root to a path relative to the rule set's folder.
 fn local_name(uri: &str) -> Option<String> {
     let path = uri.strip_prefix("cairn:")?.trim_start_matches('/');
     let path = percent_decode_str(path).decode_utf8_lossy();
@@ -168,7 +168,7 @@ struct Parts(Arc<Mutex<Loaded>>);
 #[derive(Default)]
 struct Loaded {
     known: BTreeMap<String, Value>,
-    /// The URI that was last requested in vain.
+    /// The last requested URI that was not loaded yet.
     missing: Option<String>,
 }
 

@@ -60,7 +60,7 @@ fn with_schema(pattern: &str, schema: &str) -> FileSet {
 }
 
 #[test]
-fn files_are_selected_and_come_in_byte_order() {
+fn files_are_filtered_and_sorted_bytewise() {
     let names = ["b", "a/z", "a.txt", "Z", ".env", "a/x.bak", "logs/1", ".git/HEAD", "a/.git"];
     let disk = Disk::with(&[("c/x.rules.hcl", "")]);
     names.iter().for_each(|name| disk.put(&format!("c/{name}"), "\u{feff}a\r\n"));
@@ -75,7 +75,7 @@ fn files_are_selected_and_come_in_byte_order() {
 }
 
 #[test]
-fn from_reaches_as_far_as_imports() {
+fn from_is_confined_to_parent_folder() {
     let disk = Disk::with(&[("../beside/a", ""), ("../../far/deep/a", ""), ("own", "")]);
     symlink("../../far", disk.at("link")).unwrap();
     let set = |from: &str| FileSet::new("config", from);
@@ -99,7 +99,7 @@ fn from_reaches_as_far_as_imports() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn entries_that_are_not_portable_are_refused_unless_excluded() {
+fn non_portable_entries_are_rejected_unless_excluded() {
     let disk =
         Disk::with(&[("c/a", ""), ("c/A", ""), ("c/d/1", ""), ("c/D/2", ""), ("c/x\\y", "")]);
     symlink("a", disk.at("c/link")).unwrap();
@@ -123,7 +123,7 @@ fn entries_that_are_not_portable_are_refused_unless_excluded() {
 }
 
 #[test]
-fn the_limits_hold_for_all_blocks_together() {
+fn limits_apply_across_blocks() {
     let disk = Disk::with(&[("more/a", "")]);
     (0..FILES_MAX).for_each(|number| disk.put(&format!("c/{number}"), ""));
     let folder = disk.folder();
@@ -151,7 +151,7 @@ fn yaml_that_lost_its_content_is_reported() {
 }
 
 #[test]
-fn errors_are_never_crowded_out_and_unchecked_files_pass() {
+fn errors_precede_warnings_and_unchecked_files_pass() {
     let key = format!("a\n-----BEGIN OPENSSH PRIVATE {}-----\n", "KEY");
     let disk = Disk::with(&[("c/a", &key), ("c/b.p12", ""), ("c/z.json", "// c\n{}")]);
     let expected = [
@@ -196,7 +196,7 @@ fn schemas_apply_to_every_document_and_refer_to_local_files() {
 
 #[test]
 #[cfg(feature = "schemas")]
-fn a_schema_is_valid_local_and_never_fetched() {
+fn invalid_and_remote_schemas_are_rejected_without_fetching() {
     let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     server.set_nonblocking(true).unwrap();
     let disk = Disk::with(&[("c/a.json", "1"), ("../../far.json", "{}")]);

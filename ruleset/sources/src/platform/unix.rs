@@ -9,8 +9,8 @@ use rustix::fs::OFlags;
 /// The inode and its change time.
 pub(crate) type Revision = (u64, i64, i64);
 
-pub(crate) fn revision(about: &Metadata) -> Revision {
-    (about.ino(), about.ctime(), about.ctime_nsec())
+pub(crate) fn revision(metadata: &Metadata) -> Revision {
+    (metadata.ino(), metadata.ctime(), metadata.ctime_nsec())
 }
 
 /// The metadata of an entry, without following a link.
@@ -23,11 +23,11 @@ pub(crate) fn simplified(path: &Path) -> &Path {
     path
 }
 
-/// Opens a file for reading; `None` when a symbolic link or a socket stands there. A pipe that
-/// nobody writes to is opened without waiting.
+/// Opens a file for reading. Returns `None` for a symbolic link or socket. Does not block on a FIFO without a
+/// writer.
 pub(crate) fn open(path: &Path) -> std::io::Result<Option<File>> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    // The flags that the system has are the low bits of a C integer.
+    // `custom_flags` takes a signed C integer. The flags use only its low bits.
     let flags = flags.bits().cast_signed();
     match OpenOptions::new().read(true).custom_flags(flags).open(path) {
         Ok(file) => Ok(Some(file)),

@@ -11,8 +11,8 @@ pub(crate) use dunce::simplified;
 /// The times of creation and of the last write.
 pub(crate) type Revision = (u64, u64);
 
-pub(crate) fn revision(about: &Metadata) -> Revision {
-    (about.creation_time(), about.last_write_time())
+pub(crate) fn revision(metadata: &Metadata) -> Revision {
+    (metadata.creation_time(), metadata.last_write_time())
 }
 
 /// The metadata of an entry, without following a link. The copy in an NTFS directory may be stale.

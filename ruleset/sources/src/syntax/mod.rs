@@ -23,11 +23,11 @@ use encoding_rs::{DecoderResult, Encoding, UTF_8};
 pub(crate) use node::At;
 use node::Node;
 
-/// Deepest nesting of values. It equals serde_json's limit.
+/// Maximum nesting depth of values, equal to serde_json's limit.
 const DEPTH_MAX: usize = 128;
-/// Most values of a file that is validated against a schema, and most that YAML aliases may add to any file.
+/// Maximum number of values in a schema-validated file, and of values that YAML aliases may add to any file.
 const VALUES_MAX: usize = 1_000_000;
-/// Largest YAML or TOML file that is checked. Their parsers need many times as much memory.
+/// Maximum size of a YAML or TOML file that is checked. Their parsers need many times as much memory.
 const PARSED_BYTES_MAX: usize = 16 << 20;
 
 const UNCHECKED: &str = "or list it in `unchecked` to carry it as it is";
@@ -153,7 +153,7 @@ impl<'a> Text<'a> {
             .help(format!("{help}, {UNCHECKED}"))
     }
 
-    /// Refuses the control characters that YAML and XML forbid, which their parsers let pass.
+    /// Rejects the control characters that YAML and XML forbid but their parsers accept.
     fn check_characters(&self) -> Result<(), Problem> {
         let is_forbidden = |c: char| match c {
             '\t' | '\n' | '\r' | '\u{85}' => false,

@@ -54,7 +54,7 @@ impl Node {
     }
 }
 
-/// A float as a JSON value. JSON has no infinity or NaN, so the nearest number or null stands in.
+/// Converts a float to JSON. Infinities become the nearest finite number, and NaN becomes null.
 pub(super) fn float(number: f64) -> Value {
     Value::from(number.clamp(f64::MIN, f64::MAX))
 }

@@ -17,7 +17,7 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn files_as_people_save_them_pass() {
+fn real_world_syntax_and_encodings_pass() {
     for (name, bytes) in [
         ("a.JSON", "\u{feff}{\r\n\t\"é\": [1, 2.5, null]\r\n}\r\n".as_bytes()),
         ("a.yml", "\u{feff}a: 1\r\nb:\r\n  - \"x\ty\"\r\n".as_bytes()),
@@ -47,8 +47,8 @@ fn files_as_people_save_them_pass() {
 }
 
 #[test]
-fn mistakes_are_reported_with_their_position() {
-    let mut wrong = Vec::new();
+fn errors_are_reported_with_their_position() {
+    let mut failures = Vec::new();
     for (name, bytes, expected) in [
         ("a.json", "{\n \"é\": 1,\n}".as_bytes(), "3:1: invalid JSON: trailing comma"),
         ("a.json", b"{\n // c\n}", "2:2: invalid JSON: JSON has no comments"),
@@ -98,10 +98,10 @@ fn mistakes_are_reported_with_their_position() {
     ] {
         let found = problems(name, bytes);
         if !found.contains(expected) {
-            wrong.push(format!("{}: {found:?}, not {expected:?}", bytes.escape_ascii()));
+            failures.push(format!("{}: {found:?}, not {expected:?}", bytes.escape_ascii()));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]

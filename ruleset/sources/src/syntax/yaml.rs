@@ -12,13 +12,13 @@ use super::node::{self, At, Kind, Node};
 use super::yaml_indentation::{Padded, tabbed_lines};
 use super::{DEPTH_MAX, Text, VALUES_MAX};
 
-/// A scalar counts as one more value for so many bytes, so that aliases cannot multiply long texts.
+/// Number of scalar bytes that count as one extra value, so that aliases cannot multiply long strings.
 const BYTES_PER_VALUE: usize = 64;
 
-/// Checks a file, and returns its documents if `keeps`. Aliases are measured, never expanded.
+/// Checks a file, and returns its documents if `build_tree` is set. Aliases are measured, never expanded.
 pub(super) fn parse(
     file: &Text,
-    keeps: bool,
+    build_tree: bool,
     warnings: &mut Vec<Problem>,
 ) -> Result<Vec<Rc<Node>>, Problem> {
     file.check_characters()?;
@@ -38,12 +38,12 @@ pub(super) fn parse(
         };
         let mut reader = Reader {
             file,
-            keeps,
+            build_tree,
             open: Vec::new(),
             anchors: BTreeMap::new(),
             unused: BTreeMap::new(),
             documents: Vec::new(),
-            written: 0,
+            value_count: 0,
             aliased: 0,
         };
         let mut events = Parser::new_from_str(padded.as_ref().map_or(&*text, |one| &one.text));
@@ -103,7 +103,7 @@ fn unused_anchor(file: &Text, at: At) -> Problem {
 /// A value, measured with its aliases expanded.
 #[derive(Clone)]
 struct Parsed {
-    /// Its children are missing unless the reader keeps them.
+    /// The node has no children unless `build_tree` is set.
     node: Rc<Node>,
     size: usize,
     height: usize,
@@ -114,7 +114,7 @@ struct Parsed {
 }
 
 /// A sequence or a mapping that is not complete yet.
-struct Open {
+struct OpenNode {
     node: Node,
     anchor: usize,
     size: usize,
@@ -128,13 +128,13 @@ struct Open {
 
 struct Reader<'a> {
     file: &'a Text<'a>,
-    keeps: bool,
-    open: Vec<Open>,
+    build_tree: bool,
+    open: Vec<OpenNode>,
     anchors: BTreeMap<usize, Parsed>,
     /// The anchors of scalars that no alias has referred to.
     unused: BTreeMap<usize, At>,
     documents: Vec<Rc<Node>>,
-    written: usize,
+    value_count: usize,
     aliased: usize,
 }
 
@@ -145,7 +145,9 @@ impl Reader<'_> {
             Event::SequenceStart(anchor, _) => self.start(at, Kind::List(Vec::new()), anchor)?,
             Event::MappingStart(anchor, _) => self.start(at, Kind::Map(BTreeMap::new()), anchor)?,
             Event::SequenceEnd | Event::MappingEnd => {
-                if let Some(Open { node, anchor, size, height, can_merge, .. }) = self.open.pop() {
+                if let Some(OpenNode { node, anchor, size, height, can_merge, .. }) =
+                    self.open.pop()
+                {
                     let (at, node) = (node.at, Rc::new(node));
                     self.add(Parsed { node, size, height, can_merge, spelling: None }, anchor, at)?;
                 }
@@ -191,23 +193,31 @@ impl Reader<'_> {
     fn start(&mut self, at: At, kind: Kind, anchor: usize) -> Result<(), Problem> {
         self.check_depth(at, 1)?;
         let (node, keys) = (Node { at, kind }, BTreeMap::new());
-        self.open.push(Open { node, anchor, size: 1, height: 1, can_merge: true, key: None, keys });
+        self.open.push(OpenNode {
+            node,
+            anchor,
+            size: 1,
+            height: 1,
+            can_merge: true,
+            key: None,
+            keys,
+        });
         Ok(())
     }
 
     /// Adds a complete value, written at `at`, to its parent.
     fn add(&mut self, value: Parsed, anchor: usize, at: At) -> Result<(), Problem> {
-        let (file, keeps) = (self.file, self.keeps);
+        let (file, build_tree) = (self.file, self.build_tree);
         if anchor > 0 {
             self.anchors.insert(anchor, value.clone());
         }
-        let is_key = |open: &Open| matches!(open.node.kind, Kind::Map(_)) && open.key.is_none();
-        self.written += usize::from(!self.open.last().is_some_and(is_key));
-        if keeps && self.written > VALUES_MAX {
+        let is_key = |open: &OpenNode| matches!(open.node.kind, Kind::Map(_)) && open.key.is_none();
+        self.value_count += usize::from(!self.open.last().is_some_and(is_key));
+        if build_tree && self.value_count > VALUES_MAX {
             return Err(file.too_many_values());
         }
         let Some(parent) = self.open.last_mut() else {
-            self.documents.extend(keeps.then_some(value.node));
+            self.documents.extend(build_tree.then_some(value.node));
             return Ok(());
         };
         parent.size += value.size;
@@ -215,15 +225,15 @@ impl Reader<'_> {
         match (&mut parent.node.kind, parent.key.take()) {
             (Kind::List(items), _) => {
                 parent.can_merge &= matches!(value.node.kind, Kind::Map(_));
-                items.extend(keeps.then_some(value.node));
+                items.extend(build_tree.then_some(value.node));
             }
             (Kind::Map(entries), Some(key)) => match key_text(&key) {
                 Some("<<") if !value.can_merge => {
                     return Err(file.invalid(at, "`<<` needs a mapping or a list of mappings"));
                 }
                 Some("<<") => merge(entries, &value.node),
-                Some(key) if keeps => drop(entries.insert(key.to_owned(), value.node)),
-                None if keeps => {
+                Some(key) if build_tree => drop(entries.insert(key.to_owned(), value.node)),
+                None if build_tree => {
                     let message = "a list or a mapping as a key cannot be validated";
                     let help = "quote the key, or remove the file from `schemas`";
                     return Err(file.error(key.node.at, message).help(help));

@@ -6,7 +6,8 @@ use saphyr_parser::{Parser, ScanError};
 
 /// Spaces that are added to a line. Nothing is nested that far in practice.
 const PADDING: usize = 256;
-/// Most attempts to pad a file, and most bytes that they parse together. Beyond, the error stands.
+/// Limits on the number of padding attempts and the total bytes that they parse. Past either, the original
+/// error is reported.
 const ATTEMPTS_MAX: usize = 500;
 const PARSED_BYTES_MAX: usize = 32 << 20;
 

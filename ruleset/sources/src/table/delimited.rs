@@ -58,7 +58,8 @@ pub fn delimited(
     outcome.map(|()| grid)
 }
 
-/// Of the rows with several fields: their number, the number with the commonest width, and that width.
+/// Considers the rows with several fields. Returns their count, and the frequency and value of their most
+/// common width.
 fn shape(grid: &Grid) -> (usize, Option<(usize, usize)>) {
     let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
     for row in grid.rows().filter(|row| row.width > 1) {
@@ -114,7 +115,8 @@ fn field(text: &str, separator: char) -> Option<(Cow<'_, str>, &str)> {
     };
     let close = closing(inner)?;
     let (quoted, after) = (&inner[..close], inner[close + 1..].trim_start_matches(' '));
-    // Two stray quotation marks in different rows. With commas, that cannot be told from a cell of several lines.
+    // Reject two stray quotation marks in different rows. With commas, this is indistinguishable from a
+    // multi-line cell.
     if separator == '\t' && quoted.split_once('\n').is_some_and(|(_, next)| next.contains('\t')) {
         return None;
     }

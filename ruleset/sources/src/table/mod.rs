@@ -15,8 +15,8 @@ pub use delimited::delimited;
 pub use encoding::{Decoded, decode};
 pub use workbook::{is_workbook, workbook, workbook_and_skipped};
 
-/// The cells of a table source. `file` is its name, whose extension tells JSON and YAML from delimited text.
-/// `sheet` selects a sheet, and is required if a workbook has several visible sheets with values.
+/// Parses a table source. The extension of `file` distinguishes JSON and YAML from delimited text. `sheet`
+/// selects a sheet, and is required if a workbook has several visible sheets with values.
 ///
 /// # Errors
 /// If the source is malformed or over a limit, or the sheet does not exist.

@@ -13,7 +13,8 @@ use quick_xml::events::{BytesStart, Event};
 
 use super::workbook::{Sheets, number, unreadable};
 
-/// Most cells with a value in one row. [`Grid`] has a lower limit, which it reports first for most rows.
+/// Maximum number of non-empty cells per row. [`Grid`] has a lower limit, which it reports first for most
+/// rows.
 const ROW_CELLS_MAX: usize = 1 << 16;
 
 /// Consecutive equal cells of a row.
@@ -29,7 +30,7 @@ struct Parser<'a, R> {
     xml: quick_xml::Reader<BufReader<R>>,
 }
 
-/// Adds the wanted sheets to `sheets`.
+/// Adds the selected sheets to `sheets`.
 pub(super) fn read(content: impl Read, sheets: &mut Sheets<'_>) -> Result<(), Problem> {
     let mut parser =
         Parser { file: sheets.file, xml: quick_xml::Reader::from_reader(BufReader::new(content)) };
@@ -173,16 +174,16 @@ impl<R: Read> Parser<'_, R> {
                 _ => {}
             }
         }
-        let shown = self.paragraphs(bytes_left)?;
+        let displayed = self.paragraphs(bytes_left)?;
         let (kind, text) = match value {
-            _ if is_error && shown.trim().is_empty() => (CellKind::Error, "#VALUE!".to_owned()),
-            _ if is_error => (CellKind::Error, shown),
+            _ if is_error && displayed.trim().is_empty() => (CellKind::Error, "#VALUE!".to_owned()),
+            _ if is_error => (CellKind::Error, displayed),
             Some(value) => value,
             // LibreOffice saves a formula whose result is "" without a type, but with an empty paragraph.
-            None if has_formula && !has_type && shown.is_empty() => {
+            None if has_formula && !has_type && displayed.is_empty() => {
                 (CellKind::Formula, "=".to_owned())
             }
-            None => (CellKind::Text, shown),
+            None => (CellKind::Text, displayed),
         };
         Ok(Run { column, count: count as usize, kind, text: text.trim().to_owned() })
     }

@@ -5,7 +5,7 @@ use cairn_ruleset::data::CellKind;
 use super::*;
 
 /// The rows as `number: column=text …`, with the kind of each cell that is not text; or the error.
-fn shown(file: &str, bytes: impl AsRef<[u8]>, sheet: Option<&str>) -> String {
+fn render(file: &str, bytes: impl AsRef<[u8]>, sheet: Option<&str>) -> String {
     let grid = match parse(file, bytes.as_ref(), sheet) {
         Ok(grid) => grid,
         Err(problem) => return problem.to_string(),
@@ -79,12 +79,12 @@ fn delimited_text_keeps_every_character_or_is_refused() {
             "t.csv:2:2: row 2: a quotation mark is unclosed or misplaced",
         ),
     ] {
-        assert_eq!(shown("t.csv", text, None), expected, "{text}");
+        assert_eq!(render("t.csv", text, None), expected, "{text}");
     }
 }
 
 #[test]
-fn imports_accept_stray_quotes_within_a_line_and_nothing_accepts_them_across_rows() {
+fn lenient_mode_accepts_stray_quotes_only_within_a_line() {
     let read =
         |text: &str| delimited("t.csv", &decode(text.as_bytes(), None).unwrap(), &|_| 0, true);
     for note in [r#""the "big" one""#, r#""12\" blade""#, r#""a, b" c"#, r#" "open"#] {
@@ -101,7 +101,7 @@ fn xlsx_cells_keep_their_kinds() {
         <c><f>1+1</f><v/></c><c t="str"><f>""</f><v></v></c><c t="b"><v>1</v></c></row>
         <row r="1048576"><c r="XFD1048576"><v>2</v></c></row>"#;
     assert_eq!(
-        shown("t.xlsx", xlsx(rows), None),
+        render("t.xlsx", xlsx(rows), None),
         "1: 0=Number(0.3) 1=Date(2026-03-01) 2=Error(#N/A) 3=Formula(=) 5=Bool(true) / 1048576: 16383=Number(2)"
     );
 }
@@ -118,7 +118,7 @@ fn ods_cells_keep_their_kinds() {
         <row table:number-rows-repeated="1048000"><cell table:number-columns-repeated="16384"/></row>
         <row><cell table:number-columns-repeated="16000"/><cell office:boolean-value="true"/></row>"#;
     assert_eq!(
-        shown("t.ods", ods(&[("", rows)]), None),
+        render("t.ods", ods(&[("", rows)]), None),
         "1: 0=a  &é\nb 1=Number(0.625) 2=Number(0.625) 4=Date(2026-03-01) 5=Error(#NV) 6=Formula(=) \
          / 1048002: 16000=Bool(true)"
     );
@@ -134,17 +134,17 @@ fn a_sheet_must_be_named_if_several_are_visible() {
         (r#"table:name="a""#, row),
         (r#"table:name="b""#, row),
     ];
-    assert_eq!(shown("t.ods", ods(&sheets[..3]), None), "1: 0=x");
-    assert_eq!(shown("t.ods", ods(&sheets), Some("h")), "1: 0=Number(1)");
+    assert_eq!(render("t.ods", ods(&sheets[..3]), None), "1: 0=x");
+    assert_eq!(render("t.ods", ods(&sheets), Some("h")), "1: 0=Number(1)");
     assert_eq!(
-        shown("t.ods", ods(&sheets), None),
+        render("t.ods", ods(&sheets), None),
         r#"t.ods: the workbook has several sheets: "a", "b""#
     );
-    assert_eq!(shown("t.ods", ods(&sheets), Some("c")), r#"t.ods: the workbook has no sheet "c""#);
+    assert_eq!(render("t.ods", ods(&sheets), Some("c")), r#"t.ods: the workbook has no sheet "c""#);
 }
 
 #[test]
-fn small_files_that_expand_are_refused_with_the_limit() {
+fn expansion_bombs_are_rejected() {
     let repeated = |rows: u32, columns: u32, content: &str| {
         let cell = format!(
             r#"<cell table:number-columns-repeated="{columns}"><text:p>{content}</text:p></cell>"#
@@ -160,13 +160,13 @@ fn small_files_that_expand_are_refused_with_the_limit() {
         ("t.yaml", aliases.into_bytes(), "aliases exceed the limit"),
         ("t.csv", vec![b'x'; SOURCE_BYTES_MAX + 1], "(64 MiB)"),
     ] {
-        let message = shown(file, bytes, None);
+        let message = render(file, bytes, None);
         assert!(message.contains(limit), "{limit}: {message:.200}");
     }
 }
 
 #[test]
-fn other_files_are_refused_by_cause() {
+fn unsupported_files_report_the_cause() {
     let truncated = &xlsx("")[..100];
     for (file, bytes, sheet, cause) in [
         ("t.xlsx", truncated, None, "not a readable workbook"),
@@ -177,7 +177,7 @@ fn other_files_are_refused_by_cause() {
         ("t.json", b"[{\"a\": \"\xe9\"}]", None, "not valid UTF-8"),
         ("t.yaml", b"- a: 1\n\0- a: 2", None, "t.yaml:2: the line contains a NUL"),
     ] {
-        let message = shown(file, bytes, sheet);
+        let message = render(file, bytes, sheet);
         assert!(message.contains(cause), "{cause}: {message}");
     }
 }

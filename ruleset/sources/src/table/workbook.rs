@@ -9,9 +9,10 @@ use zip::ZipArchive;
 
 use super::ods;
 
-/// Largest sum of a workbook's unpacked parts, and of its sheets' cells in memory.
+/// Maximum total size of a workbook's unpacked parts, and of its cells in memory.
 const UNPACKED_BYTES_MAX: usize = 256 << 20;
-/// Most cells of an `.xls` file, whose reader also stores the empty cells between the others.
+/// Maximum number of cells in an `.xls` file, including the empty cells between values, which its reader
+/// stores.
 const XLS_CELLS_MAX: usize = 4_000_000;
 
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
@@ -24,7 +25,7 @@ pub fn is_workbook(bytes: &[u8]) -> bool {
     bytes.starts_with(ZIP_MAGIC) || bytes.starts_with(XLS_MAGIC)
 }
 
-/// The sheet with this title, or without a title every visible sheet. Reads XLSX, ODS, XLSB and XLS.
+/// Reads the sheet with this title, or all visible sheets for `None`. Supports XLSX, ODS, XLSB and XLS.
 ///
 /// # Errors
 /// If the workbook is damaged or over a limit, or has no such sheet.
@@ -42,7 +43,7 @@ pub fn workbook_and_skipped(
     title: Option<&str>,
 ) -> Result<(Vec<Grid>, Vec<String>), Problem> {
     let mut sheets =
-        Sheets { file, wanted: title, skipped: Vec::new(), grids: Vec::new(), size_bytes: 0 };
+        Sheets { file, selected: title, skipped: Vec::new(), grids: Vec::new(), size_bytes: 0 };
     if bytes.starts_with(XLS_MAGIC) {
         xls(bytes, &mut sheets)?;
     } else {
@@ -69,24 +70,24 @@ pub fn workbook_and_skipped(
     }
 }
 
-/// Collects the wanted sheets.
+/// Collects the selected sheets.
 pub(super) struct Sheets<'a> {
     pub(super) file: &'a str,
-    wanted: Option<&'a str>,
+    selected: Option<&'a str>,
     skipped: Vec<String>,
     grids: Vec<Grid>,
     size_bytes: usize,
 }
 
 impl Sheets<'_> {
-    /// An empty grid for the sheet, if it is wanted.
+    /// Returns an empty grid for the sheet, or `None` if it is not selected.
     pub(super) fn start(&mut self, title: &str, is_visible: bool) -> Result<Option<Grid>, Problem> {
         self.count(size_of::<Grid>() + title.len())?;
-        let is_wanted = self.wanted.map_or(is_visible, |wanted| wanted == title);
-        if !is_wanted {
+        let is_selected = self.selected.map_or(is_visible, |selected| selected == title);
+        if !is_selected {
             self.skipped.push(title.to_owned());
         }
-        Ok(is_wanted.then(|| Grid::new(self.file, Layout::Workbook(title.to_owned()))))
+        Ok(is_selected.then(|| Grid::new(self.file, Layout::Workbook(title.to_owned()))))
     }
 
     pub(super) fn add(&mut self, grid: Grid) -> Result<(), Problem> {
@@ -100,7 +101,7 @@ impl Sheets<'_> {
         if self.size_bytes > UNPACKED_BYTES_MAX { Err(too_large(self.file)) } else { Ok(()) }
     }
 
-    /// Calls `read` with the title of each wanted worksheet of a book that calamine has opened.
+    /// Calls `read` for each selected worksheet of a workbook that calamine has opened.
     fn read_each(
         &mut self,
         all: Vec<calamine::Sheet>,

@@ -9,38 +9,39 @@ use cairn_ruleset::lang::{SUFFIX, Source, TEST_SUFFIX};
 
 use crate::{FOLDER_DEPTH_MAX, import_path, is_ours, is_source};
 
-/// Most files that are named: what is behind them is likely of the same kind.
+/// Maximum number of skipped files to report. Further ones probably have the same cause.
 pub const OVERLOOKED_COUNT_MAX: usize = 20;
-/// Most entries that are looked at behind one link.
+/// Maximum number of entries examined under one symbolic link.
 const LINKED_COUNT_MAX: usize = 10_000;
 
-/// A file that [`crate::read`] passes over although it looks like rules.
+/// A file that [`crate::read`] skips although it looks like a rule file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{name} is not read: {}", match .why {
     Why::Name { .. } => "its name is not that of a rule file",
-    Why::Link => "it lies behind a link to a folder",
+    Why::Link => "it is behind a link to a folder",
 })]
 pub struct Overlooked {
-    /// Its path, relative to the folder of the rules.
+    /// Path relative to the rule folder.
     pub name: String,
-    /// What keeps it out.
+    /// The reason for skipping the file.
     pub why: Why,
 }
 
-/// What keeps a file out.
+/// The reason that a file is skipped.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Why {
-    /// Its name is nearly right.
+    /// The file name has a slightly wrong suffix.
     Name {
-        /// The right one.
+        /// The suggested name.
         meant: String,
     },
-    /// Folders behind links are not entered: what they point to can change unseen.
+    /// The file is in a symlinked folder. Such links are not followed, because their targets can change
+    /// unnoticed.
     Link,
 }
 
 impl Overlooked {
-    /// What to do about it.
+    /// Returns advice on getting the file loaded.
     #[must_use]
     pub fn hint(&self) -> String {
         match &self.why {
@@ -52,8 +53,8 @@ impl Overlooked {
     }
 }
 
-/// What was left out below a folder whose rules are `read`, in order of names; at most
-/// [`OVERLOOKED_COUNT_MAX`]. A folder that cannot be listed is [`crate::read`]'s to report.
+/// Returns up to [`OVERLOOKED_COUNT_MAX`] skipped files under `folder`, sorted by name. `read` is the list of
+/// loaded sources. Unreadable folders are ignored, since [`crate::read`] reports them.
 #[must_use]
 pub fn overlooked(folder: &Path, read: &[Source]) -> Vec<Overlooked> {
     let Ok(base) = fs::canonicalize(folder).and_then(|base| fs::read_dir(&base).map(|_| base))
@@ -68,28 +69,30 @@ pub fn overlooked(folder: &Path, read: &[Source]) -> Vec<Overlooked> {
 }
 
 struct Walk {
-    /// Real paths of what is read.
+    /// Canonical paths of the loaded sources.
     known: BTreeSet<PathBuf>,
     found: Vec<Overlooked>,
 }
 
 impl Walk {
     fn folder(&mut self, path: &Path, prefix: &str, depth: usize) {
-        for (leaf, path) in entries(path) {
+        for (file_name, path) in entries(path) {
             if self.found.len() >= OVERLOOKED_COUNT_MAX {
                 return;
             }
-            let name = format!("{prefix}{leaf}");
-            let Ok(about) = fs::symlink_metadata(&path) else { continue };
-            if about.is_dir() && depth < FOLDER_DEPTH_MAX {
+            let name = format!("{prefix}{file_name}");
+            let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
+            if metadata.is_dir() && depth < FOLDER_DEPTH_MAX {
                 self.folder(&path, &format!("{name}/"), depth + 1);
-            } else if about.is_symlink() && path.is_dir() {
+            } else if metadata.is_symlink() && path.is_dir() {
                 let mut left = LINKED_COUNT_MAX;
-                if let Some(inner) = self.behind(&path, &format!("{name}/"), depth + 1, &mut left) {
+                if let Some(inner) =
+                    self.find_linked(&path, &format!("{name}/"), depth + 1, &mut left)
+                {
                     self.found.push(Overlooked { name: inner, why: Why::Link });
                 }
-            } else if about.is_file()
-                && let Some(meant) = meant(&leaf)
+            } else if metadata.is_file()
+                && let Some(meant) = suggest_name(&file_name)
             {
                 let why = Why::Name { meant: format!("{prefix}{meant}") };
                 self.found.push(Overlooked { name, why });
@@ -97,19 +100,25 @@ impl Walk {
         }
     }
 
-    /// The first rule file behind a link that is not read in another way. Further links are not followed, so
-    /// there is no way back.
-    fn behind(&self, path: &Path, prefix: &str, depth: usize, left: &mut usize) -> Option<String> {
-        for (leaf, path) in entries(path) {
+    /// Finds the first rule file under a symbolic link that is not loaded by another path. Nested links are
+    /// not followed, which prevents cycles.
+    fn find_linked(
+        &self,
+        path: &Path,
+        prefix: &str,
+        depth: usize,
+        left: &mut usize,
+    ) -> Option<String> {
+        for (file_name, path) in entries(path) {
             *left = left.checked_sub(1)?;
-            let name = format!("{prefix}{leaf}");
-            let about = fs::symlink_metadata(&path).ok()?;
-            if about.is_dir() && depth < FOLDER_DEPTH_MAX {
-                let inner = self.behind(&path, &format!("{name}/"), depth + 1, left);
+            let name = format!("{prefix}{file_name}");
+            let metadata = fs::symlink_metadata(&path).ok()?;
+            if metadata.is_dir() && depth < FOLDER_DEPTH_MAX {
+                let inner = self.find_linked(&path, &format!("{name}/"), depth + 1, left);
                 if inner.is_some() {
                     return inner;
                 }
-            } else if about.is_file() && is_source(&path) {
+            } else if metadata.is_file() && is_source(&path) {
                 let real = fs::canonicalize(&path).ok()?;
                 if !self.known.contains(&real) {
                     return Some(name);
@@ -120,28 +129,28 @@ impl Walk {
     }
 }
 
-/// What lies in a folder, in order of names; hidden files are nobody's business.
+/// Lists a folder's non-hidden entries, sorted by name.
 fn entries(path: &Path) -> Vec<(String, PathBuf)> {
     let listed = fs::read_dir(path).into_iter().flatten().flatten();
     let named =
         listed.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path()));
-    let mut all: Vec<_> = named.filter(|(leaf, _)| !leaf.starts_with('.')).collect();
+    let mut all: Vec<_> = named.filter(|(file_name, _)| !file_name.starts_with('.')).collect();
     all.sort();
     all
 }
 
-/// The name that a file should have whose own is nearly that of rules or tests. Copies that editors leave
-/// (`x.rules.hcl.bak`, `x.rules.hcl~`) are meant to stay out.
-fn meant(leaf: &str) -> Option<String> {
-    let lower = leaf.to_ascii_lowercase();
-    let (_, behind) = lower.rsplit_once(".hcl")?;
-    let near = behind.is_empty() || behind == ".txt" || behind.starts_with([' ', '(']);
-    if !near || is_ours(Path::new(leaf)) {
+/// Suggests the correct name for a file that is almost named like a rule or test file. Editor backups
+/// (`x.rules.hcl.bak`, `x.rules.hcl~`) are deliberately ignored.
+fn suggest_name(file_name: &str) -> Option<String> {
+    let lower = file_name.to_ascii_lowercase();
+    let (_, trailing) = lower.rsplit_once(".hcl")?;
+    let near = trailing.is_empty() || trailing == ".txt" || trailing.starts_with([' ', '(']);
+    if !near || is_ours(Path::new(file_name)) {
         return None;
     }
     let mut stem = String::new();
-    for (index, part) in leaf.split('.').enumerate() {
-        let rest = if index == 0 { None } else { behind_word(part) };
+    for (index, part) in file_name.split('.').enumerate() {
+        let rest = if index == 0 { None } else { strip_keyword(part) };
         if index > 0 && rest.is_none() {
             stem.push('.');
         }
@@ -158,12 +167,12 @@ fn meant(leaf: &str) -> Option<String> {
     Some(format!("{}{suffix}", if stem.is_empty() { "rules" } else { stem }))
 }
 
-/// What follows in a part of a name that begins with a word of our suffixes: ` (1)` in `rules (1)`.
-fn behind_word(part: &str) -> Option<&str> {
+/// Strips a leading suffix keyword from a name component: `rules (1)` becomes ` (1)`.
+fn strip_keyword(part: &str) -> Option<&str> {
     ["rules", "rule", "test", "hcl", "txt"].iter().find_map(|word| {
         let (head, rest) = part.split_at_checked(word.len())?;
-        let whole = !rest.starts_with(|c: char| c.is_alphanumeric());
-        (whole && head.eq_ignore_ascii_case(word)).then_some(rest)
+        let is_whole_word = !rest.starts_with(|c: char| c.is_alphanumeric());
+        (is_whole_word && head.eq_ignore_ascii_case(word)).then_some(rest)
     })
 }
 
@@ -172,8 +181,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_are_nearly_right_have_a_right_one() {
-        for (leaf, expected) in [
+    fn near_miss_names_get_suggestions() {
+        for (file_name, expected) in [
             ("autumn.rules.hcl.txt", Some("autumn.rules.hcl")),
             ("WINTER.RULES.HCL", Some("WINTER.rules.hcl")),
             ("spring.hcl", Some("spring.rules.hcl")),
@@ -190,12 +199,12 @@ mod tests {
             ("game.rules.hcl.orig", None),
             ("README.md", None),
         ] {
-            assert_eq!(meant(leaf).as_deref(), expected, "{leaf}");
+            assert_eq!(suggest_name(file_name).as_deref(), expected, "{file_name}");
         }
     }
 
     #[test]
-    fn files_behind_links_are_named_unless_they_are_read_in_another_way() {
+    fn linked_files_are_reported_unless_imported() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = dir.path().join(name);
@@ -209,18 +218,18 @@ mod tests {
         std::os::unix::fs::symlink("../shared", dir.path().join("rules/linked")).unwrap();
         std::os::unix::fs::symlink(".", dir.path().join("rules/self")).unwrap();
         let rules = dir.path().join("rules");
-        let told = || -> Vec<String> {
+        let warnings = || -> Vec<String> {
             let found = overlooked(&rules, &crate::read(&rules).unwrap());
             found.iter().map(|one| format!("{one}; {}", one.hint())).collect()
         };
         let near = "deep/b.hcl is not read: its name is not that of a rule file; \
                     rename it to deep/b.rules.hcl, or move it out of the folder";
-        let linked = "linked/more/z.rules.hcl is not read: it lies behind a link to a folder; \
+        let linked = "linked/more/z.rules.hcl is not read: it is behind a link to a folder; \
                       write `import \"linked/more/z.rules.hcl\" {}` in a rule file, or copy it";
-        assert_eq!(told(), [near, linked]);
-        // What the hint says helps.
+        assert_eq!(warnings(), [near, linked]);
+        // Following the hint clears the warning.
         write("rules/a.rules.hcl", "import \"linked/more/z.rules.hcl\" {}");
         assert_eq!(crate::read(&rules).unwrap().len(), 2);
-        assert_eq!(told(), [near]);
+        assert_eq!(warnings(), [near]);
     }
 }
