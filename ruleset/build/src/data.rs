@@ -11,14 +11,11 @@ use cairn_sources::{Folder, Which};
 
 use crate::BuildError;
 
-/// Writes the row types and the text and list parameters of the rules below `folder` to `OUT_DIR/data.rs`, and
-/// tells cargo when to do it again.
+/// Writes the row types and the text and list parameters of the rules under `folder` to `OUT_DIR/data.rs`,
+/// and prints `rerun-if-changed` for every input.
 ///
 /// The file declares a module `data`, or nothing if the rule set has no such content. The types read a live
 /// version, so the crate that includes the file must depend on `cairn-sdk`.
-///
-/// # Errors
-/// See [`BuildError`].
 pub fn data(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
     let out = std::env::var_os("OUT_DIR").ok_or(BuildError::NoOutDir)?;
     let path = Path::new(&out).join("data.rs");
@@ -38,7 +35,7 @@ fn module(folder: &Path) -> Result<String, BuildError> {
         println!("cargo::rerun-if-changed={}", path.display());
     }
     let Some(program) = compiled.tested.checked.program else {
-        // This reports each mistake with its location.
+        // Compile again to report each error with its location.
         crate::program(folder)?;
         return Err(BuildError::Rules("the rules changed during the build".to_owned()));
     };

@@ -1,4 +1,4 @@
-//! Rules as Rust source from a build script, for games that embed them.
+//! Compiles rules to Rust source in a build script, for games that embed them.
 //!
 //! In `build.rs`:
 //!
@@ -14,7 +14,7 @@
 //! include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 //! ```
 //!
-//! That gives one module, named like the rule set; see [`cairn_ruleset::emit::rust`].
+//! The file declares one module, named after the rule set; see [`cairn_ruleset::emit::rust`].
 //!
 //! The module has the table cells that rules look up, but no plain files, table rows, or text and list
 //! parameters; the SDK reads those from a version. Table sources and plain files are checked as by `cairn check`,
@@ -30,52 +30,49 @@ use cairn_ruleset::lang::{self, Diagnostic, Options, Severity, Source, line_col}
 use cairn_sources::{Folder, Found, SourcesError, Which};
 pub use data::data;
 
-/// No Rust was written; whatever an earlier build wrote is still there.
+/// A failure to generate code. The output of any earlier build is left in place.
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
     /// The module cannot be written.
     #[error("{path}: {source}")]
     Write {
-        /// Where to.
+        /// The output path.
         path: PathBuf,
-        /// The system's words.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The rules cannot be read; what `cairn build` says, too.
+    /// The rule files cannot be read. `cairn build` reports the same error.
     #[error(transparent)]
     Sources(#[from] SourcesError),
-    /// Not run by cargo.
+    /// The caller is not a Cargo build script.
     #[error("OUT_DIR is not set: call this from a build script")]
     NoOutDir,
-    /// The rules do not compile: every mistake, a line each. `cairn check` explains more.
+    /// The rules do not compile. Holds one line per error; `cairn check` prints more detail.
     #[error("{0}")]
     Rules(String),
 }
 
-/// Compiles the rules below `folder` (relative to the crate) to `OUT_DIR/rules.rs`, and tells cargo
-/// when to do it again.
-///
-/// # Errors
-/// See [`BuildError`].
+/// Compiles the rules under `folder` (relative to the crate) to `OUT_DIR/rules.rs`, and prints
+/// `rerun-if-changed` for every input.
 pub fn rules(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
     let folder = folder.as_ref();
     println!("cargo::rerun-if-changed={}", folder.display());
     let out = std::env::var_os("OUT_DIR").ok_or(BuildError::NoOutDir)?;
     let path = Path::new(&out).join("rules.rs");
     let found = cairn_sources::find(folder, Which::Rules)?;
-    // A change below the folder is seen already; what is imported lies beside it.
-    for beside in found.iter().filter(|found| found.source.name.starts_with("../")) {
-        println!("cargo::rerun-if-changed={}", beside.path.display());
+    // Cargo already watches the folder, but not files imported from outside it.
+    for external in found.iter().filter(|found| found.source.name.starts_with("../")) {
+        println!("cargo::rerun-if-changed={}", external.path.display());
     }
     let inputs = Folder::new(folder);
-    let program = compiled(&found, &inputs);
+    let program = compile(&found, &inputs);
     let inputs = inputs.into_snapshot();
     for input in inputs.paths() {
         println!("cargo::rerun-if-changed={}", input.display());
     }
     let sources: Vec<Source> = found.iter().map(|found| found.source.clone()).collect();
-    for one in inputs.overlooked(folder, &sources) {
-        println!("cargo::warning={}: {one}; {}", folder.display(), one.hint());
+    for warning in inputs.overlooked(folder, &sources) {
+        println!("cargo::warning={}: {warning}; {}", folder.display(), warning.hint());
     }
     let text = rust::module(&program?);
     std::fs::write(&path, text)
@@ -83,34 +80,31 @@ pub fn rules(folder: impl AsRef<Path>) -> Result<PathBuf, BuildError> {
     Ok(path)
 }
 
-/// The checked rules below a folder, and what they import from beside it.
-///
-/// # Errors
-/// See [`BuildError`].
+/// Compiles the rules under `folder`, and their imports, to a checked program.
 pub fn program(folder: &Path) -> Result<Program, BuildError> {
-    compiled(&cairn_sources::find(folder, Which::Rules)?, &Folder::new(folder))
+    compile(&cairn_sources::find(folder, Which::Rules)?, &Folder::new(folder))
 }
 
-fn compiled(found: &[Found], inputs: &Folder) -> Result<Program, BuildError> {
+fn compile(found: &[Found], inputs: &Folder) -> Result<Program, BuildError> {
     let sources: Vec<Source> = found.iter().map(|found| found.source.clone()).collect();
     let checked = lang::compile(&sources, inputs, Options::default()).tested.checked;
     let Some(program) = checked.program else {
-        let mistakes = checked.diagnostics.iter().filter(|one| one.severity == Severity::Error);
-        let lines: Vec<_> = mistakes.map(|one| line(&checked.files, found, one)).collect();
+        let errors = checked.diagnostics.iter().filter(|one| one.severity == Severity::Error);
+        let lines: Vec<_> = errors.map(|one| render(&checked.files, found, one)).collect();
         return Err(BuildError::Rules(lines.join("\n")));
     };
     Ok(program)
 }
 
-/// `rules/crypt.rules.hcl:12:3: C0412: message; help`.
-fn line(files: &[String], found: &[Found], one: &Diagnostic) -> String {
-    let name = files.get(one.span.file as usize);
+/// Formats a diagnostic as `rules/crypt.rules.hcl:12:3: C0412: message; help`.
+fn render(files: &[String], found: &[Found], error: &Diagnostic) -> String {
+    let name = files.get(error.span.file as usize);
     let Some(found) = found.iter().find(|found| Some(&found.source.name) == name) else {
-        return format!("{}: {}", one.code, one.message);
+        return format!("{}: {}", error.code, error.message);
     };
-    let (line, column) = line_col(&found.source.text, one.span.start);
+    let (line, column) = line_col(&found.source.text, error.span.start);
     let path = cairn_sources::shown(&found.path);
-    format!("{}:{line}:{column}: {}: {}; {}", path.display(), one.code, one.message, one.help)
+    format!("{}:{line}:{column}: {}: {}; {}", path.display(), error.code, error.message, error.help)
 }
 
 #[cfg(test)]
@@ -119,7 +113,7 @@ mod tests {
 
     const MAIN: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n";
 
-    /// A folder above, and the rule folder `rules` in it.
+    /// Creates a temporary directory with `files` relative to its `rules` subfolder.
     fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
@@ -130,13 +124,13 @@ mod tests {
         dir
     }
 
-    fn judged(dir: &tempfile::TempDir) -> Result<Program, String> {
+    fn build(dir: &tempfile::TempDir) -> Result<Program, String> {
         program(&dir.path().join("rules")).map_err(|error| error.to_string())
     }
 
     #[track_caller]
-    fn refused(dir: &tempfile::TempDir, part: &str) {
-        let reason = judged(dir).expect_err("it was accepted");
+    fn assert_rejected(dir: &tempfile::TempDir, part: &str) {
+        let reason = build(dir).expect_err("the build should fail");
         assert!(reason.contains(part), "no {part:?} in {reason}");
     }
 
@@ -151,10 +145,10 @@ mod tests {
             ("../shared/t.rules.hcl", "import \"u.rules.hcl\" {}\n"),
             ("../shared/u.rules.hcl", "trigger \"kill\" { fields = {} }\n"),
         ]);
-        let found = judged(&dir).unwrap();
+        let found = build(&dir).unwrap();
         assert_eq!(found.triggers.len(), 1);
         std::fs::remove_file(dir.path().join("shared/u.rules.hcl")).unwrap();
-        refused(&dir, "C1003");
+        assert_rejected(&dir, "C1003");
     }
 
     #[test]
@@ -165,18 +159,18 @@ mod tests {
         );
         let with =
             |json, csv| folder(&[("a.rules.hcl", &main), ("../c/a.json", json), ("t.csv", csv)]);
-        judged(&with("{}", "id\n1\n")).unwrap();
-        refused(&with("{\n]", "id\n1\n"), "../c/a.json:2:1: invalid JSON");
-        refused(&with("{}", "id\n1\nx\n"), "t.csv:3");
+        build(&with("{}", "id\n1\n")).unwrap();
+        assert_rejected(&with("{\n]", "id\n1\n"), "../c/a.json:2:1: invalid JSON");
+        assert_rejected(&with("{}", "id\n1\nx\n"), "t.csv:3");
     }
 
     #[test]
-    fn what_is_no_file_and_a_folder_without_rules_are_refused() {
+    fn symlinks_and_folders_without_rules_are_rejected() {
         let dir = folder(&[("a.rules.hcl", MAIN), ("../other.rules.hcl", "")]);
         let link = dir.path().join("rules/b.rules.hcl");
         std::os::unix::fs::symlink(dir.path().join("other.rules.hcl"), link).unwrap();
-        refused(&dir, "b.rules.hcl: not a regular file");
-        refused(&folder(&[("README.md", "")]), "no *.rules.hcl file in");
+        assert_rejected(&dir, "b.rules.hcl: not a regular file");
+        assert_rejected(&folder(&[("README.md", "")]), "no *.rules.hcl file in");
         assert!(matches!(
             program(Path::new("/nowhere")),
             Err(BuildError::Sources(SourcesError::Missing { .. }))
@@ -184,11 +178,11 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_with_their_place() {
+    fn errors_include_their_location() {
         let dir = folder(&[(
             "a.rules.hcl",
             &format!("{MAIN}rule \"r\" {{\n  on = kil\n  emit \"a\" {{}}\n}}\n"),
         )]);
-        refused(&dir, "a.rules.hcl:6:8: C0405: ");
+        assert_rejected(&dir, "a.rules.hcl:6:8: C0405: ");
     }
 }
