@@ -1,7 +1,7 @@
-//! Writes the seeds of every corpus from what the repository holds: the pages of the errors, the guide
-//! to the language, the example rule set, and what all of these compile to.
+//! Generates the seeds of every corpus from the error pages, the language guide, the example rule set and
+//! their compiled output.
 //!
-//! `cargo xtask fuzz seeds`. Equal sources make equal seeds; found inputs beside them are left alone.
+//! Run it with `cargo xtask fuzz seeds`. The output is deterministic, and inputs found by fuzzing are kept.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ fn main() {
     keys(&root);
 }
 
-/// Name and text of every source that stands alone.
+/// Returns the name and text of every self-contained source.
 fn texts(root: &Path) -> Vec<(String, String)> {
     let mut texts = Vec::new();
     let mut pages = Vec::new();
@@ -48,10 +48,10 @@ fn texts(root: &Path) -> Vec<(String, String)> {
     for page in pages {
         let stem = page.file_stem().expect("a name").to_string_lossy().into_owned();
         let text = fs::read_to_string(&page).expect("a page");
-        texts.extend(blocks(&text).next().map(|(_, mistake)| (format!("{stem}-0"), mistake)));
+        texts.extend(blocks(&text).next().map(|(_, invalid)| (format!("{stem}-0"), invalid)));
     }
     let guide = fs::read_to_string(root.join("docs/language.md")).expect("the guide");
-    let good = blocks(&guide).filter(|(mark, _)| mark.is_empty());
+    let good = blocks(&guide).filter(|(info, _)| info.is_empty());
     texts.push(("language".into(), good.map(|(_, text)| text).collect()));
     let data = fs::read_to_string(root.join("docs/data.md")).expect("the page on data");
     texts.push(("data".into(), blocks(&data).map(|(_, text)| text).collect()));
@@ -66,13 +66,13 @@ fn texts(root: &Path) -> Vec<(String, String)> {
     texts
 }
 
-/// The examples of a page, with what follows `hcl` on their fences.
+/// Returns a page's code blocks, each with the rest of its info string after `hcl`.
 fn blocks(page: &str) -> impl Iterator<Item = (&str, String)> {
     let parts = page.split("\n```hcl").skip(1).filter_map(|part| part.split_once('\n'));
-    parts.map(|(mark, body)| (mark, format!("{}\n", body.split("\n```").next().unwrap_or(body))))
+    parts.map(|(info, body)| (info, format!("{}\n", body.split("\n```").next().unwrap_or(body))))
 }
 
-/// What a source compiles to, for the targets that read bytes.
+/// Compiles a source and writes seeds for the targets that read binary input.
 fn binaries(root: &Path, name: &str, text: &str) {
     let sources: Vec<Source> = text
         .split("//// next\n")
@@ -93,8 +93,8 @@ fn binaries(root: &Path, name: &str, text: &str) {
     if !["game", "fixture", "functions"].contains(&name) {
         return;
     }
-    let decoder = |letter: u8, what: &str, bytes: &[u8]| {
-        put(root, "decoder", &format!("{name}-{what}"), &[&[letter], bytes].concat());
+    let decoder = |tag: u8, kind: &str, bytes: &[u8]| {
+        put(root, "decoder", &format!("{name}-{kind}"), &[&[tag], bytes].concat());
     };
     let segments = Segments::of(&program);
     decoder(b'S', "schema", &segments.schema.encode());
@@ -108,12 +108,12 @@ fn binaries(root: &Path, name: &str, text: &str) {
     let proof = built.manifest.proof(0).expect("a first fragment");
     decoder(b'X', "proof", &postcard::to_stdvec(&proof).expect("plain data"));
     if let Some(bytes) = wasm.first() {
-        let meta = whitelist::prove(bytes).expect("our own module");
+        let meta = whitelist::prove(bytes).expect("a valid module");
         decoder(b'F', "meta", &meta.encode());
     }
     let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
-    decoder(b'I', "image", &image.expect("a bundle that makes an image"));
-    let upload = Upload::new(envelope, built.blobs).expect("a whole bundle");
+    decoder(b'I', "image", &image.expect("a valid bundle"));
+    let upload = Upload::new(envelope, built.blobs).expect("a complete bundle");
     decoder(b'U', "upload", &upload.encode());
 }
 

@@ -1,4 +1,4 @@
-//! Compiles the conditions that are timed to Rust source: what a game that embeds its rules runs.
+//! Compiles the benchmarked conditions to Rust source, as a game that embeds its rules does.
 
 #[path = "src/rules.rs"]
 mod rules;

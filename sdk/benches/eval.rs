@@ -21,12 +21,12 @@ use cairn_ruleset::ir::{
 };
 use cairn_ruleset::rng;
 use cairn_sdk::{Context, Evaluator, Outcome, Pity, Reader};
-use support::{Fixture, Stream, build, generate, image_of};
+use support::{Fixture, Rng, build, generate, image_of};
 
 struct Counting;
 
 thread_local! {
-    /// By thread, because a reader's own thread allocates its reports.
+    /// Per thread, because a reader's background thread allocates its reports.
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -35,12 +35,12 @@ thread_local! {
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
-        // SAFETY: The caller's promise about `layout` is passed on.
+        // SAFETY: The caller upholds the contract for `layout`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: The caller's promise about `pointer` and `layout` is passed on.
+        // SAFETY: The caller upholds the contract for `pointer` and `layout`.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
@@ -50,7 +50,7 @@ static ALLOCATOR: Counting = Counting;
 
 const ROUNDS: u32 = 12;
 
-/// Best nanoseconds a call over some rounds, and allocations a call.
+/// Returns the best round's nanoseconds per call, and the allocations per call.
 fn measure(calls: u32, mut call: impl FnMut(u32)) -> (f64, f64) {
     (0..calls.min(1_000)).for_each(&mut call);
     let before = ALLOCATIONS.get();
@@ -64,9 +64,9 @@ fn measure(calls: u32, mut call: impl FnMut(u32)) -> (f64, f64) {
     (best, allocations as f64 / f64::from(calls * ROUNDS))
 }
 
-fn report(what: &str, (nanoseconds, allocations): (f64, f64), budget: Option<f64>) {
+fn report(label: &str, (nanoseconds, allocations): (f64, f64), budget: Option<f64>) {
     let budget = budget.map_or_else(String::new, |budget| format!(" | {budget} ns"));
-    println!("figure: {what} | {nanoseconds:.2} ns, {allocations:.0} allocations{budget}");
+    println!("figure: {label} | {nanoseconds:.2} ns, {allocations:.0} allocations{budget}");
 }
 
 fn compare(op: BinaryOp, left: Expr, right: Expr) -> Expr {
@@ -88,7 +88,7 @@ fn program() -> Program {
     };
     let hash = rng::name_hash(&name);
     let rule = RuleDef { hash, name, when, outcomes: vec![hit], on_fault: OnFault::Skip };
-    let mut program = generate::frame(&mut Stream(1));
+    let mut program = generate::skeleton(&mut Rng(1));
     program.fragments = vec![FragmentDef {
         name: "bench/kill".into(),
         on: On::Trigger(0),
@@ -100,7 +100,7 @@ fn program() -> Program {
 
 /// Compares a reader's evaluator, which counts and samples, with one that has no reader. The rounds alternate,
 /// and together span several reports.
-fn reporting(what: &str, program: Program, trigger: &str, calls: u32) {
+fn reporting_overhead(label: &str, program: Program, trigger: &str, calls: u32) {
     let state = support::private_dir();
     let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).expect("the configuration");
     agent::activate(state.path(), &compiler, &program, 1);
@@ -115,7 +115,7 @@ fn reporting(what: &str, program: Program, trigger: &str, calls: u32) {
         let mut context = Context::for_trigger(&version, trigger).expect("a trigger");
         let On::Trigger(index) = context.on() else { unreachable!("it is not a timer") };
         let fields: Vec<_> = version.image().fields(index).map(|field| field.slot).collect();
-        support::fill(&mut context, &fields, &mut Stream(9));
+        support::fill(&mut context, &fields, &mut Rng(9));
         let mut outcome = Outcome::new();
         measure(calls, |index| {
             context.seed(u64::from(index % 1_000));
@@ -127,69 +127,69 @@ fn reporting(what: &str, program: Program, trigger: &str, calls: u32) {
     for _ in 0..20 {
         off = off.min(time(&mut plain).0);
         let (nanoseconds, allocations) = time(reader.evaluator().expect("an evaluator"));
-        assert!(allocations == 0.0, "reporting allocates {allocations} times a call");
+        assert!(allocations == 0.0, "reporting allocates {allocations} times per call");
         on = on.min(nanoseconds);
     }
     reader.close();
     let sent = sink.join().expect("the sink").expect("reports");
     assert!(sent > 10_000, "only {sent} bytes were reported");
     println!(
-        "figure: reporting on against off, {what} | {:.2}× of {off:.0} ns, 0 allocations | 1.3×",
+        "figure: reporting on against off, {label} | {:.2}× of {off:.0} ns, 0 allocations | 1.3×",
         on / off
     );
 }
 
 fn main() {
-    println!("best of {ROUNDS} rounds; fuel and epoch belts on");
-    let none = |what: &str, (_, allocations): (f64, f64)| {
-        assert!(allocations == 0.0, "{what} allocates {allocations} times a call");
+    println!("best of {ROUNDS} rounds; fuel and epoch interruption enabled");
+    let assert_no_alloc = |label: &str, (_, allocations): (f64, f64)| {
+        assert!(allocations == 0.0, "{label} allocates {allocations} times per call");
     };
 
-    let mut one = Fixture::new(program());
-    let mut context = Context::for_trigger(&one.version, "kill").expect("a trigger");
-    let fields: Vec<_> = one.version.image().fields(0).map(|field| field.slot).collect();
-    support::fill(&mut context, &fields, &mut Stream(9));
+    let mut fixture = Fixture::new(program());
+    let mut context = Context::for_trigger(&fixture.version, "kill").expect("a trigger");
+    let fields: Vec<_> = fixture.version.image().fields(0).map(|field| field.slot).collect();
+    support::fill(&mut context, &fields, &mut Rng(9));
     let mut outcome = Outcome::new();
-    let figure = measure(500_000, |index| {
+    let cost = measure(500_000, |index| {
         context.seed(index.into());
         let level = i64::from(index % 100) + 1;
         let set = context.set(0, level).map(drop);
-        black_box(set.and_then(|()| one.evaluator.eval(&context, &mut outcome)).is_ok());
+        black_box(set.and_then(|()| fixture.evaluator.eval(&context, &mut outcome)).is_ok());
     });
-    none("eval with a checked context", figure);
-    report("one rule, checked context and decoded outcome", figure, None);
+    assert_no_alloc("eval with a checked context", cost);
+    report("one rule, checked context and decoded outcome", cost, None);
 
-    reporting("one rule", program(), "kill", 100_000);
-    reporting("a boss kill of the example", agent::example(), "boss_kill", 10_000);
+    reporting_overhead("one rule", program(), "kill", 100_000);
+    reporting_overhead("a boss kill of the example", agent::example(), "boss_kill", 10_000);
 
-    let version = &one.version;
+    let version = &fixture.version;
     let index = version.param_index("param_3").expect("a parameter");
-    let figure = measure(2_000_000, |_| {
+    let cost = measure(2_000_000, |_| {
         black_box(version.param_raw(black_box(index)));
     });
-    none("param_raw", figure);
-    report("parameter by index (param_raw)", figure, Some(10.0));
-    let figure = measure(1_000_000, |_| {
+    assert_no_alloc("param_raw", cost);
+    report("parameter by index (param_raw)", cost, Some(10.0));
+    let cost = measure(1_000_000, |_| {
         let index = version.param_index(black_box("param_3"));
         black_box(index.and_then(|index| version.param_raw(index)));
     });
-    none("param_index", figure);
-    report("parameter by name (param_index, param_raw)", figure, None);
+    assert_no_alloc("param_index", cost);
+    report("parameter by name (param_index, param_raw)", cost, None);
 
     // A table with rolls, a guaranteed entry, soft pities and a nested table.
     let mut pity = Pity::new(version);
     let mut drops = Vec::with_capacity(64);
-    let figure = measure(1_000_000, |seed| {
+    let cost = measure(1_000_000, |seed| {
         drops.clear();
         let rolled = version.roll_table(0, seed.into(), 1, &mut pity, &mut drops);
         black_box(rolled.is_ok());
     });
-    none("roll_table", figure);
-    report("roll of a table with pity (roll_table)", figure, Some(2_000.0));
+    assert_no_alloc("roll_table", cost);
+    report("roll of a table with pity (roll_table)", cost, Some(2_000.0));
 
-    let image = image_of(&build(&one.program));
-    let figure = measure(200, |_| {
+    let image = image_of(&build(&fixture.program));
+    let cost = measure(200, |_| {
         black_box(cairn_ruleset::image::Image::open(black_box(image.as_slice())).is_ok());
     });
-    report(&format!("image open, {} bytes", image.len()), figure, None);
+    report(&format!("image open, {} bytes", image.len()), cost, None);
 }

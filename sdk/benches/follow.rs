@@ -1,9 +1,9 @@
 //! Benchmarks the cost of version changes: 500 activations under a game that ticks 60 times a
 //! second.
 //!
-//! `cargo xtask bench follow`. Prints the processor time that the game's thread spends in
-//! `tick()` and in the evaluation after it, for frames that bring a new version and for all others, and how
-//! much memory the process has after each hundred. The run fails when such a frame costs more than its budget.
+//! `cargo xtask bench follow`. Prints the CPU time that the game's thread spends in `tick()` and the next
+//! evaluation, for frames with and without a version change, and the memory use after every 100 versions. The
+//! run fails if a frame with a version change exceeds its budget.
 
 #![expect(clippy::disallowed_methods, reason = "a bench runs in real time")]
 
@@ -21,10 +21,10 @@ use support::private_dir;
 
 const VERSIONS: u64 = 500;
 const FRAME: Duration = Duration::from_micros(16_667);
-/// Of a frame that brings a new version.
+/// CPU time limit for a frame with a version change.
 const BUDGET: Duration = Duration::from_millis(1);
 
-/// Another weight in each version, other code in every tenth.
+/// Changes a loot weight in every version, and the code in every tenth.
 fn version(example: &Program, generation: u64) -> Program {
     let mut program = example.clone();
     // A guaranteed entry has no weight.
@@ -41,13 +41,13 @@ fn version(example: &Program, generation: u64) -> Program {
     program
 }
 
-/// Processor time of this thread.
-fn spent() -> Duration {
+/// Returns this thread's CPU time.
+fn cpu_time() -> Duration {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
 }
 
-/// Private dirty memory in KiB, and mappings.
+/// Returns the private dirty memory in KiB, and the number of mappings.
 fn memory() -> (u64, usize) {
     let rollup = std::fs::read_to_string("/proc/self/smaps_rollup").unwrap_or_default();
     let line = rollup.lines().find_map(|line| line.strip_prefix("Private_Dirty:"));
@@ -55,7 +55,7 @@ fn memory() -> (u64, usize) {
     (kib, std::fs::read_to_string("/proc/self/maps").unwrap_or_default().lines().count())
 }
 
-/// Plays until the last version is live: the cost of each frame that brought one, and of each other.
+/// Runs frames until the last version is live. Returns the costs of frames with and without a version change.
 fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
     let (mut frames, mut others) = (Vec::new(), Vec::new());
     let mut outcome = Outcome::new();
@@ -63,10 +63,10 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
     reader.evaluator().expect("an evaluator");
     while version.generation < VERSIONS {
         std::thread::sleep(FRAME);
-        // The time that it is, as in a game: for that the SDK's thread has asked the schedules.
+        // Uses the real time, as a game does, because the SDK's thread precomputes timer states for it.
         let now_ms = UNIX_EPOCH.elapsed().expect("a clock that is set").as_millis() as i64;
-        let before = spent();
-        let is_new = reader.tick().expect("whole files");
+        let before = cpu_time();
+        let is_new = reader.tick().expect("valid files");
         if is_new {
             version = reader.pin();
         }
@@ -78,11 +78,11 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
         context.now_ms(now_ms).expect("an instant");
         let evaluator = reader.evaluator().expect("an evaluator");
         evaluator.eval(&context, &mut outcome).expect("an outcome");
-        let took = spent() - before;
+        let elapsed = cpu_time() - before;
         if !is_new {
-            others.push(took);
+            others.push(elapsed);
         } else {
-            frames.push(took);
+            frames.push(elapsed);
             if frames.len().is_multiple_of(100) {
                 let (kib, maps) = memory();
                 println!(
@@ -95,11 +95,11 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
     [frames, others]
 }
 
-/// Median, 99th hundredth and worst.
-fn shares(frames: &mut [Duration]) -> [Duration; 3] {
+/// Returns the median, p99 and maximum.
+fn percentiles(frames: &mut [Duration]) -> [Duration; 3] {
     frames.sort_unstable();
     let last = frames.len().saturating_sub(1);
-    [50, 99, 100].map(|share| frames.get(last * share / 100).copied().unwrap_or_default())
+    [50, 99, 100].map(|rank| frames.get(last * rank / 100).copied().unwrap_or_default())
 }
 
 fn main() {
@@ -119,10 +119,10 @@ fn main() {
         game.join().expect("the game ends")
     });
     let all = [("with a new version", &mut frames), ("without", &mut others)];
-    let [worst, _] = all.map(|(which, frames)| {
-        let [median, late, worst] = shares(frames);
+    let [worst, _] = all.map(|(label, frames)| {
+        let [median, p99, worst] = percentiles(frames);
         let count = frames.len();
-        println!("{count} frames {which}: median {median:?}, p99 {late:?}, worst {worst:?}");
+        println!("{count} frames {label}: median {median:?}, p99 {p99:?}, worst {worst:?}");
         worst
     });
     let worst_ms = worst.as_secs_f64() * 1e3;

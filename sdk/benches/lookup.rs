@@ -105,14 +105,14 @@ fn version(content: &[u8]) -> Version {
 fn time<K>(keys: &[K], damage: impl Fn(&K) -> Option<i64>) -> f64 {
     let started = Instant::now();
     let sum: Option<i64> = keys.iter().map(|key| damage(black_box(key))).sum();
-    let took = started.elapsed();
+    let elapsed = started.elapsed();
     assert_eq!(sum, Some((0..ROWS).map(|row| row % 5_000).sum()), "the wrong rows were found");
-    took.as_secs_f64() * 1e9 / keys.len() as f64
+    elapsed.as_secs_f64() * 1e9 / keys.len() as f64
 }
 
 /// Returns the ratio of the best rounds.
 fn compare<K: Eq + std::hash::Hash>(
-    what: &str,
+    key_type: &str,
     (version, table): (&Version, &str),
     key_of: impl Fn(i64) -> K,
     borrow: impl Fn(&K) -> Key<'_>,
@@ -133,7 +133,7 @@ fn compare<K: Eq + std::hash::Hash>(
     }
     let ratio = ours / baseline;
     println!(
-        "figure: a cell by {what} key, of {ROWS} rows | {ours:.0} ns, {ratio:.1}× a `HashMap` lookup | {RATIO_MAX}×"
+        "figure: a cell by {key_type} key, of {ROWS} rows | {ours:.0} ns, {ratio:.1}× a `HashMap` lookup | {RATIO_MAX}×"
     );
     ratio
 }

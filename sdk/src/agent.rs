@@ -14,8 +14,8 @@ pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Size of the heartbeat file.
 pub const BEAT_BYTES: usize = 32;
 
-/// The last word makes the file differ from one of zeros, and a half-written one from a whole.
-const CHECK: u64 = 0x6169_726e_2062_6561;
+/// Seed of the checksum, which detects torn writes. It is nonzero so that an all-zero file is invalid.
+const CHECKSUM_SEED: u64 = 0x6169_726e_2062_6561;
 
 /// The contents of the heartbeat file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Beat {
     /// Encodes the heartbeat.
     #[must_use]
     pub fn encode(&self) -> [u8; BEAT_BYTES] {
-        let words = [self.run, self.count, self.stale_ms, self.check()];
+        let words = [self.run, self.count, self.stale_ms, self.checksum()];
         let mut bytes = [0; BEAT_BYTES];
         for (target, word) in bytes.chunks_exact_mut(8).zip(words) {
             target.copy_from_slice(&word.to_le_bytes());
@@ -46,11 +46,11 @@ impl Beat {
         let mut words = bytes.chunks_exact(8).filter_map(|word| word.try_into().ok());
         let mut word = || words.next().map(u64::from_le_bytes);
         let beat = Beat { run: word()?, count: word()?, stale_ms: word()? };
-        (word()? == beat.check() && bytes.len() == BEAT_BYTES).then_some(beat)
+        (word()? == beat.checksum() && bytes.len() == BEAT_BYTES).then_some(beat)
     }
 
-    fn check(&self) -> u64 {
-        CHECK ^ self.run ^ self.count.rotate_left(21) ^ self.stale_ms.rotate_left(42)
+    fn checksum(&self) -> u64 {
+        CHECKSUM_SEED ^ self.run ^ self.count.rotate_left(21) ^ self.stale_ms.rotate_left(42)
     }
 }
 
@@ -68,16 +68,16 @@ pub enum Agent {
     Unknown,
     /// The agent is running.
     Running {
-        /// Another number after each start: an agent that began anew has another one.
+        /// Run id; changes each time the agent starts.
         run: u64,
-        /// How long ago coordinator or peers last spoke of what should be live.
+        /// Time since the coordinator or a peer last confirmed the desired state.
         stale: Duration,
     },
     /// No heartbeat for [`SILENCE_MAX`] or longer. The last activated version stays live.
     Gone {
-        /// As it was.
+        /// The run id in the last heartbeat.
         run: u64,
-        /// How old the rules may be.
+        /// Upper bound on the staleness of the rules.
         stale: Duration,
     },
 }
@@ -87,11 +87,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frozen_beat_reads_and_nothing_else_does() {
+    fn golden_heartbeat_decodes_and_corruption_is_rejected() {
         let beat = Beat { run: 0x0102_0304_0506_0708, count: 3, stale_ms: 1_500 };
         let bytes = beat.encode();
-        let frozen = *b"\x08\x07\x06\x05\x04\x03\x02\x01\x03\0\0\0\0\0\0\0\xdc\x05\0\0\0\0\0\0";
-        assert_eq!(bytes[..24], frozen);
+        let golden = *b"\x08\x07\x06\x05\x04\x03\x02\x01\x03\0\0\0\0\0\0\0\xdc\x05\0\0\0\0\0\0";
+        assert_eq!(bytes[..24], golden);
         assert_eq!(Beat::decode(&bytes), Some(beat));
         for at in 0..BEAT_BYTES {
             let mut torn = bytes;

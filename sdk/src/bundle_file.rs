@@ -10,8 +10,8 @@ use crate::{Error, Result};
 
 type Stamp = (FileId, u64, Option<SystemTime>);
 
-/// The polls for which an unusable file must stay unchanged before that is reported. Until then a tool may
-/// still be writing it in place.
+/// Number of polls for which an unusable file must stay unchanged before the error is reported. Until then, a
+/// tool may still be writing the file in place.
 const SETTLE_POLLS: u32 = 5;
 
 /// The file that a version was read from.
@@ -20,7 +20,7 @@ pub(crate) struct BundleFile {
     /// Absolute, because a game may change its working directory.
     path: PathBuf,
     stamp: Option<Stamp>,
-    /// The failed attempts to load the file with that stamp; `None` if no further attempt is due.
+    /// Failed load attempts since `stamp` changed; `None` if no further attempt is due.
     failures: Option<u32>,
 }
 
@@ -34,7 +34,7 @@ impl BundleFile {
     /// Calls `load` if the file has changed. A missing file is not a change.
     ///
     /// # Errors
-    /// That of `load`, once for each state of the file.
+    /// The error of `load`, once for each state of the file.
     pub(crate) fn poll<T>(&mut self, load: impl FnOnce(&Path) -> Result<T>) -> Result<Option<T>> {
         let Some(now) = stamp(&self.path) else { return Ok(None) };
         if self.stamp.replace(now) != Some(now) {
@@ -52,8 +52,8 @@ impl BundleFile {
 }
 
 fn stamp(path: &Path) -> Option<Stamp> {
-    let about = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
-    Some((file_id(&about), about.len(), about.modified().ok()))
+    let metadata = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
+    Some((file_id(&metadata), metadata.len(), metadata.modified().ok()))
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_lasting_failure_is_reported_and_only_once() {
+    fn only_persistent_failure_is_reported_once() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("bundle");
         let mut file = BundleFile::new(&path);

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use cairn_merkle::Digest;
 
-/// Fragments that one instance calls at most.
+/// Maximum number of fragments that one instance calls.
 pub(crate) const LINKS: usize = 8;
 
 /// Builds the module. It imports a fixed number of `eval(ctx, out)` functions and exports
@@ -17,7 +17,7 @@ pub(crate) const LINKS: usize = 8;
 pub fn wasm() -> Vec<u8> {
     const LINKS_BYTE: u8 = LINKS as u8;
     const I32: u8 = 0x7f;
-    // Below 128, as every number here is, a number is one byte.
+    // Every number here is below 128, so its LEB128 encoding is one byte.
     let sized = |bytes: &[u8]| [&[bytes.len() as u8], bytes].concat();
     let section =
         |id: u8, count: u8, items: &[u8]| [vec![id], sized(&[&[count], items].concat())].concat();

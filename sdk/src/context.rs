@@ -28,18 +28,18 @@ pub struct Context {
     /// Whether each field was set, and how many were not.
     set: Vec<bool>,
     unset: usize,
-    /// The fields whose values were refused, bit by field. Their errors have been counted.
+    /// Bit mask of the fields whose values were rejected. Their errors have already been counted.
     refused: u64,
     /// The limit of each counter.
     counters: Vec<i64>,
-    /// Whether the game set each timer, and any.
-    said: Vec<bool>,
-    is_any_said: bool,
-    /// The time, once there is one.
+    /// Whether the game overrode each timer's schedule.
+    overridden: Vec<bool>,
+    has_overrides: bool,
+    /// `None` until the game sets the time.
     now_ms: Option<i64>,
-    /// What the schedules said when they were asked last.
+    /// The cached timer states from the last schedule lookup.
     windows: Option<Windows>,
-    /// See [`Context::shape`]; 0 until it is asked for.
+    /// Cache for [`Context::shape`]; 0 until first use.
     shape: u32,
     /// The id of the last layout guard that the version accepted, or 0.
     accepted_guard: u64,
@@ -60,8 +60,9 @@ impl Context {
     /// `Unknown` when the index is not one of this version.
     pub fn new(version: &Arc<Version>, on: On) -> Result<Context> {
         let image = version.image();
-        let unknown =
-            |what, index: u16| version.refused(None, version.unknown(what, &index.to_string()));
+        let unknown = |kind, index: u16| {
+            version.record_error(None, version.unknown(kind, &index.to_string()))
+        };
         let (index, fields) = match on {
             On::Trigger(index) => {
                 image.trigger(index).ok_or_else(|| unknown("trigger", index))?;
@@ -75,7 +76,7 @@ impl Context {
         let (counters, timers) = (image.counter_count(), image.timer_count());
         let slots = fields.len() + counters + timers;
         if slots > CTX_SLOTS_MAX {
-            return Err(version.unknown("context of so many slots for", &slots.to_string()));
+            return Err(version.unknown("context with the slot count", &slots.to_string()));
         }
         let unset = fields.len();
         let mut context = Context {
@@ -87,8 +88,8 @@ impl Context {
             unset,
             refused: 0,
             counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
-            said: vec![false; timers],
-            is_any_said: false,
+            overridden: vec![false; timers],
+            has_overrides: false,
             now_ms: None,
             windows: None,
             shape: 0,
@@ -107,8 +108,8 @@ impl Context {
         if let Some(slots) = self.bytes.get_mut(slot_at(0)..) {
             slots.fill(0);
         }
-        self.said.fill(false);
-        self.is_any_said = false;
+        self.overridden.fill(false);
+        self.has_overrides = false;
         self.follow_schedules();
     }
 
@@ -142,27 +143,34 @@ impl Context {
     pub fn now_ms(&mut self, now_ms: i64) -> Result<&mut Context> {
         if !(0..=INSTANT_MAX).contains(&now_ms) {
             let (name, value) = ("now_ms".to_owned(), now_ms);
-            return Err(self.refuse(Error::OutOfRange { name, value, min: 0, max: INSTANT_MAX }));
+            return Err(self.record_error(Error::OutOfRange {
+                name,
+                value,
+                min: 0,
+                max: INSTANT_MAX,
+            }));
         }
         self.put(NOW_AT as usize, now_ms.to_le_bytes());
         self.now_ms = Some(now_ms);
-        if !self.said.is_empty() && !self.windows.as_ref().is_some_and(|known| known.hold(now_ms)) {
+        if !self.overridden.is_empty()
+            && !self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms))
+        {
             self.follow_schedules();
         }
         Ok(self)
     }
 
-    /// Writes what the schedules say where the game says nothing.
+    /// Sets the timers that the game has not overridden from their schedules.
     fn follow_schedules(&mut self) {
-        let Some(now_ms) = self.now_ms.filter(|_| self.said.contains(&false)) else { return };
-        if !self.windows.as_ref().is_some_and(|known| known.hold(now_ms)) {
+        let Some(now_ms) = self.now_ms.filter(|_| self.overridden.contains(&false)) else { return };
+        if !self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms)) {
             self.version.windows_at(now_ms, &mut self.windows);
         }
         let Some(windows) = &self.windows else { return };
         let first = slot_at(self.fields.len() + self.counters.len());
         let slots = self.bytes.get_mut(first..).unwrap_or_default().chunks_exact_mut(8);
-        for ((slot, active), said) in slots.zip(windows.active()).zip(&self.said) {
-            if !said {
+        for ((slot, active), overridden) in slots.zip(windows.active()).zip(&self.overridden) {
+            if !overridden {
                 slot.copy_from_slice(&i64::from(*active).to_le_bytes());
             }
         }
@@ -181,7 +189,7 @@ impl Context {
         let (min, max) = (slot.min, slot.max);
         if value < min || value > max {
             let name = self.field_name(field);
-            return Err(self.refuse_field(field, Error::OutOfRange { name, value, min, max }));
+            return Err(self.reject_field(field, Error::OutOfRange { name, value, min, max }));
         }
         if let Some(set) = self.set.get_mut(at).filter(|set| !**set) {
             *set = true;
@@ -211,7 +219,7 @@ impl Context {
     /// # Errors
     /// `Unknown` or `OutOfRange`.
     pub fn set_named(&mut self, name: &str, value: i64) -> Result<&mut Context> {
-        let (index, _) = self.field(name).map_err(|error| self.refuse(error))?;
+        let (index, _) = self.field(name).map_err(|error| self.record_error(error))?;
         self.set(index, value)
     }
 
@@ -220,9 +228,9 @@ impl Context {
     /// # Errors
     /// `Unknown`, `Value` or `OutOfRange`.
     pub fn set_text(&mut self, name: &str, text: &str) -> Result<&mut Context> {
-        let (index, slot) = self.field(name).map_err(|error| self.refuse(error))?;
+        let (index, slot) = self.field(name).map_err(|error| self.record_error(error))?;
         let value = value::parse(slot.ty, text, self.version.image()).map_err(|reason| {
-            self.refuse_field(
+            self.reject_field(
                 index,
                 Error::Value { name: name.to_owned(), reason: Box::new(reason) },
             )
@@ -241,7 +249,7 @@ impl Context {
         };
         if count < 0 {
             let name = self.version.image().counter_limit(counter).map_or("?", |(name, _)| name);
-            return Err(self.refuse(Error::OutOfRange {
+            return Err(self.record_error(Error::OutOfRange {
                 name: name.to_owned(),
                 value: count,
                 min: 0,
@@ -270,11 +278,11 @@ impl Context {
     /// # Errors
     /// `Unknown` past the last timer.
     pub fn active(&mut self, timer: u16, active: bool) -> Result<&mut Context> {
-        let Some(said) = self.said.get_mut(usize::from(timer)) else {
+        let Some(overridden) = self.overridden.get_mut(usize::from(timer)) else {
             return Err(self.unknown("timer", &timer.to_string()));
         };
-        *said = true;
-        self.is_any_said = true;
+        *overridden = true;
+        self.has_overrides = true;
         let at = slot_at(self.fields.len() + self.counters.len() + usize::from(timer));
         self.put(at, i64::from(active).to_le_bytes());
         Ok(self)
@@ -300,32 +308,33 @@ impl Context {
     /// trigger's fields differ, `Layout` if an outcome value or an enum does, or `OutOfRange`.
     /// After an error, fill the context again.
     pub fn load(&mut self, bytes: &[u8]) -> Result<&mut Context> {
-        if let Err(error) = self.take_over(bytes) {
+        if let Err(error) = self.try_load(bytes) {
             self.clear();
             return Err(error);
         }
         Ok(self)
     }
 
-    fn take_over(&mut self, bytes: &[u8]) -> Result<()> {
-        let view = ContextView::new(bytes, 0).ok_or_else(|| self.raw(bytes, self.bytes.len()))?;
-        let (index, what) = match self.on {
+    fn try_load(&mut self, bytes: &[u8]) -> Result<()> {
+        let view =
+            ContextView::new(bytes, 0).ok_or_else(|| self.length_error(bytes, self.bytes.len()))?;
+        let (index, kind) = match self.on {
             On::Trigger(index) => (index, "trigger"),
             On::Timer(index) => (index, "timer"),
         };
         if view.trigger() != u32::from(index) {
-            return Err(self.unknown(what, &view.trigger().to_string()));
+            return Err(self.unknown(kind, &view.trigger().to_string()));
         }
         let made_for = view.made_for();
         let (counters, timers) = match made_for {
-            Some(made) => (usize::from(made.counters), usize::from(made.timers)),
-            None => (self.counters.len(), self.said.len()),
+            Some(layout) => (usize::from(layout.counters), usize::from(layout.timers)),
+            None => (self.counters.len(), self.overridden.len()),
         };
-        if let Some(made) = made_for
-            && made.shape != self.shape()
+        if let Some(layout) = made_for
+            && layout.shape != self.shape()
         {
             let (on, version) = (self.on_name().to_owned(), self.version.version.clone());
-            return Err(self.refuse(Error::Shape {
+            return Err(self.record_error(Error::Shape {
                 on,
                 ruleset: self.version.ruleset.clone(),
                 version,
@@ -334,56 +343,56 @@ impl Context {
         let fields = self.fields.len();
         let needed_bytes = context_bytes(fields + counters + timers);
         if bytes.len() != needed_bytes {
-            return Err(self.raw(bytes, needed_bytes));
+            return Err(self.length_error(bytes, needed_bytes));
         }
         if let Some(guard) = bytes.get(slot_at(fields + counters)..).and_then(Guard::find)
             && guard.id() != self.accepted_guard
         {
-            self.version.check_guard(guard).map_err(|error| self.refuse(error))?;
+            self.version.check_guard(guard).map_err(|error| self.record_error(error))?;
             self.accepted_guard = guard.id();
         }
         self.seed(view.seed()).player(view.player());
-        self.take_numbers(view, counters)?;
-        // Code of an earlier release does not tell an idle timer from one that was left alone.
-        let tells = made_for.is_some();
-        if tells && !view.sets_timers() && !self.is_any_said {
-            // The slots say what the schedules do, as for the context before.
+        self.load_slots(view, counters)?;
+        // Code generated by an earlier release cannot distinguish an inactive timer from an unset one.
+        let marks_overrides = made_for.is_some();
+        if marks_overrides && !view.sets_timers() && !self.has_overrides {
+            // The timer slots still hold the scheduled states from the previous load.
             return self.now_ms(view.now_ms()).map(drop);
         }
-        self.said.fill(false);
-        self.is_any_said = false;
-        for timer in 0..timers.min(self.said.len()) {
+        self.overridden.fill(false);
+        self.has_overrides = false;
+        for timer in 0..timers.min(self.overridden.len()) {
             let active = view.slot(fields + counters + timer) != 0;
-            if view.sets_timer(timer) || (!tells && active) {
+            if view.sets_timer(timer) || (!marks_overrides && active) {
                 self.active(timer as u16, active)?;
             }
         }
         self.now_ms(view.now_ms())?;
-        // The schedules may hold on, and the slots are those of the context before.
+        // If the cached states were still valid, `now_ms` left the previous overrides in the slots.
         self.follow_schedules();
         Ok(())
     }
 
-    /// Takes over the fields, and the first `counters` counters; later ones are 0.
-    fn take_numbers(&mut self, view: ContextView<'_>, counters: usize) -> Result<()> {
+    /// Copies the fields and the first `counters` counters, and zeroes the remaining counters.
+    fn load_slots(&mut self, view: ContextView<'_>, counters: usize) -> Result<()> {
         let fields = self.fields.len();
-        let (given, _) = view.slots().as_chunks();
-        let (given_fields, given) = given.split_at_checked(fields).unwrap_or_default();
-        let (own, _) = self.bytes.get_mut(slot_at(0)..).unwrap_or_default().as_chunks_mut();
-        let (own_fields, own) = own.split_at_mut_checked(fields).unwrap_or_default();
-        let mut fits = true;
-        for ((own, given), slot) in own_fields.iter_mut().zip(given_fields).zip(&self.fields) {
-            fits &= (slot.min..=slot.max).contains(&i64::from_le_bytes(*given));
-            *own = *given;
+        let (src, _) = view.slots().as_chunks();
+        let (src_fields, src) = src.split_at_checked(fields).unwrap_or_default();
+        let (dst, _) = self.bytes.get_mut(slot_at(0)..).unwrap_or_default().as_chunks_mut();
+        let (dst_fields, dst) = dst.split_at_mut_checked(fields).unwrap_or_default();
+        let mut in_range = true;
+        for ((dst, src), slot) in dst_fields.iter_mut().zip(src_fields).zip(&self.fields) {
+            in_range &= (slot.min..=slot.max).contains(&i64::from_le_bytes(*src));
+            *dst = *src;
         }
-        let given = given.get(..counters).unwrap_or_default();
-        for (at, (own, max)) in own.iter_mut().zip(&self.counters).enumerate() {
-            let count = given.get(at).map_or(0, |count| i64::from_le_bytes(*count));
-            fits &= count >= 0;
-            *own = count.min(*max).to_le_bytes();
+        let src = src.get(..counters).unwrap_or_default();
+        for (at, (dst, max)) in dst.iter_mut().zip(&self.counters).enumerate() {
+            let count = src.get(at).map_or(0, |count| i64::from_le_bytes(*count));
+            in_range &= count >= 0;
+            *dst = count.min(*max).to_le_bytes();
         }
-        if !fits {
-            // The setters find the first one that does not, and name it.
+        if !in_range {
+            // The setters report the first out-of-range value by name.
             for field in 0..fields {
                 self.set(field as u16, view.slot(field))?;
             }
@@ -399,26 +408,26 @@ impl Context {
     }
 
     #[cold]
-    fn raw(&self, bytes: &[u8], needed_bytes: usize) -> Error {
+    fn length_error(&self, bytes: &[u8], needed_bytes: usize) -> Error {
         let (fragment, actual_bytes) = (self.on_name().to_owned(), bytes.len());
-        self.refuse(Error::RawContext { fragment, actual_bytes, needed_bytes, abi: ABI })
+        self.record_error(Error::RawContext { fragment, actual_bytes, needed_bytes, abi: ABI })
     }
 
     /// Counts an error for the game's reports, and returns it.
     #[cold]
-    pub(crate) fn refuse(&self, error: Error) -> Error {
-        self.version.refused(Some(self.on), error)
+    pub(crate) fn record_error(&self, error: Error) -> Error {
+        self.version.record_error(Some(self.on), error)
     }
 
     #[cold]
-    fn refuse_field(&mut self, field: u16, error: Error) -> Error {
+    fn reject_field(&mut self, field: u16, error: Error) -> Error {
         self.refused |= 1 << (field % 64);
-        self.refuse(error)
+        self.record_error(error)
     }
 
     #[cold]
-    fn unknown(&self, what: &'static str, name: &str) -> Error {
-        self.refuse(self.version.unknown(what, name))
+    fn unknown(&self, kind: &'static str, name: &str) -> Error {
+        self.record_error(self.version.unknown(kind, name))
     }
 
     /// As [`Context::bytes`], for an evaluation. Its error is counted, unless the setters have counted it.
@@ -427,16 +436,20 @@ impl Context {
         self.bytes().map_err(|error| {
             let is_counted =
                 |(field, set): (usize, &bool)| *set || self.refused >> (field % 64) & 1 == 1;
-            if self.set.iter().enumerate().all(is_counted) { error } else { self.refuse(error) }
+            if self.set.iter().enumerate().all(is_counted) {
+                error
+            } else {
+                self.record_error(error)
+            }
         })
     }
 
     /// For each timer, whether the game has set it.
-    pub(crate) fn set_timers(&self) -> &[bool] {
-        &self.said
+    pub(crate) fn timer_overrides(&self) -> &[bool] {
+        &self.overridden
     }
 
-    /// What generated code must have been made for; made on first use.
+    /// Returns the hash of the trigger's signature, which generated code must match. Computed on first use.
     fn shape(&mut self) -> u32 {
         if self.shape == 0 {
             let image = self.version.image();

@@ -24,7 +24,7 @@ pub struct Window {
     total: u32,
 }
 
-// What `cairn check` forecasts for each player is what is spent.
+// Keeps the per-player memory estimate of `cairn check` accurate.
 const _: () = assert!(size_of::<Window>() as u64 == cairn_bundle::limits::COUNTER_PLAYER_BYTES);
 
 impl Window {
@@ -35,12 +35,13 @@ impl Window {
         Window { bucket_ms, head: 0, hits: [0; BUCKETS], total: 0 }
     }
 
-    /// Forgets what left the window. A clock that jumps back changes nothing until it catches up.
+    /// Expires the buckets that left the window. If the clock jumps back, nothing expires until it catches
+    /// up.
     fn advance(&mut self, now_ms: i64) {
         let now = u64::try_from(now_ms).unwrap_or(0) / self.bucket_ms;
         let passed = now.saturating_sub(self.head);
         for step in 0..passed.min(BUCKETS as u64) {
-            // The slots after the head, oldest first; all of them after a long silence.
+            // Clears the slots after the head, oldest first; after a long idle period, that is every slot.
             let at = (self.head.wrapping_add(step + 1) % BUCKETS as u64) as usize;
             if let Some(hits) = self.hits.get_mut(at) {
                 self.total -= u32::from(*hits);
@@ -113,7 +114,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn forgets_after_a_window() {
+    fn hits_expire_after_window() {
         let mut window = Window::new(60_000);
         for ms in 0..5 {
             window.add(1_000_000 + ms);
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_that_jump_do_no_harm() {
+    fn clock_jumps_are_tolerated() {
         let mut window = Window::new(1_000);
         for now in [i64::MAX, 0, -5, i64::MIN, i64::MAX] {
             window.add(now);
@@ -134,7 +135,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_a_list(hits in prop::collection::vec(0i64..300_000, 0..200), end in 0i64..400_000) {
+        fn count_matches_naive_model(hits in prop::collection::vec(0i64..300_000, 0..200), end in 0i64..400_000) {
             let mut hits = hits;
             hits.sort_unstable();
             let mut window = Window::new(60_000);
@@ -149,7 +150,7 @@ mod tests {
         }
 
         #[test]
-        fn travels(hits in prop::collection::vec(0i64..300_000, 0..50), now in 0i64..400_000) {
+        fn export_round_trips(hits in prop::collection::vec(0i64..300_000, 0..50), now in 0i64..400_000) {
             let mut window = Window::new(60_000);
             hits.iter().for_each(|hit| window.add(*hit));
             let mut moved = Window::import(&window.export()).unwrap();

@@ -17,17 +17,17 @@ pub struct Decision<'a> {
     pub(crate) run: &'a Run,
 }
 
-/// What became of the fragments of one evaluation.
+/// The per-fragment results of one evaluation.
 #[derive(Debug, Default)]
 pub(crate) struct Run {
     pub(crate) seed: u64,
-    /// The output of a fragment that is not among these is not read.
+    /// Only the outputs of the fragments in this list are read.
     fired: Vec<Fired>,
     pub(crate) off: Vec<(u16, u16)>,
     pub(crate) faults: Vec<u16>,
 }
 
-/// Rules of one fragment that fired: a word of its bit set, and not 0.
+/// One nonzero word of a fragment's fired-rule bit set.
 #[derive(Clone, Debug)]
 pub(crate) struct Fired {
     fragment: u16,
@@ -36,7 +36,7 @@ pub(crate) struct Fired {
     bits: u64,
 }
 
-/// What a fragment wrote.
+/// A fragment's output memory.
 pub(crate) struct Output<'a> {
     seed: u64,
     shape: &'a Shape,
@@ -52,7 +52,7 @@ pub struct Emission<'a> {
 
 /// The loot of an outcome: see [`crate::LootRequest`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct RawLoot {
     pub(crate) table: u16,
     pub(crate) count: u32,
     pub(crate) rule_hash: u64,
@@ -73,9 +73,9 @@ impl Run {
         self.fired.iter().cloned().flatten()
     }
 
-    /// Notes which rules fired in a fragment's output.
+    /// Records which rules fired in a fragment's output.
     #[inline(always)]
-    pub(crate) fn take(&mut self, fragment: u16, shape: &Shape, out: &[u8]) {
+    pub(crate) fn record(&mut self, fragment: u16, shape: &Shape, out: &[u8]) {
         for (at, (rules, word)) in shape.words.iter().zip(out.as_chunks().0).enumerate() {
             let bits = rules & u64::from_le_bytes(*word);
             if bits != 0 {
@@ -85,7 +85,7 @@ impl Run {
     }
 }
 
-/// (fragment, rule) of each.
+/// Yields (fragment, rule) for each set bit.
 impl Iterator for Fired {
     type Item = (u16, u16);
 
@@ -137,7 +137,7 @@ impl<'a> Decision<'a> {
         &self.run.faults
     }
 
-    /// The rules that fired, by where their outcomes are.
+    /// Returns the fired rules, paired with their fragment's output.
     #[inline(always)]
     pub(crate) fn outputs(&self) -> impl Iterator<Item = (Fired, Output<'a>)> {
         let Decision { sandbox, units, run } = *self;
@@ -150,7 +150,7 @@ impl<'a> Decision<'a> {
 }
 
 impl Output<'_> {
-    /// What a rule emits.
+    /// Returns a rule's outcomes.
     #[inline(always)]
     pub(crate) fn emissions(&self, rule: u16) -> impl Iterator<Item = Emission<'_>> {
         let records = self.shape.rules.get(usize::from(rule)).map_or(&[][..], Vec::as_slice);
@@ -177,7 +177,7 @@ impl<'a> Emission<'a> {
     #[must_use]
     #[inline]
     pub fn place(self) -> (u16, u16, u8) {
-        self.record.place
+        self.record.indices
     }
 
     /// The payload's raw values, each a little-endian `i64`.
@@ -196,14 +196,14 @@ impl<'a> Emission<'a> {
     }
 
     #[inline(always)]
-    pub(crate) fn asked(self) -> Option<Asked> {
+    pub(crate) fn loot(self) -> Option<RawLoot> {
         let rule_hash = self.record.loot?;
         let slots =
             self.output.slots.get(..self.record.slot as usize)?.last_chunk::<LOOT_SLOTS>()?;
         let [_rule, table, count, _mask, draw_base] = slots.map(i64::from_le_bytes);
-        // A negative count cannot come out of the compiler.
+        // The compiler never emits a negative count.
         let count = u32::try_from(count).unwrap_or(0);
-        Some(Asked { table: table as u16, count, rule_hash, draw_base: draw_base as u32 })
+        Some(RawLoot { table: table as u16, count, rule_hash, draw_base: draw_base as u32 })
     }
 
     /// Rolls the outcome's loot, if any, like [`Version::roll_request`], and passes each drop to the
@@ -216,14 +216,14 @@ impl<'a> Emission<'a> {
         self,
         version: &'v Version,
         pity: &mut Pity,
-        falls: impl FnMut(Drop<'v>),
+        on_drop: impl FnMut(Drop<'v>),
     ) -> Result<()> {
-        let Some(Asked { table, count, rule_hash, draw_base }) = self.asked() else {
+        let Some(RawLoot { table, count, rule_hash, draw_base }) = self.loot() else {
             return Ok(());
         };
         let output = self.output;
         let (seed, masks) = (output.seed, &|table| output.mask(table));
-        version.roll_each(&Roll { table, count, seed, rule_hash, draw_base, masks }, pity, falls)
+        version.roll_each(&Roll { table, count, seed, rule_hash, draw_base, masks }, pity, on_drop)
     }
 }
 

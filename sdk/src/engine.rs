@@ -10,7 +10,7 @@ const CONFIG_VERSION: u32 = 2;
 /// Bytes of a fragment's memory, reserved and never moved.
 const MEMORY_BYTES: u64 = 1 << 20;
 
-/// What wasmtime knows where it was built with it.
+/// Wasm features whose defaults depend on wasmtime's Cargo features.
 const OPTIONAL: WasmFeatures = WasmFeatures::GC_TYPES
     .union(WasmFeatures::EXCEPTIONS)
     .union(WasmFeatures::THREADS)

@@ -39,7 +39,7 @@ pub enum Error {
     Owner {
         /// The file or directory.
         path: PathBuf,
-        /// Its owner.
+        /// The owner's user id.
         owner: u32,
         /// The expected owner.
         expected: u32,
@@ -49,7 +49,7 @@ pub enum Error {
     Mode {
         /// The file or directory.
         path: PathBuf,
-        /// Its mode.
+        /// The actual mode.
         mode: u32,
         /// The required mode.
         wanted: u32,
@@ -67,7 +67,7 @@ pub enum Error {
     Generation {
         /// The file.
         path: PathBuf,
-        /// Its length.
+        /// The file's length.
         actual_bytes: u64,
     },
     /// A bundle file is invalid.
@@ -115,7 +115,7 @@ pub enum Error {
     NoCode {
         /// The fragment.
         fragment: String,
-        /// Its digest.
+        /// The fragment's digest.
         digest: Digest,
     },
     /// Machine code that is damaged or was made for another fragment.
@@ -131,7 +131,7 @@ pub enum Error {
     /// A fragment's WebAssembly is not valid compiler output; the interpreter did not load it.
     #[error("fragment {digest} is refused: {reason}")]
     Refused {
-        /// Its digest.
+        /// The fragment's digest.
         digest: Digest,
         /// The reason.
         reason: String,
@@ -144,7 +144,7 @@ pub enum Error {
         /// The engine's error message.
         reason: String,
     },
-    /// A fragment trapped or ran over its budget; the fault of whoever built the bundle.
+    /// A fragment trapped or exceeded its budget, which indicates a faulty bundle.
     #[error("fragment `{fragment}` failed: {reason}")]
     Trap {
         /// The fragment.
@@ -159,17 +159,17 @@ pub enum Error {
         name: String,
         /// The raw value given.
         value: i64,
-        /// Smallest allowed.
+        /// The minimum allowed value.
         min: i64,
-        /// Largest allowed.
+        /// The maximum allowed value.
         max: i64,
     },
     /// A page's length differs from the version's number of parameters.
     #[error("{actual} values for {expected} parameters of {ruleset} {version}")]
     Page {
-        /// Values given.
+        /// The number of values supplied.
         actual: usize,
-        /// Parameters.
+        /// The number of parameters.
         expected: usize,
         /// The rule set.
         ruleset: String,
@@ -187,7 +187,7 @@ pub enum Error {
     /// Fields of the trigger were not set.
     #[error("field `{name}` of `{on}` is not set ({missing} missing)")]
     Unset {
-        /// The first one.
+        /// The first unset field.
         name: String,
         /// The trigger.
         on: String,
@@ -199,7 +199,7 @@ pub enum Error {
     Unknown {
         /// The kind of item.
         what: &'static str,
-        /// Its name or index.
+        /// The item's name or index.
         name: String,
         /// The rule set.
         ruleset: String,
@@ -215,7 +215,7 @@ pub enum Error {
         evaluator: Digest,
     },
     /// A player's pity counters belong to a different version; see [`crate::Pity::carry`].
-    #[error("misses were made for bundle {pity}, the version is {version}")]
+    #[error("the pity counters belong to bundle {pity}, the version is {version}")]
     OtherPity {
         /// The version of the counters.
         pity: Digest,

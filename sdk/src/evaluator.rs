@@ -15,7 +15,7 @@ use crate::Engine;
 use crate::decision::Run;
 use crate::meter::Recorder;
 use crate::runner::{Chain, Extent, Failure, Sandbox};
-use crate::unit::{Killed, Shape, Unit, answer};
+use crate::unit::{Killed, Shape, Unit, eval_fragment};
 use crate::{
     Backend, Code, Context, Decision, Error, Kills, LootRequest, Outcome, Result, Version,
 };
@@ -25,12 +25,12 @@ pub struct Evaluator {
     sandbox: Sandbox,
     version: Arc<Version>,
     units: Vec<Unit>,
-    /// Which overrides the fragments see; `None` after values of the caller's own.
+    /// The key of the loaded parameter page; `None` after [`Evaluator::set_params`].
     page: Option<Key>,
-    /// What is switched off; `None` after a call of [`Evaluator::kill`].
+    /// The applied kill switches; `None` after [`Evaluator::kill`].
     kills: Option<Kills>,
     fragments: Fragments,
-    /// Of the last evaluation.
+    /// The results of the last evaluation.
     run: Box<Run>,
     /// Tables of the last [`Evaluator::request`] with their eligible entries.
     masks: Vec<(u16, u64)>,
@@ -38,7 +38,7 @@ pub struct Evaluator {
     backend: Backend,
 }
 
-/// Which fragments run on what.
+/// The fragments, grouped by trigger and timer.
 struct Fragments {
     by_trigger: Vec<Group>,
     by_timer: Vec<Group>,
@@ -75,13 +75,13 @@ impl Evaluator {
         Evaluator::without_engine(version, &Code::interpreted(version)?)
     }
 
-    /// The same from code that was translated before.
+    /// Like [`Evaluator::interpreted`], from already translated code.
     pub(crate) fn without_engine(version: &Arc<Version>, code: &Code) -> Result<Evaluator> {
         Evaluator::assemble(Sandbox::none(), version, code)
     }
 
-    /// Runs every fragment once, with every field at its least value: the first evaluation of a frame then
-    /// finds its memory and its code where they belong. What it decides is nobody's concern.
+    /// Runs every fragment once with minimum field values, so that its memory and code are paged in before
+    /// the first frame. The results are discarded.
     pub(crate) fn warm(&mut self, now_ms: i64) {
         let version = Arc::clone(&self.version);
         version.loot();
@@ -126,7 +126,7 @@ impl Evaluator {
             };
             all.into_iter().map(group).collect()
         });
-        let mut made = Evaluator {
+        let mut evaluator = Evaluator {
             sandbox,
             version: Arc::clone(version),
             units,
@@ -138,9 +138,9 @@ impl Evaluator {
             recorder: version.meter.as_ref().map(|meter| meter.recorder(version.scope())),
             backend: Backend::of(version, code),
         };
-        made.write_page(&version.page().values);
-        made.set_kills(version.kills());
-        Ok(made)
+        evaluator.write_page(&version.page().values);
+        evaluator.set_kills(version.kills());
+        Ok(evaluator)
     }
 
     /// Switches to the parameter values of another zone or shard. Costs three binary searches if
@@ -196,13 +196,13 @@ impl Evaluator {
         self.recorder = recorder;
     }
 
-    /// Whether it runs machine code or interprets, and why.
+    /// Reports whether the evaluator runs machine code or interprets, and why.
     #[must_use]
     pub fn backend(&self) -> &Backend {
         &self.backend
     }
 
-    /// The version it runs.
+    /// The version that the evaluator runs.
     #[must_use]
     pub fn version(&self) -> &Arc<Version> {
         &self.version
@@ -255,10 +255,10 @@ impl Evaluator {
     /// `OtherVersion`, `Unset`; `Trap` when a fragment fails that has a rule with
     /// `on_fault = "fail"` (others are listed in [`Outcome::faults`]).
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
-        self.admit(context)?;
+        self.check_version(context)?;
         let bytes = context.complete()?;
         outcome.clear();
-        outcome.take(&self.run(context, bytes)?);
+        outcome.copy_from(&self.run(context, bytes)?);
         Ok(())
     }
 
@@ -269,7 +269,7 @@ impl Evaluator {
     /// As [`Evaluator::eval`].
     #[inline]
     pub fn decide(&mut self, context: &Context) -> Result<Decision<'_>> {
-        self.admit(context)?;
+        self.check_version(context)?;
         self.run(context, context.complete()?)
     }
 
@@ -279,14 +279,14 @@ impl Evaluator {
         run.begin(ContextView::new(bytes, 0).map_or(0, |view| view.seed()));
         let (fragments, chain) = fragments.on(context.on());
         let unit = |fragment: &u16| units.get(usize::from(*fragment));
-        let is_on = |unit: &Unit| unit.kills.is_none();
+        let is_enabled = |unit: &Unit| unit.kills.is_none();
         if let Some(chain) = chain
-            && fragments.iter().filter_map(unit).all(is_on)
+            && fragments.iter().filter_map(unit).all(is_enabled)
             && sandbox.eval_all(chain, bytes)
         {
             for fragment in fragments {
                 let Some(Unit { runner, shape, .. }) = unit(fragment) else { continue };
-                run.take(*fragment, shape, sandbox.output(runner));
+                run.record(*fragment, shape, sandbox.output(runner));
             }
         } else {
             for &fragment in fragments {
@@ -296,32 +296,32 @@ impl Evaluator {
                     let off = (0..unit.shape.rules.len()).filter(|rule| kills.rule(*rule));
                     run.off.extend(off.map(|rule| (fragment, rule as u16)));
                 }
-                match answer(sandbox, &mut unit.runner, kills, bytes) {
-                    Ok(out) => run.take(fragment, &unit.shape, out),
+                match eval_fragment(sandbox, &mut unit.runner, kills, bytes) {
+                    Ok(out) => run.record(fragment, &unit.shape, out),
                     Err(failure) => {
                         skip(version, fragment, kills, failure)
-                            .map_err(|error| context.refuse(error))?;
+                            .map_err(|error| context.record_error(error))?;
                         run.faults.push(fragment);
                     }
                 }
             }
         }
         if let Some(recorder) = recorder {
-            recorder.evaluated(context.on(), bytes, context.set_timers(), run.fired());
+            recorder.evaluated(context.on(), bytes, context.timer_overrides(), run.fired());
         }
         Ok(Decision { sandbox, units, run })
     }
 
-    /// Refuses a context of another version.
+    /// Rejects a context of another version.
     #[inline]
-    fn admit(&self, context: &Context) -> Result<()> {
+    fn check_version(&self, context: &Context) -> Result<()> {
         if Arc::ptr_eq(context.version(), &self.version)
             || context.version().digest == self.version.digest
         {
             return Ok(());
         }
         let (context, evaluator) = (context.version().digest, self.version.digest);
-        Err(self.version.refused(None, Error::OtherVersion { context, evaluator }))
+        Err(self.version.record_error(None, Error::OtherVersion { context, evaluator }))
     }
 
     /// Builds a request to roll a loot table outside any rule, for [`Version::roll_request`]. The table is
@@ -338,7 +338,7 @@ impl Evaluator {
         table: &str,
         count: u32,
     ) -> Result<LootRequest<'_>> {
-        self.admit(context)?;
+        self.check_version(context)?;
         let bytes = context.bytes()?;
         let version = Arc::clone(&self.version);
         let (image, table) = (version.image(), version.table(table)?);
@@ -363,9 +363,9 @@ impl Evaluator {
             }
             let first = meta.rules.len().div_ceil(64);
             let Some(unit) = self.units.get_mut(usize::from(fragment)) else { continue };
-            // Conditions of entries hold or not, whatever is switched off.
+            // Kill switches do not apply to entry conditions.
             let out = (self.sandbox.eval(&mut unit.runner, bytes))
-                .map_err(|failure| failed(&version, fragment, failure))?;
+                .map_err(|failure| to_error(&version, fragment, failure))?;
             for (table, mask) in &mut masks {
                 let Some(index) = meta.masks.iter().position(|known| known == table) else {
                     continue;
@@ -379,7 +379,7 @@ impl Evaluator {
             table,
             count,
             seed: ContextView::new(bytes, 0).map_or(0, |view| view.seed()),
-            rule_hash: version.draws_of(table),
+            rule_hash: version.table_hash(table),
             draw_base: 0,
             masks: &self.masks,
         })
@@ -390,17 +390,16 @@ impl Evaluator {
     /// empty slice, and disabled rules have their bit cleared.
     ///
     /// # Errors
-    /// `RawContext` when the bytes are too few; `Unknown` past the last fragment; `Trap`.
-    // Always: a result with its error inside is handed over in memory by a call, which costs a
-    // nanosecond of twenty.
+    /// `RawContext` if the context is too short; `Unknown` past the last fragment; `Trap`.
+    // Always inlined: a call would return the `Result` through memory, which adds 1 ns to about 20 ns.
     #[inline(always)]
     pub fn eval_raw(&mut self, fragment: u16, context: &[u8]) -> Result<&[u8]> {
         let Some(unit) = self.units.get_mut(usize::from(fragment)) else {
             return Err(unknown_fragment(&self.version, fragment));
         };
-        match answer(&mut self.sandbox, &mut unit.runner, unit.kills.as_deref(), context) {
+        match eval_fragment(&mut self.sandbox, &mut unit.runner, unit.kills.as_deref(), context) {
             Ok(out) => Ok(out),
-            Err(failure) => Err(failed(&self.version, fragment, failure)),
+            Err(failure) => Err(to_error(&self.version, fragment, failure)),
         }
     }
 }
@@ -420,15 +419,15 @@ fn rules(version: &Version, fragment: u16) -> &[RuleMeta] {
     version.fragments().get(usize::from(fragment)).map_or(&[], |meta| &meta.rules)
 }
 
-/// Goes on without a fragment that failed, unless one of its rules says otherwise.
+/// Skips a failed fragment, unless one of its rules specifies `on_fault = "fail"`.
 #[cold]
 fn skip(version: &Version, fragment: u16, kills: Option<&Killed>, failure: Failure) -> Result<()> {
-    // A rule that is off cannot fail anybody.
+    // A disabled rule cannot fail the evaluation.
     let off = |rule| kills.is_some_and(|kills| kills.rule(rule));
     let mut rules = rules(version, fragment).iter().enumerate();
     let strict = rules.any(|(at, rule)| rule.on_fault == OnFault::Fail && !off(at));
     if strict || matches!(failure, Failure::Context { .. }) {
-        return Err(failed(version, fragment, failure));
+        return Err(to_error(version, fragment, failure));
     }
     Ok(())
 }
@@ -438,9 +437,9 @@ fn unknown_fragment(version: &Version, fragment: u16) -> Error {
     version.unknown("fragment", &fragment.to_string())
 }
 
-/// Why a fragment has no output, in the caller's terms.
+/// Converts a fragment's failure into the public error type.
 #[cold]
-fn failed(version: &Version, fragment: u16, failure: Failure) -> Error {
+fn to_error(version: &Version, fragment: u16, failure: Failure) -> Error {
     let meta = version.fragments().get(usize::from(fragment));
     let fragment = meta.map_or_else(|| fragment.to_string(), |meta| meta.name.clone());
     match failure {

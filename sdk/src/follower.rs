@@ -1,7 +1,7 @@
 //! The SDK's background thread. It watches a channel and prepares new versions, so that a game never
 //! loads, maps or frees anything during a frame.
 
-#![expect(clippy::disallowed_methods, reason = "how long an agent is silent is real time")]
+#![expect(clippy::disallowed_methods, reason = "heartbeat age is measured in real time")]
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,65 +13,65 @@ use cairn_bundle::scope::Scope;
 
 use crate::agent::{Agent, BEAT_BYTES, Beat, SILENCE_MAX, beat_path};
 use crate::bundle_file::BundleFile;
+use crate::factory::{self, EvaluatorFactory};
 use crate::live::{self, LIVE_BYTES_MAX, LiveRecord};
 use crate::map::GenerationWord;
-use crate::private::{self, Holds};
+use crate::permissions::{self, FileKind};
 use crate::reporter::{self, Reporter};
-use crate::workshop::{self, Workshop};
 use crate::{Error, Evaluator, ImageBytes, Result, Version, kills};
 
-/// Between two looks when nobody asks for one.
-const PAUSE: Duration = Duration::from_secs(2);
-/// The same while there is no agent yet.
-const AWAITING: Duration = Duration::from_millis(200);
-/// The first of the growing pauses after a failure.
-const RETRY: Duration = Duration::from_millis(50);
-/// A process that outlives a dropped reader by this long did not drop it on its way out after an error.
-const SURVIVAL: Duration = Duration::from_secs(2);
+/// Poll interval when the reader requests no poll.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Poll interval until an agent appears.
+const STARTUP_INTERVAL: Duration = Duration::from_millis(200);
+/// Base of the exponential backoff after a failed poll.
+const BACKOFF_BASE: Duration = Duration::from_millis(50);
+/// Dropping a reader counts as an orderly close, not a crash, if the process keeps running for this long.
+const CRASH_WINDOW: Duration = Duration::from_secs(2);
 
-/// What a game swaps in.
+/// A prepared version for the game to swap in.
 pub(crate) struct Ready {
     pub(crate) version: Arc<Version>,
-    /// `None` until the game asked for one.
+    /// `None` until the game first requests an evaluator.
     pub(crate) evaluator: Option<Evaluator>,
-    /// What to look at from now on, and what it was. `None` for a version from a bundle file.
+    /// The generation word to watch; `None` for a version from a bundle file.
     pub(crate) word: Option<Arc<GenerationWord>>,
-    pub(crate) at: u64,
+    pub(crate) word_value: u64,
 }
 
-/// What the thread is asked for.
+/// A message from the reader to its background thread.
 #[expect(clippy::large_enum_variant, reason = "a box would be allocated in the game's frame")]
-pub(crate) enum Ask {
-    /// To look now.
-    Look,
-    /// The game has switched to `now`, and is done with the rest.
+pub(crate) enum Command {
+    /// Requests an immediate poll.
+    Poll,
+    /// The game switched to `now`; the previous version and evaluator can be freed.
     Switched { now: Arc<Version>, before: Arc<Version>, evaluator: Option<Evaluator> },
 }
 
-/// Where the thread and the game meet.
+/// State shared between the background thread and the game.
 #[derive(Default)]
-pub(crate) struct Meeting {
+pub(crate) struct Mailbox {
     is_waiting: AtomicBool,
     ready: Mutex<Option<Result<Ready>>>,
-    /// Whether versions come with an evaluator.
-    evaluates: AtomicBool,
-    /// What the agent said last, when that was read, and how old it was by then.
+    /// Whether to prepare an evaluator with each version.
+    needs_evaluator: AtomicBool,
+    /// The agent's last heartbeat, the time it was read, and its age at that time.
     beat: Mutex<Option<(Beat, Instant, Duration)>>,
 }
 
-impl std::fmt::Debug for Meeting {
+impl std::fmt::Debug for Mailbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Meeting").field("is_waiting", &self.is_waiting).finish_non_exhaustive()
+        f.debug_struct("Mailbox").field("is_waiting", &self.is_waiting).finish_non_exhaustive()
     }
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Only whole values are ever put in.
+    // Values are only replaced as a whole, so a poisoned lock is still consistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Meeting {
-    /// Whether [`Meeting::take`] has something. One load.
+impl Mailbox {
+    /// Whether [`Mailbox::take`] would return a result. Costs one atomic load.
     #[inline]
     pub(crate) fn is_waiting(&self) -> bool {
         self.is_waiting.load(Ordering::Acquire)
@@ -82,158 +82,159 @@ impl Meeting {
         lock(&self.ready).take()
     }
 
-    fn put(&self, made: Result<Ready>) {
+    fn put(&self, result: Result<Ready>) {
         let mut ready = lock(&self.ready);
-        // A version that was not taken yet is better than what went wrong with the next one.
-        if made.is_ok() || !matches!(*ready, Some(Ok(_))) {
-            *ready = Some(made);
+        // An error must not replace a version that the game has not taken yet.
+        if result.is_ok() || !matches!(*ready, Some(Ok(_))) {
+            *ready = Some(result);
         }
         self.is_waiting.store(true, Ordering::Release);
     }
 
-    /// From now on versions come with an evaluator.
-    pub(crate) fn evaluate(&self) {
-        self.evaluates.store(true, Ordering::Relaxed);
+    /// Requests an evaluator with every future version.
+    pub(crate) fn request_evaluators(&self) {
+        self.needs_evaluator.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn agent(&self) -> Agent {
-        let Some((beat, heard, age)) = *lock(&self.beat) else { return Agent::Unknown };
-        let silent = age.saturating_add(heard.elapsed());
-        let (run, stale) = (beat.run, Duration::from_millis(beat.stale_ms) + silent);
-        match silent < SILENCE_MAX {
+        let Some((beat, read_at, age)) = *lock(&self.beat) else { return Agent::Unknown };
+        let silence = age.saturating_add(read_at.elapsed());
+        let (run, stale) = (beat.run, Duration::from_millis(beat.stale_ms) + silence);
+        match silence < SILENCE_MAX {
             true => Agent::Running { run, stale },
             false => Agent::Gone { run, stale },
         }
     }
 }
 
-/// What is followed, and how far.
+/// The background thread's state for one channel.
 pub(crate) struct Follower {
     pub(crate) state: PathBuf,
     pub(crate) channel: String,
     pub(crate) scope: Scope,
-    pub(crate) workshop: Arc<Workshop>,
-    pub(crate) meeting: Arc<Meeting>,
+    pub(crate) factory: Arc<EvaluatorFactory>,
+    pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) reporter: Arc<Mutex<Reporter>>,
-    /// The word's file and its value at the last look that found everything well.
+    /// The generation word, and its value at the last successful poll.
     pub(crate) seen: Option<(Arc<GenerationWord>, u64)>,
-    /// What the game has, or will take.
+    /// The latest version delivered to the game, which may not have taken it yet.
     pub(crate) live: Option<Arc<Version>>,
     /// The bundle file that is followed until an agent has a live version.
     pub(crate) file: Option<BundleFile>,
-    /// Whether `state` is that file, so that no agent is expected.
+    /// Whether `state` is a bundle file, in which case no agent is expected.
     pub(crate) is_standalone: bool,
 }
 
 impl Follower {
-    /// Looks whenever it is asked to, and now and then. Ends with the reader.
-    pub(crate) fn run(mut self, asks: &Receiver<Ask>) {
+    /// Polls periodically and on request, until the reader is dropped.
+    pub(crate) fn run(mut self, commands: &Receiver<Command>) {
         let mut failures = 0;
-        // What a game is done with, but for what it still holds: its frames free nothing.
-        let mut before: Vec<Arc<Version>> = Vec::new();
-        let (mut looked_at, mut report_at) = (Instant::now(), Instant::now() + reporter::PERIOD);
+        // Old versions are held until the game unpins them, so that they are never freed during a frame.
+        let mut retired: Vec<Arc<Version>> = Vec::new();
+        let (mut polled_at, mut report_at) = (Instant::now(), Instant::now() + reporter::PERIOD);
         loop {
             if Instant::now() >= report_at {
                 lock(&self.reporter).report();
                 report_at = Instant::now() + reporter::PERIOD;
             }
-            before.retain(|version| Arc::strong_count(version) > 1);
-            let pause = match (failures, &self.seen) {
-                (0, Some(_)) => PAUSE,
-                (0, None) => AWAITING,
-                _ => (RETRY * (1 << failures.min(5))).min(PAUSE),
+            retired.retain(|version| Arc::strong_count(version) > 1);
+            let interval = match (failures, &self.seen) {
+                (0, Some(_)) => POLL_INTERVAL,
+                (0, None) => STARTUP_INTERVAL,
+                _ => (BACKOFF_BASE * (1 << failures.min(5))).min(POLL_INTERVAL),
             };
-            let look_at = looked_at + pause;
-            match asks
-                .recv_timeout(look_at.min(report_at).saturating_duration_since(Instant::now()))
+            let poll_at = polled_at + interval;
+            match commands
+                .recv_timeout(poll_at.min(report_at).saturating_duration_since(Instant::now()))
             {
-                Ok(Ask::Switched { now, before: version, evaluator }) => {
+                Ok(Command::Switched { now, before: version, evaluator }) => {
                     drop(evaluator);
-                    before.push(version);
-                    lock(&self.reporter).runs(&now);
+                    retired.push(version);
+                    lock(&self.reporter).set_version(&now);
                     continue;
                 }
-                Err(RecvTimeoutError::Timeout) if Instant::now() < look_at => continue,
-                Ok(Ask::Look) | Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Timeout) if Instant::now() < poll_at => continue,
+                Ok(Command::Poll) | Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            self.listen();
-            let looked = self.look();
-            looked_at = Instant::now();
-            failures = if looked.is_ok() { 0 } else { failures + 1_u32 };
-            if let Some(made) = looked.transpose() {
-                self.meeting.put(made);
+            self.read_heartbeat();
+            let polled = self.poll();
+            polled_at = Instant::now();
+            failures = if polled.is_ok() { 0 } else { failures + 1_u32 };
+            if let Some(result) = polled.transpose() {
+                self.mailbox.put(result);
             }
         }
         let reporter = Arc::clone(&self.reporter);
-        drop((self, before));
-        if lock(&reporter).is_awaited() {
-            std::thread::sleep(SURVIVAL);
+        drop((self, retired));
+        if lock(&reporter).needs_final_report() {
+            std::thread::sleep(CRASH_WINDOW);
             lock(&reporter).end(true);
         }
     }
 
-    /// What the agent says of itself.
-    pub(crate) fn listen(&self) {
+    /// Reads the agent's heartbeat file.
+    pub(crate) fn read_heartbeat(&self) {
         let path = beat_path(&self.state);
-        let read = private::read(&path, BEAT_BYTES as u64, Holds::Data);
+        let read = permissions::read(&path, BEAT_BYTES as u64, FileKind::Data);
         let Some(beat) = read.ok().flatten().and_then(|bytes| Beat::decode(&bytes)) else { return };
-        let known = lock(&self.meeting.beat).map(|(known, ..)| known);
+        let known = lock(&self.mailbox.beat).map(|(known, ..)| known);
         let age = match known {
             Some(known) if known == beat => return,
             Some(_) => Duration::ZERO,
-            // The first one may be of an agent that ended long ago. Later ones need no clock that can be set.
+            // The first heartbeat may be from an agent that exited long ago, so its age comes from the file's
+            // mtime. Later heartbeats need only the monotonic clock.
             None => {
-                let written = std::fs::metadata(&path).and_then(|file| file.modified());
-                written.ok().and_then(|at| at.elapsed().ok()).unwrap_or_default()
+                let mtime = std::fs::metadata(&path).and_then(|file| file.modified());
+                mtime.ok().and_then(|at| at.elapsed().ok()).unwrap_or_default()
             }
         };
-        *lock(&self.meeting.beat) = Some((beat, Instant::now(), age));
+        *lock(&self.mailbox.beat) = Some((beat, Instant::now(), age));
     }
 
-    /// Makes ready what is live, if the game has something else.
+    /// Prepares the live version, if it differs from the game's.
     ///
     /// # Errors
-    /// `NotLive` where nothing is, or whatever is wrong with the files.
-    pub(crate) fn look(&mut self) -> Result<Option<Ready>> {
+    /// `NotLive` if no version is live, or an error from reading the agent's files.
+    pub(crate) fn poll(&mut self) -> Result<Option<Ready>> {
         if self.is_standalone {
             return self.poll_file();
         }
         let path = live::generation_path(&self.state, &self.channel);
         let known = self.seen.as_ref().filter(|(word, _)| word.is_at(&path));
-        // Another file is another history: the agent's state was made anew.
-        let began_anew = self.seen.is_some() && known.is_none();
+        // A different file means that the state directory was recreated, so generations may restart.
+        let was_reset = self.seen.is_some() && known.is_none();
         let word = match known {
             Some((word, _)) => Arc::clone(word),
             None => match self.map(&path)? {
                 Some(word) => Arc::new(word),
-                // A game that has its rules from elsewhere waits for an agent.
+                // A game that already has a version keeps it while waiting for an agent.
                 None if self.live.is_some() => return self.poll_file(),
                 None => return Err(self.not_live()),
             },
         };
-        // Before the record: a change in between is seen by the next look.
+        // Loaded before the record, so that the next poll detects any change in between.
         let now = word.load();
         if self.seen.as_ref().is_some_and(|(seen, then)| Arc::ptr_eq(seen, &word) && *then == now) {
             return Ok(None);
         }
         let record = self.read_record()?.ok_or_else(|| self.not_live())?;
-        // After the record: what was switched off before a version went live is off when it does.
-        let off = kills::read(&self.state, &self.channel)?;
-        // The generation never decreases for a reader, whatever an old file says.
+        // Read after the record, so that a kill switch set before an activation applies from the start.
+        let disabled = kills::read(&self.state, &self.channel)?;
+        // A reader's generation never decreases, even if the record is stale.
         let changed = match &self.live {
-            Some(live) if !began_anew && record.generation <= live.generation => {
-                (off != *live.kills()).then(|| live.under(off))
+            Some(live) if !was_reset && record.generation <= live.generation => {
+                (disabled != *live.kills()).then(|| live.under(disabled))
             }
             _ => {
                 let mut version = self.open(&record)?;
-                version.kills = off;
+                version.kills = disabled;
                 version.meter = lock(&self.reporter).meter(&version);
                 Some(version)
             }
         };
         let ready = match changed {
-            Some(version) => Some(self.make(version, Some(&word), now)?),
+            Some(version) => Some(self.prepare(version, Some(&word), now)?),
             None => None,
         };
         (self.seen, self.file) = (Some((word, now)), None);
@@ -249,39 +250,39 @@ impl Follower {
             return Ok(None);
         };
         version.kills = live.kills().clone();
-        self.make(version, None, 0).map(Some)
+        self.prepare(version, None, 0).map(Some)
     }
 
     fn map(&self, path: &Path) -> Result<Option<GenerationWord>> {
         if self.live.is_none() || self.state.exists() {
-            private::check_dir(&self.state, Holds::Data)?;
+            permissions::check_dir(&self.state, FileKind::Data)?;
         }
         GenerationWord::map(path)
     }
 
-    /// Everything that would cost the game's first frame with it.
-    fn make(
+    /// Does the work that would otherwise slow the game's first frame on this version.
+    fn prepare(
         &mut self,
         version: Version,
         word: Option<&Arc<GenerationWord>>,
-        at: u64,
+        word_value: u64,
     ) -> Result<Ready> {
         let version = Arc::new(version);
-        version.windows_at(workshop::wall_ms(), &mut None);
-        let evaluates = self.meeting.evaluates.load(Ordering::Relaxed);
-        let evaluator = evaluates.then(|| self.workshop.evaluator(&version)).transpose()?;
+        version.windows_at(factory::wall_ms(), &mut None);
+        let needs_evaluator = self.mailbox.needs_evaluator.load(Ordering::Relaxed);
+        let evaluator = needs_evaluator.then(|| self.factory.evaluator(&version)).transpose()?;
         self.live = Some(Arc::clone(&version));
-        Ok(Ready { version, evaluator, word: word.cloned(), at })
+        Ok(Ready { version, evaluator, word: word.cloned(), word_value })
     }
 
     fn not_live(&self) -> Error {
         Error::NotLive { channel: self.channel.clone(), state: self.state.clone() }
     }
 
-    /// What is live: the latest record, as each image format has a file of its own.
+    /// Reads the live record with the highest generation. Each image format has its own record file.
     fn read_record(&self) -> Result<Option<LiveRecord>> {
         let read = |path: PathBuf| -> Result<Option<LiveRecord>> {
-            let Some(bytes) = private::read(&path, LIVE_BYTES_MAX, Holds::Data)? else {
+            let Some(bytes) = permissions::read(&path, LIVE_BYTES_MAX, FileKind::Data)? else {
                 return Ok(None);
             };
             let malformed = |reason| Error::Live { path: path.clone(), reason };

@@ -40,7 +40,7 @@ impl Version {
     #[cold]
     pub(crate) fn check_guard(&self, guard: Guard<'_>) -> Result<()> {
         let claims = self.claims.get_or_init(|| Claims::of(self.image(), self.fragments()));
-        claims.conflict(guard).map_or(Ok(()), |what| Err(self.layout_error(what.to_owned())))
+        claims.conflict(guard).map_or(Ok(()), |item| Err(self.layout_error(item.to_owned())))
     }
 
     fn layout_error(&self, what: String) -> Error {

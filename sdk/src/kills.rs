@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::live::file_stem;
-use crate::private::{self, Holds};
+use crate::permissions::{self, FileKind};
 use crate::{Error, Result};
 
 /// Version of the record.
@@ -52,7 +52,7 @@ impl Kills {
     }
 }
 
-/// What the file holds.
+/// The contents of a `.kills` file.
 #[derive(Serialize, Deserialize)]
 struct Record {
     /// `<ruleset>/<name>`.
@@ -96,10 +96,10 @@ pub fn decode(channel: &str, bytes: &[u8]) -> std::result::Result<Kills, String>
     Ok(Kills::new(record.names))
 }
 
-/// What the agent with this state directory has switched off on a channel.
+/// Reads a channel's kill switches from an agent's state directory.
 pub(crate) fn read(state: &Path, channel: &str) -> Result<Kills> {
     let path = kills_path(state, channel);
-    let Some(bytes) = private::read(&path, KILLS_BYTES_MAX, Holds::Data)? else {
+    let Some(bytes) = permissions::read(&path, KILLS_BYTES_MAX, FileKind::Data)? else {
         return Ok(Kills::default());
     };
     decode(channel, &bytes).map_err(|reason| Error::Live { path, reason })
@@ -113,31 +113,31 @@ mod tests {
         Kills::new(names.iter().map(|name| (*name).to_owned()))
     }
 
-    /// As the first version that had this record wrote it.
-    const FROZEN: &[u8] = b"\x01\x09hunt/prod\x02\x0fcrypt/boss_kill\x0acrypt_drop";
+    /// A record as written by the release that introduced the format.
+    const GOLDEN: &[u8] = b"\x01\x09hunt/prod\x02\x0fcrypt/boss_kill\x0acrypt_drop";
 
     #[test]
-    fn the_frozen_record_reads_and_is_still_written() {
+    fn golden_record_round_trips() {
         let kills = kills(&["crypt_drop", "crypt/boss_kill", "crypt_drop"]);
-        assert_eq!(decode("hunt/prod", FROZEN), Ok(kills.clone()));
-        assert_eq!(encode("hunt/prod", &kills), FROZEN);
-        let later = [FROZEN, b"more"].concat();
+        assert_eq!(decode("hunt/prod", GOLDEN), Ok(kills.clone()));
+        assert_eq!(encode("hunt/prod", &kills), GOLDEN);
+        let later = [GOLDEN, b"more"].concat();
         assert_eq!(decode("hunt/prod", &later), Ok(kills.clone()));
         assert!(kills.contains("crypt_drop") && !kills.contains("crypt"));
     }
 
     #[test]
-    fn damage_and_another_channels_record_are_refused() {
-        for end in 0..FROZEN.len() {
-            assert!(decode("hunt/prod", &FROZEN[..end]).is_err(), "{end}");
+    fn corrupt_or_foreign_record_is_rejected() {
+        for end in 0..GOLDEN.len() {
+            assert!(decode("hunt/prod", &GOLDEN[..end]).is_err(), "{end}");
         }
-        assert!(decode("hunt_prod", FROZEN).unwrap_err().contains("hunt/prod"));
-        let newer = [b"\x02", &FROZEN[1..]].concat();
+        assert!(decode("hunt_prod", GOLDEN).unwrap_err().contains("hunt/prod"));
+        let newer = [b"\x02", &GOLDEN[1..]].concat();
         assert!(decode("hunt/prod", &newer).unwrap_err().contains("format 2"));
     }
 
     #[test]
-    fn nothing_switched_off_is_one_value() {
+    fn empty_set_has_one_representation() {
         assert_eq!(decode("a/b", &encode("a/b", &Kills::default())), Ok(Kills::default()));
         assert!(kills(&[]).is_empty() && kills(&[]) == Kills::default());
     }

@@ -56,15 +56,15 @@
 //!
 //! [`Reader::open_within`] waits for an agent that starts later. [`Version::shipped`] reads a bundle file
 //! shipped with the game, and [`Reader::starting_with`] serves it until an agent activates a version.
-//! [`Reader::open`] also takes such a file in place of the directory. Either way the reader follows the file, so
+//! [`Reader::pending`] also takes such a file in place of the directory. Either way the reader follows the file, so
 //! `cairn build --watch --out FILE` is an edit loop without an agent, and works on Windows too.
 //!
 //! # Reports
-//! A reader's thread tells the agent how many evaluations succeeded and failed, which rules fired and what
-//! dropped, and gives it a sample of the inputs. Rollout gates, metrics and `cairn preview` use that. Counting
-//! needs no allocation, lock or system call; [`Evaluator::eval_raw`] is not counted. [`Reader::signal`] fails a
-//! canary for the game's own reasons. The environment variable `CAIRN_REPORT` is `all` (the default), `counts`
-//! or `off`.
+//! A reader's thread reports to the agent how many evaluations succeeded and failed, which rules fired and
+//! what dropped, with a sample of the inputs. Rollout gates, metrics and `cairn preview` use these reports.
+//! Counting needs no allocation, lock or system call; [`Evaluator::eval_raw`] is not counted.
+//! [`Reader::signal`] fails a canary for the game's own reasons. The environment variable `CAIRN_REPORT` is
+//! `all` (the default), `counts` or `off`.
 //!
 //! # Zones and shards
 //! A rule set can override a parameter by zone and shard. [`Reader::open_at`] and
@@ -101,6 +101,7 @@ pub mod engine;
 mod error;
 mod evaluator;
 pub mod events;
+mod factory;
 mod follower;
 mod generated;
 mod interpreter;
@@ -110,23 +111,22 @@ mod map;
 #[doc(hidden)]
 pub mod meter;
 mod outcome;
+mod permissions;
 mod pity;
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
-mod private;
 mod progress;
 mod reader;
 mod reads;
 #[doc(hidden)]
 pub mod report;
 mod reporter;
-mod rolling;
+mod roll;
 mod runner;
 mod tables;
 mod unit;
 mod version;
-mod workshop;
 
 pub use agent::Agent;
 pub use cairn_bundle::content::{self, Cell, Content, Key, Row, Table};

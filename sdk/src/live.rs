@@ -18,10 +18,10 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the record.
 pub const LIVE_FORMAT: u8 = 1;
-/// Longest record read.
+/// Maximum size of a record.
 pub const LIVE_BYTES_MAX: u64 = 4 << 10;
 
-/// Bits of the word for the generation.
+/// Number of low bits in the generation word that hold the generation.
 pub const GENERATION_BITS: u32 = 40;
 
 /// The word for a generation after `changes` kill switch changes; each change yields a different
@@ -38,9 +38,9 @@ pub struct LiveRecord {
     pub channel: String,
     /// Position in the channel's history.
     pub generation: u64,
-    /// The bundle.
+    /// The bundle's digest.
     pub digest: Digest,
-    /// Its semantic version.
+    /// The bundle's semantic version.
     pub version: String,
     /// Name of the image file in `STATE/images`.
     pub image: String,
@@ -70,7 +70,7 @@ impl LiveRecord {
             }
             None => return Err("empty".to_owned()),
         };
-        // A path out of the image directory would be followed later.
+        // Prevents path traversal out of the image directory.
         if record.image.contains(['/', '\0']) || record.image.starts_with('.') {
             return Err(format!("image name `{}` is not a plain file name", record.image));
         }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_that_never_had_anything_off_has_the_word_that_it_always_had() {
+    fn word_equals_generation_without_kill_switch_changes() {
         assert_eq!(word(7, 0), 7);
         let words = [word(7, 0), word(7, 1), word(7, 2), word(8, 2)];
         assert!(words.iter().zip(&words[1..]).all(|(before, after)| before != after));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_damage() {
+    fn corrupt_record_is_rejected() {
         let bytes = record().encode();
         for end in 0..bytes.len() {
             assert!(LiveRecord::decode(&bytes[..end]).is_err());

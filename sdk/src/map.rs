@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering, fence};
 
 use memmap2::{Mmap, MmapOptions};
 
+use crate::permissions::{self, FileKind};
 use crate::platform::{FileId, file_id};
-use crate::private::{self, Holds};
 use crate::{Error, Result};
 
 /// The bytes of an image: mapped, or owned by a host that built them itself.
@@ -42,34 +42,33 @@ impl ImageBytes {
     /// `Read` or `Mode`.
     pub fn map(path: &Path) -> Result<ImageBytes> {
         let fail = |source| Error::Read { path: path.to_owned(), source };
-        let file = private::open(path, Holds::Data)?
+        let file = permissions::open(path, FileKind::Data)?
             .ok_or_else(|| fail(std::io::Error::from(std::io::ErrorKind::NotFound)))?;
-        // SAFETY: A mapping is sound while nobody changes the file under it. The file belongs to
-        // whoever runs the agent and nobody else may write to it (checked on the open descriptor), and
-        // the agent never writes to an image again once it has its name: it writes a temporary
-        // file, renames it, and replaces by renaming, which leaves this mapping's pages alone.
+        // SAFETY: A mapping is sound as long as the file is not modified. Only its owner, the agent's user,
+        // can write to it (checked on the open descriptor). The agent never modifies an image in place: it
+        // writes a temporary file and renames it, which does not affect existing mappings.
         let map = unsafe { MmapOptions::new().map(&file) }.map_err(fail)?;
         Ok(ImageBytes(Source::Mapped(map)))
     }
 }
 
-/// The word that tells a reader, in one load, whether anything changed.
+/// A memory-mapped 64-bit counter that lets a reader detect changes with one load.
 #[derive(Debug)]
 pub(crate) struct GenerationWord {
     map: Mmap,
     file: FileId,
 }
 
-/// Bytes of the generation file.
+/// Size of the generation file.
 const WORD_BYTES: usize = 8;
 
 impl GenerationWord {
     /// Maps the file; `None` when it does not exist.
     pub(crate) fn map(path: &Path) -> Result<Option<GenerationWord>> {
         let fail = |source| Error::Read { path: path.to_owned(), source };
-        let Some(file) = private::open(path, Holds::Data)? else { return Ok(None) };
-        let about = file.metadata().map_err(fail)?;
-        let actual_bytes = about.len();
+        let Some(file) = permissions::open(path, FileKind::Data)? else { return Ok(None) };
+        let metadata = file.metadata().map_err(fail)?;
+        let actual_bytes = metadata.len();
         if actual_bytes != WORD_BYTES as u64 {
             return Err(Error::Generation { path: path.to_owned(), actual_bytes });
         }
@@ -77,15 +76,15 @@ impl GenerationWord {
         // its purpose. It is therefore never viewed as a slice, only through the atomic load in
         // `load`. The agent never truncates it.
         let map = unsafe { MmapOptions::new().len(WORD_BYTES).map(&file) }.map_err(fail)?;
-        Ok(Some(GenerationWord { map, file: file_id(&about) }))
+        Ok(Some(GenerationWord { map, file: file_id(&metadata) }))
     }
 
-    /// Whether this is still the file with that name: a state directory that was made anew has another.
+    /// Whether `path` still refers to the mapped file. It does not if the state directory was recreated.
     pub(crate) fn is_at(&self, path: &Path) -> bool {
-        std::fs::metadata(path).is_ok_and(|about| file_id(&about) == self.file)
+        std::fs::metadata(path).is_ok_and(|metadata| file_id(&metadata) == self.file)
     }
 
-    /// The word now. Whatever the agent wrote before it is visible after.
+    /// Loads the value with acquire ordering, so the agent's earlier writes are visible.
     #[inline]
     pub(crate) fn load(&self) -> u64 {
         // SAFETY: The mapping is `WORD_BYTES` long, lives as long as `self`, and starts at a page

@@ -3,7 +3,7 @@
 use cairn_bundle::ir::Audience;
 use cairn_bundle::value::Value;
 
-use crate::decision::Asked;
+use crate::decision::RawLoot;
 use crate::{Decision, Version};
 
 /// The rules that fired and the outcomes they emit. Create it once and reuse it; it stops
@@ -21,11 +21,11 @@ pub struct Outcome {
 
 #[derive(Clone, Copy, Debug)]
 struct RecordRef {
-    place: (u16, u16, u8),
-    loot: Option<Asked>,
-    /// First payload value and their number.
+    indices: (u16, u16, u8),
+    loot: Option<RawLoot>,
+    /// Offset and length in `values`.
     payload: (u32, u32),
-    /// First mask of the fragment and their number.
+    /// Offset and length of the fragment's masks in `masks`.
     masks: (u32, u32),
 }
 
@@ -110,9 +110,9 @@ impl Outcome {
         self.off.clear();
     }
 
-    /// Copies what was decided. Costs nothing for rules that did not fire.
+    /// Copies a decision. Costs nothing for rules that did not fire.
     #[inline]
-    pub(crate) fn take(&mut self, decision: &Decision<'_>) {
+    pub(crate) fn copy_from(&mut self, decision: &Decision<'_>) {
         self.seed = decision.run.seed;
         self.faults.extend(decision.faults().iter().copied());
         self.off.extend(decision.off().iter().copied());
@@ -122,14 +122,14 @@ impl Outcome {
             let masks = (first as u32, (self.masks.len() - first) as u32);
             for rule in fired {
                 self.fired.push(rule);
-                for one in output.emissions(rule.1) {
+                for emission in output.emissions(rule.1) {
                     self.records.push(RecordRef {
-                        place: one.place(),
-                        loot: one.asked(),
-                        payload: (self.values.len() as u32, one.payload().len() as u32),
+                        indices: emission.place(),
+                        loot: emission.loot(),
+                        payload: (self.values.len() as u32, emission.payload().len() as u32),
                         masks,
                     });
-                    for value in one.payload() {
+                    for value in emission.payload() {
                         self.values.push(i64::from_le_bytes(*value));
                     }
                 }
@@ -192,15 +192,15 @@ impl Outcome {
     #[inline]
     pub fn emitted_raw(&self) -> impl ExactSizeIterator<Item = EmittedRaw<'_>> {
         self.records.iter().map(|record| EmittedRaw {
-            place: record.place,
-            payload: run(&self.values, record.payload),
-            loot: record.loot.map(|Asked { table, count, rule_hash, draw_base }| LootRequest {
+            place: record.indices,
+            payload: slice(&self.values, record.payload),
+            loot: record.loot.map(|RawLoot { table, count, rule_hash, draw_base }| LootRequest {
                 table,
                 count,
                 seed: self.seed,
                 rule_hash,
                 draw_base,
-                masks: run(&self.masks, record.masks),
+                masks: slice(&self.masks, record.masks),
             }),
         })
     }
@@ -214,6 +214,6 @@ fn names<'a>(rules: &'a [(u16, u16)], version: &'a Version) -> impl Iterator<Ite
 }
 
 #[inline]
-fn run<T>(all: &[T], (first, count): (u32, u32)) -> &[T] {
+fn slice<T>(all: &[T], (first, count): (u32, u32)) -> &[T] {
     all.get(first as usize..(first + count) as usize).unwrap_or(&[])
 }

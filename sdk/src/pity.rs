@@ -27,7 +27,7 @@ impl Pity {
     /// Sets one counter. Linear in the version's number of pities.
     ///
     /// # Errors
-    /// `OtherVersion`; `Pity` for a name unknown to this version or a count over its limit.
+    /// `OtherPity`; `Pity` for a name unknown to this version or a count over its limit.
     pub fn set(
         &mut self,
         version: &Version,
@@ -46,8 +46,8 @@ impl Pity {
     /// counter.
     ///
     /// # Errors
-    /// `OtherVersion`; `Pity` names the first count over its limit, known or not. The counters are
-    /// unchanged on error.
+    /// `OtherPity`; `Pity` names the first count over its limit, known or not. The counters are unchanged on
+    /// error.
     pub fn restore<'n>(
         &mut self,
         version: &Version,

@@ -15,7 +15,7 @@ impl Progress {
         self.0.store(activity as u32, Relaxed);
     }
 
-    /// The code to report. `Active` is reported once; the other states last.
+    /// Returns the code to report. `Active` is reported once; the other states persist.
     pub(crate) fn take(&self) -> u32 {
         let (active, quiet) = (Activity::Active as u32, Activity::Quiet as u32);
         let (Ok(code) | Err(code)) = self.0.compare_exchange(active, quiet, Relaxed, Relaxed);

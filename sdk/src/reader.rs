@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 use cairn_bundle::scope::Scope;
 
 use crate::agent::Agent;
-use crate::follower::{Ask, Follower, Meeting, Ready, lock};
+use crate::factory::EvaluatorFactory;
+use crate::follower::{Command, Follower, Mailbox, Ready, lock};
 use crate::map::GenerationWord;
 use crate::progress::Progress;
 use crate::report::Activity;
 use crate::reporter::Reporter;
-use crate::workshop::Workshop;
 use crate::{Error, Evaluator, Result, Version};
 
-/// Between two looks for an agent that is awaited.
-const LOOK: Duration = Duration::from_millis(50);
+/// Poll interval while waiting for an agent.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A reader of one channel: two atomic loads and a store per [`Reader::tick`] while nothing changes.
 ///
@@ -35,18 +35,18 @@ pub struct Reader {
     scope: Scope,
     /// `None` until there is an agent.
     word: Option<Arc<GenerationWord>>,
-    /// The word that the thread was last asked to look at.
-    asked: u64,
+    /// The value of `word` for which a poll was last requested.
+    last_word: u64,
     live: Arc<Version>,
     evaluator: Option<Evaluator>,
-    workshop: Arc<Workshop>,
-    meeting: Arc<Meeting>,
+    factory: Arc<EvaluatorFactory>,
+    mailbox: Arc<Mailbox>,
     reporter: Arc<Mutex<Reporter>>,
     /// Whether this reader has signalled a failure of `live`.
     is_alarmed: bool,
-    thread: Sender<Ask>,
+    thread: Sender<Command>,
     progress: Arc<Progress>,
-    /// The process that opened it. A forked child shares the connection, and must not report on it.
+    /// The process that opened the reader. A forked child shares the connection, and must not report on it.
     process: u32,
 }
 
@@ -79,7 +79,7 @@ impl Reader {
     /// agent's own zone is not inherited, because one machine may serve games of several shards.
     ///
     /// # Errors
-    /// As [`Reader::open`].
+    /// As [`Reader::pending`].
     pub fn open_at(state_dir: &Path, channel: &str, scope: Scope) -> Result<Reader> {
         if state_dir.is_file() {
             let ruleset = channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset);
@@ -87,7 +87,7 @@ impl Reader {
             return Reader::serve(version, state_dir, channel, true);
         }
         let mut follower = follower(state_dir, channel, scope);
-        let ready = follower.look()?;
+        let ready = follower.poll()?;
         let ready = ready.ok_or_else(|| not_live(state_dir, channel))?;
         Reader::start(follower, Arc::clone(&ready.version), Some(ready))
     }
@@ -96,18 +96,18 @@ impl Reader {
     /// game.
     ///
     /// # Errors
-    /// As [`Reader::open`], after the timeout; `Mode` immediately.
+    /// As [`Reader::pending`], after the timeout; `Mode` immediately.
     pub fn open_within(
         state_dir: &Path,
         channel: &str,
         scope: Scope,
         limit: Duration,
     ) -> Result<Reader> {
-        let began = Instant::now();
+        let start = Instant::now();
         loop {
             match Reader::open_at(state_dir, channel, scope.clone()) {
-                Err(error) if !matches!(error, Error::Mode { .. }) && began.elapsed() < limit => {
-                    std::thread::park_timeout(LOOK);
+                Err(error) if !matches!(error, Error::Mode { .. }) && start.elapsed() < limit => {
+                    std::thread::park_timeout(POLL_INTERVAL);
                 }
                 opened => return opened,
             }
@@ -120,7 +120,7 @@ impl Reader {
     ///
     /// # Errors
     /// `Thread` if the background thread cannot be spawned. If `state_dir` is a bundle file, that is opened
-    /// instead, with the errors of [`Reader::open`].
+    /// instead, with the errors of [`Reader::pending`].
     pub fn starting_with(version: Version, state_dir: &Path, channel: &str) -> Result<Reader> {
         match state_dir.is_file() {
             true => Reader::open_at(state_dir, channel, version.scope().clone()),
@@ -135,37 +135,37 @@ impl Reader {
         let version = Arc::new(version);
         follower.live = Some(Arc::clone(&version));
         let reader = Reader::start(follower, version, None)?;
-        // At once: the thread itself looks now and then.
-        reader.ask(Ask::Look);
+        // Polls now, without waiting for the first periodic poll.
+        reader.send(Command::Poll);
         Ok(reader)
     }
 
     fn start(follower: Follower, live: Arc<Version>, ready: Option<Ready>) -> Result<Reader> {
-        follower.listen();
+        follower.read_heartbeat();
         let reporter = Arc::clone(&follower.reporter);
-        lock(&reporter).runs(&live);
-        // Before the game gets the version, which may crash it at once.
+        lock(&reporter).set_version(&live);
+        // Reports before the game gets the version, which may crash it immediately.
         lock(&reporter).report();
         let progress = Arc::clone(&lock(&reporter).progress);
-        let (thread, asks) = mpsc::channel();
-        let (workshop, meeting) = (Arc::clone(&follower.workshop), Arc::clone(&follower.meeting));
+        let (thread, commands) = mpsc::channel();
+        let (factory, mailbox) = (Arc::clone(&follower.factory), Arc::clone(&follower.mailbox));
         let (channel, scope) = (follower.channel.clone(), follower.scope.clone());
         std::thread::Builder::new()
             .name("cairn-rules".to_owned())
-            .spawn(move || follower.run(&asks))
+            .spawn(move || follower.run(&commands))
             .map_err(|source| Error::Thread { source })?;
-        let asked = ready.as_ref().map_or(0, |ready| ready.at);
+        let last_word = ready.as_ref().map_or(0, |ready| ready.word_value);
         let word = ready.and_then(|ready| ready.word);
         let evaluator = None;
         Ok(Reader {
             channel,
             scope,
             word,
-            asked,
+            last_word,
             live,
             evaluator,
-            workshop,
-            meeting,
+            factory,
+            mailbox,
             reporter,
             is_alarmed: false,
             thread,
@@ -179,13 +179,13 @@ impl Reader {
     /// Each call also counts as progress: a game that stops ticking holds a staged rollout.
     ///
     /// # Errors
-    /// As [`Reader::open`], once per failed attempt to load a new version. The pinned version stays in
+    /// As [`Reader::pending`], once per failed attempt to load a new version. The pinned version stays in
     /// effect, and the background thread retries.
     #[inline]
     pub fn tick(&mut self) -> Result<bool> {
         self.progress.set(Activity::Active);
         let word = self.word.as_ref().map_or(0, |word| word.load());
-        if word == self.asked && !self.meeting.is_waiting() {
+        if word == self.last_word && !self.mailbox.is_waiting() {
             return Ok(false);
         }
         self.follow(word)
@@ -193,24 +193,24 @@ impl Reader {
 
     #[cold]
     fn follow(&mut self, word: u64) -> Result<bool> {
-        if word != self.asked {
-            self.asked = word;
-            self.ask(Ask::Look);
+        if word != self.last_word {
+            self.last_word = word;
+            self.send(Command::Poll);
         }
-        let Some(ready) = self.meeting.take() else { return Ok(false) };
-        let Ready { version, evaluator, word, at } = ready?;
+        let Some(ready) = self.mailbox.take() else { return Ok(false) };
+        let Ready { version, evaluator, word, word_value } = ready?;
         let before = std::mem::replace(&mut self.live, version);
-        // Unmapping costs as much as mapping: neither belongs into a frame.
+        // Unmapping is as slow as mapping, so the background thread does both.
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
         self.is_alarmed &= before.digest == self.live.digest;
-        self.ask(Ask::Switched { now: self.pin(), before, evaluator });
-        (self.word, self.asked) = (word, at);
+        self.send(Command::Switched { now: self.pin(), before, evaluator });
+        (self.word, self.last_word) = (word, word_value);
         Ok(true)
     }
 
-    fn ask(&self, ask: Ask) {
-        // The thread ends with this reader; if it died, the game keeps what it has.
-        let _ = self.thread.send(ask);
+    fn send(&self, command: Command) {
+        // If the thread has died, the game keeps its current version.
+        let _ = self.thread.send(command);
     }
 
     /// The version as of the last [`Reader::tick`]. It stays consistent and mapped while it is
@@ -227,18 +227,18 @@ impl Reader {
     /// `Refused` if a fragment is not valid compiler output; `Sandbox` if memory is exhausted.
     pub fn evaluator(&mut self) -> Result<&mut Evaluator> {
         if self.evaluator.is_none() {
-            self.meeting.evaluate();
-            self.evaluator = Some(self.workshop.evaluator(&self.live)?);
+            self.mailbox.request_evaluators();
+            self.evaluator = Some(self.factory.evaluator(&self.live)?);
         }
         self.evaluator.as_mut().ok_or_else(no_evaluator)
     }
 
-    /// Reports the game's own verdict on the pinned version. A failure (`ok` is false) fails this host's canary
-    /// in a staged rollout, with `reason`. It lasts until this reader signals `ok` or another version is live,
-    /// even if the game exits; other readers cannot clear it.
+    /// Reports the game's own health check of the pinned version. A failure (`ok` is false) fails this host's
+    /// canary in a staged rollout, with `reason`. It lasts until this reader signals `ok` or another version
+    /// is live, even if the game exits; other readers cannot clear it.
     ///
-    /// A call that repeats the verdict costs one comparison. A changed one is sent at once, without waiting for
-    /// the agent, and again after the agent restarts.
+    /// Repeating the same result costs one comparison. A change is sent immediately, without waiting for the
+    /// agent, and again after the agent restarts.
     pub fn signal(&mut self, ok: bool, reason: &str) {
         if std::mem::replace(&mut self.is_alarmed, !ok) == ok {
             lock(&self.reporter).signal((!ok).then_some((self.live.digest, reason)));
@@ -270,7 +270,7 @@ impl Reader {
     /// Whether the agent is running, its run id, and how stale the rules may be.
     #[must_use]
     pub fn agent(&self) -> Agent {
-        self.meeting.agent()
+        self.mailbox.agent()
     }
 
     /// The reader's zone and shard.
@@ -291,8 +291,8 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         state: state.to_owned(),
         channel: channel.to_owned(),
         scope,
-        workshop: Arc::new(Workshop::new(state.to_owned())),
-        meeting: Arc::default(),
+        factory: Arc::new(EvaluatorFactory::new(state.to_owned())),
+        mailbox: Arc::default(),
         reporter: Arc::new(Mutex::new(Reporter::new(state, channel))),
         seen: None,
         live: None,
@@ -301,7 +301,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
     }
 }
 
-/// Never: it was just made.
+/// Unreachable in practice, because the caller has just created the evaluator.
 #[cold]
 fn no_evaluator() -> Error {
     Error::Sandbox { what: "an evaluator".to_owned(), reason: "there is none".to_owned() }

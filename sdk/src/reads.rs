@@ -11,7 +11,7 @@ impl Version {
     /// A data table whose key column must be `key`.
     ///
     /// # Errors
-    /// If it is missing or has another key. Health gates count that.
+    /// If the table is missing or has another key. Health gates count the error.
     pub fn expect_table(&self, name: &str, key: &str) -> Result<Table<'_>, ContentError> {
         self.counted(Read::Table, self.content().expect_table(name, key))
     }
@@ -20,7 +20,7 @@ impl Version {
     /// only if `allows_empty`.
     ///
     /// # Errors
-    /// If it is missing or differs. Health gates count that.
+    /// If the column is missing or differs. Health gates count the error.
     pub fn expect_column(
         &self,
         table: Table<'_>,
@@ -34,7 +34,7 @@ impl Version {
     /// A text or list parameter that must have the type `ty`.
     ///
     /// # Errors
-    /// If it is missing or has another type. Health gates count that.
+    /// If the parameter is missing or has another type. Health gates count the error.
     pub fn expect_param(&self, name: &str, ty: &str) -> Result<Param<'_>, ContentError> {
         self.counted(Read::Param, self.content().expect_param(name, ty))
     }

@@ -31,17 +31,17 @@ pub(crate) struct Reporter {
     pub(crate) progress: Arc<Progress>,
     /// Whether the last report has been sent.
     is_ended: bool,
-    /// Whether it reports counts and progress, and whether it samples too. Signals are always sent.
+    /// Whether to report counts and progress, and whether to sample inputs. Signals are always sent.
     is_counting: bool,
     is_sampling: bool,
     /// The game and its alarm, without a batch.
     state: Report,
-    /// Whether the agent has yet to hear of `state`.
+    /// Whether `state` has changes that were not sent yet.
     is_changed: bool,
-    /// Those of the versions that the game may still use.
+    /// The meters of the versions that the game may still use.
     meters: Vec<Arc<Meter>>,
     link: Option<LocalStream>,
-    /// What the socket has not taken yet. Nothing is added until it has.
+    /// Bytes not yet written to the socket. No report is queued until they are.
     unsent: Vec<u8>,
 }
 
@@ -62,7 +62,7 @@ impl Reporter {
             progress: Arc::default(),
             is_ended: false,
             is_counting: setting != "off",
-            // A mistyped value was meant to switch something off, and inputs are the sensitive part.
+            // A mistyped value was meant to disable something, and inputs are the sensitive part.
             is_sampling: matches!(&*setting, "" | "all"),
             state: Report { game, ..Report::default() },
             is_changed: true,
@@ -79,15 +79,15 @@ impl Reporter {
         Some(meter)
     }
 
-    /// The game has switched to a version, which ends an alarm about another one.
-    pub(crate) fn runs(&mut self, version: &Version) {
+    /// Records that the game switched to `version`, and clears any alarm for another version.
+    pub(crate) fn set_version(&mut self, version: &Version) {
         let Report { game, alarm, .. } = &mut self.state;
         self.is_changed |= game.digest != version.digest;
         (game.digest, game.version) = (version.digest, version.version.clone());
         alarm.take_if(|(digest, _)| *digest != version.digest);
     }
 
-    /// Raises an alarm for a version, or clears it, and tells the agent at once: the game may be about to exit.
+    /// Raises or clears an alarm, and notifies the agent immediately, because the game may be about to exit.
     pub(crate) fn signal(&mut self, alarm: Option<(Digest, &str)>) {
         self.state.alarm =
             alarm.map(|(digest, reason)| (digest, reason.chars().take(TEXT_CHARS_MAX).collect()));
@@ -97,7 +97,7 @@ impl Reporter {
         }
     }
 
-    /// Sends what was counted. Without an agent it is discarded, because it would be stale when one starts.
+    /// Sends the counts. Without an agent they are discarded, because they would be stale when one starts.
     pub(crate) fn report(&mut self) {
         if !self.is_ended && (self.is_ready() || self.link.is_none()) {
             self.collect();
@@ -116,8 +116,8 @@ impl Reporter {
         self.collect();
     }
 
-    /// Whether an agent still waits to hear how this reader ends.
-    pub(crate) fn is_awaited(&self) -> bool {
+    /// Whether a connected agent still expects this reader's final report.
+    pub(crate) fn needs_final_report(&self) -> bool {
         self.is_counting && self.link.is_some() && !self.is_ended
     }
 
@@ -137,7 +137,7 @@ impl Reporter {
         self.send(batches);
     }
 
-    /// Connects if necessary. Returns whether the agent has taken everything so far.
+    /// Connects if necessary, and returns whether all queued bytes have been written.
     fn is_ready(&mut self) -> bool {
         let is_open = |mut link: &LocalStream| match link.read(&mut [0; 64]) {
             Ok(count) => count > 0,

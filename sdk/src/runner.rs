@@ -15,14 +15,14 @@ use crate::{Code, Error, Result};
 #[cfg(feature = "wasmtime")]
 use crate::{Engine, chain};
 
-/// Fuel of one evaluation. The whitelist bounds instructions; the engine charges one a piece.
+/// Fuel per evaluation. The whitelist bounds the instruction count, and each instruction costs one unit.
 #[cfg(feature = "wasmtime")]
 const FUEL: u64 = 2 * COST_MAX;
-/// Epochs that one evaluation may see pass.
+/// The wasmtime epoch deadline for one evaluation, in ticks.
 #[cfg(feature = "wasmtime")]
 const EPOCHS: u64 = 2;
 
-/// Why a fragment failed.
+/// The cause of a fragment's failure.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// The context is too short, or of another layout.
@@ -48,7 +48,7 @@ impl std::fmt::Display for Failure {
     }
 }
 
-/// How much of its memory one evaluation of a fragment touches, in bytes.
+/// The sizes of a fragment's context and output, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Extent {
     pub(crate) context: usize,
@@ -56,15 +56,15 @@ pub(crate) struct Extent {
 }
 
 impl Extent {
-    /// Whether both lie where [`cairn_bundle::layout`] has room for them.
+    /// Whether the context and the output fit their regions in [`cairn_bundle::layout`].
     fn fits(self) -> bool {
         self.context <= (OUT_OFFSET - CTX_OFFSET) as usize
             && self.out <= (MEMORY_BYTES - OUT_OFFSET) as usize
     }
 }
 
-/// An instance's memory, [`MEMORY_BYTES`] long. Asking the store for it costs two nanoseconds, twice
-/// an evaluation.
+/// A cached pointer to an instance's memory, [`MEMORY_BYTES`] long. Looking it up in the store would cost 2
+/// ns, twice per evaluation.
 #[cfg(feature = "wasmtime")]
 struct Pages(std::ptr::NonNull<u8>);
 
@@ -78,26 +78,26 @@ unsafe impl Sync for Pages {}
 
 #[cfg(feature = "wasmtime")]
 impl Pages {
-    /// Some of the bytes.
+    /// Returns a mutable range of the memory.
     ///
     /// # Safety
     /// `start + bytes` is at most [`MEMORY_BYTES`]. The sandbox whose store the pages belong to is
     /// borrowed exclusively for as long as the slice lives, so that no instance runs and no other
     /// slice exists.
     ///
-    /// `instantiate` checked the memory's length; a memory never shrinks, and where it lies changes
-    /// in `memory.grow` alone, which the whitelist proves away and the engine forbids
-    /// (`memory_may_move`). The store keeps every instance for as long as it lives.
+    /// `instantiate` checked the memory's length. A memory never shrinks, and only `memory.grow` can move it;
+    /// the whitelist rejects that instruction and the engine forbids moves (`memory_may_move`). Instances
+    /// live as long as their store.
     #[inline]
     unsafe fn slice_mut(&mut self, start: usize, bytes: usize) -> &mut [u8] {
         // SAFETY: As above.
         unsafe { std::slice::from_raw_parts_mut(self.0.as_ptr().add(start), bytes) }
     }
 
-    /// The same to read.
+    /// Returns a read-only range of the memory.
     ///
     /// # Safety
-    /// As for [`Pages::slice_mut`], but a shared borrow of the sandbox will do: no instance runs under one.
+    /// As for [`Pages::slice_mut`], but a shared borrow of the sandbox suffices, since no instance can run.
     #[inline]
     unsafe fn slice(&self, start: usize, bytes: usize) -> &[u8] {
         // SAFETY: As above.
@@ -107,13 +107,13 @@ impl Pages {
 
 /// One fragment, instantiated.
 pub(crate) struct Runner {
-    /// Checked by [`Sandbox::instantiate`], the only maker.
+    /// Validated by [`Sandbox::instantiate`], the only constructor.
     extent: Extent,
     code: Ready,
 }
 
 enum Ready {
-    /// Lives in the store of the [`Sandbox`] that made it, and is never given to another one.
+    /// Lives in the store of the [`Sandbox`] that created it, and is never used with another sandbox.
     #[cfg(feature = "wasmtime")]
     Sandboxed {
         pages: Pages,
@@ -125,20 +125,20 @@ enum Ready {
 /// The fragments of one trigger or timer behind instances of [`crate::chain`].
 #[cfg(feature = "wasmtime")]
 pub(crate) struct Chain {
-    /// Each with the number of its fragments.
+    /// Each chain instance, with the number of fragments that it calls.
     parts: Vec<(ChainEval, u32)>,
-    /// The memory of each fragment, and how much of a context it reads.
+    /// Each fragment's memory and context size.
     contexts: Vec<(Pages, usize)>,
 }
 
 #[cfg(feature = "wasmtime")]
 type ChainEval = TypedFunc<(u32, u32, u32), ()>;
 
-/// Without an engine there is none.
+/// Uninhabited, because chains need wasmtime.
 #[cfg(not(feature = "wasmtime"))]
 pub(crate) enum Chain {}
 
-/// What all fragments of one thread share: wasmtime's store, when there is an engine.
+/// The wasmtime store, if any, that all fragments of one evaluator share.
 pub(crate) struct Sandbox {
     #[cfg(feature = "wasmtime")]
     store: Option<Store<()>>,
@@ -160,50 +160,49 @@ impl Sandbox {
         }
     }
 
-    /// Makes an instance, its memory all zeros.
+    /// Creates an instance with zeroed memory.
     pub(crate) fn instantiate(
         &mut self,
         name: &str,
         loaded: &Loaded,
         extent: Extent,
     ) -> Result<Runner> {
-        let refuse = |what: &str, reason: String| Error::Sandbox {
-            what: format!("{what} of `{name}`"),
+        let fail = |part: &str, reason: String| Error::Sandbox {
+            what: format!("{part} of `{name}`"),
             reason,
         };
         if !extent.fits() {
             let Extent { context, out } = extent;
             let reason = format!("{context} bytes of context and {out} of output do not fit it");
-            return Err(refuse("the memory", reason));
+            return Err(fail("the memory", reason));
         }
         let code = match loaded {
             Loaded::Interpreted(module) => Machine::new(module.clone())
                 .map(|machine| Ready::Interpreted(Box::new(machine)))
-                .ok_or_else(|| refuse("the registers", "too many constants".to_owned()))?,
+                .ok_or_else(|| fail("the registers", "too many constants".to_owned()))?,
             #[cfg(feature = "wasmtime")]
             Loaded::Machine(module) => {
                 let Some(store) = &mut self.store else {
-                    return Err(refuse("the machine code", "there is no engine".to_owned()));
+                    return Err(fail("the machine code", "there is no engine".to_owned()));
                 };
                 let instance = Instance::new(&mut *store, module, &[])
-                    .map_err(|error| refuse("an instance", format!("{error:#}")))?;
+                    .map_err(|error| fail("an instance", format!("{error:#}")))?;
                 let memory = instance
                     .get_memory(&mut *store, "memory")
                     .filter(|memory| memory.data_size(&*store) == MEMORY_BYTES as usize)
-                    .ok_or_else(|| refuse("the memory", "it is not 16 pages".to_owned()))?;
+                    .ok_or_else(|| fail("the memory", "it is not 16 pages".to_owned()))?;
                 let eval = instance
                     .get_typed_func::<(u32, u32), ()>(&mut *store, "eval")
-                    .map_err(|error| refuse("the function", format!("{error:#}")))?;
+                    .map_err(|error| fail("the function", format!("{error:#}")))?;
                 let pages = std::ptr::NonNull::new(memory.data_ptr(&*store))
-                    .ok_or_else(|| refuse("the memory", "it has no address".to_owned()))?;
+                    .ok_or_else(|| fail("the memory", "it has no address".to_owned()))?;
                 Ready::Sandboxed { pages: Pages(pages), eval }
             }
         };
         Ok(Runner { extent, code })
     }
 
-    /// So many bytes of the parameter page of a fragment that [`Sandbox::instantiate`] of this
-    /// sandbox made, or all of the page when there are fewer.
+    /// Returns up to `bytes` of a fragment's parameter page. `runner` must come from this sandbox.
     pub(crate) fn params_mut<'a>(
         &'a mut self,
         runner: &'a mut Runner,
@@ -220,7 +219,7 @@ impl Sandbox {
         .unwrap_or_default()
     }
 
-    /// What the last evaluation of a fragment wrote.
+    /// Returns the output of a fragment's last evaluation.
     #[inline]
     pub(crate) fn output<'a>(&'a self, runner: &'a Runner) -> &'a [u8] {
         let (start, bytes) = (OUT_OFFSET as usize, runner.extent.out);
@@ -234,36 +233,36 @@ impl Sandbox {
         }
     }
 
-    /// Copies a context in, calls `eval` on it and hands out what that wrote. The context is as long
-    /// as the fragment reads, or longer.
+    /// Copies a context in, calls `eval` and returns the output. The context must be at least as long as the
+    /// part that the fragment reads.
     #[inline(always)]
     pub(crate) fn eval<'a>(
         &'a mut self,
         runner: &'a mut Runner,
         context: &[u8],
     ) -> std::result::Result<&'a mut [u8], Failure> {
-        let Extent { context: read, out: written } = runner.extent;
-        let known = context.first_chunk() == Some(&ABI.to_le_bytes());
-        let Some(source) = context.get(..read).filter(|_| known) else {
-            let (actual_bytes, needed_bytes) = (context.len(), read);
+        let Extent { context: in_bytes, out: out_bytes } = runner.extent;
+        let abi_matches = context.first_chunk() == Some(&ABI.to_le_bytes());
+        let Some(source) = context.get(..in_bytes).filter(|_| abi_matches) else {
+            let (actual_bytes, needed_bytes) = (context.len(), in_bytes);
             return Err(Failure::Context { actual_bytes, needed_bytes });
         };
         match &mut runner.code {
             Ready::Interpreted(machine) => {
-                machine.eval_on(source, written).map_err(Failure::Interpreter)
+                machine.eval_on(source, out_bytes).map_err(Failure::Interpreter)
             }
             #[cfg(feature = "wasmtime")]
             Ready::Sandboxed { pages, eval } => {
                 let Some(store) = &mut self.store else { return Ok(&mut []) };
                 // SAFETY: See `Pages::slice_mut`; `instantiate` checked the extent.
-                unsafe { pages.slice_mut(CTX_OFFSET as usize, read) }.copy_from_slice(source);
+                unsafe { pages.slice_mut(CTX_OFFSET as usize, in_bytes) }.copy_from_slice(source);
                 store.set_epoch_deadline(EPOCHS);
                 store
                     .set_fuel(FUEL)
                     .and_then(|()| eval.call(store, (CTX_OFFSET, OUT_OFFSET)))
                     .map_err(Failure::Sandbox)?;
                 // SAFETY: As above, and the instance has returned.
-                Ok(unsafe { pages.slice_mut(OUT_OFFSET as usize, written) })
+                Ok(unsafe { pages.slice_mut(OUT_OFFSET as usize, out_bytes) })
             }
         }
     }
@@ -271,7 +270,8 @@ impl Sandbox {
 
 #[cfg(feature = "wasmtime")]
 impl Sandbox {
-    /// Chains fragments of this sandbox. `None` where that saves nothing or cannot be: they run without.
+    /// Chains fragments of this sandbox. Returns `None` if that is impossible or saves nothing; the fragments
+    /// then run individually.
     pub(crate) fn chain<'a>(
         &mut self,
         code: &Code,
@@ -297,15 +297,15 @@ impl Sandbox {
         Some(Chain { parts: parts.collect::<Option<_>>()?, contexts })
     }
 
-    /// [`Sandbox::eval`] for every fragment of a chain, on the bytes of a [`crate::Context`]. `false` when
-    /// one failed: one by one they tell which.
+    /// Runs [`Sandbox::eval`] for every fragment of a chain, on the bytes of a [`crate::Context`]. Returns
+    /// `false` if any fails; the caller then reruns them individually to find which.
     #[inline(always)]
     pub(crate) fn eval_all(&mut self, chain: &mut Chain, context: &[u8]) -> bool {
         let Some(store) = &mut self.store else { return false };
-        for (pages, read) in &mut chain.contexts {
-            let Some(source) = context.get(..*read) else { return false };
+        for (pages, length) in &mut chain.contexts {
+            let Some(source) = context.get(..*length) else { return false };
             // SAFETY: See `Pages::slice_mut`; `instantiate` checked the extent.
-            unsafe { pages.slice_mut(CTX_OFFSET as usize, *read) }.copy_from_slice(source);
+            unsafe { pages.slice_mut(CTX_OFFSET as usize, *length) }.copy_from_slice(source);
         }
         chain.parts.iter().all(|(eval, count)| {
             store.set_epoch_deadline(EPOCHS);

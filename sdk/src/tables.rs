@@ -5,7 +5,7 @@ use cairn_bundle::loot::{self, Entry, Gives, Indexed, Pity, Source, Table as _, 
 
 use crate::ImageBytes;
 
-/// Most memory of a copy: some thousand entries. More are rolled from the image, which all processes share.
+/// Maximum size of the copy: a few thousand entries. Larger tables are rolled from the shared image.
 const COPY_BYTES_MAX: usize = 256 << 10;
 
 /// Every loot table of a version.
@@ -17,35 +17,35 @@ pub(crate) struct Loot {
 
 #[derive(Debug)]
 struct Table {
-    /// Bit by entry: the guaranteed ones, and the others.
+    /// Bit masks of the guaranteed entries and of the other entries.
     masks: (u64, u64),
     rolls: (u32, u32),
-    /// The sum of the weights of all that are not guaranteed.
+    /// Total weight of the entries that are not guaranteed.
     total: u64,
-    entries: Vec<Owned>,
+    entries: Vec<OwnedEntry>,
     pities: Vec<(usize, Pity)>,
 }
 
-/// An [`Entry`] that borrows nothing.
+/// An owned [`Entry`].
 #[derive(Debug)]
-struct Owned {
-    gives: Gift,
+struct OwnedEntry {
+    gives: Reward,
     weight: u32,
     count: (u32, u32),
 }
 
-/// A [`Gives`] that borrows nothing.
+/// An owned [`Gives`].
 #[derive(Debug)]
-enum Gift {
+enum Reward {
     Item(Box<str>),
     Table(u16),
 }
 
-/// The bytes that a copy may still take.
-struct Room(usize);
+/// The remaining byte budget of a copy.
+struct Budget(usize);
 
-impl Room {
-    /// For a `T` and its texts; `None` when they are too many.
+impl Budget {
+    /// Charges for a `T` and its strings. Returns `None` if the budget is exceeded.
     fn take<T>(&mut self, text_bytes: usize) -> Option<()> {
         self.0 = self.0.checked_sub(size_of::<T>() + text_bytes)?;
         Some(())
@@ -55,29 +55,29 @@ impl Room {
 impl Loot {
     /// `None` above [`COPY_BYTES_MAX`].
     pub(crate) fn of(image: &Image<ImageBytes>) -> Option<Loot> {
-        let mut room = Room(COPY_BYTES_MAX);
+        let mut budget = Budget(COPY_BYTES_MAX);
         let tables = (0..=u16::MAX).take(image.table_count());
-        let tables = tables.map(|index| Table::of(image, index, &mut room));
+        let tables = tables.map(|index| Table::of(image, index, &mut budget));
         Some(Loot { tables: tables.collect::<Option<_>>()?, pity_count: image.pity_count() })
     }
 }
 
 impl Table {
-    fn of(image: &Image<ImageBytes>, index: u16, room: &mut Room) -> Option<Table> {
-        room.take::<Table>(0)?;
+    fn of(image: &Image<ImageBytes>, index: u16, budget: &mut Budget) -> Option<Table> {
+        budget.take::<Table>(0)?;
         let table = Indexed(image).table(index)?;
         let (masks, rolls) = (table.entries(), table.rolls());
         let mut entries = Vec::new();
         for at in 0..(masks.0 | masks.1).count_ones() as usize {
             let Entry { gives, weight, count } = table.entry(at)?;
             let (gives, text_bytes) = match gives {
-                Gives::Item(item) => (Gift::Item(item.into()), item.len()),
-                Gives::Table(inner) => (Gift::Table(inner), 0),
+                Gives::Item(item) => (Reward::Item(item.into()), item.len()),
+                Gives::Table(inner) => (Reward::Table(inner), 0),
             };
-            room.take::<Owned>(text_bytes)?;
-            entries.push(Owned { gives, weight, count });
+            budget.take::<OwnedEntry>(text_bytes)?;
+            entries.push(OwnedEntry { gives, weight, count });
         }
-        let pities = table.pities().map(|pity| room.take::<(usize, Pity)>(0).map(|()| pity));
+        let pities = table.pities().map(|pity| budget.take::<(usize, Pity)>(0).map(|()| pity));
         let pities = pities.collect::<Option<_>>()?;
         Some(Table { masks, rolls, total: table.weights(masks.1), entries, pities })
     }
@@ -111,23 +111,23 @@ impl<'a> loot::Table<'a> for &'a Table {
         self.entries.get(index).map_or(0, |entry| entry.weight)
     }
 
-    /// Few entries are left out, as a rule: their weights are taken from the sum of all.
+    /// Subtracts the excluded weights from the total, since usually few entries are excluded.
     #[inline]
     fn weights(self, mask: u64) -> u64 {
-        let (mut total, mut others) = (self.total, self.masks.1 & !mask);
-        while others != 0 {
-            total -= u64::from(self.weight(others.trailing_zeros() as usize));
-            others &= others - 1;
+        let (mut total, mut excluded) = (self.total, self.masks.1 & !mask);
+        while excluded != 0 {
+            total -= u64::from(self.weight(excluded.trailing_zeros() as usize));
+            excluded &= excluded - 1;
         }
         total
     }
 
     #[inline]
     fn entry(self, index: usize) -> Option<Entry<'a>> {
-        let Owned { gives, weight, count } = self.entries.get(index)?;
+        let OwnedEntry { gives, weight, count } = self.entries.get(index)?;
         let gives = match gives {
-            Gift::Item(item) => Gives::Item(item),
-            Gift::Table(inner) => Gives::Table(*inner),
+            Reward::Item(item) => Gives::Item(item),
+            Reward::Table(inner) => Gives::Table(*inner),
         };
         Some(Entry { gives, weight: *weight, count: *count })
     }

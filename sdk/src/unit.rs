@@ -9,20 +9,20 @@ use crate::runner::{Failure, Runner, Sandbox};
 pub(crate) struct Unit {
     pub(crate) runner: Runner,
     pub(crate) shape: Shape,
-    /// `None` until something of it is killed: the hot path looks no further.
+    /// `None` unless a kill switch affects the fragment, so the hot path needs one check.
     pub(crate) kills: Option<Box<Killed>>,
 }
 
-/// What of a fragment is switched off.
+/// The kill switches that apply to one fragment.
 pub(crate) struct Killed {
     pub(crate) fragment: bool,
-    /// Per word of the bit set of fired rules, the rules that are not killed.
+    /// Bit mask of the enabled rules, per word of the fired-rule bit set.
     pub(crate) allowed: Vec<u64>,
 }
 
-/// Where a fragment's output has what, in slots.
+/// The layout of a fragment's output, in slots.
 pub(crate) struct Shape {
-    /// Per word of the bit set of fired rules, the bits that are rules.
+    /// Mask of the valid bits in each word of the fired-rule bit set.
     pub(crate) words: Vec<u64>,
     /// The table of each mask.
     pub(crate) masks: Vec<u16>,
@@ -33,11 +33,11 @@ pub(crate) struct Shape {
 
 /// One outcome in a fragment's output.
 pub(crate) struct Record {
-    pub(crate) place: (u16, u16, u8),
-    /// The first slot of its payload, and how many.
+    pub(crate) indices: (u16, u16, u8),
+    /// The first payload slot, and the number of payload values.
     pub(crate) slot: u32,
     pub(crate) values: u32,
-    /// The hash of the rule's name, when loot stands before the payload.
+    /// The hash of the rule's name, if loot slots precede the payload.
     pub(crate) loot: Option<u64>,
 }
 
@@ -46,7 +46,7 @@ impl Shape {
         let mut records = out.records.iter();
         let rules = meta.rules.iter().map(|rule| {
             let own = rule.outcomes.iter().zip(&mut records).map(|(outcome, record)| Record {
-                place: (fragment, record.rule, record.outcome),
+                indices: (fragment, record.rule, record.outcome),
                 slot: record.payload_slot() as u32,
                 values: outcome.payload.len() as u32,
                 loot: record.loot.then_some(rule.hash),
@@ -68,15 +68,15 @@ impl Killed {
         Killed { fragment: false, allowed: vec![u64::MAX; words] }
     }
 
-    /// Whether a rule is off, by itself or with its fragment.
+    /// Whether a rule is disabled, directly or through its fragment.
     pub(crate) fn rule(&self, at: usize) -> bool {
         let allowed = self.allowed.get(at / 64).is_none_or(|word| word >> (at % 64) & 1 == 1);
         self.fragment || !allowed
     }
 
-    /// What a fragment answers to a context, without the rules that are killed.
+    /// Evaluates a fragment and clears the bits of disabled rules.
     #[cold]
-    fn answer<'a>(
+    fn eval<'a>(
         &self,
         sandbox: &'a mut Sandbox,
         runner: &'a mut Runner,
@@ -95,9 +95,9 @@ impl Killed {
     }
 }
 
-/// What a fragment answers to a context.
+/// Evaluates a fragment, applying any kill switches.
 #[inline(always)]
-pub(crate) fn answer<'a>(
+pub(crate) fn eval_fragment<'a>(
     sandbox: &'a mut Sandbox,
     runner: &'a mut Runner,
     kills: Option<&Killed>,
@@ -105,6 +105,6 @@ pub(crate) fn answer<'a>(
 ) -> Result<&'a [u8], Failure> {
     match kills {
         None => sandbox.eval(runner, context).map(|out| &*out),
-        Some(kills) => kills.answer(sandbox, runner, context),
+        Some(kills) => kills.eval(sandbox, runner, context),
     }
 }

@@ -30,16 +30,16 @@ use crate::{Error, ImageBytes, Kills, Result};
 pub struct Version {
     /// Position in the channel's history.
     pub generation: u64,
-    /// The bundle.
+    /// The bundle's digest.
     pub digest: Digest,
-    /// Its semantic version.
+    /// The bundle's semantic version.
     pub version: String,
     /// The rule set.
     pub ruleset: String,
-    /// Shared with the same version under other kills.
+    /// Shared with copies of this version that have different kill switches.
     image: Arc<Image<ImageBytes>>,
     scope: Scope,
-    /// The parameters there, resolved once.
+    /// The parameter values in `scope`, resolved once.
     page: Page,
     fragments: Vec<FragmentMeta>,
     /// By loot table.
@@ -52,7 +52,7 @@ pub struct Version {
     pub(crate) kills: Kills,
     /// Present if a reader reports on this version.
     pub(crate) meter: Option<Arc<Meter>>,
-    /// Present if it was read from a bundle file.
+    /// Present if the version was read from a bundle file.
     pub(crate) origin: Option<BundleFile>,
 }
 
@@ -60,16 +60,16 @@ pub struct Version {
 #[derive(Debug)]
 struct Schedules {
     parsed: Windows,
-    /// What was asked for last, whoever asked.
+    /// The most recent lookup by any context, as a shared cache.
     latest: Mutex<Windows>,
 }
 
-/// How a table is rolled outside any rule.
+/// Precomputed inputs for rolling a table outside any rule.
 #[derive(Clone, Copy, Debug)]
 struct TableDraw {
-    /// Of its name.
+    /// Hash of the table's name.
     hash: u64,
-    /// Entries that need no condition, bit by entry.
+    /// Bit mask of the unconditional entries.
     unconditional: u64,
 }
 
@@ -146,7 +146,7 @@ impl Version {
         let origin = Some(BundleFile::new(path));
         let mut bytes = Vec::new();
         let file = File::open(path).map_err(read)?;
-        // One byte too many is refused by its length.
+        // Reads one extra byte, so that an oversized file fails the decoder's length check.
         file.take(UPLOAD_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(read)?;
         let bundle = |source| Error::Bundle { path: path.to_owned(), source: Box::new(source) };
         let Upload { manifest, blobs, .. } = Upload::decode(&bytes).map_err(bundle)?;
@@ -236,7 +236,7 @@ impl Version {
         &self.scope
     }
 
-    /// Every parameter in that scope, in slot order, with the source of its value.
+    /// Every parameter in this version's scope, in slot order, with the source of its value.
     #[must_use]
     pub fn page(&self) -> &Page {
         &self.page
@@ -298,13 +298,13 @@ impl Version {
         self.image.content()
     }
 
-    /// Index of a trigger or of a timer by name.
+    /// Index of a trigger by name.
     ///
     /// # Errors
     /// `Unknown`.
     pub fn trigger(&self, name: &str) -> Result<On> {
         let trigger = self.image.trigger_named(name).map(|trigger| On::Trigger(trigger.index));
-        trigger.ok_or_else(|| self.refused(None, self.unknown("trigger", name)))
+        trigger.ok_or_else(|| self.record_error(None, self.unknown("trigger", name)))
     }
 
     /// Index of a timer by name.
@@ -315,10 +315,10 @@ impl Version {
         (0..self.image.timer_count() as u16)
             .find(|index| self.image.timer_name(*index) == Some(name))
             .map(On::Timer)
-            .ok_or_else(|| self.refused(None, self.unknown("timer", name)))
+            .ok_or_else(|| self.record_error(None, self.unknown("timer", name)))
     }
 
-    /// Which timers are active at an instant, in slot order, into what a context keeps.
+    /// Updates a context's cache with the timer states at `now_ms`, in slot order.
     pub(crate) fn windows_at(&self, now_ms: i64, into: &mut Option<Windows>) {
         let schedules = self.schedules.get_or_init(|| {
             let timers: Vec<_> = self.image.timers().collect();
@@ -326,7 +326,7 @@ impl Version {
             Schedules { latest: Mutex::new(parsed.clone()), parsed }
         });
         let own = into.get_or_insert_with(|| schedules.parsed.clone());
-        // Nobody waits: who finds it taken asks the schedules himself.
+        // Never blocks: if the shared cache is locked, the caller evaluates the schedules itself.
         let mut latest = match schedules.latest.try_lock() {
             Ok(latest) => latest,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
@@ -348,14 +348,14 @@ impl Version {
         table.ok_or_else(|| self.unknown("loot table", name))
     }
 
-    /// The loot tables as they roll fastest, unless they are too many. Made for the first roll.
+    /// Returns the optimized copy of the loot tables, built on first use; `None` if they are too large.
     #[inline]
     pub(crate) fn loot(&self) -> Option<&Loot> {
         self.loot.get_or_init(|| Loot::of(&self.image)).as_ref()
     }
 
-    /// What the draws of a table outside any rule follow, beside the seed.
-    pub(crate) fn draws_of(&self, table: u16) -> u64 {
+    /// Returns the hash that, with the seed, keys a table's draws outside any rule.
+    pub(crate) fn table_hash(&self, table: u16) -> u64 {
         self.tables.get(usize::from(table)).map_or(0, |table| table.hash)
     }
 
@@ -367,7 +367,7 @@ impl Version {
 
     /// Counts an error that keeps the game from evaluating, and returns it.
     #[cold]
-    pub(crate) fn refused(&self, on: Option<On>, error: Error) -> Error {
+    pub(crate) fn record_error(&self, on: Option<On>, error: Error) -> Error {
         self.meter.iter().for_each(|meter| meter.failed(on, &error));
         error
     }

@@ -1,4 +1,4 @@
-//! Counts allocations: what claims to allocate nothing is held to it.
+//! A counting allocator, to check that allocation-free paths do not allocate.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,12 +12,12 @@ static COUNT: AtomicU64 = AtomicU64::new(0);
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         COUNT.fetch_add(1, Ordering::Relaxed);
-        // SAFETY: The caller's promise about `layout` is passed on.
+        // SAFETY: The caller upholds the contract for `layout`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: The caller's promise about `pointer` and `layout` is passed on.
+        // SAFETY: The caller upholds the contract for `pointer` and `layout`.
         unsafe { System.dealloc(pointer, layout) }
     }
 }

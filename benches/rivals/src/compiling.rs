@@ -1,4 +1,4 @@
-//! From text to bundle to machine code, an edit, a large file.
+//! Compiler benchmarks: source to bundle, source to machine code, an incremental edit and a large file.
 
 use std::num::NonZeroUsize;
 use std::path::Path;
@@ -25,7 +25,7 @@ fn sources(files: &[(String, String)]) -> Vec<Source> {
     files.iter().map(source).collect()
 }
 
-/// Checks sources that are known to be whole.
+/// Compiles sources that are known to be valid.
 pub fn program(files: &[(String, String)]) -> Program {
     check(&sources(files))
 }
@@ -45,18 +45,18 @@ fn code(built: &Built) -> Vec<(Digest, &[u8])> {
     entries.map(|one| (one.digest, built.blobs[&one.digest].as_slice())).collect()
 }
 
-/// What the agent's compiling child does with them, but for the files: all cores.
+/// Compiles fragments on all cores, like the agent's compiler subprocess but without file I/O.
 fn machine_code(fragments: &[(Digest, &[u8])]) -> Vec<(Digest, Vec<u8>)> {
     let engine = wasmtime::Engine::new(&cairn_sdk::engine::config()).expect("the configuration");
     let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let next = AtomicUsize::new(0);
     let work = || {
-        let mut made = Vec::new();
+        let mut compiled = Vec::new();
         while let Some((digest, wasm)) = fragments.get(next.fetch_add(1, Ordering::Relaxed)) {
-            cairn_ruleset::whitelist::prove(wasm).expect("a fragment of ours");
-            made.push((*digest, engine.precompile_module(wasm).expect("a valid module")));
+            cairn_ruleset::whitelist::prove(wasm).expect("a valid fragment");
+            compiled.push((*digest, engine.precompile_module(wasm).expect("a valid module")));
         }
-        made
+        compiled
     };
     std::thread::scope(|scope| {
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
@@ -64,7 +64,7 @@ fn machine_code(fragments: &[(Digest, &[u8])]) -> Vec<(Digest, Vec<u8>)> {
     })
 }
 
-/// What an agent does between a stored bundle and the swap, but for the durable writes.
+/// Stages bundles as an agent does before activation, but without durable writes.
 struct Stage {
     engine: Engine,
     dir: tempfile::TempDir,
@@ -77,10 +77,10 @@ impl Stage {
         Stage { engine, dir: private_dir(), code: Code::new() }
     }
 
-    /// Image, machine code of what is new, everything loaded, each fragment run once.
+    /// Builds the image, compiles new fragments, loads all code and runs each fragment once.
     fn stage(&mut self, built: &Built) -> Evaluator {
         let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
-        let version = Version::open(1, image.expect("a whole bundle")).expect("an image");
+        let version = Version::open(1, image.expect("a complete bundle")).expect("an image");
         let version = Arc::new(version);
         let mut missing = code(built);
         missing.retain(|(digest, _)| !self.code.contains(digest));
@@ -95,9 +95,9 @@ impl Stage {
             let on = version.fragments()[usize::from(index)].on;
             let mut context = Context::new(&version, on).expect("a context");
             for field in 0..version.fragments()[usize::from(index)].fields {
-                context.set(field, 1).expect("every range has 1");
+                context.set(field, 1).expect("every range contains 1");
             }
-            let bytes = context.bytes().expect("a whole context");
+            let bytes = context.bytes().expect("a complete context");
             evaluator.eval_raw(index, bytes).expect("it does not trap");
         }
         evaluator
@@ -113,7 +113,7 @@ pub fn run() {
     let bytes: usize = before.iter().map(|source| source.text.len()).sum();
     let size = format!("{} files, {} KiB", before.len(), bytes >> 10);
     time(&format!("1,000 rules ({size}) to a bundle"), ROUNDS, Some(100.0), || bundle(&before));
-    time("the same to machine code, text to end", ROUNDS, Some(200.0), || {
+    time("1,000 rules from source to machine code", ROUNDS, Some(200.0), || {
         let built = bundle(&before);
         machine_code(&code(&built))
     });
@@ -125,7 +125,7 @@ pub fn run() {
         edit += 1;
         let mut after = before.clone();
         let text = &mut after[11].text;
-        // Another chance in one rule: one fragment differs, and never as it did before.
+        // Gives one rule a new probability, so that exactly one fragment misses the cache.
         *text = text.replacen("chance(0.", &format!("chance(0.0{edit:02}"), 1);
         after
     };
@@ -143,7 +143,7 @@ pub fn run() {
         next.borrow_mut().push(bundle(&edited()));
     }
     time("staging that bundle (image, one fragment compiled, trial run)", ROUNDS, None, || {
-        let built = next.borrow_mut().pop().expect("one a round");
+        let built = next.borrow_mut().pop().expect("one bundle per round");
         assert_eq!(
             code(&built).iter().filter(|(digest, _)| !stage.code.contains(digest)).count(),
             1
@@ -155,25 +155,26 @@ pub fn run() {
     let kib = text.len() as f64 / 1024.0;
     assert!(kib > 127.0);
     let file = [Source { name: "large.rules.hcl".to_owned(), text: text.clone() }];
-    let what = format!("a file of {kib:.1} KiB, its tree at the limit, parsed and checked");
-    let ours = time(&what, ROUNDS, Some(10.0), || check(&file));
-    let what = "hcl-edit: the same file, parsed only";
-    let rival = best_ms(what, ROUNDS, || text.parse::<hcl_edit::structure::Body>().expect("HCL"));
-    println!("figure: {what} | {:.2}×", rival / ours);
+    let label = format!("a file of {kib:.1} KiB, its tree at the limit, parsed and checked");
+    let ours = time(&label, ROUNDS, Some(10.0), || check(&file));
+    let label = "hcl-edit: the same file, parsed only";
+    let baseline =
+        best_ms(label, ROUNDS, || text.parse::<hcl_edit::structure::Body>().expect("HCL"));
+    println!("figure: {label} | {:.2}×", baseline / ours);
 }
 
-/// The file with as many rules as the limit of its syntax tree lets through.
+/// Returns a file with as many rules as the syntax tree limit allows.
 fn large() -> String {
     let fits = |rules: usize| {
         let source = Source { name: "large.rules.hcl".to_owned(), text: rules::large(rules) };
         lang::check(&[source]).program.is_some()
     };
-    let (mut most, mut step) = (1, 256);
+    let (mut count, mut step) = (1, 256);
     while step > 0 {
-        if fits(most + step) {
-            most += step;
+        if fits(count + step) {
+            count += step;
         }
         step /= 2;
     }
-    rules::large(most)
+    rules::large(count)
 }

@@ -1,8 +1,8 @@
-//! One condition everywhere: `level >= 10 && zone == "crypt" && claims < 5`, and 293 such at once.
+//! Benchmarks `level >= 10 && zone == "crypt" && claims < 5` on every engine, then 293 such conditions.
 //!
-//! Everybody gets its inputs ready made, in its own form, and its program compiled, so that what is
-//! timed is deciding alone. Zones are numbers for all: comparing texts would only slow the rivals
-//! down. Ours copies the context into the sandbox on every call, with fuel and epochs on.
+//! Every engine gets a precompiled program and inputs in its native form, so only evaluation is timed. Zones
+//! are integers, because string comparisons would penalize the baselines. Cairn copies the context into the
+//! sandbox on every call, with fuel and epoch interruption enabled.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use cairn_sdk::{Context, Evaluator, Version};
 use crate::engines;
 use crate::rounds::{Contender, compare};
 use crate::rules::{self, MANY, bounds};
-use crate::support::{Fixture, Stream};
+use crate::support::{Fixture, Rng};
 
 include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 
-/// Different inputs, so that no branch is learnt by heart.
+/// Number of distinct inputs, enough to defeat the branch predictor.
 pub const INPUTS: usize = 1_024;
 
-/// What the condition reads.
+/// The fields that the condition reads.
 #[derive(Clone, Copy)]
 pub struct Input {
     pub level: i64,
@@ -28,11 +28,11 @@ pub struct Input {
 }
 
 fn inputs() -> Vec<Input> {
-    let mut stream = Stream(5);
+    let mut rng = Rng(5);
     let one = |_| Input {
-        level: stream.below(100) as i64 + 1,
-        zone: stream.below(3) as i64,
-        claims: stream.below(10) as i64,
+        level: rng.below(100) as i64 + 1,
+        zone: rng.below(3) as i64,
+        claims: rng.below(10) as i64,
     };
     (0..INPUTS).map(one).collect()
 }
@@ -43,14 +43,14 @@ fn fixture(files: &[(String, String)]) -> Fixture {
     Fixture::new(program)
 }
 
-/// The inputs as contexts of a version.
+/// Encodes the inputs as contexts for `version`.
 fn contexts(version: &Arc<Version>, inputs: &[Input]) -> Vec<Vec<u8>> {
     let mut context = Context::for_trigger(version, "kill").expect("a trigger");
     let each = inputs.iter().map(|input| {
         context.set(0, input.level).expect("a level");
         context.set(1, input.zone).expect("a zone");
         context.rate(0, input.claims).expect("a count");
-        context.bytes().expect("a whole context").to_vec()
+        context.bytes().expect("a complete context").to_vec()
     });
     each.collect()
 }
@@ -64,18 +64,18 @@ fn native(input: &Input) -> bool {
     input.level >= 10 && input.zone == 2 && input.claims < 5
 }
 
-/// Ours, limits on: where `Code::open` puts a fragment, or one of the two, as `by` picks.
+/// Builds a Cairn contender with limits enabled. `select` picks one of the fixture's evaluators.
 fn ours(
     name: &'static str,
     files: fn() -> Vec<(String, String)>,
-    by: impl Fn(&mut Fixture) -> &mut Evaluator + 'static,
+    select: impl Fn(&mut Fixture) -> &mut Evaluator + 'static,
     inputs: &[Input],
-    yes: impl Fn(&[u8]) -> bool + 'static,
+    fired: impl Fn(&[u8]) -> bool + 'static,
 ) -> Contender {
     let mut fixture = fixture(&files());
     let contexts = contexts(&fixture.version, inputs);
     let call = move |index: usize| {
-        yes(by(&mut fixture).eval_raw(0, &contexts[index % INPUTS]).unwrap_or(&[]))
+        fired(select(&mut fixture).eval_raw(0, &contexts[index % INPUTS]).unwrap_or(&[]))
     };
     Contender::new(name, call).no_allocation()
 }
@@ -92,8 +92,7 @@ fn interpreted(fixture: &mut Fixture) -> &mut Evaluator {
     &mut fixture.interpreted
 }
 
-/// How many conditions hold, in the first words of an output, and whether that is an odd number:
-/// one bit that depends on every condition.
+/// Returns the parity of the fired-rule bit set: one bit that depends on every condition.
 fn odd(out: &[u8]) -> bool {
     let words = out[..MANY.div_ceil(64) * 8].chunks_exact(8);
     words
@@ -140,8 +139,8 @@ pub fn run() {
             let input = black_box(&table[index % INPUTS]);
             let mut bits = [0u64; MANY.div_ceil(64)];
             for (at, (level, zone, claims)) in conditions.iter().enumerate() {
-                let yes = input.level >= *level && input.zone == *zone && input.claims < *claims;
-                bits[at / 64] |= u64::from(yes) << (at % 64);
+                let fired = input.level >= *level && input.zone == *zone && input.claims < *claims;
+                bits[at / 64] |= u64::from(fired) << (at % 64);
             }
             black_box(&bits).iter().map(|word| word.count_ones()).sum::<u32>() % 2 == 1
         })

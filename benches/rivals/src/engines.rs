@@ -12,14 +12,13 @@ fn fields(input: &Input) -> [(&'static str, i64); 3] {
     [("level", input.level), ("zone", input.zone), ("claims", input.claims)]
 }
 
-/// Our own module in the fastest of the Wasm interpreters, with its fuel on: typed call, memory
-/// written directly.
+/// Cairn's module in the fastest Wasm interpreter, with fuel enabled, a typed call and direct memory access.
 pub fn wasmi(fixture: &Fixture, contexts: Vec<Vec<u8>>) -> Contender {
     let wasm = fixture.version.image().fragments().next().expect("a fragment").wasm.to_vec();
     let mut config = wasmi::Config::default();
     config.consume_fuel(true);
     let engine = wasmi::Engine::new(&config);
-    let module = wasmi::Module::new(&engine, &wasm).expect("a module of ours");
+    let module = wasmi::Module::new(&engine, &wasm).expect("a valid module");
     let mut store = wasmi::Store::new(&engine, ());
     store.set_fuel(u64::MAX).expect("fuel is on");
     let instance = wasmi::Linker::new(&engine)
@@ -96,8 +95,8 @@ pub fn evalexpr(inputs: &[Input]) -> Contender {
     })
 }
 
-/// Compiled for its register machine, which its benches call the fast way; the machine is reused,
-/// an input is one reference counted up.
+/// Uses the register VM, which regorus's own benchmarks describe as the fast path. The VM is reused, and
+/// passing an input costs one reference count increment.
 pub fn regorus(inputs: &[Input]) -> Contender {
     let policy = "package bench\nimport rego.v1\ndefault allow := false\n\
                   allow if { input.level >= 10; input.zone == 2; input.claims < 5 }\n";
@@ -140,12 +139,13 @@ pub fn cedar(inputs: &[Input]) -> Contender {
                 (name.to_owned(), cedar_policy::RestrictedExpression::new_long(value))
             });
             let context = Context::from_pairs(pairs).expect("plain numbers");
-            let (who, what, on) = (uid("P::\"p\""), uid("Action::\"kill\""), uid("R::\"r\""));
-            Request::new(who, what, on, context, None).expect("no schema to break")
+            let (principal, action, resource) =
+                (uid("P::\"p\""), uid("Action::\"kill\""), uid("R::\"r\""));
+            Request::new(principal, action, resource, context, None).expect("a valid request")
         })
         .collect();
     Contender::new("cedar-policy 4", move |index| {
-        let answer = authorizer.is_authorized(&requests[index % INPUTS], &policies, &entities);
-        answer.decision() == Decision::Allow
+        let response = authorizer.is_authorized(&requests[index % INPUTS], &policies, &entities);
+        response.decision() == Decision::Allow
     })
 }

@@ -1,5 +1,4 @@
-//! A million rolls of the example's largest table by `cairn sim`: the whole process, as a designer
-//! waits for it.
+//! Times a million rolls of the example's largest table with `cairn sim`, from process start to exit.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,11 +7,11 @@ use cairn_ruleset::lang::{self, Source};
 
 use crate::rounds::time;
 
-/// What xtask built before.
-const PROGRAM: &str = "CAIRN_UNDER_TEST";
+/// The environment variable with the path of the binary that xtask built.
+const BINARY_VAR: &str = "CAIRN_UNDER_TEST";
 const RUNS: &str = "1000000";
 
-/// Every rule file below a folder, named as they import each other.
+/// Collects the rule files below `folder`, named by their import paths.
 fn read(root: &Path, folder: &Path, into: &mut Vec<Source>) {
     for entry in std::fs::read_dir(folder).expect("the example") {
         let path = entry.expect("an entry").path();
@@ -20,15 +19,15 @@ fn read(root: &Path, folder: &Path, into: &mut Vec<Source>) {
             read(root, &path, into);
         } else if path.to_string_lossy().ends_with(lang::SUFFIX) {
             let text = std::fs::read_to_string(&path).expect("a text");
-            let name = path.strip_prefix(root).expect("it is below").to_string_lossy();
+            let name = path.strip_prefix(root).expect("a path below the root").to_string_lossy();
             into.push(Source { name: name.into_owned(), text });
         }
     }
 }
 
 pub fn run() {
-    let Some(cairn) = std::env::var_os(PROGRAM) else {
-        panic!("{PROGRAM} names no `cairn`: run `cargo xtask bench rivals`");
+    let Some(cairn) = std::env::var_os(BINARY_VAR) else {
+        panic!("{BINARY_VAR} is not set: run `cargo xtask bench rivals`");
     };
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/treasure-hunt");
     let mut sources = Vec::new();
@@ -44,10 +43,10 @@ pub fn run() {
         let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         assert!(status.status().expect("it starts").success());
     };
-    let what = format!(
+    let label = format!(
         "`cairn sim {} --runs {RUNS}`, {} entries, the whole process",
         largest.name,
         largest.entries.len()
     );
-    time(&what, 9, Some(2_000.0), sim);
+    time(&label, 9, Some(2_000.0), sim);
 }

@@ -1,13 +1,13 @@
-//! The rule sets that are timed, as text. The build script compiles the first two to Rust as well.
+//! Sources of the benchmarked rule sets. The build script also compiles the first two to Rust.
 
 #![allow(dead_code, reason = "the build script uses a part of this")]
 
 use std::fmt::Write;
 
-/// Conditions of one fragment in [`many`].
+/// Number of conditions in [`many`].
 pub const MANY: usize = 293;
 
-/// Level, zone and claims of condition number `index` of [`many`]: the same spread in every run.
+/// Returns the level, zone and claims of condition `index` in [`many`], deterministically.
 pub const fn bounds(index: usize) -> (i64, i64, i64) {
     ((index * 37 % 100) as i64 + 1, (index * 11 % 3) as i64, (index * 7 % 10) as i64 + 1)
 }
@@ -32,15 +32,15 @@ fn rule(text: &mut String, name: &str, (level, zone, claims): (i64, i64, i64)) {
     );
 }
 
-/// The condition that every rival evaluates: `level >= 10 && zone == "crypt" && claims < 5`.
+/// The condition that every engine evaluates: `level >= 10 && zone == "crypt" && claims < 5`.
 pub fn one() -> Vec<(String, String)> {
     let mut text = head("one");
     rule(&mut text, "veteran", (10, 2, 5));
     vec![("bench.rules.hcl".to_owned(), text)]
 }
 
-/// [`MANY`] conditions on one trigger, in two files: the syntax tree of one file is limited. Their
-/// rules belong into one fragment: see [`merge`].
+/// [`MANY`] conditions on one trigger, in two files because of the syntax tree limit. [`merge`] joins them
+/// into one fragment.
 pub fn many() -> Vec<(String, String)> {
     let (mut first, mut second) = (head("many"), String::new());
     for index in 0..MANY {
@@ -50,17 +50,17 @@ pub fn many() -> Vec<(String, String)> {
     vec![("bench.rules.hcl".to_owned(), first), ("more.rules.hcl".to_owned(), second)]
 }
 
-/// The rules of all fragments in the first.
+/// Moves the rules of all fragments into the first fragment.
 pub fn merge(program: &mut cairn_ruleset::ir::Program) {
     let rest = program.fragments.split_off(1);
     program.fragments[0].rules.extend(rest.into_iter().flat_map(|fragment| fragment.rules));
 }
 
-/// Files of [`thousand`], each a fragment.
+/// Number of files in [`thousand`]. Each becomes one fragment.
 pub const FILES: usize = 20;
 
-/// 1,000 rules in [`FILES`] files: names and texts. Conditions, chances, parameters and loot as
-/// designers write them.
+/// Returns the names and texts of [`FILES`] files with 1,000 realistic rules, which use conditions,
+/// probabilities, parameters and loot.
 pub fn thousand() -> Vec<(String, String)> {
     let mut base = head("thousand");
     base.push_str(
@@ -103,8 +103,7 @@ pub fn thousand() -> Vec<(String, String)> {
     files
 }
 
-/// One file of 128 KiB with so many rules, each with a condition; the rest of it are comments, as in
-/// files that people look after.
+/// Returns a 128 KiB file with `rules` rules, each with a named condition, padded with comments.
 pub fn large(rules: usize) -> String {
     let mut text = head("large");
     let comment =

@@ -28,15 +28,15 @@ pub(crate) fn example() -> Program {
                 && !path.ends_with("content.rules.hcl")
             {
                 let text = std::fs::read_to_string(&path).expect("readable text");
-                let name = path.strip_prefix(&root).expect("a part of it").display().to_string();
+                let name = path.strip_prefix(&root).expect("a subpath").display().to_string();
                 found.push(Source { name, text });
             }
         }
     }
-    lang::check(&found).program.expect("an example without mistakes")
+    lang::check(&found).program.expect("the example compiles")
 }
 
-/// Makes a version live as an agent does: image, machine code, record, word.
+/// Activates a version as an agent does: writes the machine code, image, live record and generation file.
 pub(crate) fn activate(
     state: &Path,
     compiler: &wasmtime::Engine,
@@ -51,7 +51,7 @@ pub(crate) fn activate(
         let path = code_path(state, &entry.digest);
         if !path.exists() {
             let code = compiler.precompile_module(&built.blobs[&entry.digest]).expect("a module");
-            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder of ours");
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a writable folder");
             write_private(&path, &seal_code(&entry.digest, &code));
         }
     }
@@ -69,10 +69,10 @@ pub(crate) fn activate(
     let new = state.join("live/new");
     write_private(&new, &record.encode());
     std::fs::rename(new, record_path(state, CHANNEL)).expect("a rename");
-    let word = generation_path(state, CHANNEL);
-    if !word.exists() {
-        write_private(&word, &[0; 8]);
+    let gen_file = generation_path(state, CHANNEL);
+    if !gen_file.exists() {
+        write_private(&gen_file, &[0; 8]);
     }
-    let word = OpenOptions::new().write(true).open(word).expect("the word");
-    word.write_all_at(&generation.to_le_bytes(), 0).expect("eight bytes");
+    let gen_file = OpenOptions::new().write(true).open(gen_file).expect("the generation file");
+    gen_file.write_all_at(&generation.to_le_bytes(), 0).expect("eight bytes");
 }

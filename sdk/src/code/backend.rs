@@ -18,7 +18,8 @@ impl Backend {
                 #[cfg(feature = "wasmtime")]
                 Some(Loaded::Machine(_)) => backend.has_machine_code = true,
                 Some(Loaded::Interpreted(module)) if !module.is_short() => {
-                    let reason = code.refusals.get(&fragment.digest).or(code.absence.as_ref());
+                    let reason =
+                        code.refusals.get(&fragment.digest).or(code.missing_reason.as_ref());
                     let reason =
                         reason.map_or("this evaluator has no wasmtime engine", |text| text);
                     backend.reason.get_or_insert_with(|| reason.to_owned());

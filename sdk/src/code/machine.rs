@@ -6,14 +6,14 @@ use cairn_merkle::Digest;
 use wasmtime::Module;
 
 use super::{Code, Loaded};
-use crate::private::{self, Holds};
+use crate::permissions::{self, FileKind};
 use crate::{Engine, Error, Result, Version};
 
-/// Domain of the seal.
+/// Hash domain of the checksum.
 const DOMAIN: &str = "cairn 2026 machine code v1";
-/// Bytes of the seal in front of the code.
-const SEAL_BYTES: usize = 32;
-/// Longest file read; a fragment of 64 KiB compiles to far less.
+/// Size of the checksum that precedes the code.
+const CHECKSUM_BYTES: usize = 32;
+/// Maximum file size. A 64 KiB fragment compiles to far less.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// `STATE/code/<engine key>/<digest>.cwasm`.
@@ -54,11 +54,11 @@ impl Code {
         Code::open(engine, state, version)
     }
 
-    /// Loads what is lacking of a version.
+    /// Loads the fragments of `version` that are not loaded yet.
     pub(crate) fn add(&mut self, engine: &Engine, state: &Path, version: &Version) -> Result<()> {
-        let trusted = private::check_dir(state, Holds::Code);
+        let trusted = permissions::check_dir(state, FileKind::Code);
         let is_bundle = state.is_file();
-        self.absence = None;
+        self.missing_reason = None;
         for fragment in version.image().fragments() {
             let digest = fragment.digest;
             if self.interpret_short(digest, fragment.wasm)? {
@@ -67,14 +67,15 @@ impl Code {
             let loaded = match &trusted {
                 Ok(()) if is_bundle => Ok(false),
                 Ok(()) => self.load_file(engine, digest, &path(state, &digest)),
-                // Whose it is was seen when the version was read.
+                // The directory passed the data check when the version was read, so fall back to
+                // interpreting.
                 Err(_) => Ok(false),
             };
             if let Err(error) = &loaded {
                 self.refusals.insert(digest, error.to_string());
             }
             if !matches!(loaded, Ok(true)) {
-                self.absence.get_or_insert_with(|| absence(state, &trusted));
+                self.missing_reason.get_or_insert_with(|| explain_missing(state, &trusted));
                 self.interpret(digest, fragment.wasm)?;
             }
         }
@@ -92,24 +93,23 @@ impl Code {
             return Ok(true);
         }
         if let Some(dir) = path.parent().filter(|dir| dir.exists()) {
-            private::check_dir(dir, Holds::Code)?;
+            permissions::check_dir(dir, FileKind::Code)?;
         }
-        let Some(file) = private::read(path, FILE_BYTES_MAX, Holds::Code)? else {
+        let Some(file) = permissions::read(path, FILE_BYTES_MAX, FileKind::Code)? else {
             return Ok(false);
         };
         let bad = |reason: String| Error::BadCode { digest: fragment, reason };
-        let Some((sealed, cwasm)) = file.split_at_checked(SEAL_BYTES) else {
+        let Some((checksum, cwasm)) = file.split_at_checked(CHECKSUM_BYTES) else {
             return Err(bad(format!("{} bytes are too few", file.len())));
         };
-        if Digest::derive(DOMAIN, &[fragment.as_bytes(), cwasm]).0 != sealed {
+        if Digest::derive(DOMAIN, &[fragment.as_bytes(), cwasm]).0 != checksum {
             return Err(bad("its checksum does not match".to_owned()));
         }
-        // SAFETY: Foreign machine code is arbitrary code execution, so what matters is who wrote
-        // these bytes. The file and its directory belong to this user or root and nobody else may
-        // write to them (checked on the open descriptor), machine code never travels between
-        // machines, and the only writer in that place is the agent's compiling child; whoever can
-        // pass for it already runs code as this user. The seal excludes damage and a file under
-        // the wrong name; wasmtime itself refuses code of another version or configuration.
+        // SAFETY: Deserializing runs arbitrary code, so the writer of these bytes must be trusted. The file
+        // and its directory belong to this user or root, and no other user can write to them (checked on the
+        // open descriptor). Machine code is never distributed, and the only writer is the agent's compiler
+        // subprocess; an attacker who can impersonate it already runs code as this user. The checksum rules
+        // out corruption and misnamed files, and wasmtime rejects code of another version or configuration.
         let module = unsafe { Module::deserialize(&engine.inner, cwasm) };
         let module = module.map_err(|error| bad(format!("{error:#}")))?;
         self.fragments.insert(fragment, Loaded::Machine(module));
@@ -119,7 +119,7 @@ impl Code {
 }
 
 /// Explains why a directory has no machine code for this process.
-fn absence(state: &Path, trusted: &Result<()>) -> String {
+fn explain_missing(state: &Path, trusted: &Result<()>) -> String {
     if cfg!(windows) || state.is_file() {
         return "machine code needs a local agent".to_owned();
     }

@@ -16,7 +16,7 @@ pub use backend::Backend;
 #[cfg(feature = "wasmtime")]
 pub use machine::{path, seal};
 
-/// A longer module is never short to run, so none is translated to find out.
+/// Larger modules are never faster in the interpreter, so they are not translated to find out.
 #[cfg(feature = "wasmtime")]
 const SHORT_WASM_BYTES_MAX: usize = 1_024;
 
@@ -32,10 +32,10 @@ pub(crate) enum Loaded {
 #[derive(Clone, Default)]
 pub struct Code {
     fragments: BTreeMap<Digest, Loaded>,
-    /// Why machine code that is there is not used.
+    /// The reason for rejecting each fragment's cached machine code.
     refusals: BTreeMap<Digest, String>,
-    /// Why the last load found no machine code for a fragment.
-    absence: Option<String>,
+    /// The reason that the last load found no machine code for a fragment.
+    missing_reason: Option<String>,
 }
 
 impl std::fmt::Debug for Code {
@@ -80,8 +80,9 @@ impl Code {
         Ok(())
     }
 
-    /// Translates a fragment that the interpreter is done with before a sandbox would be entered.
-    /// Answers whether it is one; others that are interpreted may have machine code by now.
+    /// Loads a fragment for the interpreter if interpreting it is cheaper than entering the sandbox, and
+    /// returns whether it is. Longer interpreted fragments return `false`, since they may now have machine
+    /// code.
     #[cfg(feature = "wasmtime")]
     fn interpret_short(&mut self, fragment: Digest, wasm: &[u8]) -> Result<bool> {
         if let Some(loaded) = self.fragments.get(&fragment) {

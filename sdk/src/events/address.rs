@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::socket::Socket;
-use crate::private::{self, Holds};
+use crate::permissions::{self, FileKind};
 
 const DEFAULT: &str = "http://127.0.0.1:7600";
 const FILE_BYTES_MAX: u64 = 16 << 10;
@@ -88,8 +88,8 @@ impl Address {
 
 fn read(dir: &Path) -> Result<String, String> {
     let path = api_path(dir);
-    let checked = private::check_dir(dir, Holds::Data);
-    match checked.and_then(|()| private::read(&path, FILE_BYTES_MAX, Holds::Data)) {
+    let checked = permissions::check_dir(dir, FileKind::Data);
+    match checked.and_then(|()| permissions::read(&path, FILE_BYTES_MAX, FileKind::Data)) {
         Ok(Some(bytes)) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Ok(None) => Err(format!(
             "{} does not exist; is an agent of release 0.5 or later running there?",
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_is_a_url_a_socket_or_a_directory() {
+    fn address_parses_as_url_socket_or_directory() {
         for (text, expected) in [
             ("http://[::1]:80/", Some(Address::Tcp("[::1]:80".into()))),
             ("localhost:7600", Some(Address::Tcp("localhost:7600".into()))),
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_release_0_5_is_read_and_unknown_lines_are_skipped() {
+    fn api_file_of_0_5_is_read_and_unknown_lines_are_skipped() {
         let text = concat!("quic://localhost:1\nlater\n\n", include_str!("api-format-1.txt"));
         let expected = [
             Address::Unix("/mnt/games/../cairn.sock".into()),

@@ -14,7 +14,7 @@ const COUNT_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 10;
 /// A batch expires with its newest event, which extends the timeout of the others by at most this.
 const SPAN_MAX: Duration = Duration::from_secs(1);
-/// The longest that the agent waits for the durability level in one attempt.
+/// Maximum time that the agent waits for the durability level in one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

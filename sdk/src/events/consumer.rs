@@ -1,4 +1,4 @@
-//! The consumer, as the game sees it.
+//! The consumer's public API.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use super::message::Message;
 use super::session::Session;
 use super::{CLOSE_TIMEOUT, Health, worker};
 
-/// The agent's limit for topics. Channels get the same.
+/// The agent's limit for topics, also applied to channels.
 const FILTERS_MAX: usize = 64;
 
 /// Receives each event once and in order, across lost connections and agent restarts. Threads may
@@ -111,7 +111,7 @@ impl Consumer {
         }
     }
 
-    /// The number of unacknowledged events, and any obstacle to delivery.
+    /// The number of unacknowledged events, and any problem that blocks delivery.
     #[must_use]
     pub fn health(&self) -> Health {
         self.session.inbox.lock().health()
@@ -186,14 +186,14 @@ fn age_parameter(max_age: Duration) -> Result<String, Error> {
 }
 
 /// Encodes names as a query value.
-fn filter(what: &str, names: &[&str], bytes_max: usize) -> Result<String, Error> {
+fn filter(kind: &str, names: &[&str], bytes_max: usize) -> Result<String, Error> {
     if names.len() > FILTERS_MAX {
-        return Err(Error::Invalid(format!("{} {what}s, limit {FILTERS_MAX}", names.len())));
+        return Err(Error::Invalid(format!("{} {kind}s, limit {FILTERS_MAX}", names.len())));
     }
     for name in names {
-        check_length(&format!("a {what}"), name, bytes_max)?;
+        check_length(&format!("a {kind}"), name, bytes_max)?;
         if name.contains(',') {
-            return Err(Error::Invalid(format!("cannot select {what} {name:?}: it has a comma")));
+            return Err(Error::Invalid(format!("cannot select {kind} {name:?}: it has a comma")));
         }
     }
     Ok(escape(&names.join(",")).to_string())

@@ -56,9 +56,9 @@ impl Problem {
 }
 
 /// Requires 1 to `bytes_max` bytes.
-pub(super) fn check_length(what: &str, text: &str, bytes_max: usize) -> Result<(), Error> {
+pub(super) fn check_length(label: &str, text: &str, bytes_max: usize) -> Result<(), Error> {
     if (1..=bytes_max).contains(&text.len()) {
         return Ok(());
     }
-    Err(Error::Invalid(format!("{what} has {} bytes, expected 1 to {bytes_max}", text.len())))
+    Err(Error::Invalid(format!("{label} has {} bytes, expected 1 to {bytes_max}", text.len())))
 }

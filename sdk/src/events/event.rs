@@ -30,22 +30,22 @@ impl<'a> Event<'a> {
         Event { topic, payload, key: None, channel: None, after: None }
     }
 
-    /// Delivers it only to consumers of the channel `RULESET/NAME`.
+    /// Delivers the event only to consumers of the channel `RULESET/NAME`.
     pub fn channel(self, channel: &'a str) -> Event<'a> {
         Event { channel: Some(channel), ..self }
     }
 
-    /// Deduplicates it across games and agents: consumers receive one event per key.
+    /// Deduplicates the event across games and agents: consumers receive one event per key.
     pub fn key(self, scope: &'a str, n: u64) -> Event<'a> {
         Event { key: Some((scope, n)), ..self }
     }
 
-    /// Orders it after all events that a consumer's cursor has seen.
+    /// Orders the event after all events that a consumer's cursor has seen.
     pub fn after(self, cursor: &'a str) -> Event<'a> {
         Event { after: Some(cursor), ..self }
     }
 
-    /// Validates and encodes it. At the agent, one invalid event would fail its whole batch.
+    /// Validates and encodes the event. At the agent, one invalid event would fail its whole batch.
     pub(super) fn encode(&self) -> Result<Box<RawValue>, Error> {
         #[derive(Serialize)]
         struct Encoded<'a> {
@@ -54,14 +54,14 @@ impl<'a> Event<'a> {
             channel: Option<&'a str>,
             key: Option<Key>,
         }
-        for (what, text, bytes_max) in [
+        for (label, text, bytes_max) in [
             ("the topic", Some(self.topic), NAME_BYTES_MAX),
             ("the payload", Some(self.payload), PAYLOAD_BYTES_MAX),
             ("the key scope", self.key.map(|(scope, _)| scope), NAME_BYTES_MAX),
             ("the channel", self.channel, CHANNEL_BYTES_MAX),
             ("the cursor", self.after, CURSOR_BYTES_MAX),
         ] {
-            text.map_or(Ok(()), |text| check_length(what, text, bytes_max))?;
+            text.map_or(Ok(()), |text| check_length(label, text, bytes_max))?;
         }
         let invalid = |error| Error::Invalid(format!("the payload is not JSON: {error}"));
         let encoded = Encoded {
@@ -87,10 +87,10 @@ pub struct Receipt {
 /// Whether an event was stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is durable, under this id.
+    /// The event is durable, under this id.
     Stored(String),
-    /// It was not stored. Publishing it again is safe.
+    /// The event was not stored. Publishing it again is safe.
     Failed(Problem),
-    /// It may have been stored. Publishing it again is safe only if it has a [key](Event::key).
+    /// The event may have been stored. Publishing it again is safe only if it has a [key](Event::key).
     Unknown(Problem),
 }

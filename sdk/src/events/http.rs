@@ -43,7 +43,7 @@ impl Failure {
         Failure { problem, is_retryable: true, is_ambiguous: true }
     }
 
-    fn refusal(status: u16, body: &[u8]) -> Failure {
+    fn from_response(status: u16, body: &[u8]) -> Failure {
         #[derive(Deserialize)]
         struct Refusal {
             code: String,
@@ -139,10 +139,10 @@ pub(super) fn read_line(
     buffer: &mut Vec<u8>,
     bytes_max: usize,
 ) -> io::Result<()> {
-    let room = bytes_max.saturating_sub(buffer.len());
-    match reader.take(room as u64).read_until(b'\n', buffer)? {
+    let limit = bytes_max.saturating_sub(buffer.len());
+    match reader.take(limit as u64).read_until(b'\n', buffer)? {
         1.. if buffer.ends_with(b"\n") => Ok(()),
-        count if count == room => Err(too_long(bytes_max)),
+        count if count == limit => Err(too_long(bytes_max)),
         _ => Err(ErrorKind::UnexpectedEof.into()),
     }
 }
@@ -168,7 +168,7 @@ fn response<R: BufRead>(mut reader: R) -> Result<Body<R>, Failure> {
     let body = Body { reader, remaining: length.parse().map_err(Failure::malformed)?, has_chunks };
     match parsed.code.unwrap_or(0) {
         200 | 201 => Ok(body),
-        status => Err(Failure::refusal(status, &body.read_all()?)),
+        status => Err(Failure::from_response(status, &body.read_all()?)),
     }
 }
 
@@ -229,15 +229,15 @@ mod tests {
     }
 
     #[test]
-    fn a_response_that_is_cut_anywhere_is_ambiguous() {
+    fn truncated_response_is_ambiguous() {
         for rest in [
             "Content-Length: 5\r\n\r\nhello",
             "transfer-encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n",
         ] {
-            let whole = format!("HTTP/1.1 200 OK\r\n{rest}").into_bytes();
-            assert_eq!(read(&whole).unwrap(), b"hello");
-            for length in 0..whole.len() {
-                let failure = read(&whole[..length]).unwrap_err();
+            let full = format!("HTTP/1.1 200 OK\r\n{rest}").into_bytes();
+            assert_eq!(read(&full).unwrap(), b"hello");
+            for length in 0..full.len() {
+                let failure = read(&full[..length]).unwrap_err();
                 assert!(failure.is_retryable && failure.is_ambiguous, "{length}");
             }
         }
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_classified() {
+    fn error_responses_are_classified() {
         for (status, code, expected) in [
             (409, "agents-outdated", (false, false)),
             (429, "log-full", (true, false)),
@@ -256,7 +256,7 @@ mod tests {
             (507, "disk-full", (true, false)),
         ] {
             let body = format!(r#"{{"code": "{code}", "title": "t", "hint": "h"}}"#);
-            let failure = Failure::refusal(status, body.as_bytes());
+            let failure = Failure::from_response(status, body.as_bytes());
             assert_eq!((failure.is_retryable, failure.is_ambiguous), expected, "{code}");
             assert_eq!(failure.problem, Problem::new(code, "t; h"));
         }

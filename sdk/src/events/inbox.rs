@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_below_the_start_of_the_session_is_held_back() {
+    fn ack_below_session_start_is_held_back() {
         let mut inbox = Inbox::new("own".to_owned());
         assert_eq!(reconnect(&mut inbox, None, false), "own");
         for cursor in ["a", "b", "c"] {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_withholds_messages_until_a_later_request_delivers_them() {
+    fn process_pause_withholds_messages_until_reconnect() {
         let mut inbox = Inbox::new("own".to_owned());
         deliver(&mut inbox, &["a", "b"]);
         assert_eq!([0, 1].map(|at| take(&mut inbox, at).unwrap()), ["own", "a"]);

@@ -27,8 +27,8 @@ pub enum Kind {
     },
     /// The consumer has connected or reconnected.
     Subscribed {
-        /// The agent had no cursor under this name. A consumer without a cursor of its own starts
-        /// from the present.
+        /// The agent had no cursor under this name. A consumer without its own cursor receives only new
+        /// events.
         new_consumer: bool,
     },
 }
@@ -41,7 +41,7 @@ pub struct Delivery {
     pub id: String,
     /// The topic.
     pub topic: String,
-    /// The channel, unless the event is for all.
+    /// The channel; `None` if the event is for all channels.
     pub channel: Option<String>,
     /// JSON text. A payload that is not JSON arrives as a JSON string in base64url.
     pub payload: String,
@@ -56,6 +56,6 @@ pub struct Delivery {
 pub struct Key {
     /// The kind of occurrence.
     pub scope: String,
-    /// Its number.
+    /// The occurrence's number within the scope.
     pub n: u64,
 }

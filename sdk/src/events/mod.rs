@@ -63,7 +63,7 @@ pub use event::{Event, Outcome, Receipt};
 pub use message::{Delivery, Key, Kind, Message};
 pub use publisher::Publisher;
 
-/// How long dropping a [`Publisher`] or a [`Consumer`] waits for its flush.
+/// Timeout for the flush when a [`Publisher`] or a [`Consumer`] is dropped.
 pub const CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The state of a [`Publisher`] or a [`Consumer`], for logs and metrics.
@@ -72,6 +72,6 @@ pub const CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5)
 pub struct Health {
     /// Events that have no receipt yet, or that the game has taken and not acknowledged.
     pub pending: usize,
-    /// The current obstacle, such as an unreachable agent; `None` while healthy.
+    /// The current error, such as an unreachable agent; `None` while healthy.
     pub problem: Option<Problem>,
 }

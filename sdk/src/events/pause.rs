@@ -25,7 +25,7 @@ impl PauseDetector {
         is_pause
     }
 
-    /// The game has taken an event, or has none to take.
+    /// Records that the game has taken an event, or has none to take.
     pub(super) fn progress(&mut self) {
         self.count = 0;
     }

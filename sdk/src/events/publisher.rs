@@ -12,9 +12,9 @@ use super::http::Client;
 use super::worker::{self, Cancellation, Monitor};
 use super::{CLOSE_TIMEOUT, Health};
 
-/// Further events are refused.
+/// Maximum number of events without a receipt. Further events are rejected.
 const PENDING_MAX: usize = 4_096;
-/// The oldest is dropped, so a game need not poll.
+/// Maximum number of queued receipts. The oldest is dropped, so a game need not poll.
 const RECEIPTS_MAX: usize = 2 * PENDING_MAX;
 
 /// Publishes events in order, with batching, idempotency keys and retries. Threads may share it.
@@ -27,7 +27,7 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// How long an event is retried by default.
+    /// The default retry timeout for an event.
     pub const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// Opens a publisher whose events count as stored once they are on the
@@ -199,7 +199,7 @@ impl Shared {
                 Ok(ids) => return ids.into_iter().map(Outcome::Stored).collect(),
                 Err(failure) => failure,
             };
-            // A refusal says nothing about earlier attempts.
+            // An earlier attempt may have succeeded even if this one was rejected.
             is_ambiguous |= failure.is_ambiguous;
             problem = failure.problem;
             if !failure.is_retryable || !self.cancellation.back_off(&mut failures) {

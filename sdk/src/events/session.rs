@@ -26,7 +26,7 @@ pub(super) struct Session {
     pub(super) inbox: Monitor<Inbox>,
     pub(super) cancellation: Cancellation,
     address: Address,
-    /// The header by which the agent tells this consumer from its replacement.
+    /// The header by which the agent distinguishes this consumer from its replacement.
     instance: String,
     has_max_age: bool,
     stream: Monitor<Weak<Socket>>,
@@ -53,7 +53,7 @@ impl Session {
         session
     }
 
-    /// Ends the subscription and both threads.
+    /// Ends the subscription and its threads.
     pub(super) fn end(&self, problem: Problem) {
         self.inbox.update(|inbox| inbox.ended = Some(problem));
         self.cancellation.cancel();
@@ -143,7 +143,8 @@ impl Session {
         }
     }
 
-    /// Retries every failure but a replacement. If another refusal is permanent, the stream ends too.
+    /// Sends acknowledgements, retrying every failure except a replacement. Any other permanent error also
+    /// ends the stream, which stops this loop.
     pub(super) fn acknowledge(&self, path: &str) {
         let mut client = Client::new(&self.address, &self.cancellation);
         let mut failures = 0;

@@ -76,7 +76,7 @@ impl Socket {
 
     /// Interrupts another thread's read or write.
     pub(super) fn shutdown(&self) {
-        // It fails only if the connection has ended already.
+        // Fails only if the connection is already closed.
         let _ = either!(self, stream => stream.shutdown(Shutdown::Both));
     }
 }

@@ -5,24 +5,20 @@ use std::sync::Arc;
 use cairn_bundle::layout::{CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET};
 use memmap2::MmapMut;
 
-use super::op::{REGISTERS, Register, What};
+use super::op::{Opcode, REGISTERS, Register};
 use super::translate::Module;
 
-/// Why an evaluation has no result. The words are those of WebAssembly's specification.
+/// A WebAssembly trap. The messages follow the specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Trap {
-    /// A divisor was zero.
     #[error("integer divide by zero")]
     DivideByZero,
-    /// The one quotient that does not fit.
+    /// `i64::MIN / -1`.
     #[error("integer overflow")]
     Overflow,
     /// An address outside the 16 pages.
     #[error("out of bounds memory access at {address}, memory is {MEMORY_BYTES} bytes")]
-    OutOfBounds {
-        /// Where.
-        address: u64,
-    },
+    OutOfBounds { address: u64 },
 }
 
 type Registers = [[u8; 8]; REGISTERS];
@@ -37,7 +33,7 @@ pub(crate) struct Machine {
     /// The registers, then the memory. It is a mapping of its own, because an allocator that reuses freed
     /// memory has to zero it, which makes all of it resident.
     pages: MmapMut,
-    /// Where open calls go on; its capacity is the module's depth.
+    /// The return address stack. Its capacity is the module's maximum call depth.
     returns: Vec<u32>,
 }
 
@@ -58,7 +54,7 @@ impl Machine {
         Some(Machine { module, pages, returns })
     }
 
-    /// How many operations the module has.
+    /// Returns the number of operations in the module.
     #[cfg(test)]
     pub(super) fn operations(&self) -> usize {
         self.module.ops.len()
@@ -73,11 +69,8 @@ impl Machine {
         &mut self.pages[REGISTERS_BYTES..]
     }
 
-    /// Copies a context to its place, calls [`Machine::eval`] and hands out so many bytes of the
-    /// output; nothing of what does not fit there.
-    ///
-    /// # Errors
-    /// See [`Trap`].
+    /// Copies a context into memory, calls [`Machine::eval`] and returns `out_bytes` of output. An oversized
+    /// context is not copied, and an oversized output is returned empty.
     pub(crate) fn eval_on(&mut self, context: &[u8], out_bytes: usize) -> Result<&mut [u8], Trap> {
         let (start, out) = (CTX_OFFSET as usize, OUT_OFFSET as usize);
         if let Some(target) = self.memory_mut().get_mut(start..start + context.len()) {
@@ -87,11 +80,8 @@ impl Machine {
         Ok(self.memory_mut().get_mut(out..out + out_bytes).unwrap_or_default())
     }
 
-    /// Calls `eval` on the context and the output at their usual places. Does not allocate; ends
-    /// after as many operations as the whitelist proved, or fewer.
-    ///
-    /// # Errors
-    /// See [`Trap`]; memory holds what was written until then.
+    /// Calls `eval` with the standard context and output offsets. Does not allocate, and runs at most the
+    /// number of operations that the whitelist proved. After a trap, memory keeps all earlier writes.
     pub(crate) fn eval(&mut self) -> Result<(), Trap> {
         let Machine { module, pages, returns } = self;
         let (registers, memory) = pages.split_at_mut(REGISTERS_BYTES);
@@ -108,57 +98,57 @@ impl Machine {
         while let Some(op) = ops.get(at) {
             at += 1;
             let (a, b, c) = (get(registers, op.a), get(registers, op.b), get(registers, op.c));
-            let value = match op.what {
-                What::Copy => a,
-                What::Load => load(memory, a.wrapping_add(b))?,
-                What::Peek => load(memory, a)?,
-                What::TestEq => c & u64::from(load(memory, a)? == b),
-                What::TestNe => c & u64::from(load(memory, a)? != b),
-                What::TestLtS => c & u64::from((load(memory, a)? as i64) < b as i64),
-                What::TestLeS => c & u64::from(load(memory, a)? as i64 <= b as i64),
-                What::TestGtS => c & u64::from(load(memory, a)? as i64 > b as i64),
-                What::TestGeS => c & u64::from(load(memory, a)? as i64 >= b as i64),
-                What::Store => {
+            let value = match op.opcode {
+                Opcode::Copy => a,
+                Opcode::Load => load(memory, a.wrapping_add(b))?,
+                Opcode::Peek => load(memory, a)?,
+                Opcode::TestEq => c & u64::from(load(memory, a)? == b),
+                Opcode::TestNe => c & u64::from(load(memory, a)? != b),
+                Opcode::TestLtS => c & u64::from((load(memory, a)? as i64) < b as i64),
+                Opcode::TestLeS => c & u64::from(load(memory, a)? as i64 <= b as i64),
+                Opcode::TestGtS => c & u64::from(load(memory, a)? as i64 > b as i64),
+                Opcode::TestGeS => c & u64::from(load(memory, a)? as i64 >= b as i64),
+                Opcode::Store => {
                     store(memory, a.wrapping_add(b), c)?;
                     continue;
                 }
-                What::Select => {
+                Opcode::Select => {
                     if a != 0 {
                         b
                     } else {
                         c
                     }
                 }
-                What::Add => a.wrapping_add(b),
-                What::Sub => a.wrapping_sub(b),
-                What::Mul => a.wrapping_mul(b),
-                What::Div => divide(a as i64, b as i64)? as u64,
-                What::Rem if b == 0 => return Err(Trap::DivideByZero),
-                What::Rem => (a as i64).wrapping_rem(b as i64) as u64,
-                What::And => a & b,
-                What::Or => a | b,
-                What::Xor => a ^ b,
-                What::Shl => a.wrapping_shl(b as u32),
-                What::ShrU => a.wrapping_shr(b as u32),
-                What::Eq => u64::from(a == b),
-                What::Ne => u64::from(a != b),
-                What::LtS => u64::from((a as i64) < b as i64),
-                What::LtU => u64::from(a < b),
-                What::LeS => u64::from(a as i64 <= b as i64),
-                What::GtS => u64::from(a as i64 > b as i64),
-                What::GeS => u64::from(a as i64 >= b as i64),
-                What::Eqz => u64::from(a == 0),
-                What::Wrap => a & u64::from(u32::MAX),
-                What::XorShr => a ^ a.wrapping_shr(b as u32),
-                What::OrShl => a | b.wrapping_shl(c as u32),
-                What::Call => {
+                Opcode::Add => a.wrapping_add(b),
+                Opcode::Sub => a.wrapping_sub(b),
+                Opcode::Mul => a.wrapping_mul(b),
+                Opcode::Div => divide(a as i64, b as i64)? as u64,
+                Opcode::Rem if b == 0 => return Err(Trap::DivideByZero),
+                Opcode::Rem => (a as i64).wrapping_rem(b as i64) as u64,
+                Opcode::And => a & b,
+                Opcode::Or => a | b,
+                Opcode::Xor => a ^ b,
+                Opcode::Shl => a.wrapping_shl(b as u32),
+                Opcode::ShrU => a.wrapping_shr(b as u32),
+                Opcode::Eq => u64::from(a == b),
+                Opcode::Ne => u64::from(a != b),
+                Opcode::LtS => u64::from((a as i64) < b as i64),
+                Opcode::LtU => u64::from(a < b),
+                Opcode::LeS => u64::from(a as i64 <= b as i64),
+                Opcode::GtS => u64::from(a as i64 > b as i64),
+                Opcode::GeS => u64::from(a as i64 >= b as i64),
+                Opcode::Eqz => u64::from(a == 0),
+                Opcode::Wrap => a & u64::from(u32::MAX),
+                Opcode::XorShr => a ^ a.wrapping_shr(b as u32),
+                Opcode::OrShl => a | b.wrapping_shl(c as u32),
+                Opcode::Call => {
                     returns.push(at as u32);
                     at = usize::from(op.a) | usize::from(op.b) << 16;
                     continue;
                 }
-                What::Return => {
-                    let Some(back) = returns.pop() else { break };
-                    at = back as usize;
+                Opcode::Return => {
+                    let Some(address) = returns.pop() else { break };
+                    at = address as usize;
                     continue;
                 }
             };
@@ -176,7 +166,7 @@ fn divide(a: i64, b: i64) -> Result<i64, Trap> {
     }
 }
 
-/// Addresses are below 2³³: two halves that are 32 bits wide.
+/// An address is the sum of two 32-bit values, so it is below 2³³.
 fn load(memory: &[u8], address: u64) -> Result<u64, Trap> {
     let at = usize::try_from(address).unwrap_or(usize::MAX);
     match memory.get(at..at.wrapping_add(8)).and_then(|bytes| bytes.try_into().ok()) {

@@ -3,21 +3,21 @@
 /// Index of a register. The file has one for every index, so no access needs a bounds check.
 pub(super) type Register = u16;
 
-/// Registers of the file.
+/// Size of the register file.
 pub(super) const REGISTERS: usize = 1 << 16;
 
-/// What an operation does. `i32` values are held with their upper half zero, so most operations
-/// serve both widths and extending costs nothing.
+/// The instruction set. `i32` values are stored zero-extended, so most operations serve both widths and
+/// widening is free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum Opcode {
     /// `to = a`.
     Copy,
     /// `to = memory[a + b]`, eight bytes; traps outside memory.
     Load,
-    /// `to = memory[a]`, an address that was proved to lie there.
+    /// `to = memory[a]`, for an address that is statically known to be in bounds.
     Peek,
-    /// `to = c & (memory[a] == b)`, likewise; and so on for the next five. Most conditions are rows
-    /// of these: a field, compared with a number, and what was found before.
+    /// `to = c & (memory[a] == b)`, with an address as for `Peek`; the next five are analogous. Most
+    /// conditions are chains of these fused operations, each comparing a field with a number.
     TestEq,
     TestNe,
     TestLtS,
@@ -32,7 +32,7 @@ pub(super) enum What {
     Add,
     Sub,
     Mul,
-    /// Traps on zero and on the one quotient that does not fit.
+    /// Traps on a zero divisor and on `i64::MIN / -1`.
     Div,
     /// Traps on zero.
     Rem,
@@ -41,7 +41,7 @@ pub(super) enum What {
     Xor,
     Shl,
     ShrU,
-    /// `to = 1` when it holds, else 0.
+    /// `to = 1` if the comparison is true, else 0.
     Eq,
     Ne,
     LtS,
@@ -53,53 +53,53 @@ pub(super) enum What {
     Eqz,
     /// `to` = the lower half of `a`.
     Wrap,
-    /// `to = a ^ (a >> b)`: two thirds of a random draw are this.
+    /// `to = a ^ (a >> b)`, which makes up two thirds of a random draw.
     XorShr,
-    /// `to = a | (b << c)`: how one rule's bit joins its word.
+    /// `to = a | (b << c)`, which sets a rule's bit in the fired-rule bit set.
     OrShl,
     /// Runs the function that starts at operation `a | b << 16`.
     Call,
-    /// Ends a function that was called.
+    /// Returns from a call.
     Return,
 }
 
-impl What {
-    /// Whether the operation must run though nobody reads its result.
+impl Opcode {
+    /// Whether the operation must run even if its result is unused.
     pub(super) fn has_effect(self) -> bool {
-        use What as W;
-        matches!(self, W::Load | W::Store | W::Div | W::Rem | W::Call | W::Return)
+        use Opcode as O;
+        matches!(self, O::Load | O::Store | O::Div | O::Rem | O::Call | O::Return)
     }
 
     /// Whether the result is below 2³² for any operands.
     pub(super) fn is_narrow(self) -> bool {
-        use What as W;
-        let compares = matches!(self, W::Eq | W::Ne | W::LtS | W::LtU | W::LeS | W::GtS | W::GeS);
-        compares || self.is_test() || matches!(self, W::Eqz | W::Wrap)
+        use Opcode as O;
+        let compares = matches!(self, O::Eq | O::Ne | O::LtS | O::LtU | O::LeS | O::GtS | O::GeS);
+        compares || self.is_test() || matches!(self, O::Eqz | O::Wrap)
     }
 
-    /// The comparison with something in memory.
-    pub(super) fn test(self) -> Option<What> {
+    /// Returns the fused load-and-compare form of a comparison.
+    pub(super) fn test(self) -> Option<Opcode> {
         Some(match self {
-            What::Eq => What::TestEq,
-            What::Ne => What::TestNe,
-            What::LtS => What::TestLtS,
-            What::LeS => What::TestLeS,
-            What::GtS => What::TestGtS,
-            What::GeS => What::TestGeS,
+            Opcode::Eq => Opcode::TestEq,
+            Opcode::Ne => Opcode::TestNe,
+            Opcode::LtS => Opcode::TestLtS,
+            Opcode::LeS => Opcode::TestLeS,
+            Opcode::GtS => Opcode::TestGtS,
+            Opcode::GeS => Opcode::TestGeS,
             _ => return None,
         })
     }
 
     pub(super) fn is_test(self) -> bool {
-        use What as W;
-        matches!(self, W::TestEq | W::TestNe | W::TestLtS | W::TestLeS | W::TestGtS | W::TestGeS)
+        use Opcode as O;
+        matches!(self, O::TestEq | O::TestNe | O::TestLtS | O::TestLeS | O::TestGtS | O::TestGeS)
     }
 }
 
 /// One operation, ten bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Op {
-    pub(super) what: What,
+    pub(super) opcode: Opcode,
     pub(super) to: Register,
     pub(super) a: Register,
     pub(super) b: Register,

@@ -16,9 +16,9 @@ use wasm_encoder::{
 
 use super::{Machine, Trap, translate};
 
-struct Stream(u64);
+struct Rng(u64);
 
-impl Stream {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(rng::GAMMA);
         rng::mix(self.0)
@@ -44,7 +44,7 @@ type Signature = (Vec<ValType>, Option<ValType>);
 
 /// One function's code with the types on its stack.
 struct Writer<'a> {
-    stream: &'a mut Stream,
+    rng: &'a mut Rng,
     ops: Vec<I<'static>>,
     stack: Vec<ValType>,
     locals: Vec<ValType>,
@@ -57,25 +57,25 @@ impl Writer<'_> {
         self.stack.extend(push);
     }
 
-    /// Puts a value of a type on the stack.
-    fn need(&mut self, ty: ValType) {
-        let local = self.stream.below(self.locals.len());
-        if self.stream.below(3) > 0 && self.locals[local] == ty {
+    /// Pushes a value of type `ty`.
+    fn push_value(&mut self, ty: ValType) {
+        let local = self.rng.below(self.locals.len());
+        if self.rng.below(3) > 0 && self.locals[local] == ty {
             return self.emit(I::LocalGet(local as u32), 0, Some(ty));
         }
-        let value = self.stream.word();
+        let value = self.rng.word();
         match ty {
             ValType::I32 => self.emit(I::I32Const(value as i32), 0, Some(ty)),
             _ => self.emit(I::I64Const(value), 0, Some(ty)),
         }
     }
 
-    /// Mostly inside memory.
+    /// Pushes an address, usually in bounds.
     fn address(&mut self) {
-        match self.stream.below(40) {
-            0 => self.need(ValType::I32),
+        match self.rng.below(40) {
+            0 => self.push_value(ValType::I32),
             1 => self.emit(I::I32Const(MEMORY_BYTES as i32 - 8), 0, Some(ValType::I32)),
-            2 if self.stream.below(3) == 0 => {
+            2 if self.rng.below(3) == 0 => {
                 self.emit(I::I32Const(MEMORY_BYTES as i32 - 7), 0, Some(ValType::I32))
             }
             3..18 => self.emit(I::I32Const(CTX_OFFSET as i32), 0, Some(ValType::I32)),
@@ -84,24 +84,24 @@ impl Writer<'_> {
     }
 
     fn offset(&mut self) -> MemArg {
-        let offset = match self.stream.below(300) {
+        let offset = match self.rng.below(300) {
             0 => u64::from(u32::MAX),
-            _ => self.stream.below(64) as u64 * 4,
+            _ => self.rng.below(64) as u64 * 4,
         };
         MemArg { offset, align: 0, memory_index: 0 }
     }
 
-    /// One step: operands as they lie when they fit, fresh ones otherwise.
+    /// Emits one random operation, on the stack's operands if their types match and on new ones otherwise.
     fn step(&mut self, callees: &[(u32, Signature)]) {
         use ValType::{I32, I64};
         let both = |writer: &mut Self, ty| {
             let fits = writer.stack.ends_with(&[ty, ty]);
-            if !fits || writer.stream.below(3) == 0 {
-                writer.need(ty);
-                writer.need(ty);
+            if !fits || writer.rng.below(3) == 0 {
+                writer.push_value(ty);
+                writer.push_value(ty);
             }
         };
-        match self.stream.below(14) {
+        match self.rng.below(14) {
             0 => {
                 self.address();
                 let offset = self.offset();
@@ -109,72 +109,72 @@ impl Writer<'_> {
             }
             1 | 2 => {
                 self.address();
-                self.need(I64);
+                self.push_value(I64);
                 let offset = self.offset();
                 self.emit(I::I64Store(offset), 2, None);
             }
             3 => {
-                let local = self.stream.below(self.locals.len());
+                let local = self.rng.below(self.locals.len());
                 let ty = self.locals[local];
                 if self.stack.last() != Some(&ty) {
-                    self.need(ty);
+                    self.push_value(ty);
                 }
-                if self.stream.below(2) == 0 {
+                if self.rng.below(2) == 0 {
                     self.emit(I::LocalSet(local as u32), 1, None);
                 } else {
                     self.emit(I::LocalTee(local as u32), 1, Some(ty));
                 }
             }
             4 => {
-                let ty = if self.stream.below(2) == 0 { I32 } else { I64 };
+                let ty = if self.rng.below(2) == 0 { I32 } else { I64 };
                 both(self, ty);
-                self.need(I32);
+                self.push_value(I32);
                 self.emit(I::Select, 3, Some(ty));
             }
             5 => {
                 if self.stack.last() != Some(&I64) {
-                    self.need(I64);
+                    self.push_value(I64);
                 }
                 self.emit(I::I32WrapI64, 1, Some(I32));
             }
             6 => {
                 if self.stack.last() != Some(&I32) {
-                    self.need(I32);
+                    self.push_value(I32);
                 }
                 self.emit(I::I64ExtendI32U, 1, Some(I64));
             }
             7 => {
                 both(self, I32);
-                let op = [I::I32And, I::I32Or, I::I32Xor][self.stream.below(3)].clone();
+                let op = [I::I32And, I::I32Or, I::I32Xor][self.rng.below(3)].clone();
                 self.emit(op, 2, Some(I32));
             }
             8 => {
-                let ty = if self.stream.below(2) == 0 { I32 } else { I64 };
-                self.need(ty);
+                let ty = if self.rng.below(2) == 0 { I32 } else { I64 };
+                self.push_value(ty);
                 let op = if ty == I32 { I::I32Eqz } else { I::I64Eqz };
                 self.emit(op, 1, Some(I32));
             }
             9 if !callees.is_empty() => {
-                let (index, (params, result)) = &callees[self.stream.below(callees.len())];
-                params.iter().for_each(|ty| self.need(*ty));
+                let (index, (params, result)) = &callees[self.rng.below(callees.len())];
+                params.iter().for_each(|ty| self.push_value(*ty));
                 self.emit(I::Call(*index), params.len(), *result);
             }
             10 => {
                 both(self, I64);
                 let compare =
                     [I::I64Eq, I::I64Ne, I::I64LtS, I::I64LtU, I::I64LeS, I::I64GtS, I::I64GeS];
-                let op = compare[self.stream.below(compare.len())].clone();
+                let op = compare[self.rng.below(compare.len())].clone();
                 self.emit(op, 2, Some(I32));
             }
             11 => {
-                // What a draw does, and what a bit of a word does.
+                // The fusable patterns of a random draw and of setting a rule's bit.
                 let local = self.locals.iter().position(|ty| *ty == I64).unwrap_or(0) as u32;
-                self.need(I64);
+                self.push_value(I64);
                 self.emit(I::LocalTee(local), 1, Some(I64));
                 self.emit(I::LocalGet(local), 0, Some(I64));
-                self.need(I64);
+                self.push_value(I64);
                 let (shift, join) =
-                    [(I::I64ShrU, I::I64Xor), (I::I64Shl, I::I64Or)][self.stream.below(2)].clone();
+                    [(I::I64ShrU, I::I64Xor), (I::I64Shl, I::I64Or)][self.rng.below(2)].clone();
                 self.emit(shift, 2, Some(I64));
                 self.emit(join, 2, Some(I64));
             }
@@ -192,15 +192,15 @@ impl Writer<'_> {
                     I::I64DivS,
                     I::I64RemS,
                 ];
-                // Divisions trap, and a module that traps early shows little.
-                let of = if self.stream.below(6) == 0 { plain.len() } else { plain.len() - 2 };
-                let op = plain[self.stream.below(of)].clone();
+                // Divisions are kept rare, because a module that traps early tests little.
+                let count = if self.rng.below(6) == 0 { plain.len() } else { plain.len() - 2 };
+                let op = plain[self.rng.below(count)].clone();
                 self.emit(op, 2, Some(I64));
             }
         }
     }
 
-    /// Leaves exactly the result: what else lies there is stored.
+    /// Stores the leftover stack values to memory, then pushes the result.
     fn finish(mut self, result: Option<ValType>) -> Vec<I<'static>> {
         while let Some(ty) = self.stack.last().copied() {
             let local = self.locals.iter().position(|local| *local == ty).unwrap_or(0);
@@ -210,11 +210,11 @@ impl Writer<'_> {
             if ty == ValType::I32 {
                 self.ops.push(I::I64ExtendI32U);
             }
-            let at = self.stream.below(4_096) as u64 * 8;
+            let at = self.rng.below(4_096) as u64 * 8;
             self.ops.push(I::I64Store(MemArg { offset: at, align: 0, memory_index: 0 }));
         }
         if let Some(ty) = result {
-            self.need(ty);
+            self.push_value(ty);
         }
         self.ops.push(I::End);
         self.ops
@@ -222,12 +222,12 @@ impl Writer<'_> {
 }
 
 fn random(seed: u64) -> Vec<u8> {
-    let mut stream = Stream(seed);
-    let some = |stream: &mut Stream| [ValType::I32, ValType::I64][stream.below(2)];
+    let mut rng = Rng(seed);
+    let random_type = |rng: &mut Rng| [ValType::I32, ValType::I64][rng.below(2)];
     let mut signatures: Vec<Signature> = vec![(vec![ValType::I32, ValType::I32], None)];
-    for _ in 0..stream.below(5) {
-        let params = (0..stream.below(4)).map(|_| some(&mut stream)).collect();
-        let result = (stream.below(3) > 0).then(|| some(&mut stream));
+    for _ in 0..rng.below(5) {
+        let params = (0..rng.below(4)).map(|_| random_type(&mut rng)).collect();
+        let result = (rng.below(3) > 0).then(|| random_type(&mut rng));
         signatures.push((params, result));
     }
     let mut types = TypeSection::new();
@@ -240,8 +240,8 @@ fn random(seed: u64) -> Vec<u8> {
         locals.extend(own);
         let later = signatures.iter().cloned().enumerate().skip(index + 1);
         let callees: Vec<_> = later.map(|(callee, of)| (callee as u32, of)).collect();
-        let steps = 4 + stream.below(60);
-        let mut writer = Writer { stream: &mut stream, ops: vec![], stack: vec![], locals };
+        let steps = 4 + rng.below(60);
+        let mut writer = Writer { rng: &mut rng, ops: vec![], stack: vec![], locals };
         (0..steps).for_each(|_| writer.step(&callees));
         let mut function = Function::new(own.map(|ty| (1, ty)));
         for op in writer.finish(*result) {
@@ -252,7 +252,7 @@ fn random(seed: u64) -> Vec<u8> {
     finish(&types, &declarations, &code)
 }
 
-/// The rest of a module: one memory, the two exports, a description without rules.
+/// Completes a module with one memory, the two exports, and metadata without rules.
 fn finish(types: &TypeSection, declarations: &FunctionSection, code: &CodeSection) -> Vec<u8> {
     let mut memories = MemorySection::new();
     memories.memory(MemoryType {
@@ -280,7 +280,7 @@ fn finish(types: &TypeSection, declarations: &FunctionSection, code: &CodeSectio
     module.finish()
 }
 
-fn one(body: &[I<'static>]) -> Machine {
+fn machine_for(body: &[I<'static>]) -> Machine {
     let mut types = TypeSection::new();
     types.ty().function([ValType::I32, ValType::I32], []);
     let (mut declarations, mut code) = (FunctionSection::new(), CodeSection::new());
@@ -294,8 +294,8 @@ fn one(body: &[I<'static>]) -> Machine {
     Machine::new(Arc::new(module)).unwrap()
 }
 
-/// What a call leaves: memory, and the trap by the word that both engines use for it.
-fn under_wasmtime(engine: &wasmtime::Engine, wasm: &[u8], fill: &[u8]) -> (Vec<u8>, Option<Kind>) {
+/// Runs a module in wasmtime, and returns the final memory and the kind of trap, if any.
+fn run_wasmtime(engine: &wasmtime::Engine, wasm: &[u8], fill: &[u8]) -> (Vec<u8>, Option<Kind>) {
     let module = wasmtime::Module::new(engine, wasm).unwrap();
     let mut store = wasmtime::Store::new(engine, ());
     store.set_fuel(u64::MAX).unwrap();
@@ -336,14 +336,14 @@ fn random_modules_leave_the_same_memory() {
     let (mut ended, mut trapped) = (0, 0);
     for seed in 0..400 {
         let wasm = random(seed);
-        let mut stream = Stream(seed);
-        let fill: Vec<u8> = (0..64).flat_map(|_| stream.word().to_le_bytes()).collect();
+        let mut rng = Rng(seed);
+        let fill: Vec<u8> = (0..64).flat_map(|_| rng.word().to_le_bytes()).collect();
         let module = translate(&wasm).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         let mut machine = Machine::new(Arc::new(module)).unwrap();
         let at = CTX_OFFSET as usize;
         machine.memory_mut()[at..at + fill.len()].copy_from_slice(&fill);
         let trap = machine.eval().err().map(kind);
-        let (memory, expected) = under_wasmtime(&engine, &wasm, &fill);
+        let (memory, expected) = run_wasmtime(&engine, &wasm, &fill);
         assert_eq!(trap, expected, "seed {seed}");
         assert!(memory == machine.memory_mut(), "seed {seed}: memory differs");
         if trap.is_none() {
@@ -356,19 +356,19 @@ fn random_modules_leave_the_same_memory() {
 }
 
 #[test]
-fn memory_ends_where_it_ends() {
+fn memory_accesses_are_bounds_checked() {
     let last = MEMORY_BYTES as i32 - 8;
     for (address, offset, fits) in
         [(last, 0, true), (last + 1, 0, false), (0, last as u64, true), (1, last as u64, false)]
             .into_iter()
             .chain([(-1, 0, false), (-1, u32::MAX.into(), false), (0, u32::MAX.into(), false)])
     {
-        let place = MemArg { offset, align: 3, memory_index: 0 };
-        let store = [I::I32Const(address), I::I64Const(7), I::I64Store(place)];
-        let load = [I::I32Const(0), I::I32Const(address), I::I64Load(place)];
+        let memarg = MemArg { offset, align: 3, memory_index: 0 };
+        let store = [I::I32Const(address), I::I64Const(7), I::I64Store(memarg)];
+        let load = [I::I32Const(0), I::I32Const(address), I::I64Load(memarg)];
         let load = [&load[..], &[I::I64Store(MemArg { offset: 0, align: 3, memory_index: 0 })]];
         for body in [store.to_vec(), load.concat()] {
-            let outcome = one(&body).eval();
+            let outcome = machine_for(&body).eval();
             let address = u64::from(address as u32) + offset;
             let expected = if fits { Ok(()) } else { Err(Trap::OutOfBounds { address }) };
             assert_eq!(outcome, expected, "{body:?}");
@@ -377,11 +377,11 @@ fn memory_ends_where_it_ends() {
 }
 
 #[test]
-fn what_nobody_reads_is_dropped() {
+fn dead_code_is_eliminated() {
     let at = |offset| MemArg { offset, align: 3, memory_index: 0 };
     let store = [I::LocalGet(1), I::I64Const(2), I::I64Const(3), I::I64Add, I::I64Store(at(0))];
     let dead = [I::I32Const(2), I::I32Eqz, I::LocalSet(0)];
-    // It may trap, so it stays; a constant address inside memory does not.
+    // A load that may trap is kept; a load from a constant in-bounds address is removed.
     let load = [I::I32Const(-8), I::I64Load(at(0)), I::I64Eqz, I::LocalSet(0)];
     let peek = [I::I32Const(8), I::I64Load(at(0)), I::I64Eqz, I::LocalSet(0)];
     for (body, operations) in [
@@ -391,14 +391,14 @@ fn what_nobody_reads_is_dropped() {
         ([&load[..], &store[..]].concat(), 3),
         ([&peek[..], &store[..]].concat(), 2),
     ] {
-        assert_eq!(one(&body).operations(), operations, "{body:?}");
+        assert_eq!(machine_for(&body).operations(), operations, "{body:?}");
     }
 }
 
 proptest! {
-    /// Whatever the bytes are, translating them ends with an answer.
+    /// Translation never panics on corrupt input.
     #[test]
-    fn damaged_modules_are_refused_or_run(seed in 0u64..64, at in any::<prop::sample::Index>(), bit in 0u8..8) {
+    fn corrupt_modules_are_rejected_or_run(seed in 0u64..64, at in any::<prop::sample::Index>(), bit in 0u8..8) {
         let mut wasm = random(seed);
         let at = at.index(wasm.len());
         wasm[at] ^= 1 << bit;

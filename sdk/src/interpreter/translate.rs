@@ -16,31 +16,25 @@ use cairn_bundle::layout::{CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET};
 use cairn_bundle::whitelist::{self, WhitelistError};
 use wasmparser::{BinaryReaderError, FunctionBody, Operator, Parser, Payload, ValType};
 
-use super::op::{Op, REGISTERS, What};
+use super::op::{Op, Opcode, REGISTERS};
 use allocation::{Allocation, Frame};
 
-/// Operations that cost less than entering the sandbox. A rule of three clauses takes four, and 20 ns
-/// where its machine code takes 25 (`cargo xtask bench rivals decide`).
+/// Maximum number of operations that cost less than entering the sandbox. A three-clause rule has four, and
+/// takes 20 ns against 25 ns as machine code (`cargo xtask bench rivals decide`).
 const SHORT_OPS_MAX: usize = 5;
 
-/// A module that cannot be interpreted. Nothing was kept.
+/// The reason that a module cannot be interpreted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TranslateError {
-    /// Not one of ours.
+    /// The module violates the whitelist.
     #[error(transparent)]
     Refused(#[from] WhitelistError),
-    /// More values at once than there are registers. No module of the compiler comes near.
+    /// More values are live than there are registers. Compiler output stays far below this limit.
     #[error("the module needs {actual} registers, limit {REGISTERS}")]
-    Registers {
-        /// How many it needs.
-        actual: usize,
-    },
-    /// The proof holds, yet the stack does not add up: a bug in one of the two.
-    #[error("function {function} of a proved module cannot be translated")]
-    Inconsistent {
-        /// Which.
-        function: u32,
-    },
+    Registers { actual: usize },
+    /// A validated module has an unbalanced stack: a bug in the whitelist or in the translator.
+    #[error("function {function} of a validated module cannot be translated")]
+    Inconsistent { function: u32 },
 }
 
 impl From<BinaryReaderError> for TranslateError {
@@ -54,34 +48,33 @@ impl From<BinaryReaderError> for TranslateError {
 #[derive(Debug)]
 pub(crate) struct Module {
     pub(super) ops: Box<[Op]>,
-    /// Where `eval` starts.
+    /// Index of the first operation of `eval`.
     pub(super) entry: u32,
-    /// What the first registers hold; nothing writes there.
+    /// The values of the first registers, which are never written.
     pub(super) constants: Box<[u64]>,
-    /// Most calls that are open at once.
+    /// Maximum call depth.
     pub(super) depth: usize,
 }
 
 impl Module {
-    /// Whether it is done before machine code in the sandbox would be entered: at most
-    /// [`SHORT_OPS_MAX`] operations.
+    /// Whether interpreting is cheaper than entering the sandbox; see [`SHORT_OPS_MAX`].
     pub(crate) fn is_short(&self) -> bool {
         self.ops.len() <= SHORT_OPS_MAX
     }
 }
 
-/// A value during translation: a constant of the module, or number so many of the function.
+/// An operand during translation: an index into the constant pool, or a value number in the function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Id {
     Constant(u32),
     Value(u32),
 }
 
-/// An operation before registers are known.
+/// An operation before register allocation.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Plain {
-        what: What,
+        opcode: Opcode,
         to: Option<u32>,
         uses: [Option<Id>; 3],
     },
@@ -94,7 +87,7 @@ enum Step {
     Call {
         function: u32,
     },
-    /// What the call returned.
+    /// Receives a callee's result.
     Returned {
         function: u32,
         to: u32,
@@ -126,7 +119,7 @@ struct Signature {
 struct Function {
     signature: Signature,
     steps: Vec<Step>,
-    /// How many values it has, parameters first.
+    /// Number of values. Parameters are numbered first.
     values: u32,
 }
 
@@ -142,10 +135,7 @@ struct Translator {
     functions: Vec<Option<Function>>,
 }
 
-/// Proves a module and translates it.
-///
-/// # Errors
-/// See [`TranslateError`].
+/// Validates a module against the whitelist and translates it.
 pub(crate) fn translate(wasm: &[u8]) -> Result<Module, TranslateError> {
     whitelist::examine(wasm)?;
     let mut translator = Translator::default();
@@ -177,10 +167,10 @@ pub(crate) fn translate(wasm: &[u8]) -> Result<Module, TranslateError> {
             }
             Payload::CodeSectionEntry(body) => {
                 let function = translator.functions.len() as u32;
-                // Calls go forward, so whoever calls this one was translated before.
+                // Calls only go forward, so all callers have already been translated.
                 let reached = translator.reachable.get(function as usize) == Some(&true);
-                let made = if reached { Some(translator.function(function, &body)?) } else { None };
-                translator.functions.push(made);
+                let code = if reached { Some(translator.function(function, &body)?) } else { None };
+                translator.functions.push(code);
             }
             _ => {}
         }
@@ -219,7 +209,7 @@ impl Translator {
         let (zero, one) = (self.constant(0), self.constant(1));
         let mut coder = Coder::new(signature, one);
         if index == self.eval {
-            // Hosts call it with these alone, and nothing else does: calls go forward.
+            // Only the host calls `eval`, and always with these arguments, so they are constants.
             coder.locals = [CTX_OFFSET, OUT_OFFSET].map(|at| self.constant(at.into())).to_vec();
         }
         for group in body.get_locals_reader()? {
@@ -232,10 +222,10 @@ impl Translator {
         Ok(coder.function)
     }
 
-    /// Translates one instruction; `None` when the stack does not hold what it takes.
+    /// Translates one instruction; `None` on stack underflow.
     fn step(&mut self, coder: &mut Coder, operator: &Operator<'_>) -> Option<()> {
         use Operator as O;
-        let what = match operator {
+        let opcode = match operator {
             O::LocalGet { local_index } => {
                 let value = *coder.locals.get(*local_index as usize)?;
                 coder.stack.push(value);
@@ -267,17 +257,17 @@ impl Translator {
                 if let Some(narrow) = self.wrapped(coder, value) {
                     coder.stack.push(narrow);
                 } else {
-                    coder.push(What::Wrap, [Some(value), None, None]);
+                    coder.push(Opcode::Wrap, [Some(value), None, None]);
                 }
                 return Some(());
             }
             O::I64Load { memarg } => {
                 let base = coder.stack.pop()?;
-                match self.inside(base, memarg.offset) {
-                    Some(address) => coder.push(What::Peek, [Some(address), None, None]),
+                match self.static_address(base, memarg.offset) {
+                    Some(address) => coder.push(Opcode::Peek, [Some(address), None, None]),
                     None => {
                         let offset = self.constant(memarg.offset);
-                        coder.push(What::Load, [Some(base), Some(offset), None]);
+                        coder.push(Opcode::Load, [Some(base), Some(offset), None]);
                     }
                 }
                 return Some(());
@@ -286,57 +276,57 @@ impl Translator {
                 let offset = self.constant(memarg.offset);
                 let (value, base) = (coder.stack.pop()?, coder.stack.pop()?);
                 let uses = [Some(base), Some(offset), Some(value)];
-                coder.function.steps.push(Step::Plain { what: What::Store, to: None, uses });
-                coder.written = coder.function.steps.len();
+                coder.function.steps.push(Step::Plain { opcode: Opcode::Store, to: None, uses });
+                coder.after_write = coder.function.steps.len();
                 return Some(());
             }
             O::Select => {
                 let (test, otherwise) = (coder.stack.pop()?, coder.stack.pop()?);
                 let then = coder.stack.pop()?;
-                coder.push(What::Select, [Some(test), Some(then), Some(otherwise)]);
+                coder.push(Opcode::Select, [Some(test), Some(then), Some(otherwise)]);
                 return Some(());
             }
             O::I32Eqz | O::I64Eqz => {
                 let value = coder.stack.pop()?;
-                coder.push(What::Eqz, [Some(value), None, None]);
+                coder.push(Opcode::Eqz, [Some(value), None, None]);
                 return Some(());
             }
             O::Call { function_index } => return self.call(coder, *function_index),
             O::End => return coder.end(),
-            O::I64Add => What::Add,
-            O::I64Sub => What::Sub,
-            O::I64Mul => What::Mul,
-            O::I64DivS => What::Div,
-            O::I64RemS => What::Rem,
-            O::I32And | O::I64And => What::And,
-            O::I32Or | O::I64Or => What::Or,
-            O::I32Xor | O::I64Xor => What::Xor,
-            O::I64Shl => What::Shl,
-            O::I64ShrU => What::ShrU,
-            O::I64Eq => What::Eq,
-            O::I64Ne => What::Ne,
-            O::I64LtS => What::LtS,
-            O::I64LtU => What::LtU,
-            O::I64LeS => What::LeS,
-            O::I64GtS => What::GtS,
-            O::I64GeS => What::GeS,
+            O::I64Add => Opcode::Add,
+            O::I64Sub => Opcode::Sub,
+            O::I64Mul => Opcode::Mul,
+            O::I64DivS => Opcode::Div,
+            O::I64RemS => Opcode::Rem,
+            O::I32And | O::I64And => Opcode::And,
+            O::I32Or | O::I64Or => Opcode::Or,
+            O::I32Xor | O::I64Xor => Opcode::Xor,
+            O::I64Shl => Opcode::Shl,
+            O::I64ShrU => Opcode::ShrU,
+            O::I64Eq => Opcode::Eq,
+            O::I64Ne => Opcode::Ne,
+            O::I64LtS => Opcode::LtS,
+            O::I64LtU => Opcode::LtU,
+            O::I64LeS => Opcode::LeS,
+            O::I64GtS => Opcode::GtS,
+            O::I64GeS => Opcode::GeS,
             // The whitelist allows nothing else.
             _ => return None,
         };
         let (b, a) = (coder.stack.pop()?, coder.stack.pop()?);
-        coder.binary(what, a, b);
+        coder.binary(opcode, a, b);
         Some(())
     }
 
-    /// The address of eight bytes that are known to lie in memory.
-    fn inside(&mut self, base: Id, offset: u64) -> Option<Id> {
+    /// Folds the address of an eight-byte access, if it is constant and in bounds.
+    fn static_address(&mut self, base: Id, offset: u64) -> Option<Id> {
         let Id::Constant(at) = base else { return None };
         let address = self.pool.get(at as usize)?.checked_add(offset)?;
         let fits = address.checked_add(8)? <= MEMORY_BYTES.into();
         fits.then(|| self.constant(address))
     }
 
-    /// The lower half of a value without an operation, when there is one.
+    /// Folds `i32.wrap_i64` if the value is constant or already fits in 32 bits.
     fn wrapped(&mut self, coder: &Coder, value: Id) -> Option<Id> {
         match value {
             Id::Value(number) => coder.narrow.get(number as usize)?.then_some(value),
@@ -355,7 +345,7 @@ impl Translator {
             coder.function.steps.push(Step::Argument { function, index, from });
         }
         coder.function.steps.push(Step::Call { function });
-        coder.written = coder.function.steps.len();
+        coder.after_write = coder.function.steps.len();
         if let Some(narrow) = signature.result {
             let to = coder.value(narrow);
             coder.function.steps.push(Step::Returned { function, to });
@@ -364,7 +354,7 @@ impl Translator {
         Some(())
     }
 
-    /// Gives every value a register and puts the functions behind each other.
+    /// Allocates registers and concatenates the functions.
     fn assemble(self) -> Result<Module, TranslateError> {
         // Parameters and results first: callers need to know them.
         let mut next = self.pool.len();
@@ -376,7 +366,7 @@ impl Translator {
         }
         let mut ops = Vec::new();
         let mut starts = vec![0u32; self.functions.len()];
-        // Callees first, so that a call knows where to go. Depth grows the same way.
+        // Callees first, so that each call's target address and depth are known.
         let mut depths = vec![0usize; self.functions.len()];
         for (index, function) in self.functions.iter().enumerate().rev() {
             let Some(function) = function else { continue };
@@ -395,9 +385,8 @@ impl Translator {
         if next > REGISTERS {
             return Err(TranslateError::Registers { actual: next });
         }
-        // `eval` comes last, since everything else that is reached is called from it: it ends where the
-        // operations end.
-        ops.pop_if(|op| op.what == What::Return);
+        // `eval` is the root of the call graph, so it is emitted last and needs no final `Return`.
+        ops.pop_if(|op| op.opcode == Opcode::Return);
         let eval = self.eval as usize;
         let inconsistent = || TranslateError::Inconsistent { function: self.eval };
         Ok(Module {
@@ -409,17 +398,17 @@ impl Translator {
     }
 }
 
-/// One function on its way from the stack machine to named values.
+/// The state for converting one function from stack code to numbered values.
 struct Coder {
     function: Function,
     stack: Vec<Id>,
     locals: Vec<Id>,
     /// Per value, whether its upper half is known to be zero.
     narrow: Vec<bool>,
-    /// Per value, the step that makes it.
-    made_by: Vec<Option<usize>>,
-    /// The first step after which memory is as it is now.
-    written: usize,
+    /// Per value, the step that defines it.
+    defined_by: Vec<Option<usize>>,
+    /// Index of the first step after the last possible memory write.
+    after_write: usize,
     /// The constant 1.
     one: Id,
 }
@@ -429,67 +418,72 @@ impl Coder {
         let narrow = signature.params.clone();
         let locals: Vec<_> = (0..narrow.len() as u32).map(Id::Value).collect();
         let values = locals.len() as u32;
-        let made_by = vec![None; narrow.len()];
+        let defined_by = vec![None; narrow.len()];
         let function = Function { signature, steps: Vec::new(), values };
-        Coder { function, stack: Vec::new(), locals, narrow, made_by, written: 0, one }
+        Coder { function, stack: Vec::new(), locals, narrow, defined_by, after_write: 0, one }
     }
 
     fn value(&mut self, narrow: bool) -> u32 {
         let number = self.function.values;
         self.function.values += 1;
         self.narrow.push(narrow);
-        self.made_by.push(Some(self.function.steps.len()));
+        self.defined_by.push(Some(self.function.steps.len()));
         number
     }
 
     fn is_narrow(&self, id: Id) -> bool {
-        // A constant may be wide; asking costs more than a `Wrap` that never occurs.
+        // Constants count as wide. Checking them is not worthwhile: the extra `Wrap` never occurs in
+        // practice.
         matches!(id, Id::Value(number) if self.narrow.get(number as usize) == Some(&true))
     }
 
-    fn push(&mut self, what: What, uses: [Option<Id>; 3]) {
-        let passes_on = match what {
-            What::And | What::Or | What::Xor => uses.iter().flatten().all(|id| self.is_narrow(*id)),
-            What::Select => uses.iter().skip(1).flatten().all(|id| self.is_narrow(*id)),
+    fn push(&mut self, opcode: Opcode, uses: [Option<Id>; 3]) {
+        let stays_narrow = match opcode {
+            Opcode::And | Opcode::Or | Opcode::Xor => {
+                uses.iter().flatten().all(|id| self.is_narrow(*id))
+            }
+            Opcode::Select => uses.iter().skip(1).flatten().all(|id| self.is_narrow(*id)),
             _ => false,
         };
-        let to = self.value(passes_on || what.is_narrow());
-        self.function.steps.push(Step::Plain { what, to: Some(to), uses });
+        let to = self.value(stays_narrow || opcode.is_narrow());
+        self.function.steps.push(Step::Plain { opcode, to: Some(to), uses });
         self.stack.push(Id::Value(to));
     }
 
-    /// What made a value, and whether memory is as it was then.
-    fn maker(&self, id: Id) -> Option<(What, [Option<Id>; 3], bool)> {
+    /// Returns the operation that defined a value, and whether memory is unchanged since then.
+    fn definition(&self, id: Id) -> Option<(Opcode, [Option<Id>; 3], bool)> {
         let Id::Value(number) = id else { return None };
-        let at = self.made_by.get(number as usize).copied().flatten()?;
+        let at = self.defined_by.get(number as usize).copied().flatten()?;
         match self.function.steps.get(at)? {
-            Step::Plain { what, uses, .. } => Some((*what, *uses, at >= self.written)),
+            Step::Plain { opcode, uses, .. } => Some((*opcode, *uses, at >= self.after_write)),
             _ => None,
         }
     }
 
-    /// Pushes `a what b`, joined with what made one of them where one operation does both. What is
-    /// joined stays for whoever else reads it and is dropped when nobody does.
-    fn binary(&mut self, what: What, a: Id, b: Id) {
-        let (left, right) = (self.maker(a), self.maker(b));
-        let alone = |uses: &[Option<Id>; 3]| uses[2] == Some(self.one);
-        let (what, uses) = match (what, left, right) {
-            (What::Xor, _, Some((What::ShrU, [of, by, _], _))) if of == Some(a) => {
-                (What::XorShr, [of, by, None])
+    /// Pushes a binary operation, fused with an operand's definition where one opcode does both. The
+    /// definition is kept for other uses, and eliminated later if there are none.
+    fn binary(&mut self, opcode: Opcode, a: Id, b: Id) {
+        let (left, right) = (self.definition(a), self.definition(b));
+        let unchained = |uses: &[Option<Id>; 3]| uses[2] == Some(self.one);
+        let (opcode, uses) = match (opcode, left, right) {
+            (Opcode::Xor, _, Some((Opcode::ShrU, [value, shift, _], _))) if value == Some(a) => {
+                (Opcode::XorShr, [value, shift, None])
             }
-            (What::Or, _, Some((What::Shl, [of, by, _], _))) => (What::OrShl, [Some(a), of, by]),
-            (What::And, _, Some((test, uses, true))) if test.is_test() && alone(&uses) => {
+            (Opcode::Or, _, Some((Opcode::Shl, [value, shift, _], _))) => {
+                (Opcode::OrShl, [Some(a), value, shift])
+            }
+            (Opcode::And, _, Some((test, uses, true))) if test.is_test() && unchained(&uses) => {
                 (test, [uses[0], uses[1], Some(a)])
             }
-            (What::And, Some((test, uses, true)), _) if test.is_test() && alone(&uses) => {
+            (Opcode::And, Some((test, uses, true)), _) if test.is_test() && unchained(&uses) => {
                 (test, [uses[0], uses[1], Some(b)])
             }
-            (_, Some((What::Peek, [address, ..], true)), _) if what.test().is_some() => {
-                (what.test().unwrap_or(what), [address, Some(b), Some(self.one)])
+            (_, Some((Opcode::Peek, [address, ..], true)), _) if opcode.test().is_some() => {
+                (opcode.test().unwrap_or(opcode), [address, Some(b), Some(self.one)])
             }
-            _ => (what, [Some(a), Some(b), None]),
+            _ => (opcode, [Some(a), Some(b), None]),
         };
-        self.push(what, uses);
+        self.push(opcode, uses);
     }
 
     fn end(&mut self) -> Option<()> {
@@ -498,7 +492,7 @@ impl Coder {
             self.function.steps.push(Step::Result { from });
         }
         let uses = [None; 3];
-        self.function.steps.push(Step::Plain { what: What::Return, to: None, uses });
+        self.function.steps.push(Step::Plain { opcode: Opcode::Return, to: None, uses });
         Some(())
     }
 }

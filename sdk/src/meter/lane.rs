@@ -16,19 +16,19 @@ use cairn_bundle::scope::Scope;
 /// Words in the ring: 32 KiB, or a few hundred inputs of a typical trigger.
 const RING_WORDS: usize = 4_096;
 /// Once the ring holds this many words, each trigger gets one more input until the next collection.
-const CROWDED_WORDS: usize = RING_WORDS / 4 * 3;
-/// The inputs to sample between two collections, once there is more traffic than twice that.
-const SAMPLED: u64 = 64;
+const HIGH_WATER_WORDS: usize = RING_WORDS / 4 * 3;
+/// Target number of samples per collection. Below twice this much traffic, every input is sampled.
+const SAMPLE_TARGET: u64 = 64;
 /// 2³² divided by the golden ratio. Its multiples fall evenly on any cycle of inputs.
 const PHASE_STEP: u32 = 0x9e37_79b9;
-/// A zone, a zero byte and a shard, in whole words.
-const PLACE_BYTES_MAX: usize = 2 * SCOPE_NAME_BYTES_MAX + 8;
+/// Maximum size of an encoded scope (zone, NUL, shard), padded to whole words.
+const SCOPE_BYTES_MAX: usize = 2 * SCOPE_NAME_BYTES_MAX + 8;
 
-/// Where a version's counters are: first its triggers, then its timers, then its rules.
+/// The order of a version's counters: triggers, then timers, then rules.
 #[derive(Clone)]
 pub(super) struct Layout {
     pub(super) first_timer: usize,
-    /// For each fragment.
+    /// Index of each fragment's first rule counter.
     pub(super) first_rule: Box<[usize]>,
     pub(super) counters_count: usize,
 }
@@ -48,7 +48,7 @@ pub(super) struct Lane {
     pub(super) counts: Box<[AtomicU64]>,
     /// By trigger and timer. An input is sampled if the phase of its count is below this.
     thresholds: Box<[AtomicU64]>,
-    /// Empty if sampling is off. An entry is a word of lengths, the context and the place.
+    /// Empty if sampling is off. An entry is a header word with the lengths, the context and the scope.
     ring: Box<[AtomicU64]>,
     written: AtomicUsize,
     read: AtomicUsize,
@@ -60,7 +60,7 @@ pub(super) struct Sampled {
     /// A context, whose header marks the timers that the game set.
     pub(super) context: Vec<u8>,
     /// The zone, a zero byte and the shard.
-    pub(super) place: Vec<u8>,
+    pub(super) scope: Vec<u8>,
 }
 
 pub(super) fn counters(count: usize) -> Box<[AtomicU64]> {
@@ -104,35 +104,35 @@ impl Lane {
         let mut all = Vec::new();
         while at != end {
             let head = word(&mut at);
-            let [slot, context, place] = [0, 16, 40].map(|shift| (head >> shift) as usize);
+            let [slot, context, scope] = [0, 16, 40].map(|shift| (head >> shift) as usize);
             let mut bytes = |length: usize| -> Vec<u8> {
                 let words: Vec<u64> = (0..length.div_ceil(8)).map(|_| word(&mut at)).collect();
                 words.into_iter().flat_map(u64::to_le_bytes).take(length).collect()
             };
-            let (context, place) = (bytes(context & 0xff_ffff), bytes(place));
-            all.push(Sampled { slot: slot & 0xffff, context, place });
+            let (context, scope) = (bytes(context & 0xff_ffff), bytes(scope));
+            all.push(Sampled { slot: slot & 0xffff, context, scope });
         }
         self.read.store(end, Release);
         let total: u64 = evaluations.iter().sum();
         let used = evaluations.iter().filter(|count| **count > 0).count() as u64;
         for (threshold, count) in self.thresholds.iter().zip(evaluations) {
-            let one_in = (count * used.min(SAMPLED)).min(total) / SAMPLED;
+            let one_in = (count * used.min(SAMPLE_TARGET)).min(total) / SAMPLE_TARGET;
             threshold.store((1 << 32) / one_in.max(1), Relaxed);
         }
         all
     }
 }
 
-/// The right to write to a lane, for one evaluator at a time.
+/// The exclusive writer of a lane, owned by one evaluator.
 pub struct Recorder {
     lane: Arc<Lane>,
-    place: [u8; PLACE_BYTES_MAX],
-    place_bytes: usize,
+    scope: [u8; SCOPE_BYTES_MAX],
+    scope_bytes: usize,
 }
 
 impl Recorder {
     pub(super) fn new(lane: Arc<Lane>, scope: &Scope) -> Recorder {
-        let mut recorder = Recorder { lane, place: [0; PLACE_BYTES_MAX], place_bytes: 0 };
+        let mut recorder = Recorder { lane, scope: [0; SCOPE_BYTES_MAX], scope_bytes: 0 };
         recorder.relocate(scope);
         recorder
     }
@@ -141,10 +141,10 @@ impl Recorder {
     pub(crate) fn relocate(&mut self, scope: &Scope) {
         let [zone, shard] = [&scope.zone, &scope.shard].map(|name| name.as_deref().unwrap_or(""));
         let bytes = zone.bytes().chain([0]).chain(shard.bytes());
-        self.place_bytes = self.place.iter_mut().zip(bytes).map(|(to, byte)| *to = byte).count();
+        self.scope_bytes = self.scope.iter_mut().zip(bytes).map(|(to, byte)| *to = byte).count();
     }
 
-    /// Counts a successful evaluation of a context, in which the game set the timers that are marked.
+    /// Counts a successful evaluation. `set_timers` marks the timers that the game overrode.
     #[inline(always)]
     pub(crate) fn evaluated(
         &mut self,
@@ -170,10 +170,10 @@ impl Recorder {
     fn sample(&self, slot: usize, bytes: &[u8], set_timers: &[bool]) {
         let lane = &*self.lane;
         let (words, _) = bytes.as_chunks::<8>();
-        let place = &self.place.as_chunks::<8>().0[..self.place_bytes.div_ceil(8)];
-        let (start, length) = (lane.written.load(Relaxed), 1 + words.len() + place.len());
+        let scope = &self.scope.as_chunks::<8>().0[..self.scope_bytes.div_ceil(8)];
+        let (start, length) = (lane.written.load(Relaxed), 1 + words.len() + scope.len());
         let filled = start.wrapping_sub(lane.read.load(Acquire)) + length;
-        if filled > CROWDED_WORDS {
+        if filled > HIGH_WATER_WORDS {
             lane.thresholds[slot].store(0, Relaxed);
         }
         if filled > lane.ring.len() {
@@ -181,8 +181,8 @@ impl Recorder {
         }
         let put =
             |at: usize, word| lane.ring[start.wrapping_add(at) % RING_WORDS].store(word, Relaxed);
-        put(0, slot as u64 | (bytes.len() as u64) << 16 | (self.place_bytes as u64) << 40);
-        for (at, word) in words.iter().chain(place).enumerate() {
+        put(0, slot as u64 | (bytes.len() as u64) << 16 | (self.scope_bytes as u64) << 40);
+        for (at, word) in words.iter().chain(scope).enumerate() {
             put(1 + at, u64::from_le_bytes(*word));
         }
         for (at, set) in set_timers.chunks(64).take(SET_TIMERS_MAX / 64).enumerate() {
@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rare_trigger_is_sampled_beside_a_frequent_one() {
+    fn frequent_trigger_does_not_starve_rare_trigger() {
         let layout = Layout { first_timer: 2, first_rule: Box::default(), counters_count: 2 };
         let lane = Arc::new(Lane::new(layout, 2, true));
         let mut recorder = Recorder::new(Arc::clone(&lane), &Scope::default());

@@ -23,10 +23,10 @@ use crate::report::{
     BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, Read, TEXT_CHARS_MAX,
 };
 
-/// The counts and inputs in one batch. The rest of a frame is for the game's names and two messages.
+/// Maximum size of a batch's counts and inputs. The rest of a frame is for the game's names and two messages.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - (4 << 10);
 
-/// Counts what happens on one version, from any number of threads.
+/// Thread-safe usage counters for one version.
 pub struct Meter {
     image: Arc<Image<ImageBytes>>,
     layout: Layout,
@@ -34,15 +34,15 @@ pub struct Meter {
     first_rule: usize,
     rules: Vec<String>,
     is_sampling: bool,
-    /// Each with its counts as of the last collection. There are as many as evaluators have existed at once.
+    /// One lane per concurrent evaluator, each with its counts as of the last collection.
     lanes: Mutex<Vec<(Arc<Lane>, Vec<u64>)>>,
-    /// By trigger and timer, and one more for unknown ones.
+    /// Error counts by trigger and timer, with an extra slot for unknown triggers.
     errors: Box<[AtomicU64]>,
     error: Mutex<Option<String>>,
-    /// By table, where its entries begin in `drops`.
+    /// The offset of each table's entries in `drops`.
     first_entry: Box<[usize]>,
     drops: Box<[AtomicU64]>,
-    /// Both by [`Read`].
+    /// `reads` and `read_errors` are indexed by [`Read`].
     reads: [AtomicU64; Read::ALL.len()],
     read_errors: [AtomicU64; Read::ALL.len()],
 }
@@ -53,7 +53,7 @@ impl std::fmt::Debug for Meter {
     }
 }
 
-/// The start of each run if runs of these lengths follow each other from `first`, and the end of the last.
+/// Lays out consecutive ranges of these lengths from `first`. Returns their starts and the final end.
 fn offsets(first: usize, lengths: impl Iterator<Item = usize>) -> (Box<[usize]>, usize) {
     let mut end = first;
     let starts = lengths.map(|length| {
@@ -98,7 +98,7 @@ impl Meter {
         }
     }
 
-    /// A recorder for one evaluator. It takes over the lane of one that was dropped.
+    /// Creates a recorder for one evaluator, reusing the lane of a dropped recorder if possible.
     #[must_use]
     pub fn recorder(&self, scope: &Scope) -> Recorder {
         let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -151,40 +151,42 @@ impl Meter {
         }
     }
 
-    /// Takes what was counted and sampled since the last call, in batches that each fit a frame.
+    /// Drains the counts and samples since the last call, in batches that each fit a frame.
     #[must_use]
     pub fn collect(&self) -> Vec<Batch> {
-        let (mut risen, mut sampled) = (vec![0; self.layout.counters_count], Vec::new());
+        let (mut deltas, mut sampled) = (vec![0; self.layout.counters_count], Vec::new());
         for (lane, before) in &mut *self.lanes.lock().unwrap_or_else(PoisonError::into_inner) {
             let mut evaluations = Vec::with_capacity(self.first_rule);
             for (slot, (count, before)) in lane.counts.iter().zip(before).enumerate() {
                 let count = count.load(Relaxed);
-                let more = count.wrapping_sub(std::mem::replace(before, count));
-                risen[slot] += more;
-                evaluations.extend((slot < self.first_rule).then_some(more));
+                let delta = count.wrapping_sub(std::mem::replace(before, count));
+                deltas[slot] += delta;
+                evaluations.extend((slot < self.first_rule).then_some(delta));
             }
             sampled.extend(lane.drain(&evaluations));
         }
-        let risen = risen.into_iter().enumerate().filter(|(_, count)| *count > 0);
-        let evaluated = risen.map(|(slot, count)| match slot.checked_sub(self.first_rule) {
+        let deltas = deltas.into_iter().enumerate().filter(|(_, count)| *count > 0);
+        let evaluated = deltas.map(|(slot, count)| match slot.checked_sub(self.first_rule) {
             Some(rule) => (Count::FIRES, self.rules[rule].clone(), count),
             None => (Count::EVALUATIONS, self.trigger(slot), count),
         });
-        let errors =
-            taken(&self.errors).map(|(slot, count)| (Count::ERRORS, self.trigger(slot), count));
-        let drops = taken(&self.drops).map(|(at, count)| (Count::DROPS, self.item(at), count));
+        let errors = take_nonzero(&self.errors)
+            .map(|(slot, count)| (Count::ERRORS, self.trigger(slot), count));
+        let drops =
+            take_nonzero(&self.drops).map(|(at, count)| (Count::DROPS, self.item(at), count));
         let reads = [(Count::READS, &self.reads), (Count::READ_ERRORS, &self.read_errors)];
         let reads = reads.into_iter().flat_map(|(kind, counters)| {
-            taken(counters).map(move |(at, count)| (kind, Read::ALL[at].name().to_owned(), count))
+            take_nonzero(counters)
+                .map(move |(at, count)| (kind, Read::ALL[at].name().to_owned(), count))
         });
-        let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), room_bytes: 0 };
+        let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), free_bytes: 0 };
         for (kind, name, count) in errors.chain(reads).chain(evaluated).chain(drops) {
             let count = u32::try_from(count).unwrap_or(u32::MAX);
-            batches.with_room(name.len()).counts.push(Count { kind, name, count });
+            batches.reserve(name.len()).counts.push(Count { kind, name, count });
         }
         let inputs = sampled.iter().filter_map(|one| self.input(one)).map(|input| input.encode());
         for input in inputs.filter(|input| input.len() <= INPUT_BYTES_MAX) {
-            batches.with_room(input.len()).inputs.push(input);
+            batches.reserve(input.len()).inputs.push(input);
         }
         if let Some(first) = batches.all.first_mut() {
             first.error = self.error.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -219,17 +221,17 @@ impl Meter {
 
     fn input(&self, sampled: &Sampled) -> Option<Input> {
         let (image, view) = (&*self.image, ContextView::new(&sampled.context, 0)?);
-        let (zone, shard) = std::str::from_utf8(&sampled.place).ok()?.split_once('\0')?;
+        let (zone, shard) = std::str::from_utf8(&sampled.scope).ok()?.split_once('\0')?;
         let mut fields = Vec::new();
         if let On::Trigger(trigger) = self.on(sampled.slot)? {
             for (slot, field) in image.fields(trigger).enumerate() {
                 let (ty, raw) = (field.slot.ty, view.slot(slot));
-                let shown = || Value::from_raw(ty, raw, image).to_string();
+                let text = || Value::from_raw(ty, raw, image).to_string();
                 let value = match ty {
                     Type::Bool => Field::Bool(raw != 0),
                     Type::Int | Type::Instant => Field::Number(raw.to_string()),
-                    Type::Decimal => Field::Number(shown()),
-                    Type::Duration | Type::Enum(_) | Type::Symbol => Field::Text(shown()),
+                    Type::Decimal => Field::Number(text()),
+                    Type::Duration | Type::Enum(_) | Type::Symbol => Field::Text(text()),
                 };
                 fields.push((field.name.to_owned(), value));
             }
@@ -258,28 +260,28 @@ impl Meter {
 }
 
 /// Resets the counters that are not 0, and returns their indices and values.
-fn taken(counters: &[AtomicU64]) -> impl Iterator<Item = (usize, u64)> {
-    let risen = counters.iter().enumerate().filter(|(_, count)| count.load(Relaxed) > 0);
-    risen.map(|(index, count)| (index, count.swap(0, Relaxed)))
+fn take_nonzero(counters: &[AtomicU64]) -> impl Iterator<Item = (usize, u64)> {
+    let nonzero = counters.iter().enumerate().filter(|(_, count)| count.load(Relaxed) > 0);
+    nonzero.map(|(index, count)| (index, count.swap(0, Relaxed)))
 }
 
 struct Batches {
     digest: cairn_merkle::Digest,
     all: Vec<Batch>,
-    /// What the last one can still take.
-    room_bytes: usize,
+    /// Remaining capacity of the last batch.
+    free_bytes: usize,
 }
 
 impl Batches {
-    /// The batch for an element with a text or an input of this length.
-    fn with_room(&mut self, length: usize) -> &mut Batch {
-        // Its kind, its length and its count.
+    /// Returns a batch with capacity for a name or input of `length` bytes, starting a new one if needed.
+    fn reserve(&mut self, length: usize) -> &mut Batch {
+        // Adds the encoding overhead of the kind, length and count.
         let bytes = length + 10;
-        if bytes > self.room_bytes {
+        if bytes > self.free_bytes {
             self.all.push(Batch { digest: self.digest, ..Batch::default() });
-            self.room_bytes = BATCH_BYTES_MAX;
+            self.free_bytes = BATCH_BYTES_MAX;
         }
-        self.room_bytes -= bytes;
+        self.free_bytes -= bytes;
         let last = self.all.len() - 1;
         &mut self.all[last]
     }

@@ -15,22 +15,22 @@ pub(crate) type LocalStream = std::os::unix::net::UnixStream;
 /// The device and the inode.
 pub(crate) type FileId = (u64, u64);
 
-pub(crate) fn file_id(about: &Metadata) -> FileId {
-    (about.dev(), about.ino())
+pub(crate) fn file_id(metadata: &Metadata) -> FileId {
+    (metadata.dev(), metadata.ino())
 }
 
 /// Machine code must belong to the current user or to root.
-pub(crate) fn check_code_owner(path: &Path, about: &Metadata) -> Result<()> {
-    let (owner, expected) = (about.uid(), rustix::process::geteuid().as_raw());
+pub(crate) fn check_code_owner(path: &Path, metadata: &Metadata) -> Result<()> {
+    let (owner, expected) = (metadata.uid(), rustix::process::geteuid().as_raw());
     if owner != expected && owner != 0 {
         return Err(Error::Owner { path: path.to_owned(), owner, expected });
     }
     Ok(())
 }
 
-/// Only the owner may write. The error recommends the mode `wanted`.
-pub(crate) fn check_mode(path: &Path, about: &Metadata, wanted: u32) -> Result<()> {
-    let mode = about.mode() & 0o7777;
+/// Checks that only the owner can write. The error recommends the mode `wanted`.
+pub(crate) fn check_mode(path: &Path, metadata: &Metadata, wanted: u32) -> Result<()> {
+    let mode = metadata.mode() & 0o7777;
     if mode & 0o022 != 0 {
         return Err(Error::Mode { path: path.to_owned(), mode, wanted });
     }

@@ -13,18 +13,18 @@ pub(crate) type LocalStream = std::net::TcpStream;
 /// The creation time; `std` does not expose the file index.
 pub(crate) type FileId = u64;
 
-pub(crate) fn file_id(about: &Metadata) -> FileId {
-    about.creation_time()
+pub(crate) fn file_id(metadata: &Metadata) -> FileId {
+    metadata.creation_time()
 }
 
 /// No agent can have written machine code here, so none is trusted.
-pub(crate) fn check_code_owner(path: &Path, _about: &Metadata) -> Result<()> {
+pub(crate) fn check_code_owner(path: &Path, _metadata: &Metadata) -> Result<()> {
     let source = io::Error::new(io::ErrorKind::Unsupported, "rules are interpreted on Windows");
     Err(Error::Read { path: path.to_owned(), source })
 }
 
 /// Data is trusted like the game's other files.
-pub(crate) fn check_mode(_path: &Path, _about: &Metadata, _wanted: u32) -> Result<()> {
+pub(crate) fn check_mode(_path: &Path, _metadata: &Metadata, _wanted: u32) -> Result<()> {
     Ok(())
 }
 

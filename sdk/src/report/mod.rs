@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 
 /// The first byte of a frame's body.
 pub const FORMAT: u8 = 1;
-/// The longest body. An agent closes a connection that announces more.
+/// Maximum size of a frame's body. An agent closes a connection that announces more.
 pub const BODY_BYTES_MAX: usize = 64 << 10;
-/// The longest encoded [`Input`]. A longer one is not sampled.
+/// Maximum size of an encoded [`Input`]. Larger inputs are not sampled.
 pub const INPUT_BYTES_MAX: usize = 16 << 10;
-/// Most characters of an alarm's reason or an error's message.
+/// Maximum length of an alarm's reason or an error's message, in characters.
 pub const TEXT_CHARS_MAX: usize = 160;
 
 /// One frame.
@@ -30,7 +30,7 @@ pub struct Report {
     pub game: Game,
     /// The version for which the game has signalled a failure, and the reason. Every report repeats it.
     pub alarm: Option<(Digest, String)>,
-    /// What happened since the previous report.
+    /// The counts and samples since the previous report.
     pub batch: Batch,
 }
 
@@ -39,9 +39,9 @@ pub struct Report {
 pub struct Game {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// A random number for the reader.
+    /// A random id for the reader.
     pub reader: u64,
-    /// A random number for its process. Process ids are not unique across containers.
+    /// A random id for the process. PIDs are not unique across containers.
     pub process: u64,
     /// The file name of the executable.
     pub program: String,
@@ -49,7 +49,7 @@ pub struct Game {
     pub sdk: String,
     /// The version that the last tick returned.
     pub version: String,
-    /// Its digest.
+    /// The digest of `version`.
     pub digest: Digest,
 }
 
@@ -58,7 +58,7 @@ pub struct Game {
 pub struct Batch {
     /// The version.
     pub digest: Digest,
-    /// The counts that have risen.
+    /// The nonzero counter increments.
     pub counts: Vec<Count>,
     /// The message of one of the errors.
     pub error: Option<String>,
@@ -66,14 +66,14 @@ pub struct Batch {
     pub inputs: Vec<Vec<u8>>,
 }
 
-/// How often something happened.
+/// The increment of one counter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Count {
     /// One of the constants of this type.
     pub kind: u8,
-    /// What happened.
+    /// The counted item; its meaning depends on `kind`.
     pub name: String,
-    /// How often.
+    /// The number of occurrences.
     pub count: u32,
 }
 
@@ -97,13 +97,13 @@ impl Count {
 /// The state of a reader's game. The socket protocol uses the same numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
-    /// It has made no progress since the previous report.
+    /// The game has made no progress since the previous report.
     Quiet = 0,
-    /// It has made progress.
+    /// The game has made progress.
     Active = 1,
-    /// It has declared that no progress is to be expected.
+    /// The game has declared that it is idle on purpose.
     Idle = 2,
-    /// It has closed the reader in an orderly way.
+    /// The game has closed the reader cleanly.
     Closed = 3,
 }
 
@@ -131,7 +131,7 @@ impl Read {
     /// Every kind, in the order of the socket protocol.
     pub const ALL: [Read; 3] = [Read::Param, Read::Table, Read::File];
 
-    /// Its name in a [`Count`], which no trigger can have.
+    /// The name used in a [`Count`]. It cannot collide with a trigger name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -142,12 +142,12 @@ impl Read {
     }
 }
 
-/// The input of one evaluation, in a form that any version can be asked.
+/// The input of one evaluation, keyed by name so that it can be replayed on any version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Input {
     /// The trigger, or `timer.NAME`.
     pub trigger: String,
-    /// Its fields.
+    /// The trigger's fields.
     pub fields: Vec<(String, Field)>,
     /// The seed of all draws.
     pub seed: u64,
@@ -195,7 +195,7 @@ impl Report {
     /// Decodes a frame's body; `None` for a later format.
     ///
     /// # Errors
-    /// If it is malformed.
+    /// If the body is malformed.
     pub fn decode(body: &[u8]) -> io::Result<Option<Report>> {
         let Some((&FORMAT, rest)) = body.split_first() else { return Ok(None) };
         let (report, _later) = postcard::take_from_bytes(rest).map_err(io::Error::other)?;
@@ -233,7 +233,7 @@ pub fn socket_path(dir: &Path) -> PathBuf {
 /// reached through a descriptor of its directory, which only Linux can do.
 ///
 /// # Errors
-/// Those of `open`, or if the directory cannot be opened.
+/// If `open` fails or the directory cannot be opened.
 pub fn with_address<T>(dir: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     let path = socket_path(dir);
     #[cfg(target_os = "linux")]
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn the_numbers_and_names_of_activities_and_reads_are_frozen() {
+    fn activity_and_read_codes_are_stable() {
         use Activity::{Active, Closed, Idle, Quiet};
         assert_eq!([Count::READS, Count::READ_ERRORS, Count::ACTIVITY], [4, 5, 6]);
         let known = [Some(Quiet), Some(Active), Some(Idle), Some(Closed), None];
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_frozen_and_later_additions_are_skipped() {
+    fn format_matches_golden_file_and_later_additions_are_skipped() {
         let digest = Digest([9; 32]);
         let report = Report {
             game: Game {

@@ -30,11 +30,11 @@ fn sources(root: &Path) -> Vec<Source> {
     found
 }
 
-/// Whoever copies the example at the head of the documentation gets an answer from the rules that it names.
+/// The `no_run` example in the crate docs works with the example rule set.
 #[test]
-fn the_example_of_the_documentation_works() {
-    let head = include_str!("../../src/lib.rs");
-    let fields = head.split_once("for (field, value) in [").unwrap().1.split_once("] {").unwrap().0;
+fn crate_doc_example_works() {
+    let docs = include_str!("../../src/lib.rs");
+    let fields = docs.split_once("for (field, value) in [").unwrap().1.split_once("] {").unwrap().0;
     let quoted: Vec<&str> = fields.split('"').skip(1).step_by(2).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/treasure-hunt");
     let program = lang::check(&sources(&root)).program.unwrap();
@@ -59,10 +59,10 @@ fn example_agrees() {
     let overridden = program.params.iter().filter(|param| !param.overrides.is_empty()).count();
     assert!(overridden > 0, "the example has parameters with overrides");
     let scope = Scope::new(Some("sa-east"), Some("sa-east-1")).expect("two names");
-    let elsewhere = Fixture::at(program.clone(), scope);
-    let nowhere = Fixture::new(program);
-    assert_ne!(elsewhere.params, nowhere.params, "the place decides something");
-    for (mut fixture, contexts) in [(nowhere, 10_000), (elsewhere, 1_000)] {
+    let scoped = Fixture::at(program.clone(), scope);
+    let unscoped = Fixture::new(program);
+    assert_ne!(scoped.params, unscoped.params, "the scope must affect parameters");
+    for (mut fixture, contexts) in [(unscoped, 10_000), (scoped, 1_000)] {
         compare(&mut fixture, contexts, 20_261_120);
     }
 }

@@ -9,15 +9,15 @@ use cairn_sdk::{
 };
 
 use crate::support::{
-    Fixture, Stream, build, fill, generate, machine_code, private_dir, write_private,
+    Fixture, Rng, build, fill, generate, machine_code, private_dir, write_private,
 };
 
-type Place = (u16, u16, u8);
+type Indices = (u16, u16, u8);
 
-/// Rules that fired, outcomes with their values and what fell, and the misses after.
-type Told<'v> = (Vec<(u16, u16)>, Vec<(Place, Vec<i64>, Vec<Drop<'v>>)>, Vec<u32>);
+/// The fired rules, their outcomes with payloads and drops, and the resulting pity counters.
+type Trace<'v> = (Vec<(u16, u16)>, Vec<(Indices, Vec<i64>, Vec<Drop<'v>>)>, Vec<u32>);
 
-/// So many fragments on one trigger, of which the first has several words of rules.
+/// Builds `fragments` fragments on one trigger. The first spans several words of the fired-rule bit set.
 fn program(fragments: usize) -> Program {
     let mut program = generate::program(5, 130 + 2 * (fragments - 1), 2);
     for at in 1..fragments {
@@ -35,12 +35,12 @@ fn contexts(version: &Arc<Version>) -> impl Iterator<Item = Context> {
     let fields: Vec<_> = version.image().fields(0).map(|field| field.slot).collect();
     (0..50).map(move |seed| {
         let mut context = Context::new(version, On::Trigger(0)).unwrap();
-        fill(&mut context, &fields, &mut Stream(rng::mix(seed)));
+        fill(&mut context, &fields, &mut Rng(rng::mix(seed)));
         context
     })
 }
 
-fn in_place<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Told<'v> {
+fn in_place<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Trace<'v> {
     let (mut all, mut pity) = (Vec::new(), Pity::new(version));
     let decision = evaluator.decide(context).unwrap();
     let emitted = decision.emit(|emission| {
@@ -52,20 +52,20 @@ fn in_place<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Conte
     (decision.fired().collect(), all, pity.counts().to_vec())
 }
 
-fn copied<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Told<'v> {
+fn copied<'v>(evaluator: &mut Evaluator, version: &'v Version, context: &Context) -> Trace<'v> {
     let (mut outcome, mut pity) = (Outcome::new(), Pity::new(version));
     evaluator.eval(context, &mut outcome).unwrap();
-    let all = outcome.emitted_raw().map(|one| {
+    let all = outcome.emitted_raw().map(|emitted| {
         let mut drops = Vec::new();
-        if let Some(loot) = &one.loot {
+        if let Some(loot) = &emitted.loot {
             version.roll_request(loot, &mut pity, &mut drops).unwrap();
         }
-        (one.place, one.payload.to_vec(), drops)
+        (emitted.place, emitted.payload.to_vec(), drops)
     });
     (outcome.fired_raw().to_vec(), all.collect(), pity.counts().to_vec())
 }
 
-/// From the bits of each fragment's own output.
+/// Reads the fired rules from each fragment's raw output.
 fn fired(evaluator: &mut Evaluator, version: &Version, context: &Context) -> Vec<(u16, u16)> {
     let mut fired = Vec::new();
     for (fragment, meta) in (0..).zip(version.fragments()).filter(|(_, m)| m.on == context.on()) {
@@ -77,7 +77,7 @@ fn fired(evaluator: &mut Evaluator, version: &Version, context: &Context) -> Vec
 }
 
 #[test]
-fn chained_fragments_decide_what_they_do_one_by_one() {
+fn chained_and_individual_evaluation_agree() {
     for fragments in [1, 2, 8, 9, 19] {
         let Fixture { version, mut evaluator, mut interpreted, .. } =
             Fixture::new(program(fragments));
@@ -96,21 +96,21 @@ fn chained_fragments_decide_what_they_do_one_by_one() {
 }
 
 #[test]
-fn fragments_are_called_by_the_chain_until_one_is_switched_off() {
+fn chain_is_bypassed_when_fragment_is_disabled() {
     let program = program(3);
     let Fixture { version, mut interpreted, .. } = Fixture::new(program.clone());
     let (engine, dir) = (Engine::new().unwrap(), private_dir());
     let mut code = machine_code(&engine, &build(&program), dir.path());
-    // A chain that drops the arguments of each call in place of making it.
-    let mut idle = chain::wasm();
-    for at in 0..idle.len() - 4 {
-        if idle[at..at + 3] == [0x20, 1, 0x10] {
-            idle[at + 2..at + 4].fill(0x1a);
+    // Patches the chain to drop each call's arguments instead of making the call.
+    let mut noop = chain::wasm();
+    for at in 0..noop.len() - 4 {
+        if noop[at..at + 3] == [0x20, 1, 0x10] {
+            noop[at + 2..at + 4].fill(0x1a);
         }
     }
     let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).unwrap();
     let path = code_path(dir.path(), &chain::digest());
-    write_private(&path, &seal_code(&chain::digest(), &compiler.precompile_module(&idle).unwrap()));
+    write_private(&path, &seal_code(&chain::digest(), &compiler.precompile_module(&noop).unwrap()));
     code.retain(|digest| *digest != chain::digest());
     assert!(code.load_file(&engine, chain::digest(), &path).unwrap());
 

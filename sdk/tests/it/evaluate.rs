@@ -9,7 +9,7 @@ use cairn_ruleset::ir::{
 use cairn_ruleset::rng;
 use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Kills, Outcome, Pity, Value, code_path};
 
-use crate::support::{Fixture, Stream, generate, private_dir, write_private};
+use crate::support::{Fixture, Rng, generate, private_dir, write_private};
 
 fn rule(name: &str, when: Expr, outcomes: Vec<OutcomeDef>) -> RuleDef {
     let hash = rng::name_hash(name);
@@ -39,7 +39,7 @@ fn program(on_fault: OnFault) -> Program {
     broadcast.audience = Audience::Cluster;
     let drop = rule("drop", at_least(10), vec![outcome("drop", Some(loot), Vec::new()), broadcast]);
     let always = rule("always", Expr::Const(1), vec![outcome("seen", None, Vec::new())]);
-    // The checker refuses this; a bundle that was not made by it traps.
+    // Divides by zero at level 50. The checker rejects this, but a hand-built bundle traps.
     let zero = Expr::Binary(BinaryOp::Sub, Box::new(Expr::Field(0)), Box::new(Expr::Const(50)));
     let ratio = Expr::Binary(BinaryOp::Div, Box::new(Expr::Const(1)), Box::new(zero));
     let mut faulty = rule(
@@ -48,7 +48,7 @@ fn program(on_fault: OnFault) -> Program {
         vec![outcome("x", None, vec![payload("y", Type::Int, ratio)])],
     );
     faulty.on_fault = on_fault;
-    let mut program = generate::frame(&mut Stream(1));
+    let mut program = generate::skeleton(&mut Rng(1));
     let masks = vec![MaskDef {
         table: 0,
         entries: vec![Expr::Const(1), at_least(40), Expr::Const(0), Expr::Const(0)],
@@ -148,7 +148,7 @@ fn every_slot_is_checked() {
 }
 
 #[test]
-fn kills_are_obeyed() {
+fn kill_switches_disable_rules_and_fragments() {
     let mut fixture = Fixture::new(program(OnFault::Skip));
     let version = Arc::clone(&fixture.version);
     let context = context(&fixture.evaluator, 60);
@@ -168,7 +168,7 @@ fn kills_are_obeyed() {
 }
 
 #[test]
-fn what_is_off_is_said_and_cannot_fail_anybody() {
+fn disabled_rules_are_reported_and_cannot_fail_evaluation() {
     let mut fixture = Fixture::new(program(OnFault::Fail));
     let off = |names: &[&str]| Kills::new(names.iter().map(|name| (*name).to_owned()));
     let version = Arc::new(fixture.version.under(off(&["drop", "b/kill", "of another version"])));
@@ -185,7 +185,7 @@ fn what_is_off_is_said_and_cannot_fail_anybody() {
         check(evaluator, &high, &["drop", "always", "faulty"], &[]);
         evaluator.set_kills(version.kills());
         check(evaluator, &high, &["always"], &["drop", "faulty"]);
-        // The rule that fails whoever asks is off, its fragment is not.
+        // The rule with `on_fault = "fail"` is disabled, but its fragment still runs and traps.
         evaluator.set_kills(&off(&["faulty"]));
         check(evaluator, &traps, &["drop", "always"], &["faulty"]);
         assert!(evaluator.kill("drop", true));
@@ -197,7 +197,7 @@ fn what_is_off_is_said_and_cannot_fail_anybody() {
 }
 
 #[test]
-fn a_trap_is_one_fragments_fault() {
+fn trap_is_isolated_to_its_fragment() {
     let mut outcome = Outcome::new();
     let mut lenient = Fixture::new(program(OnFault::Skip));
     let version = Arc::clone(&lenient.version);
@@ -220,20 +220,20 @@ fn a_trap_is_one_fragments_fault() {
 #[test]
 fn raw_bytes_are_checked() {
     let mut fixture = Fixture::new(program(OnFault::Skip));
-    let whole = context(&fixture.evaluator, 60).bytes().unwrap().to_vec();
+    let valid = context(&fixture.evaluator, 60).bytes().unwrap().to_vec();
     let evaluator = &mut fixture.evaluator;
-    assert!(evaluator.eval_raw(0, &whole).is_ok());
-    assert!(matches!(evaluator.eval_raw(9, &whole), Err(Error::Unknown { .. })));
-    for end in 0..whole.len() {
-        assert!(matches!(evaluator.eval_raw(0, &whole[..end]), Err(Error::RawContext { .. })));
+    assert!(evaluator.eval_raw(0, &valid).is_ok());
+    assert!(matches!(evaluator.eval_raw(9, &valid), Err(Error::Unknown { .. })));
+    for end in 0..valid.len() {
+        assert!(matches!(evaluator.eval_raw(0, &valid[..end]), Err(Error::RawContext { .. })));
     }
-    let mut other = whole;
+    let mut other = valid;
     other[0] = 2;
     assert!(matches!(evaluator.eval_raw(0, &other), Err(Error::RawContext { .. })));
 }
 
 #[test]
-fn another_versions_context_is_refused() {
+fn context_of_another_version_is_rejected() {
     let mut fixture = Fixture::new(program(OnFault::Skip));
     let other = Fixture::new(generate::program(3, 1, 1));
     let context = Context::for_trigger(&other.version, "kill").unwrap();
@@ -241,7 +241,7 @@ fn another_versions_context_is_refused() {
     assert!(matches!(refused, Err(Error::OtherVersion { .. })));
 }
 
-/// One rule of some clauses needs no machine code, and answers as that does; more rules do.
+/// A single short rule is interpreted, with the same results as machine code. Nine rules use machine code.
 #[test]
 fn a_short_fragment_is_interpreted() {
     let (engine, state) = (Engine::new().unwrap(), private_dir());
@@ -265,7 +265,7 @@ fn a_short_fragment_is_interpreted() {
     for (count, interpreted) in [(1, true), (9, false)] {
         program.fragments[0].rules = rules(count);
         let mut fixture = Fixture::new(program.clone());
-        // Nobody looks for the machine code of a short one.
+        // The corrupt machine code of a short fragment is never read.
         let fragment = fixture.version.image().fragments().next().unwrap().digest;
         let path = code_path(state.path(), &fragment);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -22,36 +22,36 @@ use cairn_ruleset::upload::{UPLOAD_FORMAT, Upload};
 use cairn_sdk::{Context, Evaluator, On, Outcome, Pity, Scope, Slot, Version, Window};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Fixture, Stream, build, fill};
+use crate::support::{Fixture, Rng, build, fill};
 
 const BUNDLE: &str = "bundle.cairn";
 const KEY: &str = "publisher.pub";
 const CASES: &str = "cases.json";
 const SOURCE: &str = "hunt.rules.hcl";
 
-/// Contexts of each trigger and timer.
+/// Number of cases per trigger and timer.
 const CASES_EACH: usize = 24;
-/// Zone and shard where they happen, in turn.
-const PLACES: [(Option<&str>, Option<&str>); 4] = [
+/// The zones and shards that the cases cycle through.
+const SCOPES: [(Option<&str>, Option<&str>); 4] = [
     (None, None),
     (Some("eu-west"), None),
     (None, Some("newcomers")),
     (Some("eu-west"), Some("newcomers")),
 ];
 
-/// An input, and all that came of it.
+/// An input and its recorded results.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Case {
-    /// A trigger's name, or `timer.` and a timer's.
+    /// A trigger name, or `timer.NAME`.
     on: String,
-    /// Values in their representation.
+    /// Raw values.
     fields: BTreeMap<String, i64>,
     rates: BTreeMap<String, i64>,
     active: Vec<String>,
     seed: u64,
     player: u64,
     now_ms: i64,
-    /// Where the game runs; nowhere in formats before there were overrides.
+    /// The scope is absent in formats that predate overrides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     zone: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ struct Expect {
     emitted: Vec<Emitted>,
     /// Item and count.
     drops: Vec<(String, u32)>,
-    /// As in the case, afterwards.
+    /// The pity counters after the rolls.
     pity: Vec<(String, String, u32)>,
 }
 
@@ -86,7 +86,7 @@ struct Emitted {
     rule: String,
     name: String,
     cluster: bool,
-    /// Name and value as people write it.
+    /// Name and formatted value.
     payload: Vec<(String, String)>,
 }
 
@@ -94,7 +94,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
 
-/// Where a bundle of the formats that this build writes belongs.
+/// Returns the name of the corpus for the formats that this build writes.
 fn current() -> String {
     let (upload, envelope, manifest) = (UPLOAD_FORMAT, ENVELOPE_FORMAT, MANIFEST_FORMAT);
     let (segments, params, beside) = (meta::FORMAT, meta::PARAMS_FORMAT, meta::BESIDE_FORMAT);
@@ -115,7 +115,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// One publisher, listed by a root of this process.
+/// Builds a trust store that lists one publisher under a test root key.
 fn trust(publisher: PublicKey) -> Trust {
     let root = SecretKey::from_seed([1; 32]);
     let roles = vec![Role::Publisher];
@@ -164,12 +164,12 @@ fn context(version: &Arc<Version>, case: &Case) -> Context {
     context
 }
 
-fn kept(pity: &Pity, version: &Version) -> Vec<(String, String, u32)> {
+fn export_pity(pity: &Pity, version: &Version) -> Vec<(String, String, u32)> {
     let counts = pity.iter(version);
     counts.map(|(table, entry, misses)| (table.to_owned(), entry.to_owned(), misses)).collect()
 }
 
-/// Evaluates a case and says everything that came of it.
+/// Evaluates a case and records all results.
 fn observe(evaluator: &mut Evaluator, case: &Case) -> Expect {
     let version = Arc::clone(evaluator.version());
     evaluator.relocate(&case.scope());
@@ -201,13 +201,13 @@ fn observe(evaluator: &mut Evaluator, case: &Case) -> Expect {
             payload: values.map(|(name, value)| (name.to_owned(), value.to_string())).collect(),
         });
     }
-    expect.pity = kept(&pity, &version);
+    expect.pity = export_pity(&pity, &version);
     expect
 }
 
-/// Decodes and encodes again: the encoder still writes what the format number promises.
-fn writes_the_same<S: Segment>(bytes: &[u8]) {
-    assert_eq!(S::decode(bytes).unwrap().encode(), bytes, "the {} changed its form", S::WHAT);
+/// Checks that decoding and re-encoding a segment reproduces its bytes.
+fn assert_round_trip<S: Segment>(bytes: &[u8]) {
+    assert_eq!(S::decode(bytes).unwrap().encode(), bytes, "the {} encoding changed", S::WHAT);
 }
 
 fn replay(corpus: &Path) {
@@ -215,21 +215,20 @@ fn replay(corpus: &Path) {
     let key = PublicKey::from_file(&fs::read_to_string(corpus.join(KEY)).unwrap()).unwrap();
     let upload = Upload::open(&file, &trust(key)).unwrap();
     assert!(Upload::open(&file, &trust(SecretKey::from_seed([9; 32]).public())).is_err());
-    // Every format is still written for what it has room for.
-    assert_eq!(upload.encode(), file, "the file changed its form");
+    // An older format is still written whenever it can represent the content.
+    assert_eq!(upload.encode(), file, "the file encoding changed");
     for entry in &upload.manifest.fragments {
         let bytes = &upload.blobs[&entry.digest];
         match entry.kind {
             FragmentKind::Code => {}
-            FragmentKind::Schema => writes_the_same::<Schema>(bytes),
-            FragmentKind::Params => writes_the_same::<Params>(bytes),
-            FragmentKind::Loot => writes_the_same::<LootTables>(bytes),
-            FragmentKind::Timers => writes_the_same::<Timers>(bytes),
+            FragmentKind::Schema => assert_round_trip::<Schema>(bytes),
+            FragmentKind::Params => assert_round_trip::<Params>(bytes),
+            FragmentKind::Loot => assert_round_trip::<LootTables>(bytes),
+            FragmentKind::Timers => assert_round_trip::<Timers>(bytes),
         }
     }
 
-    // The committed bytes run on both back ends of the SDK; the committed text, compiled anew, is
-    // the reference interpreter's program.
+    // Both SDK back ends run the committed bundle; the reference interpreter runs the recompiled source.
     let program = compile(&fs::read_to_string(corpus.join(SOURCE)).unwrap());
     let built = cairn_ruleset::emit::Built { manifest: upload.manifest, blobs: upload.blobs };
     let mut fixture = Fixture::of(program, &built, Scope::default());
@@ -247,16 +246,17 @@ fn replay(corpus: &Path) {
             fixture.agree(fragment, context.bytes().unwrap());
         }
     }
-    // A corpus of which nothing ever fires would say little.
-    let every = |seen: &dyn Fn(&Expect) -> bool| cases.iter().filter(|c| seen(&c.expect)).count();
+    // Guards against a vacuous corpus in which no rule fires.
+    let count =
+        |filter: &dyn Fn(&Expect) -> bool| cases.iter().filter(|c| filter(&c.expect)).count();
     let names: BTreeSet<_> = cases.iter().flat_map(|case| &case.expect.fired).collect();
     let rules = fixture.metas.iter().map(|meta| meta.rules.len()).sum::<usize>();
     assert_eq!(names.len(), rules, "every rule fires somewhere: {names:?}");
-    assert!(every(&|e| e.fired.is_empty()) > 0 && every(&|e| !e.drops.is_empty()) > 0);
+    assert!(count(&|e| e.fired.is_empty()) > 0 && count(&|e| !e.drops.is_empty()) > 0);
 }
 
 #[test]
-fn every_format_gives_what_it_gave() {
+fn every_format_reproduces_golden_results() {
     let corpora = corpora();
     assert!(!corpora.is_empty());
     corpora.iter().for_each(|corpus| replay(corpus));
@@ -291,17 +291,17 @@ fn exported_counter_imports_and_is_still_written() {
 }
 
 #[test]
-fn a_raised_format_has_its_corpus() {
-    let wanted = folder().join(current());
+fn current_format_has_corpus() {
+    let corpus = folder().join(current());
     for file in [BUNDLE, KEY, CASES, SOURCE] {
-        let there = wanted.join(file).is_file();
-        assert!(there, "{} has no {file}: run `cargo xtask golden`", wanted.display());
+        let exists = corpus.join(file).is_file();
+        assert!(exists, "{} has no {file}: run `cargo xtask golden`", corpus.display());
     }
 }
 
-/// What a designer's edit would do to a case is seen: the comparison is not of nothing with nothing.
+/// Checks that the comparison is not vacuous.
 #[test]
-fn another_outcome_is_noticed() {
+fn changed_weight_fails_comparison() {
     let text = fs::read_to_string(folder().join(SOURCE)).unwrap();
     let other = compile(&text.replace("weight = 900", "weight = 1"));
     let mut fixture = Fixture::new(other);
@@ -311,8 +311,8 @@ fn another_outcome_is_noticed() {
     assert!(!cases.iter().all(same));
 }
 
-/// Contexts from one seed, values at the ends of their ranges often among them.
-fn draft(version: &Arc<Version>, seed: u64) -> Vec<Case> {
+/// Generates cases from a seed, biased toward range bounds.
+fn generate_cases(version: &Arc<Version>, seed: u64) -> Vec<Case> {
     let image = version.image();
     let triggers = (0..image.trigger_count() as u16).map(|index| {
         let name = image.trigger(index).unwrap().name.to_owned();
@@ -320,15 +320,15 @@ fn draft(version: &Arc<Version>, seed: u64) -> Vec<Case> {
     });
     let timers = (0..image.timer_count() as u16)
         .map(|index| (On::Timer(index), format!("timer.{}", image.timer_name(index).unwrap())));
-    let mut stream = Stream(seed);
+    let mut rng = Rng(seed);
     let mut cases = Vec::new();
     for (on, name) in triggers.chain(timers) {
         let named = fields(version, on);
         let slots: Vec<Slot> = named.iter().map(|(_, slot)| *slot).collect();
         for number in 0..CASES_EACH {
-            let (zone, shard) = PLACES[number % PLACES.len()];
+            let (zone, shard) = SCOPES[number % SCOPES.len()];
             let mut context = Context::new(version, on).unwrap();
-            fill(&mut context, &slots, &mut stream);
+            fill(&mut context, &slots, &mut rng);
             let bytes = context.bytes().unwrap();
             let view = cairn_ruleset::context::ContextView::new(bytes, 0).unwrap();
             let slot = |at: usize| view.slot(at);
@@ -343,9 +343,9 @@ fn draft(version: &Arc<Version>, seed: u64) -> Vec<Case> {
                 .filter(|(_, active)| *active == 1)
                 .map(|(index, _)| image.timer_name(index).unwrap().to_owned())
                 .collect();
-            let pity = kept(&Pity::new(version), version)
+            let pity = export_pity(&Pity::new(version), version)
                 .into_iter()
-                .map(|(table, entry, _)| (table, entry, stream.below(6) as u32))
+                .map(|(table, entry, _)| (table, entry, rng.below(6) as u32))
                 .collect();
             cases.push(Case {
                 on: name.clone(),
@@ -369,7 +369,7 @@ fn draft(version: &Arc<Version>, seed: u64) -> Vec<Case> {
 #[ignore = "writes the corpus of the current format: cargo xtask golden"]
 fn write_the_current_format() {
     let corpus = folder().join(current());
-    // Not `create_dir_all`: what is released is never written again.
+    // Not `create_dir_all`, so that a released corpus is never overwritten.
     if let Err(error) = fs::create_dir(&corpus) {
         panic!("{}: {error}; a corpus is written once", corpus.display());
     }
@@ -383,7 +383,7 @@ fn write_the_current_format() {
     let rules: usize = fixture.metas.iter().map(|meta| meta.rules.len()).sum();
     // The first seed with which every rule fires somewhere.
     let drafts = (20_261_121..).map(|seed| {
-        let mut cases = draft(&fixture.version, seed);
+        let mut cases = generate_cases(&fixture.version, seed);
         for case in &mut cases {
             case.expect = observe(&mut fixture.evaluator, case);
         }
@@ -396,7 +396,7 @@ fn write_the_current_format() {
     fs::write(corpus.join(SOURCE), text).unwrap();
     fs::write(corpus.join(BUNDLE), upload.encode()).unwrap();
     fs::write(corpus.join(KEY), publisher.public().to_file()).unwrap();
-    // A line each, so that a difference names its case.
+    // One case per line, so that a diff identifies the case.
     let lines: Vec<_> = cases.iter().map(|case| serde_json::to_string(case).unwrap()).collect();
     fs::write(corpus.join(CASES), format!("[\n{}\n]\n", lines.join(",\n"))).unwrap();
     replay(&corpus);

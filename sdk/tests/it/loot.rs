@@ -12,9 +12,9 @@ use cairn_ruleset::loot::{self, Roll};
 use cairn_ruleset::pity::Misses;
 use cairn_sdk::{Context, Error, On, Outcome, Pity, PityError, Slot, Version};
 
-use crate::support::{Fixture, Stream, build, fill, generate, image_of};
+use crate::support::{Fixture, Rng, build, fill, generate, image_of};
 
-/// Item and count of all that falls in one evaluation, by the interpreter alone.
+/// Returns the item and count of every drop in one evaluation, using only the reference interpreter.
 fn expected(
     fixture: &Fixture,
     on: On,
@@ -23,7 +23,7 @@ fn expected(
     misses: &mut Misses,
 ) -> Vec<(String, u32)> {
     let tables = fixture.program.tables.as_slice();
-    let mut fallen = Vec::new();
+    let mut dropped = Vec::new();
     for (def, meta) in fixture.program.fragments.iter().zip(&fixture.metas) {
         if def.on != on {
             continue;
@@ -54,27 +54,27 @@ fn expected(
             };
             let mut drops = Vec::new();
             loot::roll(tables, &roll, misses.counts_mut(), &mut drops).unwrap();
-            fallen.extend(drops.iter().map(|drop| (drop.item.to_owned(), drop.count)));
+            dropped.extend(drops.iter().map(|drop| (drop.item.to_owned(), drop.count)));
         }
     }
-    fallen
+    dropped
 }
 
 #[test]
-fn the_sdk_rolls_what_the_interpreter_rolls() {
-    let mut fallen = 0;
+fn sdk_drops_match_interpreter() {
+    let mut dropped = 0;
     for seed in 0..40 {
         let mut fixture = Fixture::new(generate::program(seed, 6, 3));
         let version = Arc::clone(&fixture.version);
-        let mut stream = Stream(seed);
+        let mut rng = Rng(seed);
         let (mut pity, mut drops) = (Pity::new(&version), Vec::new());
         let mut misses = Misses::new(fixture.program.tables.as_slice());
         let (on, mut outcome) = (On::Trigger(0), Outcome::new());
         let fields: Vec<Slot> = version.image().fields(0).map(|field| field.slot).collect();
         let mut context = Context::new(&version, on).unwrap();
         for _ in 0..100 {
-            fill(&mut context, &fields, &mut stream);
-            let draw = stream.next();
+            fill(&mut context, &fields, &mut rng);
+            let draw = rng.next();
             context.seed(draw);
             let bytes = context.bytes().unwrap().to_vec();
             if fixture.evaluator.eval(&context, &mut outcome).is_err()
@@ -91,18 +91,18 @@ fn the_sdk_rolls_what_the_interpreter_rolls() {
             let found: Vec<_> =
                 drops.iter().map(|drop| (drop.item.to_owned(), drop.count)).collect();
             assert_eq!(found, expected(&fixture, on, &bytes, draw, &mut misses));
-            let kept: Vec<_> = pity.iter(&version).collect();
+            let counters: Vec<_> = pity.iter(&version).collect();
             let tables = fixture.program.tables.as_slice();
-            assert_eq!(kept, misses.iter(tables).collect::<Vec<_>>());
-            fallen += found.len();
+            assert_eq!(counters, misses.iter(tables).collect::<Vec<_>>());
+            dropped += found.len();
         }
     }
-    assert!(fallen > 5_000, "only {fallen} items fell");
+    assert!(dropped > 5_000, "only {dropped} items dropped");
 }
 
-/// A table that no rule rolls, under the game's id, with what its conditions read.
+/// Rolls a table by its game id, with a context for its entry conditions.
 #[test]
-fn a_game_rolls_a_table_by_itself() {
+fn game_rolls_table_outside_any_rule() {
     let text = r#"
 ruleset "isles" {
   dialect = 1
@@ -139,31 +139,31 @@ loot_table "meat" {
     let mut rolled = |trigger: &str, by_player: i64| {
         let mut context = Context::for_trigger(&version, trigger).unwrap();
         context.set_named("by_player", by_player).unwrap().seed(7);
-        let mut each = Vec::new();
+        let mut results = Vec::new();
         for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
-            // No rule is asked for it, so none that is off counts.
+            // The roll involves no rule, so kill switches have no effect.
             for off in [false, true] {
                 assert!(evaluator.kill(&version.fragments()[0].name, off));
                 let request = evaluator.request(&context, "isles:entities/cow", 1).unwrap();
                 let mut drops = Vec::new();
                 version.roll_request(&request, &mut Pity::new(&version), &mut drops).unwrap();
-                each.push(drops.iter().map(|drop| drop.item.to_owned()).collect::<Vec<_>>());
+                results.push(drops.iter().map(|drop| drop.item.to_owned()).collect::<Vec<_>>());
             }
         }
-        assert!(each.iter().all(|fallen| *fallen == each[0]), "{each:?}");
-        each.remove(0)
+        assert!(results.iter().all(|dropped| *dropped == results[0]), "{results:?}");
+        results.remove(0)
     };
     assert_eq!(rolled("loot", 1), ["hide", "prime"]);
     assert_eq!(rolled("loot", 0), ["hide", "isles:Beef_金"]);
     assert_eq!(rolled("other", 1), ["hide", "isles:Beef_金"]);
-    let alone = version.roll("isles:entities/cow", 7, 1).unwrap();
-    assert_eq!(alone, version.roll("cow", 7, 1).unwrap());
-    assert_eq!(alone.iter().map(|drop| drop.item).collect::<Vec<_>>(), ["hide", "isles:Beef_金"]);
+    let direct = version.roll("isles:entities/cow", 7, 1).unwrap();
+    assert_eq!(direct, version.roll("cow", 7, 1).unwrap());
+    assert_eq!(direct.iter().map(|drop| drop.item).collect::<Vec<_>>(), ["hide", "isles:Beef_金"]);
 }
 
 #[test]
-fn a_players_pity_moves_to_the_next_version_and_to_no_other() {
-    let mut program = generate::frame(&mut Stream(1));
+fn pity_counters_are_bound_to_version_until_carried() {
+    let mut program = generate::skeleton(&mut Rng(1));
     let open = |program: &Program| Arc::new(Version::open(1, image_of(&build(program))).unwrap());
     let old = open(&program);
     program.tables[0].pities.remove(0);
@@ -171,8 +171,8 @@ fn a_players_pity_moves_to_the_next_version_and_to_no_other() {
 
     let mut pity = Pity::new(&old);
     pity.set(&old, "rare", "crown", 3).unwrap().set(&old, "gems", "ruby", 2).unwrap();
-    let kept: Vec<_> = pity.iter(&old).collect();
-    assert_eq!(kept, [("rare", "crown", 3), ("rare", "gems", 0), ("gems", "ruby", 2)]);
+    let counters: Vec<_> = pity.iter(&old).collect();
+    assert_eq!(counters, [("rare", "crown", 3), ("rare", "gems", 0), ("gems", "ruby", 2)]);
     let error = pity.set(&old, "rare", "gold", 1).map(drop).unwrap_err();
     assert!(matches!(error, Error::Pity(PityError::NoEntry { .. })), "{error}");
 
@@ -181,17 +181,17 @@ fn a_players_pity_moves_to_the_next_version_and_to_no_other() {
     assert!(matches!(other, Err(Error::OtherPity { .. })));
     assert_eq!(pity.iter(&new).count(), 0);
     let mut carried = pity.carry(&old, &new);
-    let kept: Vec<_> = carried.iter(&new).collect();
-    assert_eq!(kept, [("rare", "gems", 0), ("gems", "ruby", 2)]);
+    let counters: Vec<_> = carried.iter(&new).collect();
+    assert_eq!(counters, [("rare", "gems", 0), ("gems", "ruby", 2)]);
     new.roll_table(1, 1, 1, &mut carried, &mut drops).unwrap();
-    // Nobody's roll begins at nothing every time.
+    // A roll without a player always starts with zeroed pity counters.
     assert_eq!(new.roll("gems", 1, 1).unwrap(), new.roll("gems", 1, 1).unwrap());
     carried.clear();
     assert!(carried.iter(&new).all(|(_, _, misses)| misses == 0));
 }
 
 #[test]
-fn tables_that_are_too_many_to_copy_roll_the_same() {
+fn copied_and_mapped_tables_roll_identically() {
     let few = generate::program(2, 2, 1);
     let mut many = few.clone();
     let first = &few.tables[0];

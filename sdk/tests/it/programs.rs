@@ -13,10 +13,10 @@ fn small_programs_agree() {
     }
 }
 
-/// Wherever games run: a version opened there, and an evaluator that moves there, read the same
-/// parameters as the interpreter, which is given the page by name.
+/// A version opened in a scope and an evaluator relocated to it both read the same parameters as the
+/// reference interpreter, which resolves the scope by name.
 #[test]
-fn programs_agree_at_every_place() {
+fn programs_agree_in_every_scope() {
     for seed in 0..6 {
         let program = generate::program(seed, 9, 3);
         let mut moving = Fixture::new(program.clone());
@@ -37,38 +37,38 @@ fn programs_agree_at_every_place() {
                 compare(&mut moving, 20, seed);
             }
         }
-        assert!(pages.len() > 4, "{} pages: the overrides decide something", pages.len());
+        assert!(pages.len() > 4, "only {} distinct parameter pages", pages.len());
     }
 }
 
 #[test]
-fn values_of_a_hosts_own_are_checked_and_end_with_the_next_place() {
+fn custom_params_are_validated_and_reset_by_relocate() {
     let program = generate::program(3, 9, 3);
     let mut fixture = Fixture::new(program.clone());
     let slot = program.params[1].slot;
-    let mut own: Vec<i64> = program.params.iter().map(|param| param.slot.min).collect();
+    let mut custom: Vec<i64> = program.params.iter().map(|param| param.slot.min).collect();
     for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
-        evaluator.set_params(&own).expect("values in range");
+        evaluator.set_params(&custom).expect("values in range");
     }
-    let home = std::mem::replace(&mut fixture.params, own.clone());
+    let defaults = std::mem::replace(&mut fixture.params, custom.clone());
     compare(&mut fixture, 40, 1);
-    own[1] = slot.max + 1;
+    custom[1] = slot.max + 1;
     for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
-        let outside = evaluator.set_params(&own);
+        let outside = evaluator.set_params(&custom);
         assert!(matches!(outside, Err(Error::OutOfRange { value, .. }) if value == slot.max + 1));
-        let few = evaluator.set_params(&own[1..]);
+        let few = evaluator.set_params(&custom[1..]);
         assert!(matches!(few, Err(Error::Page { actual: 4, expected: 5, .. })));
     }
-    // What was refused changed nothing.
+    // The rejected values had no effect.
     compare(&mut fixture, 40, 2);
     for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
         evaluator.relocate(&Scope::default());
     }
-    fixture.params = home;
+    fixture.params = defaults;
     compare(&mut fixture, 40, 3);
 }
 
-/// More rules than one function holds, with edges at the words of the bit set.
+/// Covers fragments that span several functions, and the word boundaries of the bit set.
 #[test]
 fn large_fragments_agree() {
     for rules in [0, 63, 64, 65, 128, 150] {

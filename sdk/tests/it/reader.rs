@@ -51,19 +51,19 @@ fn publish(state: &Path, record: &LiveRecord) {
     if !path.exists() {
         write_private(&path, &[0; 8]);
     }
-    let word = OpenOptions::new().write(true).open(path).expect("the word");
+    let word = OpenOptions::new().write(true).open(path).expect("the generation file");
     word.write_all_at(&record.generation.to_le_bytes(), 0).expect("eight bytes");
 }
 
-/// Switches something off as the agent does: the names by rename, then the word.
-fn switch(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills {
+/// Sets kill switches as the agent does: replaces the file by rename, then updates the generation word.
+fn set_kills(state: &Path, names: &[&str], generation: u64, changes: u64) -> Kills {
     let kills = Kills::new(names.iter().map(|name| (*name).to_owned()));
     let temporary = state.join("live/new");
     write_private(&temporary, &encode(CHANNEL, &kills));
     std::fs::rename(temporary, kills_path(state, CHANNEL)).expect("a rename");
     let file = OpenOptions::new().write(true).open(generation_path(state, CHANNEL));
     let word = word(generation, changes).to_le_bytes();
-    file.expect("the word").write_all_at(&word, 0).expect("eight bytes");
+    file.expect("the generation file").write_all_at(&word, 0).expect("eight bytes");
     kills
 }
 
@@ -71,59 +71,58 @@ pub(crate) fn program(seed: u64) -> Program {
     generate::program(seed, 3, 2)
 }
 
-/// Ticks until the reader's thread has made something of what is on disk now, as a game does.
-fn until(reader: &mut Reader, wanted: impl Fn(cairn_sdk::Result<bool>) -> bool) {
-    while !wanted(reader.tick()) {
+/// Ticks, as a game does, until `done` accepts the result.
+fn tick_until(reader: &mut Reader, done: impl Fn(cairn_sdk::Result<bool>) -> bool) {
+    while !done(reader.tick()) {
         std::thread::yield_now();
     }
 }
 
-/// Until another version is pinned.
-fn until_told(reader: &mut Reader) {
-    until(reader, |ticked| matches!(ticked, Ok(true)));
+/// Ticks until the pinned version changes.
+fn await_change(reader: &mut Reader) {
+    tick_until(reader, |result| matches!(result, Ok(true)));
 }
 
 #[test]
-fn a_reader_hears_what_is_switched_off() {
+fn reader_follows_kill_switches() {
     let state = private_dir();
     let first = activate(state.path(), 1, &program(1));
     let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
     let before = reader.pin();
     assert!(before.kills().is_empty());
     let name = before.fragments()[0].rules[0].name.clone();
-    let off = switch(state.path(), &[&name], 1, 1);
-    // Not even the image is needed for it.
+    let off = set_kills(state.path(), &[&name], 1, 1);
+    // A kill switch change does not reread the image.
     std::fs::remove_file(image_path(state.path(), &first.image)).unwrap();
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert!(!reader.tick().unwrap());
     assert_eq!((reader.pin().generation, reader.pin().kills()), (1, &off));
-    assert!(before.kills().is_empty(), "a version that is held stays as it was");
+    assert!(before.kills().is_empty(), "a pinned version must not change");
 
-    // It holds over versions, for readers that come later, and until it is switched on.
+    // The kill switch applies to later versions and new readers until it is cleared.
     activate(state.path(), 2, &program(2));
-    switch(state.path(), &[&name], 2, 1);
-    until_told(&mut reader);
+    set_kills(state.path(), &[&name], 2, 1);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().kills()), (2, &off));
     assert_eq!(Reader::open(state.path(), CHANNEL).unwrap().pin().kills(), &off);
-    switch(state.path(), &[], 2, 2);
-    until_told(&mut reader);
+    set_kills(state.path(), &[], 2, 2);
+    await_change(&mut reader);
     assert!(reader.pin().kills().is_empty());
 
-    // Damage leaves alone what is pinned, and the next tick tries again.
-    switch(state.path(), &[&name], 2, 3);
+    // A corrupt file leaves the pinned version unchanged, and the reader retries.
+    set_kills(state.path(), &[&name], 2, 3);
     let path = kills_path(state.path(), CHANNEL);
-    let whole = std::fs::read(&path).unwrap();
-    write_private(&path, &whole[..whole.len() - 1]);
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Live { .. })));
+    let intact = std::fs::read(&path).unwrap();
+    write_private(&path, &intact[..intact.len() - 1]);
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Live { .. })));
     assert!(reader.pin().kills().is_empty());
-    write_private(&path, &whole);
-    until_told(&mut reader);
+    write_private(&path, &intact);
+    await_change(&mut reader);
     assert_eq!(reader.pin().kills(), &off);
 }
 
-/// The place is the reader's: every version that it hands out is resolved for it.
 #[test]
-fn a_reader_of_a_shard_keeps_its_place() {
+fn reader_applies_its_scope_to_every_version() {
     let state = private_dir();
     activate(state.path(), 1, &program(1));
     let scope = Scope::new(Some("eu"), Some("7")).unwrap();
@@ -133,19 +132,19 @@ fn a_reader_of_a_shard_keeps_its_place() {
     for (generation, seed) in [(1, 1), (2, 2), (3, 4)] {
         if generation > 1 {
             activate(state.path(), generation, &program(seed));
-            until_told(&mut reader);
+            await_change(&mut reader);
         }
         let (program, version) = (program(seed), reader.pin());
-        let (here, nowhere) = (program.page(&scope), program.page(&Scope::default()));
-        assert_eq!(version.page(), &here, "generation {generation}");
+        let (scoped, unscoped) = (program.page(&scope), program.page(&Scope::default()));
+        assert_eq!(version.page(), &scoped, "generation {generation}");
         for (index, param) in (0u16..).zip(&program.params) {
-            let raw = here.values[usize::from(index)];
+            let raw = scoped.values[usize::from(index)];
             assert_eq!(version.param(&param.name), Some(Value::Decimal(raw)));
             assert_eq!(version.param_raw(index), Some(raw));
         }
-        differing += usize::from(here.values != nowhere.values);
+        differing += usize::from(scoped.values != unscoped.values);
     }
-    assert!(differing > 0, "the place decides something");
+    assert!(differing > 0, "the scope must affect parameters");
 }
 
 #[test]
@@ -162,22 +161,22 @@ fn a_reader_follows_and_pins() {
 
     let second = activate(state.path(), 2, &program(2));
     assert_eq!(reader.pin().generation, 1, "only tick changes what is pinned");
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert!(!reader.tick().unwrap());
     assert_eq!((reader.pin().generation, reader.pin().digest), (2, second.digest));
-    // The old version stays whole for whoever holds it, even when its file is gone.
+    // A pinned version stays readable even after its file is deleted.
     std::fs::remove_file(image_path(state.path(), &first.image)).unwrap();
     assert_eq!(pinned.param("param_0").unwrap(), value);
     // Each of the three rolls draws one to three entries.
     assert!((3..=9).contains(&pinned.roll("rare", 7, 3).unwrap().len()));
 
-    // Back to the first: a new generation with an old digest.
+    // A rollback: a new generation with an old digest.
     activate(state.path(), 3, &program(1));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (3, first.digest));
 }
 
-/// What an older SDK cannot read has a record of its own, so that games linked with one keep theirs.
+/// Each image format has its own live record, so older SDKs never see an image that they cannot read.
 #[test]
 fn a_later_image_format_leaves_older_games_on_their_version() {
     let state = private_dir();
@@ -191,13 +190,13 @@ fn a_later_image_format_leaves_older_games_on_their_version() {
     publish(state.path(), &first);
     let word = std::fs::OpenOptions::new().write(true).open(generation_path(state.path(), CHANNEL));
     word.unwrap().write_all_at(&2_u64.to_le_bytes(), 0).unwrap();
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (2, second.digest));
     assert_eq!(reader.pin().table("game:rare").unwrap(), reader.pin().table("rare").unwrap());
     assert_eq!(Reader::open(state.path(), CHANNEL).unwrap().pin().generation, 2);
-    // A later version that every game can read is everybody's again.
+    // A later version in the oldest format uses the common record again.
     activate(state.path(), 3, &program(1));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (3, first.digest));
 
     later.tables[0].entries[0].count = (0, 1);
@@ -208,49 +207,49 @@ fn a_later_image_format_leaves_older_games_on_their_version() {
 }
 
 #[test]
-fn damage_leaves_the_pinned_version_alone() {
+fn corrupt_files_do_not_affect_pinned_version() {
     let state = private_dir();
     let first = activate(state.path(), 1, &program(1));
     let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
     let second = activate(state.path(), 2, &program(2));
 
     let path = image_path(state.path(), &second.image);
-    let whole = std::fs::read(&path).unwrap();
-    let mut damaged = whole.clone();
-    let middle = damaged.len() / 2;
-    damaged[middle] ^= 1;
-    write_private(&path, &damaged);
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Image { .. })));
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Image { .. })));
+    let intact = std::fs::read(&path).unwrap();
+    let mut corrupt = intact.clone();
+    let middle = corrupt.len() / 2;
+    corrupt[middle] ^= 1;
+    write_private(&path, &corrupt);
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Image { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Image { .. })));
     assert_eq!(reader.pin().digest, first.digest);
     std::fs::remove_file(&path).unwrap();
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Read { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Read { .. })));
 
     // The image of another bundle under this name.
     let other = std::fs::read(image_path(state.path(), &first.image)).unwrap();
     write_private(&path, &other);
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::WrongImage { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::WrongImage { .. })));
 
     write_private(&record_path(state.path(), CHANNEL), b"\x01garbage");
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Live { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Live { .. })));
     let foreign = LiveRecord { channel: "random_prod".into(), ..second.clone() };
     write_private(&record_path(state.path(), CHANNEL), &foreign.encode());
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Live { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Live { .. })));
 
     std::fs::remove_file(&path).unwrap();
-    write_private(&path, &whole);
+    write_private(&path, &intact);
     publish(state.path(), &second);
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!(reader.pin().digest, second.digest);
-    // An older record never takes a reader back.
+    // A stale record never lowers the reader's generation.
     publish(state.path(), &LiveRecord { generation: 1, ..first });
-    switch(state.path(), &["another"], 2, 1);
-    until_told(&mut reader);
+    set_kills(state.path(), &["another"], 2, 1);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (2, second.digest));
 }
 
 #[test]
-fn files_that_others_may_write_are_refused() {
+fn files_writable_by_others_are_rejected() {
     let state = private_dir();
     let record = activate(state.path(), 1, &program(1));
     let open = || Reader::open(state.path(), CHANNEL).map(drop);
@@ -285,7 +284,7 @@ fn a_state_directory_is_enough_to_evaluate() {
     let version = reader.pin();
     let engine = Engine::new().unwrap();
     let on = version.timer("night").unwrap();
-    // The same outcome, whatever there is to run.
+    // The outcome must be the same on every back end.
     let outcome = |code: &Code| {
         let mut context = Context::new(&version, on).unwrap();
         context.seed(1).now_ms(1_700_000_000_000).unwrap();
@@ -296,7 +295,7 @@ fn a_state_directory_is_enough_to_evaluate() {
     };
     let interpreted = Code::open(&engine, state.path(), &version).unwrap();
     let expected = outcome(&interpreted);
-    assert_eq!(interpreted.refusals().count(), 0, "there is nothing to refuse");
+    assert_eq!(interpreted.refusals().count(), 0, "no machine code exists yet");
 
     let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).unwrap();
     for fragment in version.image().fragments() {
@@ -308,11 +307,11 @@ fn a_state_directory_is_enough_to_evaluate() {
     let code = Code::open(&engine, state.path(), &version).unwrap();
     assert_eq!((outcome(&code), code.refusals().count()), (expected.clone(), 0));
 
-    // One flipped bit anywhere in the code, or the code of another fragment, and it is interpreted.
+    // A flipped bit or another fragment's code causes a fallback to the interpreter.
     let digests: Vec<_> = version.image().fragments().map(|fragment| fragment.digest).collect();
     let path = code_path(state.path(), &digests[0]);
-    let whole = std::fs::read(&path).unwrap();
-    let refuses = || {
+    let intact = std::fs::read(&path).unwrap();
+    let assert_rejected = || {
         let mut code = Code::new();
         assert!(matches!(
             code.load_file(&engine, digests[0], &path),
@@ -323,27 +322,26 @@ fn a_state_directory_is_enough_to_evaluate() {
         // A short fragment is interpreted anyway.
         code.refusals().count()
     };
-    for at in (0..whole.len()).step_by(whole.len() / 50 + 1) {
-        let mut damaged = whole.clone();
-        damaged[at] ^= 0x10;
-        write_private(&path, &damaged);
-        refuses();
+    for at in (0..intact.len()).step_by(intact.len() / 50 + 1) {
+        let mut corrupt = intact.clone();
+        corrupt[at] ^= 0x10;
+        write_private(&path, &corrupt);
+        assert_rejected();
     }
-    for bytes in [&b""[..], b"short", &whole[..whole.len() - 1]] {
+    for bytes in [&b""[..], b"short", &intact[..intact.len() - 1]] {
         write_private(&path, bytes);
-        refuses();
+        assert_rejected();
     }
     std::fs::copy(code_path(state.path(), &digests[1]), &path).unwrap();
-    refuses();
-    write_private(&path, &whole);
+    assert_rejected();
+    write_private(&path, &intact);
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o620)).unwrap();
-    refuses();
+    assert_rejected();
 }
 
-/// A game that begins before its agent, with the bundle that it was shipped with; and what becomes of it
-/// when the agent's state is made anew.
+/// Also covers an agent whose state directory is recreated.
 #[test]
-fn a_game_begins_without_an_agent_and_goes_over_to_it() {
+fn game_starts_on_shipped_bundle_and_switches_to_agent() {
     let home = private_dir();
     let (state, bundle) = (home.path().join("state"), home.path().join("game.bundle"));
     let shipped = build(&program(3));
@@ -360,22 +358,22 @@ fn a_game_begins_without_an_agent_and_goes_over_to_it() {
     assert_eq!(reader.agent(), Agent::Unknown);
     reader.evaluator().unwrap();
 
-    let make = || {
+    let create_state = || {
         std::fs::create_dir(&state).unwrap();
         std::fs::set_permissions(&state, std::fs::Permissions::from_mode(0o700)).unwrap();
     };
-    make();
+    create_state();
     let first = activate(&state, 7, &program(1));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (7, first.digest));
     assert_eq!(reader.pin().scope(), &scope);
     assert_eq!(reader.evaluator().unwrap().version().digest, first.digest);
 
-    // Another history has other numbers.
+    // A recreated state directory restarts the generations.
     std::fs::remove_dir_all(&state).unwrap();
-    make();
+    create_state();
     let second = activate(&state, 1, &program(2));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!((reader.pin().generation, reader.pin().digest), (1, second.digest));
 
     std::fs::write(&bundle, &upload.encode()[..100]).unwrap();
@@ -392,7 +390,7 @@ fn ship(path: &Path, program: &Program) -> cairn_sdk::Digest {
 }
 
 #[test]
-fn a_bundle_file_is_followed_and_an_unusable_one_keeps_the_version() {
+fn bundle_file_is_reloaded_unless_invalid() {
     let home = private_dir();
     let file = home.path().join("game.bundle");
     let first = ship(&file, &program(1));
@@ -401,30 +399,30 @@ fn a_bundle_file_is_followed_and_an_unusable_one_keeps_the_version() {
     let mut reader = Reader::open_at(&file, CHANNEL, scope.clone()).unwrap();
 
     std::fs::write(&file, "damaged").unwrap();
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::Bundle { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::Bundle { .. })));
     ship(&file, &Program { ruleset: "other".to_owned(), ..program(2) });
-    until(&mut reader, |ticked| matches!(ticked, Err(Error::WrongRuleset { .. })));
+    tick_until(&mut reader, |result| matches!(result, Err(Error::WrongRuleset { .. })));
     assert_eq!(reader.evaluator().unwrap().version().digest, first);
 
     std::fs::remove_file(&file).unwrap();
     let second = ship(&file, &program(2));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!(reader.evaluator().unwrap().version().digest, second);
     assert_eq!(reader.pin().scope(), &scope);
 }
 
 #[test]
-fn a_followed_fallback_bundle_yields_to_the_first_generation_of_an_agent() {
+fn first_activation_replaces_reloaded_fallback_bundle() {
     let state = private_dir();
     let file = state.path().join("game.bundle");
     ship(&file, &program(1));
     let version = Version::shipped(&file, Scope::default()).unwrap();
     let rebuilt = ship(&file, &program(2));
     let mut reader = Reader::starting_with(version, state.path(), CHANNEL).unwrap();
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!(reader.pin().digest, rebuilt);
     let live = activate(state.path(), 1, &program(3));
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!(reader.pin().digest, live.digest);
 }
 
@@ -434,25 +432,25 @@ fn a_game_may_wait_for_its_agent() {
     let limit = Duration::from_millis(1);
     let none = Reader::open_within(state.path(), CHANNEL, Scope::default(), limit);
     assert!(matches!(none, Err(Error::NotLive { .. })));
-    let waits = state.path().to_owned();
-    let waits = std::thread::spawn(move || {
-        Reader::open_within(&waits, CHANNEL, Scope::default(), Duration::from_secs(600))
+    let waiter = state.path().to_owned();
+    let waiter = std::thread::spawn(move || {
+        Reader::open_within(&waiter, CHANNEL, Scope::default(), Duration::from_secs(600))
     });
     let first = activate(state.path(), 1, &program(1));
-    assert_eq!(waits.join().unwrap().unwrap().pin().digest, first.digest);
+    assert_eq!(waiter.join().unwrap().unwrap().pin().digest, first.digest);
 }
 
 #[test]
-fn a_game_hears_whether_its_agent_runs_and_began_anew() {
+fn reader_reports_agent_liveness_and_restarts() {
     let state = private_dir();
     activate(state.path(), 1, &program(1));
     let mut changes = 0;
     let mut beat = |run, stale_ms| {
         let beat = Beat { run, count: 1, stale_ms };
         write_private(&beat_path(state.path()), &beat.encode());
-        // Whoever changes anything makes the reader look.
+        // Any change to the generation word triggers a poll.
         changes += 1;
-        switch(state.path(), &[&format!("rule_{changes}")], 1, changes);
+        set_kills(state.path(), &[&format!("rule_{changes}")], 1, changes);
     };
     beat(7, 1_500);
     let mut reader = Reader::open(state.path(), CHANNEL).unwrap();
@@ -462,12 +460,12 @@ fn a_game_hears_whether_its_agent_runs_and_began_anew() {
     };
     assert_eq!(running(&reader), (7, true));
     beat(8, 0);
-    until_told(&mut reader);
+    await_change(&mut reader);
     assert_eq!(running(&reader).0, 8);
 }
 
 #[test]
-fn an_agent_that_ended_long_before_the_game_began_is_gone_at_once() {
+fn old_heartbeat_is_reported_as_gone_immediately() {
     let state = private_dir();
     activate(state.path(), 1, &program(1));
     let (path, hour) = (beat_path(state.path()), Duration::from_secs(3_600));

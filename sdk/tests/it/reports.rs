@@ -9,7 +9,7 @@ use cairn_sdk::report::{Activity, Count, Read, Report, socket_path};
 use crate::reader::{CHANNEL, activate, program};
 use crate::support::private_dir;
 
-/// A reader, and its reports until its connection ends.
+/// Returns a reader, and an iterator over its reports that ends with the connection.
 fn open() -> (Reader, impl Iterator<Item = Report>) {
     let state = private_dir();
     activate(state.path(), 1, &program(1));
@@ -39,7 +39,7 @@ fn a_tick_is_reported_once_and_idleness_until_the_next_tick() {
 }
 
 #[test]
-fn closing_and_outliving_a_reader_are_orderly_but_a_panic_is_not() {
+fn close_and_drop_are_orderly_but_abort_and_panic_are_not() {
     let is_orderly = |end: fn(Reader)| {
         let (reader, mut reports) = open();
         let _ = std::thread::spawn(move || end(reader)).join();

@@ -1,4 +1,4 @@
-//! The hash that generated code holds is the one that a game reads from the version it loads.
+//! The schema hash in generated code equals the hash of the loaded version.
 
 use cairn_ruleset::codegen::{Language, generate, schema_hash};
 use cairn_ruleset::contents::Contents;
@@ -43,7 +43,7 @@ rule "more" {
 }
 "#;
 
-/// The hash that `cairn codegen` writes for a source, and the one of the version that it builds.
+/// Returns a source's schema hash according to `cairn codegen` and according to the built version.
 fn hashes(text: &str) -> (String, String) {
     let checked = lang::check(&[Source { name: "hunt.rules.hcl".into(), text: text.into() }]);
     let program = checked.program.unwrap_or_else(|| panic!("{:#?}", checked.diagnostics));
@@ -55,10 +55,10 @@ fn hashes(text: &str) -> (String, String) {
 }
 
 #[test]
-fn a_game_sees_whether_its_generated_code_fits() {
+fn schema_hash_detects_outdated_generated_code() {
     let (generated, loaded) = hashes(RULES);
     assert_eq!(generated, loaded);
-    // Another value is another version of the same schema; another name is not.
+    // Changing a value keeps the schema; changing a name does not.
     let retuned = hashes(&RULES.replace("default = 3", "default = 4"));
     assert_eq!(retuned, (generated.clone(), loaded));
     let renamed = hashes(&RULES.replace("coins = param.bonus * 2", "money = param.bonus * 2"));

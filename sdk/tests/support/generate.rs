@@ -8,16 +8,16 @@ use cairn_ruleset::ir::{
 use cairn_ruleset::rng;
 use cairn_ruleset::scope::Scope;
 
-use super::Stream;
+use super::Rng;
 
-/// Zones and shards of the fleet, and none.
+/// The zones and shards that overrides use, including the unset one.
 pub(crate) const ZONES: [Option<&str>; 3] = [None, Some("eu"), Some("us")];
 pub(crate) const SHARDS: [Option<&str>; 3] = [None, Some("7"), Some("8")];
 
 /// Largest magnitude of any intermediate value.
 const BOUND: i128 = 1 << 62;
 
-/// An expression with the ends of its values.
+/// An expression with the bounds of its values.
 struct Ranged {
     expr: Expr,
     min: i128,
@@ -25,7 +25,7 @@ struct Ranged {
 }
 
 struct Generator<'a> {
-    stream: &'a mut Stream,
+    rng: &'a mut Rng,
     program: &'a Program,
     fields: Vec<Slot>,
     rule_hash: u64,
@@ -42,7 +42,7 @@ fn slot(ty: Type, min: i64, max: i64) -> Slot {
 
 impl Generator<'_> {
     fn constant(&mut self) -> Ranged {
-        let value = match self.stream.below(12) {
+        let value = match self.rng.below(12) {
             0 => 0,
             1 => 1,
             2 => -1,
@@ -51,7 +51,7 @@ impl Generator<'_> {
             5 => i64::MIN >> 2,
             6 => 1 << 31,
             7 => -(1 << 32),
-            _ => self.stream.below(2_001) as i64 - 1_000,
+            _ => self.rng.below(2_001) as i64 - 1_000,
         };
         Ranged { expr: Expr::Const(value), min: value.into(), max: value.into() }
     }
@@ -59,17 +59,17 @@ impl Generator<'_> {
     fn leaf(&mut self) -> Ranged {
         let ranged =
             |expr, slot: &Slot| Ranged { expr, min: slot.min.into(), max: slot.max.into() };
-        match self.stream.below(6) {
+        match self.rng.below(6) {
             0 if !self.fields.is_empty() => {
-                let index = self.stream.below(self.fields.len() as u64) as usize;
+                let index = self.rng.below(self.fields.len() as u64) as usize;
                 ranged(Expr::Field(index as u16), &self.fields[index])
             }
             1 => {
-                let index = self.stream.below(self.program.params.len() as u64) as usize;
+                let index = self.rng.below(self.program.params.len() as u64) as usize;
                 ranged(Expr::Param(index as u16), &self.program.params[index].slot)
             }
             2 => {
-                let index = self.stream.below(self.program.counters.len() as u64) as usize;
+                let index = self.rng.below(self.program.counters.len() as u64) as usize;
                 let max = self.program.counters[index].max;
                 ranged(Expr::Rate(index as u16), &slot(Type::Int, 0, max))
             }
@@ -78,7 +78,7 @@ impl Generator<'_> {
         }
     }
 
-    /// At least 1 and at most 2³¹.
+    /// Generates an expression clamped to the range 1 to 2³¹.
     fn count(&mut self, depth: u32) -> Expr {
         let inner = self.number(depth);
         let low = Expr::Binary(BinaryOp::Max, boxed(Expr::Const(1)), boxed(inner.expr));
@@ -90,7 +90,7 @@ impl Generator<'_> {
             return self.leaf();
         }
         let next = depth - 1;
-        let made = match self.stream.below(16) {
+        let result = match self.rng.below(16) {
             0 => {
                 let inner = self.number(next);
                 let expr = Expr::Neg(boxed(inner.expr));
@@ -116,11 +116,11 @@ impl Generator<'_> {
             }
             4 => {
                 let n = boxed(self.count(next));
-                let salt = self.stream.next();
+                let salt = self.rng.next();
                 Ranged { expr: Expr::Bucket { n, salt }, min: 0, max: (1 << 31) - 1 }
             }
             5 => {
-                // A bool where a number stands: compared values do that.
+                // A bool in a numeric position, as occurs in comparison operands.
                 let (a, b) = (self.bool(next), self.bool(next));
                 let expr = Expr::Binary(BinaryOp::Eq, boxed(a), boxed(b));
                 Ranged { expr, min: 0, max: 1 }
@@ -128,7 +128,7 @@ impl Generator<'_> {
             6 | 7 => return self.leaf(),
             _ => self.arithmetic(next),
         };
-        if made.min < -BOUND || made.max > BOUND { self.leaf() } else { made }
+        if result.min < -BOUND || result.max > BOUND { self.leaf() } else { result }
     }
 
     fn arithmetic(&mut self, depth: u32) -> Ranged {
@@ -143,7 +143,7 @@ impl Generator<'_> {
             BinaryOp::Rem,
             BinaryOp::Min,
             BinaryOp::Max,
-        ][self.stream.below(9) as usize];
+        ][self.rng.below(9) as usize];
         let products = [a.min * b.min, a.min * b.max, a.max * b.min, a.max * b.max];
         let low = products.iter().copied().min().unwrap_or(0);
         let high = products.iter().copied().max().unwrap_or(0);
@@ -171,16 +171,16 @@ impl Generator<'_> {
 
     fn bool(&mut self, depth: u32) -> Expr {
         if depth == 0 {
-            return match self.stream.below(3) {
-                0 => Expr::Const(self.stream.below(2) as i64),
+            return match self.rng.below(3) {
+                0 => Expr::Const(self.rng.below(2) as i64),
                 _ => {
                     let timers = self.program.timers.len() as u64;
-                    Expr::Active(self.stream.below(timers) as u16)
+                    Expr::Active(self.rng.below(timers) as u16)
                 }
             };
         }
         let next = depth - 1;
-        match self.stream.below(10) {
+        match self.rng.below(10) {
             0 => Expr::Not(boxed(self.bool(next))),
             1 => Expr::Binary(BinaryOp::And, boxed(self.bool(next)), boxed(self.bool(next))),
             2 => Expr::Binary(BinaryOp::Or, boxed(self.bool(next)), boxed(self.bool(next))),
@@ -202,7 +202,7 @@ impl Generator<'_> {
                     BinaryOp::Le,
                     BinaryOp::Gt,
                     BinaryOp::Ge,
-                ][self.stream.below(6) as usize];
+                ][self.rng.below(6) as usize];
                 let (a, b) = (self.number(next).expr, self.number(next).expr);
                 Expr::Binary(op, boxed(a), boxed(b))
             }
@@ -221,8 +221,8 @@ fn item(name: &str, weight: u32, conditional: bool) -> EntryDef {
     }
 }
 
-/// Everything but the fragments.
-pub(crate) fn frame(stream: &mut Stream) -> Program {
+/// Generates a program with all declarations but no fragments.
+pub(crate) fn skeleton(rng: &mut Rng) -> Program {
     let fields = vec![
         FieldDef { name: "level".into(), slot: slot(Type::Int, 1, 100) },
         FieldDef { name: "zone".into(), slot: slot(Type::Enum(0), 0, 2) },
@@ -233,14 +233,14 @@ pub(crate) fn frame(stream: &mut Stream) -> Program {
     let params = (0..5)
         .map(|index| {
             let slot = slot(Type::Decimal, -4_000_000, 9_000_000);
-            let value = stream.within(slot.min, slot.max);
+            let value = rng.within(slot.min, slot.max);
             let (name, doc) = (format!("param_{index}"), "a number".to_owned());
             let mut overrides = Vec::new();
             for zone in ZONES {
                 for shard in SHARDS {
-                    if (zone.is_some() || shard.is_some()) && stream.flip() {
+                    if (zone.is_some() || shard.is_some()) && rng.flip() {
                         let scope = Scope::new(zone, shard).expect("two names");
-                        let value = stream.within(slot.min, slot.max);
+                        let value = rng.within(slot.min, slot.max);
                         overrides.push(OverrideDef { scope, value });
                     }
                 }
@@ -305,33 +305,33 @@ fn rule(generator: &mut Generator<'_>, name: String, depth: u32) -> RuleDef {
     generator.draws = 0;
     let when = generator.bool(depth);
     let mut outcomes = Vec::new();
-    for index in 0..=generator.stream.below(2) {
-        let payload = (0..generator.stream.below(3)).map(|value| PayloadDef {
+    for index in 0..=generator.rng.below(2) {
+        let payload = (0..generator.rng.below(3)).map(|value| PayloadDef {
             name: format!("value_{value}"),
             ty: Type::Int,
             value: generator.number(depth).expr,
         });
         let payload = payload.collect();
-        let loot = (index == 0 && generator.stream.flip()).then(|| {
+        let loot = (index == 0 && generator.rng.flip()).then(|| {
             let count = generator.number(1).expr;
             let low = Expr::Binary(BinaryOp::Max, boxed(Expr::Const(0)), boxed(count));
             LootDef {
-                table: generator.stream.below(2) as u16,
+                table: generator.rng.below(2) as u16,
                 count: Expr::Binary(BinaryOp::Min, boxed(Expr::Const(9)), boxed(low)),
                 draw_base: generator.draws,
             }
         });
-        let audience = if generator.stream.flip() { Audience::Caller } else { Audience::Cluster };
+        let audience = if generator.rng.flip() { Audience::Caller } else { Audience::Cluster };
         outcomes.push(OutcomeDef { name: format!("out.{index}"), audience, loot, payload });
     }
     let on_fault = OnFault::Skip;
     RuleDef { hash: rng::name_hash(&name), name, when, outcomes, on_fault }
 }
 
-/// A program of one trigger fragment with so many rules and one timer fragment.
+/// Generates a program with one timer fragment, and one trigger fragment of `rules` rules.
 pub(crate) fn program(seed: u64, rules: usize, depth: u32) -> Program {
-    let mut stream = Stream(seed);
-    let mut program = frame(&mut stream);
+    let mut rng = Rng(seed);
+    let mut program = skeleton(&mut rng);
     let mut fragments = Vec::new();
     for (name, on) in [("f/kill", On::Trigger(0)), ("f/timer.night", On::Timer(0))] {
         let fields = match on {
@@ -339,7 +339,7 @@ pub(crate) fn program(seed: u64, rules: usize, depth: u32) -> Program {
             On::Timer(_) => Vec::new(),
         };
         let mut generator = Generator {
-            stream: &mut stream,
+            rng: &mut rng,
             program: &program,
             fields,
             rule_hash: rng::name_hash("rare"),
@@ -347,8 +347,8 @@ pub(crate) fn program(seed: u64, rules: usize, depth: u32) -> Program {
         };
         let entries = [Expr::Const(1)].into_iter().chain((0..3).map(|_| generator.bool(depth)));
         let entries = entries.collect();
-        let of = if matches!(on, On::Trigger(_)) { rules } else { 3 };
-        let rules = (0..of)
+        let count = if matches!(on, On::Trigger(_)) { rules } else { 3 };
+        let rules = (0..count)
             .map(|index| rule(&mut generator, format!("{name}_rule_{index}"), depth))
             .collect();
         let masks = vec![MaskDef { table: 0, entries }];

@@ -17,7 +17,7 @@ use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::rng;
 use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Scope, Version, chain, seal_code};
 
-/// A directory of mode 0700, as the agent makes it.
+/// Creates a directory with mode 0700, as the agent does.
 pub(crate) fn private_dir() -> tempfile::TempDir {
     use std::os::unix::fs::PermissionsExt;
     let permissions = std::fs::Permissions::from_mode(0o700);
@@ -38,10 +38,10 @@ pub(crate) fn build(program: &Program) -> Built {
 
 pub(crate) fn image_of(built: &Built) -> Vec<u8> {
     image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned())
-        .expect("a bundle that makes an image")
+        .expect("a valid bundle")
 }
 
-/// Compiles every fragment as the agent's compiling child does, into a state directory.
+/// Compiles every fragment into a state directory, like the agent's compiler subprocess.
 pub(crate) fn machine_code(engine: &Engine, built: &Built, dir: &Path) -> Code {
     let compiler = wasmtime::Engine::new(&cairn_sdk::engine::config()).expect("the configuration");
     let mut code = Code::new();
@@ -53,7 +53,7 @@ pub(crate) fn machine_code(engine: &Engine, built: &Built, dir: &Path) -> Code {
     for (digest, wasm) in modules.chain([(chain::digest(), chain::wasm())]) {
         let cwasm = compiler.precompile_module(&wasm).expect("a module that compiles");
         let path = cairn_sdk::code_path(dir, &digest);
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder of ours");
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a writable folder");
         write_private(&path, &seal_code(&digest, &cwasm));
         assert!(code.load_file(engine, digest, &path).expect("code that loads"));
     }
@@ -68,13 +68,13 @@ pub(crate) struct Fixture {
     pub(crate) evaluator: Evaluator,
     /// The same version on the SDK's own interpreter.
     pub(crate) interpreted: Evaluator,
-    /// And each fragment where [`Code::open`] puts it: what a game gets.
+    /// Runs each fragment on the back end that [`Code::open`] selects, as a game does.
     pub(crate) chosen: Evaluator,
     pub(crate) metas: Vec<FragmentMeta>,
 }
 
 impl Fixture {
-    /// For games that run nowhere in particular.
+    /// Creates a fixture without a zone or shard.
     pub(crate) fn new(program: Program) -> Fixture {
         Fixture::at(program, Scope::default())
     }
@@ -84,7 +84,7 @@ impl Fixture {
         Fixture::of(program, &built, scope)
     }
 
-    /// From a bundle that was built before, of this program.
+    /// Creates a fixture from an existing bundle of `program`.
     pub(crate) fn of(program: Program, built: &Built, scope: Scope) -> Fixture {
         let params = program.page(&scope).values;
         let version = Version::open_at(1, image_of(built), scope).expect("an image that opens");
@@ -93,8 +93,8 @@ impl Fixture {
         let dir = private_dir();
         let code = machine_code(&engine, built, dir.path());
         let evaluator = Evaluator::new(&engine, &version, &code).expect("an evaluator");
-        let interpreted = Evaluator::interpreted(&version).expect("fragments of the compiler");
-        let opened = Code::open(&engine, dir.path(), &version).expect("a whole state directory");
+        let interpreted = Evaluator::interpreted(&version).expect("valid fragments");
+        let opened = Code::open(&engine, dir.path(), &version).expect("a valid state directory");
         let chosen = Evaluator::new(&engine, &version, &opened).expect("an evaluator");
         let metas: Vec<_> =
             program.fragments.iter().map(|def| FragmentMeta::of(&program, def)).collect();
@@ -110,7 +110,7 @@ impl Fixture {
         let expected = interp::run(def, meta, &view, &self.params);
         let expected = expected
             .map(|slots| -> Vec<u8> { slots.iter().flat_map(|slot| slot.to_le_bytes()).collect() });
-        for (what, evaluator) in
+        for (backend, evaluator) in
             [("wasmtime", &mut self.evaluator), ("the SDK's interpreter", &mut self.interpreted)]
         {
             match (&expected, evaluator.eval_raw(fragment, context)) {
@@ -118,22 +118,22 @@ impl Fixture {
                     if actual != bytes {
                         let at = bytes.iter().zip(actual).position(|(a, b)| a != b);
                         let (at, name) = (at.map(|at| at / 8), &def.name);
-                        panic!("{name}: slot {at:?} differs under {what}\ncontext {context:?}");
+                        panic!("{name}: slot {at:?} differs under {backend}\ncontext {context:?}");
                     }
                 }
                 (Err(Fault::Division { .. }), Err(Error::Trap { .. })) => {}
                 (expected, actual) => {
-                    panic!("{} under {what}: {expected:?} against {actual:?}", def.name)
+                    panic!("{} under {backend}: {expected:?} against {actual:?}", def.name)
                 }
             }
         }
     }
 }
 
-/// A stream of random numbers from a seed.
-pub(crate) struct Stream(pub(crate) u64);
+/// A seeded SplitMix64 generator.
+pub(crate) struct Rng(pub(crate) u64);
 
-impl Stream {
+impl Rng {
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(rng::GAMMA);
         rng::mix(self.0)
@@ -147,7 +147,7 @@ impl Stream {
         self.below(2) == 1
     }
 
-    /// A value in a range: often an end, or near one.
+    /// Returns a value in `min..=max`, biased toward the bounds and zero.
     pub(crate) fn within(&mut self, min: i64, max: i64) -> i64 {
         let near = self.below(3) as i64;
         match self.below(8) {
@@ -176,31 +176,31 @@ impl Stream {
 }
 
 /// Fills a context with values in range.
-pub(crate) fn fill(context: &mut Context, fields: &[Slot], stream: &mut Stream) {
+pub(crate) fn fill(context: &mut Context, fields: &[Slot], rng: &mut Rng) {
     for (index, slot) in (0u16..).zip(fields) {
-        let value = stream.within(slot.min, slot.max);
+        let value = rng.within(slot.min, slot.max);
         context.set(index, value).expect("a value in range");
     }
     let version = Arc::clone(context.version());
     for index in 0..version.image().counter_count() as u16 {
         let (_, max) = version.image().counter_limit(index).expect("a counter");
-        let count = stream.within(0, max);
+        let count = rng.within(0, max);
         context.rate(index, count).expect("a counter");
     }
     for index in 0..version.image().timer_count() as u16 {
-        let active = stream.flip();
+        let active = rng.flip();
         context.active(index, active).expect("a timer");
     }
-    let (seed, player) = (stream.word(), stream.word());
+    let (seed, player) = (rng.word(), rng.word());
     context.seed(seed).player(player);
-    let now_ms = stream.within(0, INSTANT_MAX);
+    let now_ms = rng.within(0, INSTANT_MAX);
     context.now_ms(now_ms).expect("an instant in range");
 }
 
 /// Runs random contexts through every fragment on both back ends.
 pub(crate) fn compare(fixture: &mut Fixture, contexts: usize, seed: u64) {
     let version = Arc::clone(&fixture.version);
-    let mut stream = Stream(seed);
+    let mut rng = Rng(seed);
     for (fragment, meta) in (0u16..).zip(version.fragments()) {
         let mut context = Context::new(&version, meta.on).expect("a context");
         let fields: Vec<Slot> = match meta.on {
@@ -210,7 +210,7 @@ pub(crate) fn compare(fixture: &mut Fixture, contexts: usize, seed: u64) {
             cairn_sdk::On::Timer(_) => Vec::new(),
         };
         for _ in 0..contexts {
-            fill(&mut context, &fields, &mut stream);
+            fill(&mut context, &fields, &mut rng);
             let bytes = context.bytes().expect("every field is set");
             fixture.agree(fragment, bytes);
         }

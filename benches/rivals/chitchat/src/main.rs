@@ -11,7 +11,7 @@ use chitchat::transport::UdpTransport;
 use chitchat::{ChitchatConfig, ChitchatId, FailureDetectorConfig, ProtocolVersion};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-/// A tenth of what its own users take: time is what is measured.
+/// A tenth of chitchat's usual interval, because the benchmark measures latency.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(100);
 const KEY: &str = "message";
 
@@ -33,7 +33,7 @@ async fn main() -> Result<()> {
         protocol_version: ProtocolVersion::V1,
     };
     let node = chitchat::spawn_chitchat(config, Vec::new(), &UdpTransport).await?;
-    let printing = |chitchat: &mut chitchat::Chitchat| {
+    let subscribe = |chitchat: &mut chitchat::Chitchat| {
         let print = |event: chitchat::KeyChangeEvent<'_>| {
             if let Some(Ok(number)) = event.value.get(6..14).map(str::parse::<usize>) {
                 println!("{number}");
@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         };
         chitchat.subscribe_event(KEY, print).forever();
     };
-    node.with_chitchat(printing).await;
+    node.with_chitchat(subscribe).await;
     println!("ready");
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await? {

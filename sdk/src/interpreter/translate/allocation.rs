@@ -1,9 +1,9 @@
 //! Register allocation: each value of a function holds a register until its last read.
 
 use super::{Function, Id, Step};
-use crate::interpreter::op::{Op, Register, What};
+use crate::interpreter::op::{Op, Opcode, Register};
 
-/// Where callers put a function's arguments and find its result.
+/// The registers for a function's arguments and result.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Frame {
     /// Register of the first parameter; the others follow.
@@ -16,8 +16,8 @@ fn liveness(function: &Function) -> (Vec<bool>, Vec<Option<usize>>) {
     let mut needed = vec![true; function.steps.len()];
     let mut last_use = vec![None; function.values as usize];
     for (at, step) in function.steps.iter().enumerate().rev() {
-        if let Step::Plain { what, to: Some(to), .. } = step
-            && !what.has_effect()
+        if let Step::Plain { opcode, to: Some(to), .. } = step
+            && !opcode.has_effect()
             && last_use.get(*to as usize) == Some(&None)
         {
             if let Some(slot) = needed.get_mut(at) {
@@ -43,7 +43,7 @@ pub(super) struct Allocation<'a> {
 }
 
 impl Allocation<'_> {
-    /// Appends the function's operations; answers with the first register that is still free.
+    /// Appends the function's operations, and returns the first free register.
     pub(super) fn run(self, function: &Function, index: usize, first_free: usize) -> usize {
         let (needed, last_use) = liveness(function);
         let params = function.signature.params.len();
@@ -65,12 +65,12 @@ impl Allocation<'_> {
                 Some(Id::Constant(constant)) => constant as usize,
                 None => 0,
             });
-            // What is read here for the last time may be written here: operands are read first.
+            // Operands are read first, so the result may reuse the register of an operand that dies here.
             for (position, id) in uses.iter().enumerate() {
                 let Some(Id::Value(number)) = id else { continue };
-                let again = uses.iter().take(position).any(|earlier| earlier == id);
-                let ends = last_use.get(*number as usize) == Some(&Some(at));
-                if ends && !again && *number as usize >= params {
+                let is_repeat = uses.iter().take(position).any(|earlier| earlier == id);
+                let is_last_use = last_use.get(*number as usize) == Some(&Some(at));
+                if is_last_use && !is_repeat && *number as usize >= params {
                     free.extend(registers.get(*number as usize));
                 }
             }
@@ -87,23 +87,23 @@ impl Allocation<'_> {
                 }
                 register
             };
-            let (what, to, [a, b, c]) = match step {
-                Step::Plain { what, to, .. } => (*what, to.map_or(0, take), read),
+            let (opcode, to, [a, b, c]) = match step {
+                Step::Plain { opcode, to, .. } => (*opcode, to.map_or(0, take), read),
                 Step::Argument { function, index, .. } => {
-                    (What::Copy, frame(*function as usize).first + *index as usize, read)
+                    (Opcode::Copy, frame(*function as usize).first + *index as usize, read)
                 }
                 Step::Call { function } => {
                     let start = self.starts.get(*function as usize).copied().unwrap_or(0) as usize;
-                    (What::Call, 0, [start & 0xFFFF, start >> 16, 0])
+                    (Opcode::Call, 0, [start & 0xFFFF, start >> 16, 0])
                 }
                 Step::Returned { function, to } => {
-                    (What::Copy, take(*to), [frame(*function as usize).result, 0, 0])
+                    (Opcode::Copy, take(*to), [frame(*function as usize).result, 0, 0])
                 }
-                Step::Result { .. } => (What::Copy, own.result, read),
+                Step::Result { .. } => (Opcode::Copy, own.result, read),
             };
-            // Indices past the file are refused by the caller before anything runs.
+            // The caller rejects a module whose indices exceed the register file.
             let [to, a, b, c] = [to, a, b, c].map(|register| register as Register);
-            self.ops.push(Op { what, to, a, b, c });
+            self.ops.push(Op { opcode, to, a, b, c });
         }
         next
     }

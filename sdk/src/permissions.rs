@@ -9,49 +9,49 @@ use std::path::Path;
 
 use crate::{Error, Result, platform};
 
-/// What a file or directory holds.
+/// The kind of content in a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Holds {
-    /// What is looked at.
+pub(crate) enum FileKind {
+    /// Data that is only read.
     Data,
-    /// What is executed. Root is trusted: it could replace us.
+    /// Executable code. Root is trusted as an owner, because it could replace this process anyway.
     Code,
 }
 
-fn check(path: &Path, metadata: &Metadata, holds: Holds, wanted: u32) -> Result<()> {
-    if holds == Holds::Code {
+fn check(path: &Path, metadata: &Metadata, kind: FileKind, safe_mode: u32) -> Result<()> {
+    if kind == FileKind::Code {
         platform::check_code_owner(path, metadata)?;
     }
-    platform::check_mode(path, metadata, wanted)
+    platform::check_mode(path, metadata, safe_mode)
 }
 
 /// Checks a directory.
-pub(crate) fn check_dir(path: &Path, holds: Holds) -> Result<()> {
+pub(crate) fn check_dir(path: &Path, kind: FileKind) -> Result<()> {
     let metadata =
         std::fs::metadata(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    check(path, &metadata, holds, 0o700)
+    check(path, &metadata, kind, 0o700)
 }
 
 /// Opens a regular file for reading and checks it; `None` when it does not exist.
-pub(crate) fn open(path: &Path, holds: Holds) -> Result<Option<File>> {
+pub(crate) fn open(path: &Path, kind: FileKind) -> Result<Option<File>> {
     let fail = |source| Error::Read { path: path.to_owned(), source };
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(fail(error)),
     };
-    // Of the opened file, not of the path: nobody can swap it in between.
+    // Checks the open descriptor, not the path, to avoid a time-of-check to time-of-use race.
     let metadata = file.metadata().map_err(fail)?;
     if !metadata.is_file() {
         return Err(fail(std::io::Error::other("not a regular file")));
     }
-    check(path, &metadata, holds, 0o600)?;
+    check(path, &metadata, kind, 0o600)?;
     Ok(Some(file))
 }
 
 /// Reads a checked file of at most `bytes_max` bytes; `None` when it does not exist.
-pub(crate) fn read(path: &Path, bytes_max: u64, holds: Holds) -> Result<Option<Vec<u8>>> {
-    let Some(file) = open(path, holds)? else { return Ok(None) };
+pub(crate) fn read(path: &Path, bytes_max: u64, kind: FileKind) -> Result<Option<Vec<u8>>> {
+    let Some(file) = open(path, kind)? else { return Ok(None) };
     let fail = |source| Error::Read { path: path.to_owned(), source };
     let mut bytes = Vec::new();
     file.take(bytes_max + 1).read_to_end(&mut bytes).map_err(fail)?;

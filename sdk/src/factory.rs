@@ -1,6 +1,6 @@
 //! Builds evaluators with all their dependencies, on any thread.
 
-#![expect(clippy::disallowed_methods, reason = "timers are asked about the time that it is")]
+#![expect(clippy::disallowed_methods, reason = "timers use the wall clock")]
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,24 +18,24 @@ pub(crate) fn wall_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(0)
 }
 
-/// What the evaluators of one reader share: versions have most fragments in common.
-pub(crate) struct Workshop {
+/// Builds a reader's evaluators from a shared code cache, since versions have most fragments in common.
+pub(crate) struct EvaluatorFactory {
     state: PathBuf,
     code: Mutex<Code>,
-    /// `None` where the machine has none: everything is interpreted then.
+    /// `None` if the host does not support wasmtime; all fragments are then interpreted.
     #[cfg(feature = "wasmtime")]
     engine: OnceLock<Option<Engine>>,
 }
 
-impl std::fmt::Debug for Workshop {
+impl std::fmt::Debug for EvaluatorFactory {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Workshop").field("state", &self.state).finish_non_exhaustive()
+        f.debug_struct("EvaluatorFactory").field("state", &self.state).finish_non_exhaustive()
     }
 }
 
-impl Workshop {
-    pub(crate) fn new(state: PathBuf) -> Workshop {
-        Workshop {
+impl EvaluatorFactory {
+    pub(crate) fn new(state: PathBuf) -> EvaluatorFactory {
+        EvaluatorFactory {
             state,
             code: Mutex::default(),
             #[cfg(feature = "wasmtime")]
@@ -43,15 +43,15 @@ impl Workshop {
         }
     }
 
-    /// An evaluator that has run every fragment once.
+    /// Builds and warms an evaluator.
     pub(crate) fn evaluator(&self, version: &Arc<Version>) -> Result<Evaluator> {
-        let mut made = self.assemble(version)?;
-        made.warm(wall_ms());
-        Ok(made)
+        let mut evaluator = self.assemble(version)?;
+        evaluator.warm(wall_ms());
+        Ok(evaluator)
     }
 
     fn assemble(&self, version: &Arc<Version>) -> Result<Evaluator> {
-        // Whole fragments are put in, or none.
+        // Fragments are inserted atomically, so a poisoned lock is still consistent.
         let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
         #[cfg(feature = "wasmtime")]
         if let Some(engine) = self.engine.get_or_init(|| Engine::new().ok()) {

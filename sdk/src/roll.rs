@@ -35,7 +35,7 @@ impl Version {
             table,
             count,
             seed,
-            rule_hash: self.draws_of(table),
+            rule_hash: self.table_hash(table),
             draw_base: 0,
             masks: &|table| self.unconditional(table),
         };
@@ -94,15 +94,15 @@ impl Version {
         pity.check(self)?;
         let misses = pity.misses.counts_mut();
         let meter = self.meter.as_deref();
-        let falls = |drop: Drop<'a>| {
+        let on_drop = |drop: Drop<'a>| {
             if let Some(meter) = meter {
                 meter.dropped(&drop);
             }
             take(drop);
         };
         Ok(match self.loot() {
-            Some(tables) => loot::roll_each(&tables, roll, misses, falls),
-            None => loot::roll_each(&Indexed(self.image()), roll, misses, falls),
+            Some(tables) => loot::roll_each(&tables, roll, misses, on_drop),
+            None => loot::roll_each(&Indexed(self.image()), roll, misses, on_drop),
         }?)
     }
 }
