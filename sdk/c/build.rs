@@ -1,10 +1,10 @@
-//! How the shared library is linked.
+//! Linker settings for the shared library.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "linux") {
         println!("cargo::rustc-link-arg-cdylib=-Wl,-soname,libcairn.so");
-        // A game that unloads it, as editors do with a plugin, would take the code from under its thread.
+        // Unloading the library, as editors do with plugins, would unmap the code of its background thread.
         println!("cargo::rustc-link-arg-cdylib=-Wl,-z,nodelete");
     }
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "macos") {

@@ -136,7 +136,7 @@ pub struct cairn_outcome {
     /// Whether the rule uses `broadcast`. This publishes nothing: to reach all servers, the game must
     /// publish an event.
     pub broadcast: bool,
-    /// Its values.
+    /// The outcome's payload values.
     pub values: *const cairn_value,
     /// Length of `values`.
     pub value_count: usize,

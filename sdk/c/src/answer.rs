@@ -11,7 +11,7 @@ use crate::abi::{
 };
 use crate::failure::Result;
 
-/// Leads into itself and into the version that it is about.
+/// Holds pointers into its own buffers and into the evaluated version.
 #[derive(Default)]
 pub(crate) struct Answer {
     fired: Vec<cairn_text>,
@@ -20,13 +20,13 @@ pub(crate) struct Answer {
     values: Vec<cairn_value>,
     drops: Vec<cairn_drop>,
     misses: Vec<cairn_misses>,
-    /// What was given of misses and is not known here, for the version that knows it.
+    /// Pity counters that this version does not know. They are returned unchanged, for a version that does.
     unknown: Vec<(String, String, u32)>,
-    /// For rolling.
+    /// Scratch buffer for rolls.
     rolled: Vec<Drop<'static>>,
 }
 
-/// An empty vector with the memory of another one, whatever that borrowed.
+/// Clears a vector and reuses its allocation for a different lifetime.
 fn reuse<'a>(mut rolled: Vec<Drop<'_>>) -> Vec<Drop<'a>> {
     rolled.clear();
     // Collected in place.
@@ -34,7 +34,7 @@ fn reuse<'a>(mut rolled: Vec<Drop<'_>>) -> Vec<Drop<'a>> {
 }
 
 impl Answer {
-    /// Forgets everything but what was given of misses that this version does not know.
+    /// Resets the result, and stores the pity counters that this version does not know.
     pub(crate) fn clear(&mut self, unknown: Vec<(String, String, u32)>) {
         self.fired.clear();
         self.off.clear();
@@ -45,8 +45,8 @@ impl Answer {
         self.unknown = unknown;
     }
 
-    /// Takes over what rules decided, and rolls what they ask for.
-    pub(crate) fn decide(
+    /// Copies an evaluation's outcomes, and rolls the loot that they request.
+    pub(crate) fn fill(
         &mut self,
         version: &Version,
         outcome: &Outcome,
@@ -60,12 +60,12 @@ impl Answer {
                 self.roll(|drops| version.roll_request(loot, pity, drops))?;
             }
             let values = self.values.len();
-            self.take_values(version, &emitted);
+            self.push_values(version, &emitted);
             self.outcomes.push(cairn_outcome {
                 rule: cairn_text::of(emitted.rule),
                 label: cairn_text::of(emitted.name),
                 broadcast: emitted.audience == Audience::Cluster,
-                // Where they lie is known when the last of them is here.
+                // The pointers are set below, once the buffers can no longer reallocate.
                 values: ptr::null(),
                 value_count: self.values.len() - values,
                 drops: ptr::null(),
@@ -82,21 +82,21 @@ impl Answer {
         Ok(())
     }
 
-    /// Rolls and takes over what falls.
+    /// Runs a roll and appends its drops.
     pub(crate) fn roll<'a>(
         &mut self,
         roll: impl FnOnce(&mut Vec<Drop<'a>>) -> cairn_sdk::Result<()>,
     ) -> Result<()> {
         let mut rolled = reuse(std::mem::take(&mut self.rolled));
-        let done = roll(&mut rolled);
+        let result = roll(&mut rolled);
         let drop =
             |drop: &Drop<'_>| cairn_drop { item: cairn_text::of(drop.item), count: drop.count };
         self.drops.extend(rolled.iter().map(drop));
         self.rolled = reuse(rolled);
-        Ok(done?)
+        Ok(result?)
     }
 
-    fn take_values(&mut self, version: &Version, emitted: &Emitted<'_>) {
+    fn push_values(&mut self, version: &Version, emitted: &Emitted<'_>) {
         let (fragment, rule, outcome) = emitted.place;
         let payload = version
             .fragments()
@@ -108,8 +108,8 @@ impl Answer {
         self.values.extend(values.map(|(meta, raw)| value(version, &meta.name, meta.ty, *raw)));
     }
 
-    /// Takes over what the player has missed now.
-    pub(crate) fn keep(&mut self, version: &Version, pity: &Pity) {
+    /// Appends the player's updated pity counters.
+    pub(crate) fn push_pity(&mut self, version: &Version, pity: &Pity) {
         let known = pity.iter(version).filter(|(_, _, misses)| *misses > 0);
         let unknown = self.unknown.iter().map(|(t, e, misses)| (t.as_str(), e.as_str(), *misses));
         self.misses.extend(known.chain(unknown).map(|(table, entry, misses)| cairn_misses {
@@ -135,7 +135,7 @@ impl Answer {
     }
 }
 
-/// A value with its meaning.
+/// Converts a raw value, resolving the text of an enum value or symbol.
 pub(crate) fn value(version: &Version, name: &str, ty: Type, raw: i64) -> cairn_value {
     let index = u32::try_from(raw).ok();
     let image = version.image();

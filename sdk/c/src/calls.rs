@@ -11,18 +11,18 @@ use crate::abi::{
 };
 use crate::failure::{self, Failure, Result, call};
 use crate::rules::Rules;
-use crate::{cairn_rules, exit, given};
+use crate::{args, cairn_rules, exit};
 
-/// What a handle leads to, for the length of a call.
+/// Locks a handle for the duration of a call.
 ///
 /// # Safety
-/// `rules` is null, or a handle that `cairn_open` gave and nobody closes meanwhile.
+/// `rules` is null, or a handle from `cairn_open` that is not closed concurrently.
 pub(crate) unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a, Rules>> {
     // SAFETY: As above.
     let rules = unsafe { rules.as_ref() }.ok_or_else(|| Failure::refused("the handle is null"))?;
     match rules.0.try_lock() {
         Ok(rules) => Ok(rules),
-        // Each call begins with what it needs, whatever an earlier one left.
+        // Each call reinitializes the state that it uses, so an earlier panic is harmless.
         Err(TryLockError::Poisoned(rules)) => Ok(rules.into_inner()),
         Err(TryLockError::WouldBlock) => {
             Err(Failure::refused("another thread is using this handle: open one for each thread"))
@@ -30,10 +30,10 @@ pub(crate) unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a
     }
 }
 
-/// The same once it has taken over what the game keeps of a player.
+/// Locks a handle and loads the player's pity counters.
 ///
 /// # Safety
-/// As [`handle`]; `misses` is null or leads to so many, which may be those of the handle's last answer.
+/// As [`handle`]. `misses` is null or points to `misses_count` items, possibly in the handle's last result.
 unsafe fn with_misses<'a>(
     rules: *mut cairn_rules,
     misses: *const cairn_misses,
@@ -42,18 +42,18 @@ unsafe fn with_misses<'a>(
     // SAFETY: As above.
     let mut rules = unsafe { handle(rules) }?;
     // SAFETY: As above.
-    rules.take_misses(unsafe { given::list(misses, misses_count) })?;
+    rules.load_misses(unsafe { args::list(misses, misses_count) })?;
     Ok(rules)
 }
 
-/// Writes an answer where the game wants it.
+/// Writes a result through an output pointer, unless the pointer is null.
 ///
 /// # Safety
-/// `into` is null, then nobody wants it, or a place for it.
-pub(crate) unsafe fn give<T>(into: *mut T, answer: T) {
+/// `into` is null or writable.
+pub(crate) unsafe fn write_out<T>(into: *mut T, value: T) {
     if !into.is_null() {
-        // SAFETY: As above; what lay there has nothing to be dropped.
-        unsafe { into.write(answer) };
+        // SAFETY: As above. The previous value needs no drop.
+        unsafe { into.write(value) };
     }
 }
 
@@ -83,17 +83,17 @@ pub unsafe extern "C" fn cairn_open(
         if rules.is_null() {
             return Err(Failure::refused("the output pointer for the handle is null"));
         }
-        // SAFETY: It is a place for a pointer. A game that closes what did not open closes null.
+        // SAFETY: The output pointer is writable. Null makes it safe to close a handle that failed to open.
         unsafe { rules.write(null_mut()) };
-        // SAFETY: The game gives texts that end with a zero, or null.
+        // SAFETY: The game passes NUL-terminated strings, or null.
         let (state, channel) =
-            unsafe { (given::text(state, "state")?, given::text(channel, "channel")?) };
+            unsafe { (args::text(state, "state")?, args::text(channel, "channel")?) };
         // SAFETY: As above.
         let (zone, shard, bundle) = unsafe {
             (
-                given::optional(zone, "zone")?,
-                given::optional(shard, "shard")?,
-                given::optional(bundle, "bundle")?,
+                args::optional(zone, "zone")?,
+                args::optional(shard, "shard")?,
+                args::optional(bundle, "bundle")?,
             )
         };
         exit::watch();
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn cairn_open(
 unsafe fn free(rules: *mut cairn_rules, end: fn(Reader)) {
     call(|| {
         if !rules.is_null() {
-            // SAFETY: `cairn_open` made it so, and the game gives it back once.
+            // SAFETY: The pointer comes from `Box::into_raw` in `cairn_open`, and is freed only once.
             let rules = unsafe { Box::from_raw(rules) };
             end(rules.0.into_inner().unwrap_or_else(PoisonError::into_inner).reader);
         }
@@ -124,7 +124,7 @@ unsafe fn free(rules: *mut cairn_rules, end: fn(Reader)) {
 /// exit, so do not call it after a fatal error or from an exit handler: see `cairn_release`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
-    // SAFETY: The game gives a handle of its own, once.
+    // SAFETY: The handle is open or null, and is not used again.
     unsafe { free(rules, if exit::has_begun() { drop } else { Reader::close }) }
 }
 
@@ -132,7 +132,7 @@ pub unsafe extern "C" fn cairn_close(rules: *mut cairn_rules) {
 /// crash if `failed` is set, or if the process ends within two seconds.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_release(rules: *mut cairn_rules, failed: bool) {
-    // SAFETY: The game gives a handle of its own, once.
+    // SAFETY: The handle is open or null, and is not used again.
     unsafe { free(rules, if failed { Reader::abort } else { drop }) }
 }
 
@@ -141,7 +141,7 @@ pub unsafe extern "C" fn cairn_release(rules: *mut cairn_rules, failed: bool) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own.
+        // SAFETY: The handle is open or null.
         unsafe { handle(rules) }?.reader.idle();
         Ok(())
     })
@@ -153,15 +153,15 @@ pub unsafe extern "C" fn cairn_idle(rules: *mut cairn_rules) -> cairn_status {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tick(rules: *mut cairn_rules, changed: *mut bool) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own.
+        // SAFETY: The handle is open or null.
         let new = unsafe { handle(rules) }?.tick()?;
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(changed, new) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(changed, new) };
         Ok(())
     })
 }
 
-/// Reports the game's own verdict on the handle's version. A failure (`ok` is false) fails this host's
+/// Reports the game's own health check of the handle's version. A failure (`ok` is false) fails this host's
 /// canary in a staged rollout, with `reason`, which may be null. It lasts until this handle signals `ok` or
 /// another version is live. The call never waits for the agent.
 #[unsafe(no_mangle)]
@@ -171,11 +171,11 @@ pub unsafe extern "C" fn cairn_signal(
     reason: *const c_char,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a text that ends with a zero, or null.
-        let reason = unsafe { given::optional(reason, "the reason") };
+        // SAFETY: The game passes a NUL-terminated string, or null.
+        let reason = unsafe { args::optional(reason, "the reason") };
         // An alarm matters more than the encoding of its reason.
         let reason = reason.unwrap_or("a reason that is not UTF-8");
-        // SAFETY: The game gives a handle of its own.
+        // SAFETY: The handle is open or null.
         unsafe { handle(rules) }?.signal(ok, reason);
         Ok(())
     })
@@ -188,10 +188,10 @@ pub unsafe extern "C" fn cairn_live(
     version: *mut cairn_version,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own.
+        // SAFETY: The handle is open or null.
         let live = unsafe { handle(rules) }?.live();
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(version, live) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(version, live) };
         Ok(())
     })
 }
@@ -204,7 +204,7 @@ pub unsafe extern "C" fn cairn_rules_backend(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null, and the output pointer is writable or null.
-        unsafe { give(backend, handle(rules)?.backend()?) };
+        unsafe { write_out(backend, handle(rules)?.backend()?) };
         Ok(())
     })
 }
@@ -217,10 +217,10 @@ pub unsafe extern "C" fn cairn_param(
     value: *mut cairn_value,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and a text that ends with a zero.
-        let param = unsafe { handle(rules)?.param(given::text(name, "the parameter's name")?) }?;
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(value, param) };
+        // SAFETY: The game passes an open handle, and a NUL-terminated string.
+        let param = unsafe { handle(rules)?.param(args::text(name, "the parameter's name")?) }?;
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(value, param) };
         Ok(())
     })
 }
@@ -237,15 +237,15 @@ pub unsafe extern "C" fn cairn_eval(
     answer: *mut cairn_answer,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives bytes that stay as they are during the call.
-        let bytes = unsafe { given::list(context, context_bytes) };
+        // SAFETY: The bytes are valid and unmodified during the call.
+        let bytes = unsafe { args::list(context, context_bytes) };
         if bytes.is_empty() {
-            return Err(Failure::refused("there is no context: a field of it is not set"));
+            return Err(Failure::refused("the context is empty because a field is not set"));
         }
-        // SAFETY: The game gives a handle of its own, and misses or null.
-        let decided = unsafe { with_misses(rules, misses, misses_count) }?.eval(bytes)?;
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(answer, decided) };
+        // SAFETY: The game passes an open handle, and valid pity counters or null.
+        let result = unsafe { with_misses(rules, misses, misses_count) }?.eval(bytes)?;
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(answer, result) };
         Ok(())
     })
 }
@@ -262,10 +262,8 @@ pub unsafe extern "C" fn cairn_begin(
     player: u64,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and a text that ends with a zero.
-        unsafe {
-            handle(rules)?.begin(given::text(on, "the trigger's name")?, now_ms, seed, player)
-        }
+        // SAFETY: The game passes an open handle, and a NUL-terminated string.
+        unsafe { handle(rules)?.begin(args::text(on, "the trigger's name")?, now_ms, seed, player) }
     })
 }
 
@@ -278,10 +276,10 @@ pub unsafe extern "C" fn cairn_set(
     raw: i64,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and a text that ends with a zero.
+        // SAFETY: The game passes an open handle, and a NUL-terminated string.
         let (mut rules, field) =
-            unsafe { (handle(rules)?, given::text(field, "the field's name")?) };
-        rules.begun()?.set_named(field, raw)?;
+            unsafe { (handle(rules)?, args::text(field, "the field's name")?) };
+        rules.current()?.set_named(field, raw)?;
         Ok(())
     })
 }
@@ -294,12 +292,12 @@ pub unsafe extern "C" fn cairn_set_text(
     text: *const c_char,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives texts that end with a zero.
+        // SAFETY: The game passes NUL-terminated strings.
         let (field, text) = unsafe {
-            (given::text(field, "the field's name")?, given::optional(text, "the field's value")?)
+            (args::text(field, "the field's name")?, args::optional(text, "the field's value")?)
         };
-        // SAFETY: The game gives a handle of its own.
-        unsafe { handle(rules) }?.begun()?.set_text(field, text)?;
+        // SAFETY: The handle is open or null.
+        unsafe { handle(rules) }?.current()?.set_text(field, text)?;
         Ok(())
     })
 }
@@ -312,10 +310,10 @@ pub unsafe extern "C" fn cairn_rate(
     count: u32,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and a text that ends with a zero.
+        // SAFETY: The game passes an open handle, and a NUL-terminated string.
         let (mut rules, counter) =
-            unsafe { (handle(rules)?, given::text(counter, "the counter's name")?) };
-        rules.begun()?.rate_named(counter, count.into())?;
+            unsafe { (handle(rules)?, args::text(counter, "the counter's name")?) };
+        rules.current()?.rate_named(counter, count.into())?;
         Ok(())
     })
 }
@@ -328,10 +326,10 @@ pub unsafe extern "C" fn cairn_active(
     active: bool,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and a text that ends with a zero.
+        // SAFETY: The game passes an open handle, and a NUL-terminated string.
         let (mut rules, timer) =
-            unsafe { (handle(rules)?, given::text(timer, "the timer's name")?) };
-        rules.begun()?.active_named(timer, active)?;
+            unsafe { (handle(rules)?, args::text(timer, "the timer's name")?) };
+        rules.current()?.active_named(timer, active)?;
         Ok(())
     })
 }
@@ -346,10 +344,10 @@ pub unsafe extern "C" fn cairn_decide(
     answer: *mut cairn_answer,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a handle of its own, and misses or null.
-        let decided = unsafe { with_misses(rules, misses, misses_count) }?.eval_begun()?;
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(answer, decided) };
+        // SAFETY: The game passes an open handle, and valid pity counters or null.
+        let result = unsafe { with_misses(rules, misses, misses_count) }?.eval_current()?;
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(answer, result) };
         Ok(())
     })
 }
@@ -365,7 +363,7 @@ pub unsafe extern "C" fn cairn_roll(
     misses_count: usize,
     answer: *mut cairn_answer,
 ) -> cairn_status {
-    // SAFETY: What the game gives is passed on.
+    // SAFETY: The caller's arguments are forwarded unchanged.
     unsafe { roll(rules, table, count, Some(seed), misses, misses_count, answer) }
 }
 
@@ -380,12 +378,12 @@ pub unsafe extern "C" fn cairn_roll_begun(
     misses_count: usize,
     answer: *mut cairn_answer,
 ) -> cairn_status {
-    // SAFETY: What the game gives is passed on.
+    // SAFETY: The caller's arguments are forwarded unchanged.
     unsafe { roll(rules, table, count, None, misses, misses_count, answer) }
 }
 
 /// # Safety
-/// As the two above.
+/// As [`cairn_roll`].
 unsafe fn roll(
     rules: *mut cairn_rules,
     table: *const c_char,
@@ -396,13 +394,13 @@ unsafe fn roll(
     answer: *mut cairn_answer,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a text that ends with a zero.
-        let table = unsafe { given::text(table, "the table's name") }?;
-        // SAFETY: The game gives a handle of its own, and misses or null.
+        // SAFETY: The game passes a NUL-terminated string.
+        let table = unsafe { args::text(table, "the table's name") }?;
+        // SAFETY: The game passes an open handle, and valid pity counters or null.
         let rolled =
             unsafe { with_misses(rules, misses, misses_count) }?.roll(table, count, seed)?;
-        // SAFETY: A place for the answer, or null.
-        unsafe { give(answer, rolled) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(answer, rolled) };
         Ok(())
     })
 }

@@ -11,7 +11,7 @@ use cairn_sdk::{Error, events};
 use crate::abi::cairn_status;
 
 thread_local! {
-    /// What the last call on this thread that failed said.
+    /// The message of this thread's last failed call.
     static LAST: RefCell<CString> = RefCell::default();
 }
 
@@ -70,16 +70,16 @@ impl From<Error> for Failure {
         };
         let mut text = error.to_string();
         let mut cause = error.source();
-        while let Some(why) = cause {
+        while let Some(source) = cause {
             text.push_str(": ");
-            text.push_str(&why.to_string());
-            cause = why.source();
+            text.push_str(&source.to_string());
+            cause = source.source();
         }
         Failure { status, text }
     }
 }
 
-/// Runs a call: whatever happens in it, a game gets a status.
+/// Runs the body of a C function, and converts any error or panic into a status.
 pub(crate) fn call(run: impl FnOnce() -> Result<()>) -> cairn_status {
     let failure = match catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(())) => return cairn_status::CAIRN_OK,
@@ -95,7 +95,7 @@ pub(crate) fn call(run: impl FnOnce() -> Result<()>) -> cairn_status {
     failure.status
 }
 
-/// The text that [`call`] kept; it stays where it is until another call on this thread fails.
+/// Returns the message that [`call`] stored. It is valid until another call on this thread fails.
 pub(crate) fn last() -> *const c_char {
     LAST.with_borrow(|last| last.as_ptr())
 }

@@ -1,21 +1,21 @@
 //! The C library for games: rules, rolls and timers for C, C++, C# and Python.
 //!
-//! `include/cairn.h` is generated from these files and documents the whole API. A game opens one handle
-//! per evaluating thread. The handle owns all memory that a result points to, so the game frees nothing,
-//! and the library never calls back into it. `given` validates arguments, `answer` lays out results, and
+//! `include/cairn.h` is generated from these files and documents the whole API. A game opens one handle per
+//! evaluating thread. The handle owns all memory that a result points to, so the game frees nothing, and the
+//! library never calls back into it. `args` validates arguments, `answer` lays out results, and
 //! `failure::call` converts every failure into a status and a message. `content` reads data tables, files,
 //! and text and list parameters from a version that the game has pinned.
-#![allow(non_camel_case_types, reason = "the names are those that C sees")]
-#![allow(clippy::missing_safety_doc, reason = "the header says once what all functions want")]
+#![allow(non_camel_case_types, reason = "the types use their C names")]
+#![allow(clippy::missing_safety_doc, reason = "the header states the shared safety contract")]
 
 pub mod abi;
 mod answer;
+mod args;
 mod calls;
 mod content;
 mod events;
 mod exit;
 mod failure;
-mod given;
 #[cfg(windows)]
 mod resident;
 mod rules;

@@ -11,43 +11,43 @@ use crate::abi::{
     cairn_agent, cairn_answer, cairn_backend, cairn_misses, cairn_text, cairn_value, cairn_version,
 };
 use crate::answer::{self, Answer};
+use crate::args;
 use crate::failure::{Failure, Result};
-use crate::given;
 
 /// The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
-// Locked for the length of each call: a second thread is refused, and damages nothing.
+// Locked during each call, so a concurrent call from another thread fails safely.
 pub struct cairn_rules(pub(crate) Mutex<Rules>);
 
-/// What a handle leads to.
+/// The state behind a handle.
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
-    /// By trigger: what takes over the bytes of generated code, made on first use.
+    /// One context per trigger for loading the bytes of generated code, created on first use.
     contexts: Vec<Option<Context>>,
-    /// What `cairn_begin` began.
-    begun: Option<Context>,
+    /// The context started by `cairn_begin`.
+    current: Option<Context>,
     outcome: Outcome,
     pity: Pity,
     answer: Answer,
-    /// Digest and schema for [`cairn_version`], made when somebody asks.
+    /// The digest and schema hash for [`cairn_version`], formatted on first use.
     hashes: Option<[String; 2]>,
 }
 
-/// Threads may use one handle after the other.
+/// Asserts that a handle can move between threads.
 const _: fn() = || {
-    fn moves<T: Send>() {}
-    moves::<(Reader, Arc<Version>, Context, Outcome, Pity)>();
+    fn assert_send<T: Send>() {}
+    assert_send::<(Reader, Arc<Version>, Context, Outcome, Pity)>();
 };
 
 impl Rules {
-    /// `bundle` is a file that the game brings along, or empty.
+    /// `bundle` is the path of a fallback bundle shipped with the game, or empty.
     pub(crate) fn open(
         (state, channel): (&str, &str),
         (zone, shard): (&str, &str),
         bundle: &str,
     ) -> Result<Rules> {
-        let named = |name: &str| (!name.is_empty()).then(|| name.to_owned());
-        let scope = Scope::new(named(zone).as_deref(), named(shard).as_deref())
+        let nonempty = |name: &str| (!name.is_empty()).then(|| name.to_owned());
+        let scope = Scope::new(nonempty(zone).as_deref(), nonempty(shard).as_deref())
             .map_err(|error| Failure::refused(error.to_string()))?;
         let state = Path::new(state);
         #[cfg(windows)]
@@ -59,7 +59,7 @@ impl Rules {
                 Reader::starting_with(Version::shipped(Path::new(bundle), scope)?, state, channel)?
             }
         };
-        // Made at once, so that no evaluation waits for it.
+        // Created eagerly, so that the first evaluation does not pay for it.
         reader.evaluator()?;
         let version = reader.pin();
         let mut rules = Rules {
@@ -67,29 +67,29 @@ impl Rules {
             reader,
             version,
             contexts: Vec::new(),
-            begun: None,
+            current: None,
             outcome: Outcome::new(),
             answer: Answer::default(),
             hashes: None,
         };
-        rules.turn();
+        rules.reset();
         Ok(rules)
     }
 
-    /// Whether another version is live now, or other rules are switched off.
+    /// Returns whether the live version or the kill switches changed.
     pub(crate) fn tick(&mut self) -> Result<bool> {
         if !self.reader.tick()? {
             return Ok(false);
         }
         self.version = self.reader.pin();
-        self.turn();
+        self.reset();
         Ok(true)
     }
 
-    /// Leaves behind what belonged to another version.
-    fn turn(&mut self) {
+    /// Discards the state of the previous version.
+    fn reset(&mut self) {
         self.answer.clear(Vec::new());
-        self.begun = None;
+        self.current = None;
         self.contexts.clear();
         self.contexts.resize_with(self.version.image().trigger_count(), || None);
         self.pity = Pity::new(&self.version);
@@ -145,61 +145,61 @@ impl Rules {
         Arc::clone(&self.version)
     }
 
-    fn unknown(&self, what: &str, name: &str) -> Failure {
+    fn unknown(&self, kind: &str, name: &str) -> Failure {
         let (ruleset, version) = (&self.version.ruleset, &self.version.version);
-        Failure::refused(format!("no {what} `{name}` in {ruleset} {version}"))
+        Failure::refused(format!("no {kind} `{name}` in {ruleset} {version}"))
     }
 
     pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
-        // When this fails nothing is begun: a game that looks at no status gets no answer to an older question.
-        let before = self.begun.take();
+        // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
+        let before = self.current.take();
         let on = match on.strip_prefix("timer.") {
             Some(timer) => self.version.timer(timer)?,
             None => self.version.trigger(on)?,
         };
-        // Made anew for another trigger alone: most games ask the same things again and again.
-        let mut context = match before.filter(|begun| begun.on() == on) {
-            Some(begun) => begun,
+        // Reuses the context unless the trigger differs, because games mostly repeat the same trigger.
+        let mut context = match before.filter(|previous| previous.on() == on) {
+            Some(previous) => previous,
             None => Context::new(&self.version, on)?,
         };
         context.clear();
         context.seed(seed).player(player).now_ms(now_ms)?;
-        self.begun = Some(context);
+        self.current = Some(context);
         Ok(())
     }
 
-    pub(crate) fn begun(&mut self) -> Result<&mut Context> {
-        self.begun.as_mut().ok_or_else(nothing_begun)
+    pub(crate) fn current(&mut self) -> Result<&mut Context> {
+        self.current.as_mut().ok_or_else(no_context)
     }
 
-    /// Runs the rules on what was begun.
-    pub(crate) fn eval_begun(&mut self) -> Result<cairn_answer> {
-        let context = self.begun.as_ref().ok_or_else(nothing_begun)?;
+    /// Evaluates the context started by `cairn_begin`.
+    pub(crate) fn eval_current(&mut self) -> Result<cairn_answer> {
+        let context = self.current.as_ref().ok_or_else(no_context)?;
         self.reader.evaluator()?.eval(context, &mut self.outcome)?;
-        self.answered()
+        self.build_result()
     }
 
-    /// Runs the rules on the bytes of a context of generated code.
+    /// Evaluates the bytes of a generated context.
     pub(crate) fn eval(&mut self, bytes: &[u8]) -> Result<cairn_answer> {
         let trigger = ContextView::new(bytes, 0).map_or(0, |view| view.trigger());
         // No version has that many triggers, so creating the context fails.
         let (trigger, mut unknown) = (u16::try_from(trigger).unwrap_or(u16::MAX), None);
         let context = match self.contexts.get_mut(usize::from(trigger)).unwrap_or(&mut unknown) {
             Some(context) => context,
-            place => place.insert(Context::new(&self.version, On::Trigger(trigger))?),
+            slot => slot.insert(Context::new(&self.version, On::Trigger(trigger))?),
         };
         self.reader.evaluator()?.eval(context.load(bytes)?, &mut self.outcome)?;
-        self.answered()
+        self.build_result()
     }
 
-    fn answered(&mut self) -> Result<cairn_answer> {
-        self.answer.decide(&self.version, &self.outcome, &mut self.pity)?;
-        self.answer.keep(&self.version, &self.pity);
+    fn build_result(&mut self) -> Result<cairn_answer> {
+        self.answer.fill(&self.version, &self.outcome, &mut self.pity)?;
+        self.answer.push_pity(&self.version, &self.pity);
         Ok(self.answer.view())
     }
 
-    /// Rolls a table that no rule asks for. Without a seed entries with conditions take part as what was begun
-    /// decides, whose seed is taken; else they are left out.
+    /// Rolls a table outside any rule. Without `seed`, the current context supplies the seed and decides
+    /// conditional entries. With `seed`, conditional entries are excluded.
     pub(crate) fn roll(
         &mut self,
         table: &str,
@@ -213,23 +213,23 @@ impl Rules {
                 self.answer.roll(|drops| version.roll_table(table, seed, count, pity, drops))?;
             }
             None => {
-                let context = self.begun.as_ref().ok_or_else(nothing_begun)?;
+                let context = self.current.as_ref().ok_or_else(no_context)?;
                 let request = self.reader.evaluator()?.request(context, table, count)?;
                 self.answer.roll(|drops| version.roll_request(&request, pity, drops))?;
             }
         }
-        self.answer.keep(&self.version, &self.pity);
+        self.answer.push_pity(&self.version, &self.pity);
         Ok(self.answer.view())
     }
 
-    /// Takes over what the game keeps of a player, then forgets the last answer, in which it may lie. A call of
-    /// its own, so that nobody holds `given` while the next answer is written there.
-    pub(crate) fn take_misses(&mut self, given: &[cairn_misses]) -> Result<()> {
+    /// Loads a player's pity counters, then clears the last result, which `counters` may point into. This is
+    /// a separate call so that the borrow ends before the next result is written.
+    pub(crate) fn load_misses(&mut self, counters: &[cairn_misses]) -> Result<()> {
         self.pity.clear();
         let mut unknown = Vec::new();
-        for misses in given {
-            // SAFETY: The game gives texts that stay as they are during the call.
-            let (table, entry, misses) = unsafe { given::misses(misses) }?;
+        for misses in counters {
+            // SAFETY: The strings are valid and unmodified during the call.
+            let (table, entry, misses) = unsafe { args::misses(misses) }?;
             match self.pity.set(&self.version, table, entry, misses.into()) {
                 Ok(_) => {}
                 Err(Error::Pity(PityError::NoTable { .. } | PityError::NoEntry { .. })) => {
@@ -243,7 +243,7 @@ impl Rules {
     }
 }
 
-fn nothing_begun() -> Failure {
+fn no_context() -> Failure {
     Failure::refused(
         "no evaluation was begun on the live version: call cairn_begin, also after a tick that changes it",
     )

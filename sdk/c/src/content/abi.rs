@@ -40,7 +40,7 @@ pub enum cairn_cell_type {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_cell {
-    /// Says which of `raw` and `text` hold the value.
+    /// Determines which of `raw` and `text` hold the value.
     pub r#type: cairn_cell_type,
     /// The raw value; otherwise 0.
     pub raw: i64,
@@ -91,9 +91,9 @@ fn single_type(cell: Cell<'_>) -> cairn_cell_type {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_table {
-    /// The content that it belongs to.
+    /// The content that owns the table.
     pub content: *const cairn_content,
-    /// Its position among the content's tables.
+    /// The table's position in the content.
     pub index: usize,
     /// The number of rows.
     pub row_count: usize,
@@ -107,9 +107,9 @@ pub struct cairn_table {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_column {
-    /// Its name.
+    /// The column name.
     pub name: cairn_text,
-    /// The type of its cells, or of their items if `list` is set.
+    /// The cell type, or the item type if `list` is set.
     pub r#type: cairn_cell_type,
     /// Whether a cell is a list.
     pub list: bool,
@@ -151,7 +151,7 @@ impl cairn_row {
     /// The row, if it was found.
     ///
     /// # Safety
-    /// It is zeroed, or comes from [`cairn_row::of`] on content that stays pinned for `'a`.
+    /// The row is zeroed, or comes from [`cairn_row::of`] on content that stays pinned for `'a`.
     pub(crate) unsafe fn get<'a>(&self) -> Option<Row<'a>> {
         // SAFETY: `of` packed a row there, and the caller guarantees its lifetime.
         self.found.then(|| unsafe { self.opaque.as_ptr().cast::<Row<'a>>().read() })
@@ -162,9 +162,9 @@ impl cairn_row {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct cairn_file {
-    /// The name of its `files` block, `/`, and its path in that directory.
+    /// The name of the file's `files` block, `/`, and its path in that directory.
     pub path: cairn_text,
-    /// Its bytes, which are read-only and not NUL-terminated.
+    /// The file's bytes, which are read-only and not NUL-terminated.
     pub data: *const u8,
     /// Length of `data`.
     pub length: usize,

@@ -10,14 +10,14 @@ use cairn_sdk::report::Read;
 
 use super::abi::{cairn_cell, cairn_column, cairn_content, cairn_file, cairn_row, cairn_table};
 use crate::abi::cairn_status;
-use crate::calls::{give, handle};
+use crate::calls::{handle, write_out};
 use crate::failure::{Failure, Result, call};
-use crate::{cairn_rules, given};
+use crate::{args, cairn_rules};
 
 /// # Safety
 /// `content` is null, or comes from `cairn_pin` and stays pinned for `'a`.
 unsafe fn version<'a>(content: *const cairn_content) -> Result<&'a Version> {
-    // SAFETY: `cairn_pin` made it from an `Arc<Version>`.
+    // SAFETY: `cairn_pin` created the pointer from an `Arc<Version>`.
     let version = unsafe { content.cast::<Version>().as_ref() };
     version.ok_or_else(|| Failure::refused("the content is null: call cairn_pin"))
 }
@@ -46,11 +46,11 @@ pub unsafe extern "C" fn cairn_pin(
         if content.is_null() {
             return Err(Failure::refused("the output pointer for the content is null"));
         }
-        // SAFETY: It is a place for a pointer.
+        // SAFETY: The output pointer is writable.
         unsafe { content.write(null()) };
-        // SAFETY: The game gives a handle of its own.
+        // SAFETY: The handle is open or null.
         let version = unsafe { handle(rules) }?.pin();
-        // SAFETY: It is a place for a pointer.
+        // SAFETY: The output pointer is writable.
         unsafe { content.write(Arc::into_raw(version).cast()) };
         Ok(())
     })
@@ -61,7 +61,7 @@ pub unsafe extern "C" fn cairn_pin(
 pub unsafe extern "C" fn cairn_unpin(content: *const cairn_content) {
     call(|| {
         if !content.is_null() {
-            // SAFETY: `cairn_pin` made it so, and the game gives it back once.
+            // SAFETY: The pointer comes from `Arc::into_raw` in `cairn_pin`, and is released only once.
             drop(unsafe { Arc::from_raw(content.cast::<Version>()) });
         }
         Ok(())
@@ -78,18 +78,18 @@ pub unsafe extern "C" fn cairn_content_param(
     cell: *mut cairn_cell,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives pinned content, and NUL-terminated strings or null.
+        // SAFETY: The game passes pinned content, and NUL-terminated strings or null.
         let (version, name, ty) = unsafe {
-            let name = given::text(name, "the parameter's name")?;
-            (version(content)?, name, given::optional(expected_type, "the type")?)
+            let name = args::text(name, "the parameter's name")?;
+            (version(content)?, name, args::optional(expected_type, "the type")?)
         };
         let param = match version.content().param(name) {
             Some(param) if ty.is_empty() => Ok(param),
             _ => version.content().expect_param(name, ty),
         };
         let param = version.counted(Read::Param, param)?;
-        // SAFETY: A place for the result, or null.
-        unsafe { give(cell, cairn_cell::of(param.at(version.scope()).0)) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(cell, cairn_cell::of(param.at(version.scope()).0)) };
         Ok(())
     })
 }
@@ -102,13 +102,13 @@ pub unsafe extern "C" fn cairn_content_file(
     file: *mut cairn_file,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives pinned content and a NUL-terminated string.
-        let (version, path) = unsafe { (version(content)?, given::text(path, "the path")?) };
+        // SAFETY: The game passes pinned content and a NUL-terminated string.
+        let (version, path) = unsafe { (version(content)?, args::text(path, "the path")?) };
         let unknown = || format!("this version has no file `{path}`");
         let found = version.content().file(path).ok_or_else(unknown);
         let found = version.counted(Read::File, found).map_err(Failure::refused)?;
-        // SAFETY: A place for the result, or null.
-        unsafe { give(file, cairn_file::of(found)) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(file, cairn_file::of(found)) };
         Ok(())
     })
 }
@@ -120,13 +120,13 @@ pub unsafe extern "C" fn cairn_content_file_at(
     position: usize,
     file: *mut cairn_file,
 ) -> bool {
-    // SAFETY: The game gives pinned content, or null, which has no files.
+    // SAFETY: The game passes pinned content, or null, which has no files.
     let version = unsafe { content.cast::<Version>().as_ref() };
     let Some(found) = version.and_then(|version| version.content().file_at(position)) else {
         return false;
     };
-    // SAFETY: A place for the result, or null.
-    unsafe { give(file, cairn_file::of(found)) };
+    // SAFETY: The output pointer is writable or null.
+    unsafe { write_out(file, cairn_file::of(found)) };
     true
 }
 
@@ -139,10 +139,10 @@ pub unsafe extern "C" fn cairn_content_table(
     table: *mut cairn_table,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives pinned content, and NUL-terminated strings or null.
+        // SAFETY: The game passes pinned content, and NUL-terminated strings or null.
         let (version, name, key) = unsafe {
-            let name = given::text(name, "the table's name")?;
-            (version(content)?, name, given::optional(expected_key, "the key column's name")?)
+            let name = args::text(name, "the table's name")?;
+            (version(content)?, name, args::optional(expected_key, "the key column's name")?)
         };
         let found = match version.content().table(name) {
             Some(found) if key.is_empty() => Ok(found),
@@ -156,8 +156,8 @@ pub unsafe extern "C" fn cairn_content_table(
             column_count: found.def().columns.len(),
             key_column: found.def().key,
         };
-        // SAFETY: A place for the result, or null.
-        unsafe { give(table, found) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(table, found) };
         Ok(())
     })
 }
@@ -174,15 +174,15 @@ pub unsafe extern "C" fn cairn_table_column(
     index: *mut usize,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a table of pinned content, and NUL-terminated strings or null. `view` has
-        // refused a null table before it is dereferenced.
+        // SAFETY: The game passes a table of pinned content, and NUL-terminated strings or null. `view`
+        // rejects a null table before it is dereferenced.
         let (table, version, name, ty) = unsafe {
-            let name = given::text(name, "the column's name")?;
+            let name = args::text(name, "the column's name")?;
             (
                 view(table)?,
                 version((*table).content)?,
                 name,
-                given::optional(expected_type, "the type")?,
+                args::optional(expected_type, "the type")?,
             )
         };
         let found = match table.column(name) {
@@ -190,8 +190,8 @@ pub unsafe extern "C" fn cairn_table_column(
             _ => table.expect_column(name, ty, allow_empty),
         };
         let found = version.counted(Read::Table, found)?;
-        // SAFETY: A place for the result, or null.
-        unsafe { give(index, found) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(index, found) };
         Ok(())
     })
 }
@@ -204,11 +204,11 @@ pub unsafe extern "C" fn cairn_table_column_at(
     column: *mut cairn_column,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a table of pinned content.
+        // SAFETY: The game passes a table of pinned content.
         let columns = &unsafe { view(table) }?.def().columns;
         let found = columns.get(index).ok_or_else(|| no_column(index, columns.len()))?;
-        // SAFETY: A place for the result, or null.
-        unsafe { give(column, cairn_column::of(found)) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(column, cairn_column::of(found)) };
         Ok(())
     })
 }
@@ -226,9 +226,9 @@ pub unsafe extern "C" fn cairn_table_row(
     key_length: usize,
     row: *mut cairn_row,
 ) -> cairn_status {
-    // SAFETY: The game gives so many bytes, a table of pinned content, and a place or null.
+    // SAFETY: The game passes `key_length` bytes, a table of pinned content, and an output pointer or null.
     unsafe {
-        let key = str::from_utf8(given::list(key.cast(), key_length));
+        let key = str::from_utf8(args::list(key.cast(), key_length));
         look_up(table, row, |table| {
             by_key(table, Key::Text(key.map_err(|_| Failure::refused("the key is not UTF-8"))?))
         })
@@ -243,7 +243,7 @@ pub unsafe extern "C" fn cairn_table_row_int(
     key: i64,
     row: *mut cairn_row,
 ) -> cairn_status {
-    // SAFETY: The game gives a table of pinned content, and a place or null.
+    // SAFETY: The game passes a table of pinned content, and an output pointer or null.
     unsafe { look_up(table, row, |table| by_key(table, Key::Int(key))) }
 }
 
@@ -254,14 +254,14 @@ pub unsafe extern "C" fn cairn_table_row_at(
     position: usize,
     row: *mut cairn_row,
 ) -> cairn_status {
-    // SAFETY: The game gives a table of pinned content, and a place or null.
+    // SAFETY: The game passes a table of pinned content, and an output pointer or null.
     unsafe { look_up(table, row, |table| Ok(cairn_row::of(table.row_at(position)))) }
 }
 
 /// Runs a lookup. A failed one leaves a row that is not found, for games that ignore the status.
 ///
 /// # Safety
-/// `table` is as [`view`] requires, and `row` as [`give`] requires.
+/// `table` is as [`view`] requires, and `row` is null or writable.
 unsafe fn look_up(
     table: *const cairn_table,
     row: *mut cairn_row,
@@ -270,8 +270,8 @@ unsafe fn look_up(
     call(|| {
         // SAFETY: As above.
         unsafe {
-            give(row, cairn_row::of(None));
-            give(row, find(view(table)?)?);
+            write_out(row, cairn_row::of(None));
+            write_out(row, find(view(table)?)?);
         }
         Ok(())
     })
@@ -296,13 +296,13 @@ pub unsafe extern "C" fn cairn_row_cell(
     cell: *mut cairn_cell,
 ) -> cairn_status {
     call(|| {
-        // SAFETY: The game gives a row of pinned content, or null.
+        // SAFETY: The game passes a row of pinned content, or null.
         let row = unsafe { row.as_ref().and_then(|row| row.get()) };
         let row =
             row.ok_or_else(|| Failure::refused("the row was not found, so it has no cells"))?;
         let found = row.cell(column).ok_or_else(|| no_column(column, row.cells().len()))?;
-        // SAFETY: A place for the result, or null.
-        unsafe { give(cell, cairn_cell::of(found)) };
+        // SAFETY: The output pointer is writable or null.
+        unsafe { write_out(cell, cairn_cell::of(found)) };
         Ok(())
     })
 }
@@ -311,9 +311,9 @@ pub unsafe extern "C" fn cairn_row_cell(
 /// list. To read a list twice, copy its cell first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_list_next(list: *mut cairn_cell, item: *mut cairn_cell) -> bool {
-    // SAFETY: The game gives a cell of pinned content, or null.
+    // SAFETY: The game passes a cell of pinned content, or null.
     let Some(first) = (unsafe { list.as_mut().and_then(|list| list.pop()) }) else { return false };
-    // SAFETY: A place for the result, or null.
-    unsafe { give(item, first) };
+    // SAFETY: The output pointer is writable or null.
+    unsafe { write_out(item, first) };
     true
 }

@@ -14,13 +14,13 @@ pub struct cairn_event {
     pub topic: *const c_char,
     /// JSON text of up to 16 KiB.
     pub payload: *const c_char,
-    /// Delivers it only to consumers of the channel `RULESET/NAME`.
+    /// Delivers the event only to consumers of the channel `RULESET/NAME`.
     pub channel: *const c_char,
-    /// With `key_n`, deduplicates it across games and agents. Up to 128 bytes.
+    /// With `key_n`, deduplicates the event across games and agents. Up to 128 bytes.
     pub key_scope: *const c_char,
     /// The key's number.
     pub key_n: u64,
-    /// Orders it after all events that this cursor has seen.
+    /// Orders the event after all events that this cursor has seen.
     pub after: *const c_char,
 }
 
@@ -32,9 +32,9 @@ pub enum cairn_receipt_kind {
     CAIRN_RECEIPT_NONE = 0,
     /// The event is durable.
     CAIRN_RECEIPT_STORED = 1,
-    /// It was not stored. Publishing it again is safe.
+    /// The event was not stored. Publishing it again is safe.
     CAIRN_RECEIPT_FAILED = 2,
-    /// It may have been stored. Publishing it again is safe only if it has a key.
+    /// The event may have been stored. Publishing it again is safe only if it has a key.
     CAIRN_RECEIPT_UNKNOWN = 3,
 }
 
@@ -48,7 +48,7 @@ pub struct cairn_receipt {
     pub ticket: u64,
     /// The id of a stored event.
     pub id: cairn_text,
-    /// The problem code of any other, such as `unreachable`.
+    /// The problem code of an unconfirmed event, such as `unreachable`.
     pub code: cairn_text,
     /// A description of the problem.
     pub detail: cairn_text,
@@ -101,15 +101,15 @@ pub struct cairn_message {
     pub cursor: cairn_text,
     /// The event's id.
     pub id: cairn_text,
-    /// Its topic.
+    /// The event's topic.
     pub topic: cairn_text,
-    /// Its channel; empty if it is for all.
+    /// The event's channel; empty if it is for all channels.
     pub channel: cairn_text,
-    /// Its payload, as JSON text.
+    /// The event's payload, as JSON text.
     pub payload: cairn_text,
-    /// The scope of its key; empty without a key.
+    /// The scope of the deduplication key; empty without a key.
     pub key_scope: cairn_text,
-    /// The number of its key.
+    /// The number of the deduplication key.
     pub key_n: u64,
     /// Milliseconds since 1970, by the publishing agent's clock.
     pub time_ms: u64,
@@ -151,7 +151,7 @@ impl cairn_message {
 pub struct cairn_health {
     /// Events that have no receipt yet, or that the game has taken and not acknowledged.
     pub pending: u64,
-    /// The current obstacle as `CODE: DETAIL`, truncated and NUL-terminated; empty while healthy.
+    /// The current error as `CODE: DETAIL`, truncated and NUL-terminated; empty while healthy.
     pub problem: [c_char; 256],
 }
 

@@ -9,9 +9,9 @@ use cairn_sdk::events::{Consumer, Message, Subscription};
 use super::abi::{cairn_health, cairn_message};
 use super::handle::{self, millis};
 use crate::abi::cairn_status;
-use crate::calls::give;
+use crate::args;
+use crate::calls::write_out;
 use crate::failure::{Result, call};
-use crate::given;
 
 /// Receives each event once and in order, across lost connections and agent restarts. Threads may
 /// share it, but only one at a time may take messages, and closing must not overlap another call.
@@ -77,10 +77,10 @@ unsafe fn open(
     #[cfg(windows)]
     crate::resident::pin_library();
     // SAFETY: The game passes NUL-terminated strings or null.
-    let text = |pointer, what| unsafe { given::optional(pointer, what) };
-    let texts = |first, count, what| -> Result<Vec<&str>> {
+    let text = |pointer, label| unsafe { args::optional(pointer, label) };
+    let texts = |first, count, label| -> Result<Vec<&str>> {
         // SAFETY: The game passes an array of that length, or null.
-        unsafe { given::list(first, count) }.iter().map(|pointer| text(*pointer, what)).collect()
+        unsafe { args::list(first, count) }.iter().map(|pointer| text(*pointer, label)).collect()
     };
     let make = || {
         let topics = texts(topics, topic_count, "a topic")?;
@@ -109,13 +109,13 @@ pub unsafe extern "C" fn cairn_consumer_next(
     call(|| {
         // SAFETY: The output pointer is writable or null. A game that ignores a failure must not see
         // the previous event again.
-        unsafe { give(message, cairn_message::of(None)) };
+        unsafe { write_out(message, cairn_message::of(None)) };
         // SAFETY: The handle is open or null.
         let consumer = unsafe { handle::borrow(consumer) }?;
         let mut last = handle::last(&consumer.last)?;
         *last = consumer.inner.wait(millis(wait_ms))?;
         // SAFETY: The output pointer is writable or null.
-        unsafe { give(message, cairn_message::of(last.as_ref())) };
+        unsafe { write_out(message, cairn_message::of(last.as_ref())) };
         Ok(())
     })
 }
@@ -142,7 +142,7 @@ pub unsafe extern "C" fn cairn_consumer_flush(
     call(|| Ok(unsafe { handle::borrow(consumer) }?.inner.flush(millis(timeout_ms))?))
 }
 
-/// Reports the number of unacknowledged events, and any obstacle to delivery.
+/// Reports the number of unacknowledged events, and any problem that blocks delivery.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_consumer_health(
     consumer: *mut cairn_consumer,
@@ -150,7 +150,7 @@ pub unsafe extern "C" fn cairn_consumer_health(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null, and the output pointer is writable or null.
-        unsafe { give(health, cairn_health::of(&handle::borrow(consumer)?.inner.health())) };
+        unsafe { write_out(health, cairn_health::of(&handle::borrow(consumer)?.inner.health())) };
         Ok(())
     })
 }

@@ -13,10 +13,10 @@ pub(super) unsafe fn open<T>(into: *mut *mut T, make: impl FnOnce() -> Result<T>
     if into.is_null() {
         return Err(Failure::refused("the output pointer for the handle is null"));
     }
-    // SAFETY: It is writable.
+    // SAFETY: `into` is writable.
     unsafe { into.write(std::ptr::null_mut()) };
     let handle = Box::into_raw(Box::new(make()?));
-    // SAFETY: It is writable.
+    // SAFETY: `into` is writable.
     unsafe { into.write(handle) };
     Ok(())
 }

@@ -8,9 +8,9 @@ use cairn_sdk::events::{Event, Publisher, Receipt};
 use super::abi::{cairn_event, cairn_health, cairn_receipt};
 use super::handle::{self, millis};
 use crate::abi::cairn_status;
-use crate::calls::give;
+use crate::args;
+use crate::calls::write_out;
 use crate::failure::{Failure, call};
-use crate::given;
 
 /// Publishes events in order, with batching, idempotency keys and retries. Threads may share it, but
 /// only one at a time may take receipts, and closing must not overlap another call.
@@ -34,7 +34,7 @@ pub unsafe extern "C" fn cairn_publisher_open(
     crate::resident::pin_library();
     let make = || {
         // SAFETY: The game passes a NUL-terminated string or null.
-        let agent = unsafe { given::optional(agent, "agent") }?;
+        let agent = unsafe { args::optional(agent, "agent") }?;
         let replicas = u8::try_from(replicas)
             .map_err(|_| Failure::refused(format!("{replicas} replicas, limit {}", u8::MAX)))?;
         let timeout = if timeout_ms == 0 { Publisher::TIMEOUT } else { millis(timeout_ms) };
@@ -56,8 +56,8 @@ pub unsafe extern "C" fn cairn_publish(
     call(|| {
         // SAFETY: The game passes an event or null.
         let raw = unsafe { event.as_ref() }.ok_or_else(|| Failure::refused("the event is null"))?;
-        // SAFETY: Its strings are NUL-terminated or null.
-        let text = |pointer, what| unsafe { given::optional(pointer, what) };
+        // SAFETY: The event's strings are NUL-terminated or null.
+        let text = |pointer, label| unsafe { args::optional(pointer, label) };
         let mut event = Event::new(text(raw.topic, "topic")?, text(raw.payload, "payload")?);
         if !raw.channel.is_null() {
             event = event.channel(text(raw.channel, "channel")?);
@@ -69,7 +69,7 @@ pub unsafe extern "C" fn cairn_publish(
             event = event.after(text(raw.after, "after")?);
         }
         // SAFETY: The handle is open or null, and the output pointer is writable or null.
-        unsafe { give(ticket, handle::borrow(publisher)?.inner.publish(event)?) };
+        unsafe { write_out(ticket, handle::borrow(publisher)?.inner.publish(event)?) };
         Ok(())
     })
 }
@@ -88,7 +88,7 @@ pub unsafe extern "C" fn cairn_publisher_next(
         let mut last = handle::last(&publisher.last)?;
         *last = publisher.inner.wait(millis(wait_ms));
         // SAFETY: The output pointer is writable or null.
-        unsafe { give(receipt, cairn_receipt::of(last.as_ref())) };
+        unsafe { write_out(receipt, cairn_receipt::of(last.as_ref())) };
         Ok(())
     })
 }
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn cairn_publisher_health(
 ) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null, and the output pointer is writable or null.
-        unsafe { give(health, cairn_health::of(&handle::borrow(publisher)?.inner.health())) };
+        unsafe { write_out(health, cairn_health::of(&handle::borrow(publisher)?.inner.health())) };
         Ok(())
     })
 }

@@ -28,19 +28,19 @@ thread_local! {
     pub(crate) static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Counts what each thread asks for.
+/// Counts allocations per thread.
 struct Counting;
 
-// SAFETY: Everything is the system's own allocator's.
+// SAFETY: Every call is forwarded to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + 1));
-        // SAFETY: As the caller promises.
+        // SAFETY: The caller upholds the contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: As the caller promises.
+        // SAFETY: The caller upholds the contract.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
@@ -74,7 +74,7 @@ fn activated() -> tempfile::TempDir {
     state
 }
 
-/// An open handle, closed at the end.
+/// An open handle that is closed on drop.
 pub(crate) struct Rules(pub(crate) *mut cairn_rules, tempfile::TempDir);
 
 impl Rules {
@@ -83,9 +83,9 @@ impl Rules {
         let path = CString::new(state.path().to_str().unwrap()).unwrap();
         let mut rules = null_mut();
         let (path, channel) = (path.as_ptr(), CHANNEL.as_ptr());
-        // SAFETY: Texts that end with a zero, and a place for the handle.
+        // SAFETY: The strings are NUL-terminated, and the output pointer is writable.
         let status = unsafe { cairn_open(path, channel, null(), null(), null(), &raw mut rules) };
-        assert_eq!(status, CAIRN_OK, "{}", said());
+        assert_eq!(status, CAIRN_OK, "{}", last_error());
         Rules(rules, state)
     }
 }
@@ -93,23 +93,23 @@ impl Rules {
 impl Drop for Rules {
     fn drop(&mut self) {
         assert!(self.1.path().is_dir());
-        // SAFETY: It is open, and nobody uses it any more.
+        // SAFETY: The handle is open and is not used again.
         unsafe { cairn_close(self.0) };
     }
 }
 
-pub(crate) fn said() -> String {
-    // SAFETY: A text that ends with a zero, until the next failure.
+pub(crate) fn last_error() -> String {
+    // SAFETY: The string is NUL-terminated, and valid until the next failure.
     unsafe { CStr::from_ptr(cairn_error()) }.to_str().unwrap().to_owned()
 }
 
 pub(crate) fn text(text: cairn_text) -> String {
-    // SAFETY: The library gave it, and nothing was called since.
+    // SAFETY: The library returned the text, and no later call has invalidated it.
     let bytes = unsafe { std::slice::from_raw_parts(text.data.cast::<u8>(), text.length) };
     std::str::from_utf8(bytes).unwrap().to_owned()
 }
 
-/// What generated code writes for `login`, made for so many counters and timers.
+/// Returns the `login` context of code generated for these numbers of counters and timers.
 fn login(counters: u16, timers: u16) -> Vec<u8> {
     let mut bytes = Vec::new();
     let slots = vec![0; usize::from(counters + timers)];
@@ -121,74 +121,78 @@ fn login(counters: u16, timers: u16) -> Vec<u8> {
 }
 
 #[test]
-fn what_does_not_fit_gets_a_status_and_a_text() {
+fn invalid_calls_return_status_and_message() {
     let rules = Rules::open();
-    let given = |status: cairn_status, expected: cairn_status, text: &str| {
+    let fails = |status: cairn_status, expected: cairn_status, text: &str| {
         assert_eq!(status, expected);
-        assert!(said().contains(text), "{:?} has no {text:?}", said());
+        assert!(last_error().contains(text), "{:?} has no {text:?}", last_error());
     };
-    // As a game that sets nothing has it on its stack.
-    let mut none = rules.0;
+    // Starts non-null, like an uninitialized variable in C.
+    let mut handle = rules.0;
     let state = rules.1.path().to_str().unwrap();
-    let open = |state: &str, channel: *const c_char, none: &mut *mut cairn_rules| {
+    let open = |state: &str, channel: *const c_char, handle: &mut *mut cairn_rules| {
         let state = CString::new(state).unwrap();
-        // SAFETY: Texts that end with a zero or null, and a place for the handle.
-        unsafe { cairn_open(state.as_ptr(), channel, null(), null(), null(), none) }
+        // SAFETY: The strings are NUL-terminated or null, and the output pointer is writable.
+        unsafe { cairn_open(state.as_ptr(), channel, null(), null(), null(), handle) }
     };
-    given(open(state, c"cases/prod".as_ptr(), &mut none), CAIRN_NOT_LIVE, "is the agent running");
-    given(open(state, null(), &mut none), CAIRN_REFUSED, "channel is missing");
-    given(open(state, c"\xff".as_ptr(), &mut none), CAIRN_REFUSED, "channel is not UTF-8");
-    let nowhere = format!("{state}/nowhere");
-    let status = open(&nowhere, CHANNEL.as_ptr(), &mut none);
-    assert!([CAIRN_FILES, CAIRN_NOT_LIVE].contains(&status) && none.is_null(), "{}", said());
+    fails(open(state, c"cases/prod".as_ptr(), &mut handle), CAIRN_NOT_LIVE, "is the agent running");
+    fails(open(state, null(), &mut handle), CAIRN_REFUSED, "channel is missing");
+    fails(open(state, c"\xff".as_ptr(), &mut handle), CAIRN_REFUSED, "channel is not UTF-8");
+    let missing = format!("{state}/nowhere");
+    let status = open(&missing, CHANNEL.as_ptr(), &mut handle);
+    assert!(
+        [CAIRN_FILES, CAIRN_NOT_LIVE].contains(&status) && handle.is_null(),
+        "{}",
+        last_error()
+    );
 
     let rules = rules.0;
     let mut value = std::mem::MaybeUninit::<cairn_value>::uninit();
     let mut changed = true;
-    // SAFETY: An open handle, texts that end with a zero, places for answers.
+    // SAFETY: An open handle, NUL-terminated strings, and writable output pointers.
     unsafe {
-        given(cairn_tick(null_mut(), &raw mut changed), CAIRN_REFUSED, "the handle is null");
+        fails(cairn_tick(null_mut(), &raw mut changed), CAIRN_REFUSED, "the handle is null");
         assert_eq!((cairn_tick(rules, &raw mut changed), changed), (CAIRN_OK, false));
         assert_eq!(cairn_param(rules, c"home".as_ptr(), value.as_mut_ptr()), CAIRN_OK);
         assert_eq!(text(value.assume_init().text), "crypt");
-        given(cairn_param(rules, c"nope".as_ptr(), null_mut()), CAIRN_REFUSED, "`nope`");
-        given(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
-        given(cairn_begin(rules, c"kill".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `kill`");
-        given(cairn_begin(rules, c"login".as_ptr(), -1, 1, 1), CAIRN_REFUSED, "now_ms");
-        // What did not begin leaves nothing to go on with, also of a question before it.
+        fails(cairn_param(rules, c"nope".as_ptr(), null_mut()), CAIRN_REFUSED, "`nope`");
+        fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
+        fails(cairn_begin(rules, c"kill".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `kill`");
+        fails(cairn_begin(rules, c"login".as_ptr(), -1, 1, 1), CAIRN_REFUSED, "now_ms");
+        // A failed `cairn_begin` also discards the previous context.
         assert_eq!(cairn_begin(rules, c"login".as_ptr(), 1, 1, 1), CAIRN_OK);
-        given(cairn_begin(rules, c"logout".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `logout`");
-        given(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
+        fails(cairn_begin(rules, c"logout".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `logout`");
+        fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
         assert_eq!(cairn_begin(rules, c"boss_kill".as_ptr(), 1, 1, 1), CAIRN_OK);
-        given(cairn_set(rules, c"level".as_ptr(), 101), CAIRN_REFUSED, "allowed are 1 to 100");
-        given(cairn_set_text(rules, c"took".as_ptr(), c"soon".as_ptr()), CAIRN_REFUSED, "`soon`");
-        given(cairn_rate(rules, c"x".as_ptr(), 1), CAIRN_REFUSED, "counter `x`");
-        given(cairn_active(rules, c"x".as_ptr(), true), CAIRN_REFUSED, "timer `x`");
-        given(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "is not set");
-        given(cairn_eval(rules, null(), 0, null(), 0, null_mut()), CAIRN_REFUSED, "not set");
+        fails(cairn_set(rules, c"level".as_ptr(), 101), CAIRN_REFUSED, "allowed are 1 to 100");
+        fails(cairn_set_text(rules, c"took".as_ptr(), c"soon".as_ptr()), CAIRN_REFUSED, "`soon`");
+        fails(cairn_rate(rules, c"x".as_ptr(), 1), CAIRN_REFUSED, "counter `x`");
+        fails(cairn_active(rules, c"x".as_ptr(), true), CAIRN_REFUSED, "timer `x`");
+        fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "is not set");
+        fails(cairn_eval(rules, null(), 0, null(), 0, null_mut()), CAIRN_REFUSED, "not set");
         let roll = cairn_roll(rules, c"x".as_ptr(), 1, 1, null(), 0, null_mut());
-        given(roll, CAIRN_REFUSED, "loot table `x`");
+        fails(roll, CAIRN_REFUSED, "loot table `x`");
         cairn_close(null_mut());
     }
 }
 
 #[test]
-fn misses_of_an_answer_may_be_given_back_as_they_are() {
+fn returned_pity_counters_can_be_passed_back_without_copying() {
     let rules = Rules::open();
-    let known = |table, entry, misses| {
+    let counter = |table, entry, misses| {
         let (table, entry) = (cairn_text_of(table), cairn_text_of(entry));
         cairn_misses { table, entry, misses }
     };
-    // The second is of a version that people went back from.
-    let kept = [known("chest", "crown", 3), known("vault", "sceptre", 5)];
-    let (mut misses, mut count) = (kept.as_ptr(), kept.len());
+    // The second counter belongs to a version that was rolled back.
+    let stored = [counter("chest", "crown", 3), counter("vault", "sceptre", 5)];
+    let (mut misses, mut count) = (stored.as_ptr(), stored.len());
     let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
     for seed in 1..50 {
-        // SAFETY: An open handle, a text that ends with a zero, misses of ours or of its last answer.
+        // SAFETY: An open handle, a NUL-terminated string, and local or just returned pity counters.
         let (answer, all) = unsafe {
             let (into, chest) = (answer.as_mut_ptr(), c"chest".as_ptr());
             let status = cairn_roll(rules.0, chest, 1, seed, misses, count, into);
-            assert_eq!(status, CAIRN_OK, "{}", said());
+            assert_eq!(status, CAIRN_OK, "{}", last_error());
             let answer = answer.assume_init();
             (answer, std::slice::from_raw_parts(answer.misses, answer.misses_count))
         };
@@ -199,35 +203,35 @@ fn misses_of_an_answer_may_be_given_back_as_they_are() {
 }
 
 #[test]
-fn a_second_thread_is_refused_and_damages_nothing() {
+fn concurrent_use_of_handle_fails_safely() {
     /// Lets a pointer cross threads, as C does.
     #[derive(Clone, Copy)]
     struct Shared(*mut cairn_rules);
-    // SAFETY: The library says what comes of it.
+    // SAFETY: The library locks the handle during each call.
     unsafe impl Send for Shared {}
 
     let rules = Rules::open();
     let (shared, refused) = (Shared(rules.0), std::sync::atomic::AtomicBool::new(false));
-    let ask = |shared: Shared| {
+    let evaluate = |shared: Shared| {
         while !refused.load(std::sync::atomic::Ordering::Relaxed) {
             let bytes = login(1, 3);
-            // SAFETY: An open handle and the bytes that it is told of.
+            // SAFETY: An open handle, and a buffer of the stated length.
             let status =
                 unsafe { cairn_eval(shared.0, bytes.as_ptr(), bytes.len(), null(), 0, null_mut()) };
             if status != CAIRN_OK {
-                assert!(said().contains("another thread"), "{}", said());
+                assert!(last_error().contains("another thread"), "{}", last_error());
                 refused.store(true, std::sync::atomic::Ordering::Relaxed);
             }
         }
     };
     std::thread::scope(|threads| {
-        threads.spawn(move || ask(shared));
-        threads.spawn(move || ask(shared));
+        threads.spawn(move || evaluate(shared));
+        threads.spawn(move || evaluate(shared));
     });
 }
 
 #[test]
-fn the_library_outlives_a_game_that_unloads_it() {
+fn library_stays_loaded_after_dlclose() {
     unsafe extern "C" {
         fn dlopen(file: *const c_char, flags: i32) -> *mut std::ffi::c_void;
         fn dlclose(library: *mut std::ffi::c_void) -> i32;
@@ -236,7 +240,7 @@ fn the_library_outlives_a_game_that_unloads_it() {
     const RTLD_NOLOAD: i32 = 4;
     let file = std::env::current_exe().unwrap().with_file_name("libcairn_c.so");
     let file = CString::new(file.to_str().unwrap()).unwrap();
-    // SAFETY: The system's functions, a text that ends with a zero, and what the first of them gave.
+    // SAFETY: The path is NUL-terminated, and `dlclose` gets the handle from `dlopen`.
     unsafe {
         let library = dlopen(file.as_ptr(), RTLD_NOW);
         assert!(!library.is_null());
@@ -246,33 +250,33 @@ fn the_library_outlives_a_game_that_unloads_it() {
 }
 
 #[test]
-fn generated_bytes_of_other_versions_fit() {
+fn contexts_generated_for_other_versions_are_accepted() {
     let rules = Rules::open();
     let eval = |bytes: &[u8]| {
-        // SAFETY: An open handle and the bytes that it is told of.
+        // SAFETY: An open handle, and a buffer of the stated length.
         unsafe { cairn_eval(rules.0, bytes.as_ptr(), bytes.len(), null(), 0, null_mut()) }
     };
-    // As many as there are, fewer, more: what was appended since, or was before people went back.
+    // Code generated for this version, for older ones, and for a newer one that was rolled back.
     for (counters, timers) in [(1, 3), (0, 0), (1, 1), (2, 5)] {
-        assert_eq!(eval(&login(counters, timers)), CAIRN_OK, "{}", said());
+        assert_eq!(eval(&login(counters, timers)), CAIRN_OK, "{}", last_error());
     }
     let mut other = login(1, 3);
     other[MADE_FOR_AT as usize + 4] ^= 1;
     assert_eq!(eval(&other), CAIRN_REFUSED);
-    assert!(said().contains("run `cairn codegen` again"), "{}", said());
+    assert!(last_error().contains("run `cairn codegen` again"), "{}", last_error());
     assert_eq!(eval(&login(1, 3)[..80]), CAIRN_REFUSED);
-    assert!(said().contains("80 bytes"), "{}", said());
+    assert!(last_error().contains("80 bytes"), "{}", last_error());
 }
 
 #[test]
-fn an_evaluation_that_is_warm_allocates_nothing() {
+fn warm_evaluation_does_not_allocate() {
     let rules = Rules::open();
     let (table, entry) = (cairn_text_of("chest"), cairn_text_of("crown"));
     let misses = [cairn_misses { table, entry, misses: 3 }];
     let context = login(1, 3);
     let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
     let mut round = |seed: u64| {
-        // SAFETY: An open handle, bytes and misses that stay, texts that end with a zero.
+        // SAFETY: An open handle, buffers that outlive the calls, and NUL-terminated strings.
         unsafe {
             let (into, boss) = (answer.as_mut_ptr(), c"boss_kill".as_ptr());
             assert_eq!(cairn_tick(rules.0, null_mut()), CAIRN_OK);
@@ -287,20 +291,25 @@ fn an_evaluation_that_is_warm_allocates_nothing() {
             ] {
                 assert_eq!(cairn_set(rules.0, field.as_ptr(), raw), CAIRN_OK);
             }
-            assert_eq!(cairn_decide(rules.0, misses.as_ptr(), 1, into), CAIRN_OK, "{}", said());
-            let decided = answer.assume_init();
-            assert!(decided.fired_count > 0 && decided.misses_count <= 1);
+            assert_eq!(
+                cairn_decide(rules.0, misses.as_ptr(), 1, into),
+                CAIRN_OK,
+                "{}",
+                last_error()
+            );
+            let result = answer.assume_init();
+            assert!(result.fired_count > 0 && result.misses_count <= 1);
             let (bytes, length) = (context.as_ptr(), context.len());
             let status = cairn_eval(rules.0, bytes, length, null(), 0, answer.as_mut_ptr());
-            assert_eq!(status, CAIRN_OK, "{}", said());
-            decided.drop_count
+            assert_eq!(status, CAIRN_OK, "{}", last_error());
+            result.drop_count
         }
     };
-    let mut fallen: usize = (0..200).map(&mut round).sum();
-    assert!(fallen > 0);
+    let mut drops: usize = (0..200).map(&mut round).sum();
+    assert!(drops > 0);
     let before = ALLOCATIONS.get();
-    fallen = (0..200).map(round).sum();
-    assert_eq!(ALLOCATIONS.get() - before, 0, "{fallen} fell");
+    drops = (0..200).map(round).sum();
+    assert_eq!(ALLOCATIONS.get() - before, 0, "{drops} drops");
 }
 
 fn cairn_text_of(text: &'static str) -> cairn_text {

@@ -19,7 +19,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../cases")
 }
 
-/// The bundle of a rule set in that folder.
+/// Builds the named rule set in `sdk/cases`.
 pub(crate) fn built(name: &str) -> emit::Built {
     let rules = folder().join(name);
     let sources = cairn_sources::read(&rules).unwrap();
@@ -32,20 +32,20 @@ pub(crate) fn built(name: &str) -> emit::Built {
     built
 }
 
-/// The rules, as games map them.
+/// Builds the image of the shared rules.
 pub(crate) fn image() -> Vec<u8> {
     let built = built("rules");
     image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned()).unwrap()
 }
 
-/// An evaluator at each place that was asked about.
+/// Runs queries, with one cached evaluator per zone and shard.
 struct Host {
     image: Vec<u8>,
     off: Kills,
-    places: BTreeMap<(String, String), Evaluator>,
+    evaluators: BTreeMap<(String, String), Evaluator>,
 }
 
-/// Why there is no answer does not matter: only that nobody gives one.
+/// Any error. The cases require all SDKs to fail, but not with the same message.
 struct Refused;
 
 impl<E: std::error::Error> From<E> for Refused {
@@ -58,59 +58,71 @@ impl Host {
     fn new(off: &[&str]) -> Host {
         let image = image();
         let off = Kills::new(off.iter().map(|name| (*name).to_owned()));
-        Host { image, off, places: BTreeMap::new() }
+        Host { image, off, evaluators: BTreeMap::new() }
     }
 
     fn at(&mut self, zone: &str, shard: &str) -> Result<&mut Evaluator, Refused> {
-        let place = (zone.to_owned(), shard.to_owned());
-        if !self.places.contains_key(&place) {
-            let named = |name| Some(name).filter(|name: &&str| !name.is_empty());
-            let scope = Scope::new(named(zone), named(shard))?;
+        let location = (zone.to_owned(), shard.to_owned());
+        if !self.evaluators.contains_key(&location) {
+            let nonempty = |name| Some(name).filter(|name: &&str| !name.is_empty());
+            let scope = Scope::new(nonempty(zone), nonempty(shard))?;
             let version = Version::open_at(1, self.image.clone(), scope)?.under(self.off.clone());
-            self.places.insert(place.clone(), Evaluator::interpreted(&Arc::new(version))?);
+            self.evaluators.insert(location.clone(), Evaluator::interpreted(&Arc::new(version))?);
         }
-        Ok(self.places.get_mut(&place).expect("it is there now"))
+        Ok(self.evaluators.get_mut(&location).expect("just inserted"))
     }
 
-    fn answer(&mut self, ask: &str) -> String {
-        self.try_answer(&Ask::read(ask)).unwrap_or_else(|Refused| "refused".to_owned())
+    fn answer(&mut self, query: &str) -> String {
+        self.try_answer(&Query::parse(query)).unwrap_or_else(|Refused| "refused".to_owned())
     }
 
-    fn try_answer(&mut self, ask: &Ask<'_>) -> Result<String, Refused> {
-        let evaluator = self.at(ask.place.0, ask.place.1)?;
+    fn try_answer(&mut self, query: &Query<'_>) -> Result<String, Refused> {
+        let evaluator = self.at(query.location.0, query.location.1)?;
         let version = Arc::clone(evaluator.version());
         let mut pity = Pity::new(&version);
-        for (table, entry, misses) in &ask.pity {
+        for (table, entry, misses) in &query.pity {
             pity.set(&version, table, entry, *misses)?;
         }
-        match ask.kind {
-            "param" => Ok(version.param(ask.what).map_or("none".to_owned(), |value| plain(&value))),
+        match query.kind {
+            "param" => Ok(version
+                .param(query.target)
+                .map_or("none".to_owned(), |value| format_value(&value))),
             "roll" => {
                 let mut drops = Vec::new();
-                if ask.word("on").is_some() {
-                    let context = ask.context(&version, ask.word("on").unwrap_or_default())?;
-                    let request = evaluator.request(&context, ask.what, ask.number("count")?)?;
+                if query.arg("on").is_some() {
+                    let context = query.context(&version, query.arg("on").unwrap_or_default())?;
+                    let request =
+                        evaluator.request(&context, query.target, query.number("count")?)?;
                     version.roll_request(&request, &mut pity, &mut drops)?;
                 } else {
-                    let (table, seed) = (version.table(ask.what)?, ask.number("seed")?);
-                    version.roll_table(table, seed, ask.number("count")?, &mut pity, &mut drops)?;
+                    let (table, seed) = (version.table(query.target)?, query.number("seed")?);
+                    version.roll_table(
+                        table,
+                        seed,
+                        query.number("count")?,
+                        &mut pity,
+                        &mut drops,
+                    )?;
                 }
-                Ok(format!("loot={}{}", fallen(&drops), missed(&version, &pity)))
+                Ok(format!("loot={}{}", format_drops(&drops), format_pity(&version, &pity)))
             }
             "eval" => {
-                let context = ask.context(&version, ask.what)?;
+                let context = query.context(&version, query.target)?;
                 let mut outcome = Outcome::new();
                 evaluator.eval(&context, &mut outcome)?;
-                Ok(decided(&version, &outcome, &mut pity)?)
+                Ok(format_outcome(&version, &outcome, &mut pity)?)
             }
-            kind => {
-                content_cases::answer(&version, kind, ask.what, ask.words.first()).ok_or(Refused)
-            }
+            kind => content_cases::answer(&version, kind, query.target, query.args.first())
+                .ok_or(Refused),
         }
     }
 }
 
-fn decided(version: &Version, outcome: &Outcome, pity: &mut Pity) -> cairn_sdk::Result<String> {
+fn format_outcome(
+    version: &Version,
+    outcome: &Outcome,
+    pity: &mut Pity,
+) -> cairn_sdk::Result<String> {
     let names = |names: Vec<&str>| names.join(",");
     let mut text = format!("fired={}", names(outcome.fired(version).collect()));
     let off = names(outcome.off(version).collect());
@@ -126,16 +138,16 @@ fn decided(version: &Version, outcome: &Outcome, pity: &mut Pity) -> cairn_sdk::
         if let Some(loot) = &emitted.loot {
             let mut drops = Vec::new();
             version.roll_request(loot, pity, &mut drops)?;
-            write!(text, " loot={}", fallen(&drops)).unwrap();
+            write!(text, " loot={}", format_drops(&drops)).unwrap();
         }
         for (name, value) in emitted.payload() {
-            write!(text, " {name}={}", plain(&value)).unwrap();
+            write!(text, " {name}={}", format_value(&value)).unwrap();
         }
     }
-    Ok(text + &missed(version, pity))
+    Ok(text + &format_pity(version, pity))
 }
 
-fn plain(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::Bool(value) => value.to_string(),
         Value::Int(raw) | Value::Decimal(raw) | Value::Duration(raw) | Value::Instant(raw) => {
@@ -145,35 +157,35 @@ fn plain(value: &Value) -> String {
     }
 }
 
-fn fallen(drops: &[Drop<'_>]) -> String {
+fn format_drops(drops: &[Drop<'_>]) -> String {
     let drops: Vec<_> = drops.iter().map(|drop| format!("{}*{}", drop.item, drop.count)).collect();
     drops.join(",")
 }
 
-fn missed(version: &Version, pity: &Pity) -> String {
+fn format_pity(version: &Version, pity: &Pity) -> String {
     let missed = pity.iter(version).filter(|(_, _, misses)| *misses > 0);
     let missed: String =
         missed.map(|(table, entry, misses)| format!(" {table}.{entry}={misses}")).collect();
     if missed.is_empty() { missed } else { format!(" ; pity{missed}") }
 }
 
-/// One line, taken apart.
-struct Ask<'a> {
+/// The parsed `query` line of a case.
+struct Query<'a> {
     kind: &'a str,
-    what: &'a str,
-    place: (&'a str, &'a str),
+    target: &'a str,
+    location: (&'a str, &'a str),
     pity: Vec<(&'a str, &'a str, u64)>,
-    words: Vec<(&'a str, &'a str)>,
+    args: Vec<(&'a str, &'a str)>,
 }
 
-impl<'a> Ask<'a> {
-    fn read(line: &'a str) -> Ask<'a> {
+impl<'a> Query<'a> {
+    fn parse(line: &'a str) -> Query<'a> {
         let mut words = line.split(' ');
-        let (kind, what) = (words.next().unwrap(), words.next().unwrap());
-        let (mut place, mut pity, mut others) = (("", ""), Vec::new(), Vec::new());
+        let (kind, target) = (words.next().unwrap(), words.next().unwrap());
+        let (mut location, mut pity, mut others) = (("", ""), Vec::new(), Vec::new());
         for (name, value) in words.map(|word| word.split_once('=').unwrap()) {
             if name == "at" {
-                place = value.split_once('/').unwrap();
+                location = value.split_once('/').unwrap();
             } else if let Some(entry) = name.strip_prefix("pity.") {
                 let (table, entry) = entry.split_once('.').unwrap();
                 pity.push((table, entry, value.parse().unwrap()));
@@ -181,15 +193,15 @@ impl<'a> Ask<'a> {
                 others.push((name, value));
             }
         }
-        Ask { kind, what, place, pity, words: others }
+        Query { kind, target, location, pity, args: others }
     }
 
-    fn word(&self, name: &str) -> Option<&'a str> {
-        self.words.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
+    fn arg(&self, name: &str) -> Option<&'a str> {
+        self.args.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, Refused> {
-        self.word(name).and_then(|text| text.parse().ok()).ok_or(Refused)
+        self.arg(name).and_then(|text| text.parse().ok()).ok_or(Refused)
     }
 
     fn context(&self, version: &Arc<Version>, on: &str) -> Result<Context, Refused> {
@@ -200,7 +212,7 @@ impl<'a> Ask<'a> {
         let mut context = Context::new(version, on)?;
         context.seed(self.number("seed")?).player(self.number("player")?);
         context.now_ms(self.number("now")?)?;
-        for (name, value) in &self.words {
+        for (name, value) in &self.args {
             let raw = value.parse().unwrap_or_default();
             if let Some(counter) = name.strip_prefix("rate.") {
                 context.rate_named(counter, raw)?;
@@ -214,17 +226,17 @@ impl<'a> Ask<'a> {
     }
 }
 
-pub(crate) const PLACES: [&str; 5] =
+pub(crate) const SCOPES: [&str; 5] =
     ["", " at=eu-west/", " at=eu-west/newcomers", " at=/newcomers", " at=sa-east/7"];
 
-/// A number in a range, the same at every run.
+/// Returns a deterministic pseudorandom number in `min..=max`.
 fn draw(seed: &mut u64, min: i64, max: i64) -> i64 {
     *seed = seed.wrapping_add(rng::GAMMA);
     let span = u64::try_from(max - min + 1).unwrap();
     min + i64::try_from(rng::mix(*seed) % span).unwrap()
 }
 
-/// The fields of a boss's end: often at an end of their range.
+/// Generates the fields of `boss_kill`, biased toward their bounds.
 fn boss(seed: &mut u64) -> String {
     let mut field = |min: i64, max: i64| match draw(seed, 0, 9) {
         0 => min,
@@ -244,17 +256,18 @@ fn boss(seed: &mut u64) -> String {
 
 fn params() -> Vec<String> {
     let names = ["bonus", "cooldown", "coins", "home", "open", "opened"];
-    let asks = names.iter().flat_map(|name| PLACES.map(|place| format!("param {name}{place}")));
-    asks.chain(["param nothing".to_owned()]).collect()
+    let queries =
+        names.iter().flat_map(|name| SCOPES.map(|location| format!("param {name}{location}")));
+    queries.chain(["param nothing".to_owned()]).collect()
 }
 
 fn bosses(count: usize, seed: u64) -> Vec<String> {
     let mut draws = seed;
-    let ask = |at: usize| {
+    let query = |at: usize| {
         let (now, player) =
             (draw(&mut draws, 1_767_225_600_000, 1_830_297_600_000), draw(&mut draws, 0, 1 << 60));
-        let place = PLACES[at % PLACES.len()];
-        // 64 bits that no float holds.
+        let location = SCOPES[at % SCOPES.len()];
+        // A 64-bit seed that a float cannot represent exactly.
         let seed = u64::MAX - at as u64 * 0x0123_4567_89ab_cdef;
         let pity = if at.is_multiple_of(3) {
             format!(" pity.chest.crown={}", at % 14)
@@ -262,26 +275,26 @@ fn bosses(count: usize, seed: u64) -> Vec<String> {
             String::new()
         };
         let boss = boss(&mut draws);
-        format!("eval boss_kill now={now} seed={seed} player={player}{place}{pity} {boss}")
+        format!("eval boss_kill now={now} seed={seed} player={player}{location}{pity} {boss}")
     };
-    (0..count).map(ask).collect()
+    (0..count).map(query).collect()
 }
 
-/// Instants at which something begins, ends, is left out or moves by an hour.
+/// Queries at timer boundaries, on excluded dates and around daylight saving time (DST).
 fn timers() -> Vec<String> {
     let instants: [i64; 20] = [
         1_795_201_199_999, // 2026-11-20, a second before the night hunt of that Friday
         1_795_201_200_000,
         1_795_208_399_999,
         1_795_208_400_000,
-        1_798_225_200_000, // 2026-12-25, a Friday without one
+        1_798_225_200_000, // 2026-12-25, an excluded Friday
         1_782_496_800_000, // 2026-06-26 18:00 UTC, which is 20:00 in Paris
         1_782_503_999_999,
         1_782_504_000_000,
         1_768_226_400_000, // 2026-01-12 14:00 UTC: 6:00 in Vancouver, in winter
         1_768_222_800_000,
         1_783_947_600_000, // 2026-07-13 13:00 UTC: 6:00 there in summer
-        1_797_080_400_000, // 2026-12-12 13:00 UTC: summer time stays from 2026 on
+        1_797_080_400_000, // 2026-12-12 13:00 UTC: DST is permanent from 2026
         1_797_084_000_000,
         1_797_091_199_999,
         1_797_091_200_000,
@@ -291,23 +304,23 @@ fn timers() -> Vec<String> {
         1_767_225_600_000,
         1_767_229_000_000,
     ];
-    let asks = instants.iter().enumerate().map(|(at, now)| {
-        let said = match at % 5 {
+    let queries = instants.iter().enumerate().map(|(at, now)| {
+        let extra = match at % 5 {
             0 => " active.bell=1",
             1 => " active.night_hunt=0 rate.logins=3",
             2 => " rate.logins=5",
             _ => "",
         };
-        format!("eval login now={now} seed={at} player={}{said}", at * 7)
+        format!("eval login now={now} seed={at} player={}{extra}", at * 7)
     });
-    let own =
+    let on_timer =
         (0..5).map(|at| format!("eval timer.night_hunt now={} seed={at} player=0", instants[1]));
-    let told = ["night_hunt", "tide", "bell"].into_iter().flat_map(|timer| {
+    let overridden = ["night_hunt", "tide", "bell"].into_iter().flat_map(|timer| {
         [0, 1].map(|active| {
             format!("eval login now={} seed=1 player=2 active.{timer}={active}", instants[1])
         })
     });
-    asks.chain(own).chain(told).collect()
+    queries.chain(on_timer).chain(overridden).collect()
 }
 
 fn rolls() -> Vec<String> {
@@ -318,16 +331,16 @@ fn rolls() -> Vec<String> {
         format!("roll {table} seed={} count={}{pity}", at << 59 | at, 1 + at % 5)
     });
     let plain: Vec<_> = plain.collect();
-    let judged = (0..14).map(|at| {
+    let conditional = (0..14).map(|at| {
         let table = ["chest", "Cases:Keller"][at % 2];
         let pity = if at % 4 == 0 { " pity.chest.crown=9" } else { "" };
         let boss = boss(&mut draws);
         format!("roll {table} seed={at} count=3{pity} on=boss_kill now=1 player=1 {boss}")
     });
-    plain.into_iter().chain(judged).collect()
+    plain.into_iter().chain(conditional).collect()
 }
 
-fn wrong() -> Vec<String> {
+fn invalid() -> Vec<String> {
     let boss = "level=50 zone=1 first=1 took=0 share=0 born=0";
     [
         "eval login now=-1 seed=1 player=1".to_owned(),
@@ -349,8 +362,9 @@ fn wrong() -> Vec<String> {
     .into()
 }
 
-fn made() -> String {
-    let all = [params(), bosses(66, 1), timers(), rolls(), wrong(), content_cases::asks()].concat();
+fn render_cases() -> String {
+    let all =
+        [params(), bosses(66, 1), timers(), rolls(), invalid(), content_cases::queries()].concat();
     let logins: Vec<_> = timers().into_iter().take(6).collect();
     let groups: [(&[&str], Vec<String>); 3] = [
         (&[], all),
@@ -359,14 +373,14 @@ fn made() -> String {
     ];
     let schema = Version::open(1, Host::new(&[]).image).unwrap().schema_hash();
     let mut text = format!("{{\"ruleset\": \"cases\", \"schema\": \"{schema}\", \"groups\": [");
-    for (number, (off, asks)) in groups.iter().enumerate() {
+    for (number, (off, queries)) in groups.iter().enumerate() {
         let mut host = Host::new(off);
         let comma = if number == 0 { "" } else { "," };
         write!(text, "{comma}\n{{\"off\": {}, \"cases\": [", serde_json::json!(off)).unwrap();
-        for (at, ask) in asks.iter().enumerate() {
+        for (at, query) in queries.iter().enumerate() {
             let comma = if at == 0 { "" } else { "," };
-            let answer = host.answer(ask);
-            write!(text, "{comma}\n{{\"ask\": \"{ask}\", \"answer\": \"{answer}\"}}").unwrap();
+            let answer = host.answer(query);
+            write!(text, "{comma}\n{{\"ask\": \"{query}\", \"answer\": \"{answer}\"}}").unwrap();
         }
         text.push_str("]}");
     }
@@ -374,22 +388,22 @@ fn made() -> String {
 }
 
 #[test]
-fn the_sdk_answers_the_shared_cases() {
-    let known = std::fs::read_to_string(folder().join("cases.json")).unwrap();
-    let cases: serde_json::Value = serde_json::from_str(&known).unwrap();
+fn rust_sdk_matches_shared_cases() {
+    let golden = std::fs::read_to_string(folder().join("cases.json")).unwrap();
+    let cases: serde_json::Value = serde_json::from_str(&golden).unwrap();
     let groups = cases["groups"].as_array().unwrap();
     let count: usize = groups.iter().map(|group| group["cases"].as_array().unwrap().len()).sum();
     assert!(count >= 200, "{count} cases");
-    for (known, made) in known.lines().zip(made().lines()) {
-        assert_eq!(known, made);
+    for (golden, actual) in golden.lines().zip(render_cases().lines()) {
+        assert_eq!(golden, actual);
     }
-    assert_eq!(known, made());
+    assert_eq!(golden, render_cases());
 }
 
 #[test]
 #[ignore = "writes the cases"]
 fn write_the_cases() {
-    std::fs::write(folder().join("cases.json"), made()).unwrap();
+    std::fs::write(folder().join("cases.json"), render_cases()).unwrap();
     let (path, text) = content_cases::generated();
     std::fs::write(path, text).unwrap();
 }

@@ -15,7 +15,7 @@ use cairn_c::{
 };
 use cairn_sdk::{Cell, Version};
 
-use crate::calls::{ALLOCATIONS, Rules, said, text};
+use crate::calls::{ALLOCATIONS, Rules, last_error, text};
 use crate::cases::image;
 use crate::content_cases::data;
 
@@ -24,7 +24,7 @@ struct Weapons(cairn_table);
 
 impl Weapons {
     fn pin(rules: &Rules) -> Weapons {
-        // SAFETY: An open handle, a NUL-terminated string, and places for results.
+        // SAFETY: An open handle, a NUL-terminated string, and output pointers.
         unsafe {
             let (mut content, mut table) = (null(), zeroed());
             assert_eq!(cairn_pin(rules.0, &raw mut content), CAIRN_OK);
@@ -39,7 +39,7 @@ impl Weapons {
     }
 
     fn row(&self, key: &str) -> cairn_row {
-        // SAFETY: A table of pinned content, a key of that length, and a place for the result.
+        // SAFETY: A table of pinned content, a key of that length, and an output pointer.
         unsafe {
             let (mut row, data) = (zeroed(), key.as_ptr().cast());
             assert_eq!(cairn_table_row(&self.0, data, key.len(), &raw mut row), CAIRN_OK);
@@ -48,7 +48,7 @@ impl Weapons {
     }
 
     fn cell(&self, key: &str, column: &CStr, ty: &CStr) -> cairn_cell {
-        // SAFETY: A table and a row of pinned content, NUL-terminated strings, and places for results.
+        // SAFETY: A table and a row of pinned content, NUL-terminated strings, and output pointers.
         unsafe {
             let (mut index, mut cell, name) = (0, zeroed(), column.as_ptr());
             let status = cairn_table_column(&self.0, name, ty.as_ptr(), true, &raw mut index);
@@ -61,7 +61,7 @@ impl Weapons {
 
 impl Drop for Weapons {
     fn drop(&mut self) {
-        // SAFETY: It is pinned, and is not used again.
+        // SAFETY: The content is pinned, and is not used again.
         unsafe { cairn_unpin(self.content()) };
     }
 }
@@ -69,7 +69,7 @@ impl Drop for Weapons {
 #[track_caller]
 fn refused(status: cairn_status, message: &str) {
     assert_eq!(status, CAIRN_REFUSED);
-    assert!(said().contains(message), "{:?} has no {message:?}", said());
+    assert!(last_error().contains(message), "{:?} has no {message:?}", last_error());
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn unknown_names_and_wrong_types_get_a_message() {
     let rules = Rules::open();
     let weapons = Weapons::pin(&rules);
     let (content, table) = (weapons.content(), &weapons.0);
-    // SAFETY: Pinned content or null, NUL-terminated strings, zeroed views, and places for results or null.
+    // SAFETY: Pinned content or null, NUL-terminated strings, zeroed views, and output pointers or null.
     unsafe {
         let column = |name: &CStr, ty: &CStr| {
             cairn_table_column(table, name.as_ptr(), ty.as_ptr(), false, null_mut())
@@ -118,7 +118,7 @@ fn pinned_content_outlives_its_handle_and_its_file() {
     drop(rules);
     assert_eq!(text(name.text), "Short sword");
     assert_eq!(weapons.cell("bow", c"damage", c"int").raw, -5);
-    // SAFETY: A table of pinned content, and a place for the result.
+    // SAFETY: A table of pinned content, and an output pointer.
     let column = unsafe {
         let mut column: cairn_column = zeroed();
         assert_eq!(cairn_table_column_at(&weapons.0, 11, &raw mut column), CAIRN_OK);
@@ -137,7 +137,7 @@ fn reading_content_in_c_allocates_nothing() {
     assert_eq!(weapons.cell("sword", c"damage", c"int").raw, 12);
     assert_eq!(weapons.cell("sword", c"name", c"text").text.length, 11);
     assert_eq!(weapons.cell("bow", c"crit", c"int").r#type, CAIRN_CELL_EMPTY);
-    // SAFETY: Pinned content, NUL-terminated strings, and places for results.
+    // SAFETY: Pinned content, NUL-terminated strings, and output pointers.
     unsafe {
         let (mut list, mut item, mut file): (cairn_cell, cairn_cell, cairn_file) = zeroed();
         let (content, name) = (weapons.content(), c"rewards".as_ptr());

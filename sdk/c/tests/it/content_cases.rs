@@ -9,11 +9,11 @@ use cairn_ruleset::contents::Contents;
 use cairn_sdk::content::ContentError;
 use cairn_sdk::{Cell, Key, Version};
 
-use crate::cases::{PLACES, built};
+use crate::cases::{SCOPES, built};
 
 include!("earlier.rs.txt");
 
-/// Where the generated code is, and what it should be.
+/// Returns the path and the expected text of the generated code.
 pub(crate) fn generated() -> (std::path::PathBuf, String) {
     let built = built("earlier");
     let contents = Contents::of_bundle(&built.manifest, &built.blobs).unwrap();
@@ -22,64 +22,64 @@ pub(crate) fn generated() -> (std::path::PathBuf, String) {
 }
 
 #[test]
-fn the_row_types_are_those_that_are_generated() {
+fn generated_row_types_are_up_to_date() {
     let (path, text) = generated();
-    let known = std::fs::read_to_string(path).unwrap();
-    assert!(known == text, "write them with the ignored test `write_the_cases`");
+    let committed = std::fs::read_to_string(path).unwrap();
+    assert!(committed == text, "write them with the ignored test `write_the_cases`");
 }
 
-pub(crate) fn asks() -> Vec<String> {
-    let mut asks = Vec::new();
+pub(crate) fn queries() -> Vec<String> {
+    let mut queries = Vec::new();
     for kind in ["value", "typed"] {
         for name in ["motd", "rewards"] {
-            asks.extend(PLACES.map(|place| format!("{kind} {name}{place}")));
+            queries.extend(SCOPES.map(|place| format!("{kind} {name}{place}")));
         }
-        asks.extend(["tips", "tiers", "version"].map(|name| format!("{kind} {name}")));
+        queries.extend(["tips", "tiers", "version"].map(|name| format!("{kind} {name}")));
     }
     for kind in ["row", "typed"] {
         let keys = ["sword", "épée 🗡", "bow", "axe", "Sword", "swor", "sword\0", "", "1"];
-        asks.extend(keys.map(|key| format!("{kind} weapons text={}", escaped(key.as_bytes()))));
+        queries.extend(keys.map(|key| format!("{kind} weapons text={}", escaped(key.as_bytes()))));
         let keys = [-1, 0, 1, 2, 3, 1 << 53, (1 << 53) + 1, i64::MIN, i64::MAX];
-        asks.extend(keys.map(|key| format!("{kind} levels int={key}")));
+        queries.extend(keys.map(|key| format!("{kind} levels int={key}")));
     }
-    asks.extend(["meadow", "crypt", "reef", "0"].map(|key| format!("row homes text={key}")));
-    asks.extend(["weapons", "levels", "homes", "nothing"].map(|name| format!("keys {name}")));
+    queries.extend(["meadow", "crypt", "reef", "0"].map(|key| format!("row homes text={key}")));
+    queries.extend(["weapons", "levels", "homes", "nothing"].map(|name| format!("keys {name}")));
     let changed = ["homes", "renamed", "retyped", "rekeyed", "loosened", "class"];
-    asks.extend(changed.map(|name| format!("typed {name}")));
+    queries.extend(changed.map(|name| format!("typed {name}")));
     let paths = ["server.yaml", "empty.txt", "items/icon.bin", "items", "Server.yaml"];
-    asks.extend(paths.map(|path| format!("file config/{path}")));
+    queries.extend(paths.map(|path| format!("file config/{path}")));
     // A loot table is not a data table, and each kind of parameter has its own call.
     let others = ["files all", "row chest text=coin", "value coins", "param motd"];
-    asks.extend(others.map(str::to_owned));
-    asks
+    queries.extend(others.map(str::to_owned));
+    queries
 }
 
-/// `None` is a refusal. `word` is the key's.
+/// Answers a content query, or returns `None` on error. `arg` holds the row key, if any.
 pub(crate) fn answer(
     version: &Arc<Version>,
     kind: &str,
-    what: &str,
-    word: Option<&(&str, &str)>,
+    target: &str,
+    arg: Option<&(&str, &str)>,
 ) -> Option<String> {
-    let text = word.map(|(_, text)| unescaped(text)).unwrap_or_default();
-    let key = match word {
+    let text = arg.map(|(_, text)| unescaped(text)).unwrap_or_default();
+    let key = match arg {
         Some(("int", number)) => Key::Int(number.parse().unwrap()),
         _ => Key::Text(&text),
     };
     Some(match kind {
-        "value" => version.param_cell(what)?.show(),
-        "file" => format!("'{}'", escaped(version.file(what).ok()?)),
+        "value" => version.param_cell(target)?.show(),
+        "file" => format!("'{}'", escaped(version.file(target).ok()?)),
         "files" => list(version.content().files().map(|file| file.path)),
-        "keys" => list(version.data_table(what).ok()?.rows().map(|row| match row.key() {
+        "keys" => list(version.data_table(target).ok()?.rows().map(|row| match row.key() {
             Key::Int(key) => Cell::Int(key),
             Key::Text(key) => Cell::Text(key),
         })),
-        "row" => version.data_table(what).ok()?.row(key).map_or("none".to_owned(), |row| {
+        "row" => version.data_table(target).ok()?.row(key).map_or("none".to_owned(), |row| {
             let cells =
                 row.cells().map(|(column, cell)| format!("{}={}", column.name, cell.show()));
             cells.collect::<Vec<_>>().join(" ")
         }),
-        "typed" => typed(version, what, key).unwrap_or_else(|error| {
+        "typed" => typed(version, target, key).unwrap_or_else(|error| {
             let message = error.to_string();
             let names: Vec<_> = message.split('`').skip(1).step_by(2).collect();
             format!("refused {}", names.join(" "))
@@ -88,9 +88,9 @@ pub(crate) fn answer(
     })
 }
 
-fn typed(version: &Arc<Version>, what: &str, key: Key<'_>) -> Result<String, ContentError> {
+fn typed(version: &Arc<Version>, target: &str, key: Key<'_>) -> Result<String, ContentError> {
     let (params, none) = (data::ContentParams(version), || "none".to_owned());
-    Ok(match (what, key) {
+    Ok(match (target, key) {
         ("weapons", Key::Text(key)) => {
             data::WeaponsTable::new(version)?.row(key).map_or_else(none, weapon)
         }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 const HEADER: &str = "include/cairn.h";
 
-fn made() -> String {
+fn generate() -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let config = cbindgen::Config::from_file(folder.join("cbindgen.toml")).unwrap();
     let sources = [
@@ -26,23 +26,23 @@ fn made() -> String {
 }
 
 #[test]
-fn the_header_is_that_of_the_functions() {
+fn header_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(HEADER);
-    let known = std::fs::read_to_string(&path).unwrap_or_default();
+    let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
-        known == made(),
-        "{HEADER} is not what the source says: write it with the ignored test `write_the_header`"
+        committed == generate(),
+        "{HEADER} is out of date: regenerate it with the ignored test `write_the_header`"
     );
 }
 
-/// `variable` names the compiler, which is `usual` otherwise.
-fn compiles(variable: &str, usual: &str, language: &str, standard: &str) {
-    let mut compile = Command::new(std::env::var(variable).unwrap_or_else(|_| usual.into()));
+/// Compiles the header with the compiler in the environment variable `variable`, or else `default`.
+fn compiles(variable: &str, default: &str, language: &str, standard: &str) {
+    let mut compile = Command::new(std::env::var(variable).unwrap_or_else(|_| default.into()));
     compile.current_dir(env!("CARGO_MANIFEST_DIR")).args([standard, "-fsyntax-only"]);
     compile.args(["-Wall", "-Wextra", "-Wpedantic", "-Werror", "-x", language, HEADER]);
-    let done = compile.output().unwrap_or_else(|error| panic!("{compile:?}: {error}"));
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success() && said.is_empty(), "{compile:?}: {said}");
+    let output = compile.output().unwrap_or_else(|error| panic!("{compile:?}: {error}"));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stderr.is_empty(), "{compile:?}: {stderr}");
 }
 
 #[test]
@@ -59,5 +59,5 @@ fn the_header_compiles_as_cpp() {
 #[test]
 #[ignore = "writes the header"]
 fn write_the_header() {
-    std::fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join(HEADER), made()).unwrap();
+    std::fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join(HEADER), generate()).unwrap();
 }
