@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
-/// A number of bytes, shared out.
+/// A counting semaphore for bytes.
 #[derive(Clone)]
 pub(super) struct Budget(Arc<Inner>);
 
@@ -13,9 +13,9 @@ struct Inner {
     freed: Condvar,
 }
 
-/// Some of the bytes; they come back when this goes.
-pub(super) struct Share {
-    of: Arc<Inner>,
+/// A reservation of bytes, released on drop.
+pub(super) struct Permit {
+    budget: Arc<Inner>,
     bytes: u64,
 }
 
@@ -24,23 +24,24 @@ impl Budget {
         Budget(Arc::new(Inner { bytes_max, taken_bytes: Mutex::new(0), freed: Condvar::new() }))
     }
 
-    /// Takes bytes; waits until there are as many. More than there ever are count as all.
-    pub(super) fn take(&self, bytes: u64) -> Share {
+    /// Reserves `bytes`, blocking until they are available. A larger request than the capacity is clamped to
+    /// it.
+    pub(super) fn acquire(&self, bytes: u64) -> Permit {
         let bytes = bytes.min(self.0.bytes_max);
         let taken = self.0.taken_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let full = |taken: &mut u64| *taken + bytes > self.0.bytes_max;
         let mut taken =
             self.0.freed.wait_while(taken, full).unwrap_or_else(PoisonError::into_inner);
         *taken += bytes;
-        Share { of: self.0.clone(), bytes }
+        Permit { budget: self.0.clone(), bytes }
     }
 }
 
-impl Drop for Share {
+impl Drop for Permit {
     fn drop(&mut self) {
-        let mut taken = self.of.taken_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self.budget.taken_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         *taken -= self.bytes;
-        self.of.freed.notify_one();
+        self.budget.freed.notify_one();
     }
 }
 
@@ -51,23 +52,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_byte_more_than_there_is_waits() {
+    fn acquire_blocks_until_enough_is_free() {
         let budget = Budget::new(10);
-        let (first, second) = (budget.take(4), budget.take(6));
+        let (first, second) = (budget.acquire(4), budget.acquire(6));
         let (send, receive) = channel();
-        let waiting = std::thread::spawn({
+        let waiter = std::thread::spawn({
             let budget = budget.clone();
             move || {
-                let share = budget.take(5);
-                send.send(share.bytes).unwrap();
+                let permit = budget.acquire(5);
+                send.send(permit.bytes).unwrap();
             }
         });
         drop(first);
-        // Four are free: whether or not it has come to wait by now, it cannot have got five.
+        // Only four bytes are free, so the thread cannot have acquired five, however it is scheduled.
         assert_eq!(receive.try_recv(), Err(TryRecvError::Empty));
         drop(second);
         assert_eq!(receive.recv().unwrap(), 5);
-        waiting.join().unwrap();
-        assert_eq!(budget.take(u64::MAX).bytes, 10);
+        waiter.join().unwrap();
+        assert_eq!(budget.acquire(u64::MAX).bytes, 10);
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::uri;
 
-/// The editor's abilities, as far as answers depend on them.
+/// The editor capabilities that affect responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Client {
     pub(super) encoding: Encoding,
@@ -29,7 +29,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Reads the capabilities; what is not said is not there.
+    /// Extracts the capabilities. Absent ones count as unsupported.
     pub(super) fn of(capabilities: &ClientCapabilities) -> Client {
         let general = capabilities.general.as_ref();
         let offered = general.and_then(|general| general.position_encodings.as_ref());
@@ -46,43 +46,43 @@ impl Client {
         let published = document.and_then(|document| document.publish_diagnostics.as_ref());
         let tags = published.and_then(|published| published.tag_support.as_ref());
         let tag = |tag| tags.is_some_and(|tags| tags.value_set.contains(&tag));
-        let truth = |value: Option<bool>| value.unwrap_or(false);
+        let flag = |value: Option<bool>| value.unwrap_or(false);
         Client {
             encoding,
             markdown: document
                 .and_then(|document| document.hover.as_ref()?.content_format.as_ref())
                 .is_some_and(|formats| formats.contains(&MarkupKind::Markdown)),
-            snippets: truth(document.and_then(|document| {
+            snippets: flag(document.and_then(|document| {
                 document.completion.as_ref()?.completion_item.as_ref()?.snippet_support
             })),
-            nested_symbols: truth(document.and_then(|document| {
+            nested_symbols: flag(document.and_then(|document| {
                 document.document_symbol.as_ref()?.hierarchical_document_symbol_support
             })),
-            document_changes: truth(
+            document_changes: flag(
                 workspace.and_then(|all| all.workspace_edit.as_ref()?.document_changes),
             ),
             change_annotations: workspace.is_some_and(|all| {
                 let edit = all.workspace_edit.as_ref();
                 edit.is_some_and(|edit| edit.change_annotation_support.is_some())
             }),
-            watches_files: truth(workspace.and_then(|workspace| {
+            watches_files: flag(workspace.and_then(|workspace| {
                 workspace.did_change_watched_files.as_ref()?.dynamic_registration
             })),
-            code_description: truth(
+            code_description: flag(
                 published.and_then(|published| published.code_description_support),
             ),
-            related_information: truth(
+            related_information: flag(
                 published.and_then(|published| published.related_information),
             ),
             unnecessary: tag(DiagnosticTag::UNNECESSARY),
             deprecated: tag(DiagnosticTag::DEPRECATED),
-            progress: truth(
+            progress: flag(
                 capabilities.window.as_ref().and_then(|window| window.work_done_progress),
             ),
         }
     }
 
-    /// What the server says it counts in.
+    /// Returns the position encoding that the server advertises.
     pub(super) fn encoding_kind(self) -> PositionEncodingKind {
         match self.encoding {
             Encoding::Utf8 => PositionEncodingKind::UTF8,
@@ -92,7 +92,7 @@ impl Client {
     }
 }
 
-/// Folders of an editor; more are not followed.
+/// Maximum number of workspace folders. Further ones are ignored.
 const FOLDER_COUNT_MAX: usize = 256;
 
 /// The folders that the editor has open.
@@ -112,9 +112,9 @@ pub(super) fn paths(folders: &[WorkspaceFolder]) -> Vec<PathBuf> {
     folders.iter().filter_map(|folder| uri::path(&folder.uri)).take(FOLDER_COUNT_MAX).collect()
 }
 
-/// `{"rules": ["path", …]}` of the settings: folders that are rule sets, relative to the first
-/// folder of the editor or absolute.
-pub(super) fn named(options: Option<&Value>, folders: &[PathBuf]) -> Vec<PathBuf> {
+/// Returns the rule set folders in the setting `{"rules": ["path", …]}`. Relative paths start at the first
+/// workspace folder.
+pub(super) fn configured_roots(options: Option<&Value>, folders: &[PathBuf]) -> Vec<PathBuf> {
     let listed = options.and_then(|options| options.get("rules")).and_then(Value::as_array);
     let listed = listed.map_or(&[][..], Vec::as_slice).iter().filter_map(Value::as_str);
     let base = folders.first().cloned().unwrap_or_default();

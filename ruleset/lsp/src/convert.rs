@@ -18,13 +18,13 @@ use crate::documents::Documents;
 use crate::pages::Pages;
 use crate::root::Root;
 
-/// One rule set seen by one editor.
+/// A converter for one rule set and one editor's capabilities.
 pub(super) struct Convert<'a> {
     pub(super) analysis: &'a Analysis,
     pub(super) root: &'a Root,
     pub(super) client: Client,
     pub(super) documents: &'a Documents,
-    /// Lines of files that were asked about: finding them is linear in the file.
+    /// Cached line indices by file. Building one is linear in the file's size.
     lines: RefCell<BTreeMap<u32, Lines<'a>>>,
 }
 
@@ -38,16 +38,16 @@ impl<'a> Convert<'a> {
         Convert { analysis, root, client, documents, lines: RefCell::default() }
     }
 
-    fn with_lines<T>(&self, file: u32, ask: impl FnOnce(&Lines<'a>) -> T) -> T {
-        let mut known = self.lines.borrow_mut();
-        let lines = known.entry(file).or_insert_with(|| {
+    fn with_lines<T>(&self, file: u32, query: impl FnOnce(&Lines<'a>) -> T) -> T {
+        let mut cache = self.lines.borrow_mut();
+        let lines = cache.entry(file).or_insert_with(|| {
             let source = self.analysis.sources().get(file as usize);
             Lines::new(source.map_or("", |source| &source.text))
         });
-        ask(lines)
+        query(lines)
     }
 
-    /// The byte at a position.
+    /// Converts a position to a byte offset.
     pub(super) fn offset(&self, file: u32, at: Position) -> u32 {
         let encoding = self.client.encoding;
         self.with_lines(file, |lines| lines.offset(at.line, at.character, encoding))
@@ -56,23 +56,23 @@ impl<'a> Convert<'a> {
     pub(super) fn range(&self, span: Span) -> Range {
         let encoding = self.client.encoding;
         self.with_lines(span.file, |lines| {
-            let place = |offset| {
+            let position = |offset| {
                 let (line, column) = lines.position(offset, encoding);
                 Position::new(line, column)
             };
-            Range::new(place(span.start), place(span.end))
+            Range::new(position(span.start), position(span.end))
         })
     }
 
-    /// What a file is known by here.
+    /// Returns a file's canonical URI, which the server uses as its key.
     pub(super) fn key(&self, file: u32) -> Option<Uri> {
         let source = self.analysis.sources().get(file as usize)?;
         self.root.uri(&source.name)
     }
 
-    /// The same as the editor writes it.
+    /// Returns a file's URI in the editor's spelling.
     pub(super) fn uri(&self, file: u32) -> Option<Uri> {
-        Some(self.documents.spelled(self.key(file)?))
+        Some(self.documents.client_uri(self.key(file)?))
     }
 
     pub(super) fn location(&self, span: Span) -> Option<Location> {
@@ -98,9 +98,9 @@ impl<'a> Convert<'a> {
             .collect();
         let page = || pages.uri(found.code).map(|href| CodeDescription { href });
         let mut message = found.message.clone();
-        for (word, text) in [("cause", &found.cause), ("fix", &found.help)] {
+        for (label, text) in [("cause", &found.cause), ("fix", &found.help)] {
             if !text.is_empty() {
-                message.push_str(&format!("\n{word}: {text}"));
+                message.push_str(&format!("\n{label}: {text}"));
             }
         }
         lsp_types::Diagnostic {
@@ -126,14 +126,13 @@ impl<'a> Convert<'a> {
         let problem = self.analysis.problems().of(found)?;
         let line = problem.line.checked_sub(1)?;
         let found = Diagnostic { message: problem.message.clone(), ..found.clone() };
-        // The whole line, because a column may be a sheet's.
+        // Mark the whole line, because the column may be a spreadsheet column.
         let range = Range::new(Position::new(line, 0), Position::new(line + 1, 0));
         let diagnostic = lsp_types::Diagnostic { range, ..self.diagnostic(&found, pages) };
         Some((self.root.uri(&problem.file)?, diagnostic))
     }
 
-    /// How the editor may show what a finding is about: faded when nothing uses it, struck through
-    /// when it is on its way out.
+    /// Returns the tag that makes the editor fade unused code or strike through deprecated code.
     fn tag(&self, code: Code) -> Option<DiagnosticTag> {
         match code {
             Code::Unused | Code::RepeatedEntry if self.client.unnecessary => {
@@ -144,7 +143,7 @@ impl<'a> Convert<'a> {
         }
     }
 
-    /// Edits of several files, each for the version that it was made from.
+    /// Converts edits to a workspace edit, tagged with the document versions that they apply to.
     pub(super) fn workspace_edit(&self, edits: &[Edit]) -> WorkspaceEdit {
         let mut files: BTreeMap<Uri, Vec<TextEdit>> = BTreeMap::new();
         for edit in edits {
@@ -156,8 +155,8 @@ impl<'a> Convert<'a> {
         workspace_edit(files, self.client, self.documents)
     }
 
-    pub(super) fn completion(&self, number: usize, found: Completion) -> CompletionItem {
-        let kind = match found.kind {
+    pub(super) fn completion(&self, rank: usize, item: Completion) -> CompletionItem {
+        let kind = match item.kind {
             CompletionKind::Block => CompletionItemKind::SNIPPET,
             CompletionKind::Attribute => CompletionItemKind::PROPERTY,
             CompletionKind::Reference => CompletionItemKind::VARIABLE,
@@ -166,21 +165,24 @@ impl<'a> Convert<'a> {
             CompletionKind::Type => CompletionItemKind::STRUCT,
             CompletionKind::Root => CompletionItemKind::MODULE,
         };
-        let snippet = found.snippet && self.client.snippets;
-        let text =
-            if found.snippet && !snippet { plain(&found.edit.text) } else { found.edit.text };
-        let edit = TextEdit { range: self.range(found.edit.span), new_text: text };
-        let doc = (!found.doc.is_empty()).then_some(Documentation::MarkupContent(MarkupContent {
+        let snippet = item.snippet && self.client.snippets;
+        let text = if item.snippet && !snippet {
+            snippet_to_text(&item.edit.text)
+        } else {
+            item.edit.text
+        };
+        let edit = TextEdit { range: self.range(item.edit.span), new_text: text };
+        let doc = (!item.doc.is_empty()).then_some(Documentation::MarkupContent(MarkupContent {
             kind: MarkupKind::Markdown,
-            value: found.doc,
+            value: item.doc,
         }));
         CompletionItem {
-            label: found.label,
+            label: item.label,
             kind: Some(kind),
-            detail: (!found.detail.is_empty()).then_some(found.detail),
+            detail: (!item.detail.is_empty()).then_some(item.detail),
             documentation: doc,
-            // Editors sort by label otherwise; ours come best first.
-            sort_text: Some(format!("{number:05}")),
+            // Preserve the ranking. Editors otherwise sort by label.
+            sort_text: Some(format!("{rank:05}")),
             insert_text_format: Some(if snippet {
                 InsertTextFormat::SNIPPET
             } else {
@@ -194,7 +196,7 @@ impl<'a> Convert<'a> {
     pub(super) fn symbol(&self, block: &Outline) -> DocumentSymbol {
         #[expect(deprecated, reason = "the field has no default and no constructor")]
         DocumentSymbol {
-            name: shown(block),
+            name: symbol_name(block),
             detail: Some(block.kind.clone()),
             kind: symbol_kind(&block.kind),
             tags: None,
@@ -206,22 +208,22 @@ impl<'a> Convert<'a> {
         }
     }
 
-    /// The same without nesting, for editors that cannot show it.
+    /// Appends a block's symbols as a flat list, for editors without hierarchical symbols.
     pub(super) fn flat_symbols(
         &self,
         block: &Outline,
-        within: Option<&str>,
+        container: Option<&str>,
         out: &mut Vec<SymbolInformation>,
     ) {
         let Some(location) = self.location(block.span) else { return };
         #[expect(deprecated, reason = "the field has no default and no constructor")]
         out.push(SymbolInformation {
-            name: shown(block),
+            name: symbol_name(block),
             kind: symbol_kind(&block.kind),
             tags: None,
             deprecated: None,
             location,
-            container_name: within.map(str::to_owned),
+            container_name: container.map(str::to_owned),
         });
         for inner in &block.children {
             self.flat_symbols(inner, Some(&block.name), out);
@@ -229,18 +231,18 @@ impl<'a> Convert<'a> {
     }
 }
 
-/// Edits by what their file is known by, as the editor takes them.
+/// Converts edits, keyed by canonical URI, to the form of workspace edit that the editor supports.
 pub(super) fn workspace_edit(
     files: BTreeMap<Uri, Vec<TextEdit>>,
     client: Client,
     documents: &Documents,
 ) -> WorkspaceEdit {
-    let spelled = |key: &Uri| documents.spelled(key.clone());
+    let client_uri = |key: &Uri| documents.client_uri(key.clone());
     if client.document_changes {
         let edits = files.into_iter().map(|(key, edits)| TextDocumentEdit {
             text_document: OptionalVersionedTextDocumentIdentifier {
                 version: documents.get(&key).map(|document| document.version),
-                uri: spelled(&key),
+                uri: client_uri(&key),
             },
             edits: edits.into_iter().map(OneOf::Left).collect(),
         });
@@ -248,12 +250,12 @@ pub(super) fn workspace_edit(
         return WorkspaceEdit { document_changes: changes, ..WorkspaceEdit::default() };
     }
     // The protocol's own type for this has a hash map.
-    let changes = files.into_iter().map(|(key, edits)| (spelled(&key), edits));
+    let changes = files.into_iter().map(|(key, edits)| (client_uri(&key), edits));
     WorkspaceEdit { changes: Some(changes.collect()), ..WorkspaceEdit::default() }
 }
 
-/// The protocol wants a name that is not empty.
-fn shown(block: &Outline) -> String {
+/// Falls back to the block's kind, because the protocol forbids empty names.
+fn symbol_name(block: &Outline) -> String {
     if block.name.trim().is_empty() { block.kind.clone() } else { block.name.clone() }
 }
 
@@ -275,8 +277,8 @@ fn symbol_kind(kind: &str) -> SymbolKind {
     }
 }
 
-/// A snippet as plain text: `${2:word}` is `word`, `$1` is nothing.
-fn plain(snippet: &str) -> String {
+/// Converts a snippet to plain text: `${2:word}` becomes `label`, and `$1` is removed.
+fn snippet_to_text(snippet: &str) -> String {
     let mut text = String::new();
     let mut rest = snippet;
     while let Some(at) = rest.find('$') {
@@ -284,7 +286,7 @@ fn plain(snippet: &str) -> String {
         rest = &rest[at + 1..];
         match rest.strip_prefix('{').and_then(|inner| inner.split_once('}')) {
             Some((inside, after)) => {
-                text.push_str(inside.split_once(':').map_or("", |(_, word)| word));
+                text.push_str(inside.split_once(':').map_or("", |(_, default)| default));
                 rest = after;
             }
             None => rest = rest.trim_start_matches(|c: char| c.is_ascii_digit()),
@@ -296,11 +298,14 @@ fn plain(snippet: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::plain;
+    use super::snippet_to_text;
 
     #[test]
     fn snippets_become_plain_text() {
-        assert_eq!(plain("rule \"${1:name}\" {\n  on = $2\n}$0"), "rule \"name\" {\n  on = \n}");
-        assert_eq!(plain("a $ b ${"), "a  b {");
+        assert_eq!(
+            snippet_to_text("rule \"${1:name}\" {\n  on = $2\n}$0"),
+            "rule \"name\" {\n  on = \n}"
+        );
+        assert_eq!(snippet_to_text("a $ b ${"), "a  b {");
     }
 }

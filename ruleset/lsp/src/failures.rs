@@ -11,40 +11,41 @@ use crate::convert::Convert;
 use crate::job::{self, Report};
 use crate::root::Root;
 
-/// What failed, by rule set.
+/// Test failures by rule set.
 #[derive(Default)]
 pub(super) struct Failures(BTreeMap<Root, Failed>);
 
-/// What failed in one rule set.
+/// The test failures of one rule set.
 struct Failed {
-    /// The rule set that was run.
-    of: Arc<Analysis>,
+    /// The analysis that the tests ran against.
+    analysis: Arc<Analysis>,
     tests: BTreeMap<String, Vec<(Span, String)>>,
 }
 
 impl Failures {
-    /// Forgets rule sets that nobody has open any more.
+    /// Drops the failures of rule sets that are no longer open.
     pub(super) fn retain(&mut self, open: &[Root]) {
         self.0.retain(|root, _| open.contains(root));
     }
 
-    /// Keeps what a test found, in the place of what it found before.
-    pub(super) fn keep(&mut self, root: Root, of: Arc<Analysis>, report: Report) {
-        let known = self.0.remove(&root).filter(|known| job::same(&known.of, &of));
-        let mut tests = known.map(|known| known.tests).unwrap_or_default();
-        tests.insert(report.test, report.places);
-        self.0.insert(root, Failed { of, tests });
+    /// Stores a test's failures, replacing those of its previous run.
+    pub(super) fn record(&mut self, root: Root, analysis: Arc<Analysis>, report: Report) {
+        let previous =
+            self.0.remove(&root).filter(|previous| job::is_same(&previous.analysis, &analysis));
+        let mut tests = previous.map(|previous| previous.tests).unwrap_or_default();
+        tests.insert(report.test, report.spans);
+        self.0.insert(root, Failed { analysis, tests });
     }
 
-    /// What failed, as diagnostics by what a file is known by. What was found in other texts is
-    /// forgotten.
+    /// Returns the failures as diagnostics, with their canonical URIs. Discards them if the rule set has
+    /// changed since the run.
     pub(super) fn diagnostics(
         &mut self,
         root: &Root,
         convert: &Convert<'_>,
     ) -> Vec<(Uri, lsp_types::Diagnostic)> {
         let Some(failed) = self.0.get(root) else { return Vec::new() };
-        if !job::same(&failed.of, convert.analysis) {
+        if !job::is_same(&failed.analysis, convert.analysis) {
             self.0.remove(root);
             return Vec::new();
         }

@@ -5,28 +5,27 @@ use std::io::{self, BufRead, Read as _, Write};
 use lsp_server::Message;
 use serde_json::json;
 
-/// Most bytes of one message. The largest document that is compiled is 1 MiB; its text may be sent
-/// whole, every character escaped (`\u0001`), and with company. A larger message is passed over and
-/// refused. Read, a message may be some ten times as large: `[0,0,…` is a list of values.
+/// Maximum size of a message; larger ones are skipped and answered with an error. It fits the largest
+/// compilable document (1 MiB) with every character escaped (`\u0001`), plus overhead. A parsed message can
+/// take about ten times as much memory, as with `[0,0,…`.
 pub(super) const MESSAGE_BYTES_MAX: u64 = 8 << 20;
-/// Most bytes of a line of a header; a longer one is no header, and the stream is given up.
+/// Maximum length of a header line. A longer one ends the session.
 const HEADER_BYTES_MAX: u64 = 4_096;
-/// Most lines of a header.
+/// Maximum number of header lines.
 const HEADER_COUNT_MAX: usize = 32;
 
-/// What was read.
+/// The result of reading one message.
 #[derive(Debug)]
 pub(super) enum Frame {
-    /// A message.
     Message(Message),
-    /// Bytes that are none; the next message can be read. The number is a JSON-RPC error code.
+    /// An invalid body, with its JSON-RPC error code and message. The stream is still in sync.
     Malformed(i32, String),
 }
 
-/// Reads the header of a message: how many bytes it has. `None` at the end of the stream.
+/// Reads a message header and returns its `Content-Length`, or `None` at the end of the stream.
 ///
 /// # Errors
-/// The stream cannot be read, or is out of step: no header where one belongs.
+/// Reading fails, or the header is invalid.
 pub(super) fn read_length(from: &mut impl BufRead) -> io::Result<Option<u64>> {
     let mut length: Option<u64> = None;
     let mut lines = 0;
@@ -52,25 +51,25 @@ pub(super) fn read_length(from: &mut impl BufRead) -> io::Result<Option<u64>> {
             text.split_once(':').ok_or_else(|| invalid("a line of the header has no colon"))?;
         if name.eq_ignore_ascii_case("content-length") {
             let value = value.trim();
-            length = Some(value.parse().map_err(|_| invalid("Content-Length is no number"))?);
+            length = Some(value.parse().map_err(|_| invalid("Content-Length is not a number"))?);
         }
     }
     length.map(Some).ok_or_else(|| invalid("the header has no Content-Length"))
 }
 
-/// Reads a message of a length that its header gave.
+/// Reads a message body of `length` bytes.
 ///
 /// # Errors
 /// The stream cannot be read, or ends before the message does.
 pub(super) fn read_body(from: &mut impl BufRead, length: u64) -> io::Result<Frame> {
     let mut body = from.by_ref().take(length);
     if length > MESSAGE_BYTES_MAX {
-        let passed = io::copy(&mut body, &mut io::sink())?;
-        if passed < length {
+        let skipped = io::copy(&mut body, &mut io::sink())?;
+        if skipped < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let why = format!("a message of {length} bytes, limit {MESSAGE_BYTES_MAX}");
-        return Ok(Frame::Malformed(INVALID_REQUEST, why));
+        let reason = format!("a message of {length} bytes, limit {MESSAGE_BYTES_MAX}");
+        return Ok(Frame::Malformed(INVALID_REQUEST, reason));
     }
     let mut bytes = Vec::new();
     body.read_to_end(&mut bytes)?;
@@ -80,10 +79,10 @@ pub(super) fn read_body(from: &mut impl BufRead, length: u64) -> io::Result<Fram
     // An array would be read as the fields of a message, in order.
     let object = bytes.trim_ascii_start().first() == Some(&b'{');
     Ok(match serde_json::from_slice(&bytes) {
-        Ok(_) if !object => Frame::Malformed(INVALID_REQUEST, "a message is an object".to_owned()),
+        Ok(_) if !object => Frame::Malformed(INVALID_REQUEST, "expected a JSON object".to_owned()),
         Ok(message) => Frame::Message(message),
         Err(error) if error.is_data() => {
-            Frame::Malformed(INVALID_REQUEST, format!("no JSON-RPC message: {error}"))
+            Frame::Malformed(INVALID_REQUEST, format!("not a JSON-RPC message: {error}"))
         }
         Err(error) => Frame::Malformed(PARSE_ERROR, format!("not JSON: {error}")),
     })
@@ -93,9 +92,6 @@ const PARSE_ERROR: i32 = lsp_server::ErrorCode::ParseError as i32;
 const INVALID_REQUEST: i32 = lsp_server::ErrorCode::InvalidRequest as i32;
 
 /// Writes one message.
-///
-/// # Errors
-/// The stream cannot be written.
 pub(super) fn write(to: &mut impl Write, message: &Message) -> io::Result<()> {
     let mut value = serde_json::to_value(message)?;
     value["jsonrpc"] = json!("2.0");
@@ -109,12 +105,9 @@ pub(super) fn write(to: &mut impl Write, message: &Message) -> io::Result<()> {
     write_value(to, &value)
 }
 
-/// Answers a message that could not be read: nobody knows its number.
-///
-/// # Errors
-/// As [`write()`].
-pub(super) fn write_malformed(to: &mut impl Write, code: i32, why: &str) -> io::Result<()> {
-    let error = json!({ "code": code, "message": why });
+/// Responds to an unreadable message. Its id is unknown, so the response has a null id.
+pub(super) fn write_malformed(to: &mut impl Write, code: i32, reason: &str) -> io::Result<()> {
+    let error = json!({ "code": code, "message": reason });
     write_value(to, &json!({ "jsonrpc": "2.0", "id": null, "error": error }))
 }
 
@@ -124,8 +117,8 @@ fn write_value(to: &mut impl Write, value: &serde_json::Value) -> io::Result<()>
     to.flush()
 }
 
-fn invalid(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 #[cfg(test)]
@@ -144,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_is_passed_over_and_the_next_message_read() {
+    fn malformed_message_is_skipped() {
         let exit = frame(r#"{"jsonrpc":"2.0","method":"exit"}"#);
         for (bad, code) in [
             ("{", PARSE_ERROR),
@@ -164,21 +157,23 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_of_a_message_is_exact() {
+    fn message_size_limit_is_exact() {
         let fill = |length: u64| format!("\"{}\"", "x".repeat(length as usize - 2));
         let at = frame(&fill(MESSAGE_BYTES_MAX));
-        let Some(Frame::Malformed(_, why)) = read(&mut at.as_slice()).unwrap() else { panic!() };
-        assert!(why.contains("no JSON-RPC message"), "{why}");
+        let Some(Frame::Malformed(_, reason)) = read(&mut at.as_slice()).unwrap() else { panic!() };
+        assert!(reason.contains("not a JSON-RPC message"), "{reason}");
         let over = frame(&fill(MESSAGE_BYTES_MAX + 1));
-        let Some(Frame::Malformed(_, why)) = read(&mut over.as_slice()).unwrap() else { panic!() };
-        assert!(why.contains("8388609 bytes, limit 8388608"), "{why}");
-        let lie = b"Content-Length: 18446744073709551615\r\n\r\nx";
-        assert!(read(&mut lie.as_slice()).is_err());
+        let Some(Frame::Malformed(_, reason)) = read(&mut over.as_slice()).unwrap() else {
+            panic!()
+        };
+        assert!(reason.contains("8388609 bytes, limit 8388608"), "{reason}");
+        let overstated = b"Content-Length: 18446744073709551615\r\n\r\nx";
+        assert!(read(&mut overstated.as_slice()).is_err());
     }
 
     proptest! {
         #[test]
-        fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), body in ".{0,40}") {
+        fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), body in ".{0,40}") {
             let _ = read(&mut bytes.as_slice());
             let _ = read(&mut frame(&body).as_slice());
             let _ = read(&mut [b"Content-Length: ".as_slice(), &bytes].concat().as_slice());

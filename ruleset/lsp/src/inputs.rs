@@ -1,4 +1,4 @@
-//! Keeps a rule set's table sources and the results of its plain files between keystrokes.
+//! Caches a rule set's table sources and plain file checks between keystrokes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -8,46 +8,46 @@ use cairn_ruleset::lang::Span;
 use cairn_ruleset::lang::ide::Analysis;
 use serde::Serialize;
 
-/// Differences that are kept of one run; more are counted.
+/// Maximum number of differences kept per run. Further failing cases are only counted.
 pub(super) const DIFFERENCE_COUNT_MAX: usize = 256;
 
-/// A test of a rule set as it was when it was asked for.
+/// A test, with a snapshot of its rule set at the time of the request.
 #[derive(Clone)]
 pub(super) struct Job {
-    /// The rule set; it has no error, and the test has cases.
+    /// Invariant: the analysis has no errors, and `test` has at least one case.
     analysis: Arc<Analysis>,
     test: String,
 }
 
-/// Why a test cannot be run.
+/// The reason that a test cannot be run.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoJob {
+pub(super) enum JobError {
     #[error("the rule set has errors: tests run once they are corrected")]
     Broken,
     #[error("there is no test \"{0}\"")]
     Unknown(String),
 }
 
-/// How a test went.
+/// The result of a test run.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Report {
     pub(super) test: String,
     pub(super) passed: usize,
     pub(super) failed: usize,
     pub(super) differences: Vec<String>,
-    /// Where they are.
+    /// The differences with their source spans.
     #[serde(skip)]
-    pub(super) places: Vec<(Span, String)>,
+    pub(super) spans: Vec<(Span, String)>,
 }
 
 impl Job {
-    /// A test by its name.
-    pub(super) fn new(analysis: Arc<Analysis>, test: String) -> Result<Job, NoJob> {
+    /// Creates a job for the test named `test`.
+    pub(super) fn new(analysis: Arc<Analysis>, test: String) -> Result<Job, JobError> {
         if analysis.program().is_none() {
-            return Err(NoJob::Broken);
+            return Err(JobError::Broken);
         }
         if !analysis.cases().iter().any(|case| case.test == test) {
-            return Err(NoJob::Unknown(test));
+            return Err(JobError::Unknown(test));
         }
         Ok(Job { analysis, test })
     }
@@ -56,52 +56,52 @@ impl Job {
         &self.test
     }
 
-    /// Whether the rule set is still the one of the job. When any of its texts is another one,
-    /// edited or changed on disk, places have moved, and what failed may not any more.
-    pub(super) fn is_of(&self, analysis: &Analysis) -> bool {
-        same(&self.analysis, analysis)
+    /// Whether `analysis` still equals the job's snapshot. After any source change, the spans and results may
+    /// be stale.
+    pub(super) fn matches(&self, analysis: &Analysis) -> bool {
+        is_same(&self.analysis, analysis)
     }
 
-    /// Runs every case. `wanted` is asked before each, and within a case before loot is rolled;
-    /// once it says no it goes on saying so, and there is no report. `percent` is told of each new
-    /// hundredth that is done, the last one left out.
+    /// Runs every case, or returns `None` if canceled. `keep_going` is polled before each case and before
+    /// loot is rolled, and must stay false once it is false. `on_progress` receives each new percentage below
+    /// 100.
     pub(super) fn run(
         &self,
-        wanted: &dyn Fn() -> bool,
-        percent: &mut dyn FnMut(u32),
+        keep_going: &dyn Fn() -> bool,
+        on_progress: &mut dyn FnMut(u32),
     ) -> Option<Report> {
         let program = self.analysis.program()?;
         let found: Vec<&Case> =
             self.analysis.cases().iter().filter(|case| case.test == self.test).collect();
         let mut report = Report { test: self.test.clone(), ..Report::default() };
-        let mut told = 0;
+        let mut reported = 0;
         for (case, done) in found.iter().zip(1_usize..) {
-            if !wanted() {
+            if !keep_going() {
                 return None;
             }
-            report.add(case, differences(program, case, wanted)?);
-            let hundredths = u32::try_from(done * 100 / found.len()).unwrap_or(100);
-            if hundredths > told && done < found.len() {
-                told = hundredths;
-                percent(told);
+            report.add(case, differences(program, case, keep_going)?);
+            let percentage = u32::try_from(done * 100 / found.len()).unwrap_or(100);
+            if percentage > reported && done < found.len() {
+                reported = percentage;
+                on_progress(reported);
             }
         }
         Some(report)
     }
 }
 
-/// Whether two rule sets are the same, text by text and in the table cells that rules look up.
-pub(super) fn same(one: &Analysis, other: &Analysis) -> bool {
+/// Whether two analyses have the same sources and the same looked-up table cells.
+pub(super) fn is_same(one: &Analysis, other: &Analysis) -> bool {
     std::ptr::eq(one, other) || (one.sources(), one.program()) == (other.sources(), other.program())
 }
 
 fn differences(
     program: &Program,
     case: &Case,
-    wanted: &dyn Fn() -> bool,
+    keep_going: &dyn Fn() -> bool,
 ) -> Option<Vec<Difference>> {
     match cases::interpret(program, case) {
-        Ok(decision) => cases::judge_while(program, case, &decision, wanted),
+        Ok(decision) => cases::judge_while(program, case, &decision, keep_going),
         Err(fault) => Some(vec![Difference {
             what: case.name(),
             expected: "a decision".to_owned(),
@@ -118,22 +118,22 @@ impl Report {
             return;
         }
         self.failed += 1;
-        let room = DIFFERENCE_COUNT_MAX - self.places.len();
-        for found in differences.into_iter().take(room) {
+        let remaining = DIFFERENCE_COUNT_MAX - self.spans.len();
+        for found in differences.into_iter().take(remaining) {
             let Difference { what, expected, actual, span } = found;
             let message = format!("{}: {what}: expected {expected}, found {actual}", case.name());
             self.differences.push(message.clone());
-            self.places.push((span, message));
+            self.spans.push((span, message));
         }
     }
 
-    /// In one line.
+    /// Returns a one-line summary.
     pub(super) fn summary(&self) -> String {
         if self.failed == 0 {
             return format!("{}: {} passed", self.test, self.passed);
         }
         let first = self.differences.first().map_or("", String::as_str);
-        let of = self.failed + self.passed;
-        format!("{}: {} of {of} failed: {first}", self.test, self.failed)
+        let total = self.failed + self.passed;
+        format!("{}: {} of {total} failed: {first}", self.test, self.failed)
     }
 }

@@ -1,4 +1,4 @@
-//! `cairn lsp`: the language server, for editors that speak the Language Server Protocol 3.17.
+//! `cairn lsp`: the language server, which implements the Language Server Protocol 3.17.
 //!
 //! One thread reads messages and another runs tests, which may be slow; a single loop over a closed
 //! `Event` enum does everything else, in order. Responses come from pure queries to
@@ -10,12 +10,12 @@
 //! |---|---|
 //! | `frame`, `budget` | bounded messages on a byte stream; backpressure |
 //! | `server` | session state and event handling |
-//! | `server::answer` | request handlers |
+//! | `server::requests` | request handlers |
 //! | `documents`, `rulesets` | open texts; the rule sets that they belong to |
 //! | `root`, `set`, `search` | a rule set's location and files; rule set discovery |
-//! | `server::navigate`, `server::rename` | a name found, or changed, in every rule set that shares it |
+//! | `server::navigate`, `server::rename` | references and renames across all rule sets that share a name |
 //! | `client`, `convert`, `uri` | editor capabilities and protocol types |
-//! | `pages` | pages about codes, as files |
+//! | `pages` | diagnostic code explanations, written to files |
 //! | `server::runs`, `failures` | tests started from a code lens, and their failures |
 //! | `job`, `worker` | one test run, and the thread that executes it |
 //!
@@ -52,80 +52,78 @@ use std::io::{self, BufRead, Write};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, sync_channel};
 use std::time::{Duration, Instant};
 
-use budget::{Budget, Share};
+use budget::{Budget, Permit};
 use frame::Frame;
 use lsp_server::Message;
-use server::{Server, Step};
-use worker::{Ran, Worker};
+use server::{Effects, Server};
+use worker::{Worker, WorkerEvent};
 
-/// Messages that wait to be handled. A full queue stops the reading, not the editor's typing.
+/// Maximum number of queued messages. A full queue blocks the reader thread.
 const QUEUE_COUNT_MAX: usize = 1_024;
-/// Bytes of messages that wait to be handled; what is over waits with the editor. Holds the largest
-/// message, and another one.
+/// Maximum total size of queued messages: twice the largest message. Further input stays unread.
 const QUEUE_BYTES_MAX: u64 = 2 * frame::MESSAGE_BYTES_MAX;
-/// Quiet after a change before diagnostics are made.
-const QUIET: Duration = Duration::from_millis(100);
-/// Longest wait of a change for its diagnostics while more changes follow.
+/// Idle time after a change before diagnostics are computed.
+const DEBOUNCE: Duration = Duration::from_millis(100);
+/// Maximum delay of diagnostics during continuous changes.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Everything that can happen to the server.
+/// An input to the main loop.
 enum Event {
-    /// The editor sent something, which counts against the queue's bytes until it is handled.
-    Frame(Frame, Share),
-    /// The editor is gone.
+    /// A message from the editor. It counts against the queue's byte budget until it is handled.
+    Frame(Frame, Permit),
+    /// The editor closed the stream between messages.
     End,
-    /// The editor is gone in the middle of something, or sends what is no protocol.
-    Lost(io::Error),
-    /// The worker has something to say.
-    Ran(Ran),
-    /// Diagnostics are due.
-    Due,
+    /// The stream failed, ended mid-message or violated the framing.
+    ReadError(io::Error),
+    /// Progress or a result from the test worker.
+    Worker(WorkerEvent),
+    DiagnosticsDue,
 }
 
-/// Speaks the protocol until the editor says `exit` or goes away. True when it went as the
-/// protocol has it: `shutdown`, then `exit`.
+/// Serves an editor until it sends `exit` or disconnects. Returns whether it sent `shutdown` first, as the
+/// protocol requires.
 ///
 /// # Errors
-/// Nothing can be written to the editor any more, or what it sends is out of step.
+/// Writing to the editor failed, or its input violated the framing.
 pub fn run(input: impl BufRead + Send + 'static, output: &mut impl Write) -> io::Result<bool> {
     let (send, receive) = sync_channel(QUEUE_COUNT_MAX);
-    // It ends with its input, or with the queue; nobody waits for it.
+    // The reader thread is detached. It exits when its input or the queue closes.
     let budget = Budget::new(QUEUE_BYTES_MAX);
     let reader = std::thread::Builder::new().name("lsp-read".into());
     let mut worker = Worker::spawn(send.clone())?;
     reader.spawn(move || read(input, &budget, &send))?;
-    let mut queue = Queue { receive, waiting: VecDeque::new() };
+    let mut queue = Queue { receive, pending: VecDeque::new() };
     let mut server = Server::default();
-    let mut due = Due::default();
+    let mut debouncer = Debouncer::default();
     loop {
-        let step = match queue.next(due.at(), output)? {
-            Event::Frame(Frame::Message(message), _share) => server.handle(message),
-            Event::Frame(Frame::Malformed(code, why), _) => {
-                frame::write_malformed(output, code, &why)?;
-                Step::default()
+        let fx = match queue.next(debouncer.deadline(), output)? {
+            Event::Frame(Frame::Message(message), _permit) => server.handle(message),
+            Event::Frame(Frame::Malformed(code, reason), _) => {
+                frame::write_malformed(output, code, &reason)?;
+                Effects::default()
             }
-            // An editor that went away after `shutdown` forgot to say `exit`.
+            // Disconnecting after `shutdown` is a clean exit, even without `exit`.
             Event::End => return Ok(server.is_shut_down()),
-            Event::Lost(error) => return Err(error),
-            Event::Ran(ran) => server.ran(ran),
-            Event::Due => {
-                due = Due::default();
+            Event::ReadError(error) => return Err(error),
+            Event::Worker(event) => server.on_worker_event(event),
+            Event::DiagnosticsDue => {
+                debouncer = Debouncer::default();
                 server.publish()
             }
         };
-        for message in &step.send {
+        for message in &fx.send {
             frame::write(output, message)?;
         }
-        if step.stop {
+        if fx.stop {
             worker.stop();
         }
-        if let Some(job) = step.start {
+        if let Some(job) = fx.start {
             worker.start(job);
         }
-        if step.changed {
-            due.changed(Instant::now());
+        if fx.changed {
+            debouncer.changed(Instant::now());
         }
-        if step.exit {
+        if fx.exit {
             return Ok(server.is_shut_down());
         }
     }
@@ -135,9 +133,9 @@ fn read(mut input: impl BufRead, budget: &Budget, send: &SyncSender<Event>) {
     loop {
         let event = match read_event(&mut input, budget) {
             Ok(event) => event,
-            Err(error) => Event::Lost(error),
+            Err(error) => Event::ReadError(error),
         };
-        let last = matches!(event, Event::Lost(_) | Event::End);
+        let last = matches!(event, Event::ReadError(_) | Event::End);
         if send.send(event).is_err() || last {
             return;
         }
@@ -146,50 +144,50 @@ fn read(mut input: impl BufRead, budget: &Budget, send: &SyncSender<Event>) {
 
 fn read_event(input: &mut impl BufRead, budget: &Budget) -> io::Result<Event> {
     let Some(length) = frame::read_length(input)? else { return Ok(Event::End) };
-    // Before it is read: a message that waits costs its editor memory, not us.
-    let share = budget.take(length);
-    Ok(Event::Frame(frame::read_body(input, length)?, share))
+    // Reserve before reading, so that a blocked message is buffered by the editor and not by the server.
+    let permit = budget.acquire(length);
+    Ok(Event::Frame(frame::read_body(input, length)?, permit))
 }
 
-/// When diagnostics are due.
+/// Tracks the first and last unpublished change, to debounce diagnostics.
 #[derive(Default)]
-struct Due {
+struct Debouncer {
     first: Option<Instant>,
     last: Option<Instant>,
 }
 
-impl Due {
+impl Debouncer {
     fn changed(&mut self, now: Instant) {
         self.first.get_or_insert(now);
         self.last = Some(now);
     }
 
-    fn at(&self) -> Option<Instant> {
-        Some((self.last? + QUIET).min(self.first? + WAIT_MAX))
+    fn deadline(&self) -> Option<Instant> {
+        Some((self.last? + DEBOUNCE).min(self.first? + WAIT_MAX))
     }
 }
 
-/// What was received and not handled yet.
+/// Events that have been received but not handled.
 struct Queue {
     receive: Receiver<Event>,
-    waiting: VecDeque<Event>,
+    pending: VecDeque<Event>,
 }
 
 impl Queue {
-    /// The next event. Whatever else has arrived is looked through first, so that a request that
-    /// was cancelled while it waited is answered as such and never worked on.
+    /// Returns the next event. Drains the channel first, so that a request that was canceled while queued
+    /// gets a cancellation response without being processed.
     fn next(&mut self, due: Option<Instant>, output: &mut impl Write) -> io::Result<Event> {
         loop {
-            while self.waiting.len() < QUEUE_COUNT_MAX {
+            while self.pending.len() < QUEUE_COUNT_MAX {
                 match self.receive.try_recv() {
-                    Ok(event) => self.take(event, output)?,
+                    Ok(event) => self.enqueue(event, output)?,
                     Err(TryRecvError::Empty | TryRecvError::Disconnected) => break,
                 }
             }
             if due.is_some_and(|due| due <= Instant::now()) {
-                return Ok(Event::Due);
+                return Ok(Event::DiagnosticsDue);
             }
-            if let Some(event) = self.waiting.pop_front() {
+            if let Some(event) = self.pending.pop_front() {
                 return Ok(event);
             }
             let received = match due {
@@ -199,14 +197,14 @@ impl Queue {
                 None => self.receive.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             match received {
-                Ok(event) => self.take(event, output)?,
-                Err(RecvTimeoutError::Timeout) => return Ok(Event::Due),
+                Ok(event) => self.enqueue(event, output)?,
+                Err(RecvTimeoutError::Timeout) => return Ok(Event::DiagnosticsDue),
                 Err(RecvTimeoutError::Disconnected) => return Ok(Event::End),
             }
         }
     }
 
-    fn take(&mut self, event: Event, output: &mut impl Write) -> io::Result<()> {
+    fn enqueue(&mut self, event: Event, output: &mut impl Write) -> io::Result<()> {
         let cancelled = match &event {
             Event::Frame(Frame::Message(Message::Notification(message)), _) => {
                 server::cancelled(message)
@@ -214,19 +212,20 @@ impl Queue {
             _ => None,
         };
         let Some(id) = cancelled else {
-            self.waiting.push_back(event);
+            self.pending.push_back(event);
             return Ok(());
         };
-        let asked = |event: &Event| matches!(event, Event::Frame(Frame::Message(Message::Request(request)), _) if request.id == id);
-        let Some(index) = self.waiting.iter().position(asked) else {
-            // One that is not here is answered already, or is a test that runs: nothing that waits
-            // here comes before its end.
-            self.waiting.push_front(event);
+        let is_target = |event: &Event| matches!(event, Event::Frame(Frame::Message(Message::Request(request)), _) if request.id == id);
+        let Some(index) = self.pending.iter().position(is_target) else {
+            // The request is either answered already or a running test. Jump the queue to stop the test
+            // promptly.
+            self.pending.push_front(event);
             return Ok(());
         };
-        self.waiting.remove(index);
-        let refused = server::refuse(id, lsp_server::ErrorCode::RequestCanceled, "cancelled");
-        frame::write(output, &refused)
+        self.pending.remove(index);
+        let response =
+            server::error_response(id, lsp_server::ErrorCode::RequestCanceled, "cancelled");
+        frame::write(output, &response)
     }
 }
 

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::uri;
 
-/// Pages that were asked for.
+/// The pages that have been written so far.
 #[derive(Default)]
 pub(super) struct Pages {
     folder: Option<TempDir>,
@@ -18,7 +18,8 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Where the page about a code lies; `None` when it cannot be written, which costs a link.
+    /// Returns the URI of a code's page. If the page cannot be written, returns `None` and the diagnostic has
+    /// no link.
     pub(super) fn uri(&mut self, code: Code) -> Option<Uri> {
         if let Some(known) = self.written.get(&code) {
             return known.clone();

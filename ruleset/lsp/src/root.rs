@@ -7,16 +7,16 @@ use lsp_types::Uri;
 
 use crate::uri;
 
-/// One rule set.
+/// The location of one rule set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Root {
     /// All files below a folder.
     Folder(PathBuf),
-    /// The files of a folder without those farther down: no `ruleset` block says that they belong
-    /// together, and farther down there may be whole rule sets.
+    /// The files directly in a folder that has no `ruleset` block. Subfolders are excluded, because they may
+    /// be rule sets of their own.
     Flat(PathBuf),
-    /// A document that is no file yet.
-    Alone(Uri),
+    /// An untitled document, which has no file yet.
+    Untitled(Uri),
 }
 
 impl Root {
@@ -24,31 +24,31 @@ impl Root {
     pub(super) fn folder(&self) -> Option<&Path> {
         match self {
             Root::Folder(folder) | Root::Flat(folder) => Some(folder),
-            Root::Alone(_) => None,
+            Root::Untitled(_) => None,
         }
     }
 
-    /// Where a source lies.
+    /// Returns the URI of the source named `name`.
     pub(super) fn uri(&self, name: &str) -> Option<Uri> {
         match self {
-            Root::Alone(uri) => Some(uri.clone()),
+            Root::Untitled(uri) => Some(uri.clone()),
             Root::Folder(folder) | Root::Flat(folder) => {
                 uri::of(&cairn_sources::import_path(folder, name))
             }
         }
     }
 
-    /// The name of a document, whether or not the rule set holds it.
+    /// Returns a document's source name, even if it is not part of the rule set.
     pub(super) fn name(&self, uri: &Uri) -> Option<String> {
         match self.folder() {
-            None => (*self == Root::Alone(uri.clone())).then(|| format!("untitled{SUFFIX}")),
+            None => (*self == Root::Untitled(uri.clone())).then(|| format!("untitled{SUFFIX}")),
             Some(folder) => relative(folder, &uri::path(uri)?),
         }
     }
 }
 
-/// Whether a document is one of ours.
-pub(super) fn is_ours(uri: &Uri) -> bool {
+/// Whether the URI is a rule file, a test file or an untitled document.
+pub(super) fn is_supported(uri: &Uri) -> bool {
     match uri::path(uri) {
         Some(path) => {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
@@ -58,8 +58,8 @@ pub(super) fn is_ours(uri: &Uri) -> bool {
     }
 }
 
-/// The name that a file has, or would have if it were imported, in a rule set; `None` for files
-/// farther away than an import reaches and for hidden ones.
+/// Returns a file's source name relative to a rule set's folder. Returns `None` for hidden files and for
+/// those outside the reach of imports.
 pub(super) fn relative(folder: &Path, path: &Path) -> Option<String> {
     let (within, base) = match path.strip_prefix(folder) {
         Ok(within) => (within, ""),

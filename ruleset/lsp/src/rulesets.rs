@@ -1,7 +1,7 @@
 //! The rule sets that a document belongs to, and the analysis of each.
 //!
-//! A document belongs to the rule set around it and to every one that imports it, open or not: a
-//! change of a shared file shows, and a rename edits, in all of them.
+//! A document belongs to its enclosing rule set and to every rule set that imports it, open or not.
+//! Diagnostics and renames in a shared file therefore apply to all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,46 +13,45 @@ use cairn_sources::SourcesError;
 use lsp_types::Uri;
 
 use crate::documents::Documents;
-use crate::root::{Root, is_ours, relative};
+use crate::root::{Root, is_supported, relative};
 use crate::search::{has_ruleset, rulesets_below};
 use crate::set::Set;
 use crate::uri;
 
-/// Levels above a document outside the editor's folders on which rule sets that import it are
-/// looked for.
+/// Number of ancestor folders that are searched for importers of a document outside the workspace.
 const OUTSIDE_DEPTH_MAX: usize = 2;
-/// Passes in which the open documents are told apart by rule set: an import found in one may bring
-/// in a rule set that imports more.
-const SETTLE_COUNT_MAX: usize = 4;
+/// Maximum number of passes that assign open documents to rule sets. An import found in one pass may add a
+/// rule set with further imports.
+const RESOLVE_PASSES_MAX: usize = 4;
 
 /// All rule sets that have an open document.
 #[derive(Default)]
 pub(super) struct Rulesets {
-    /// Folders that the editor has open.
+    /// The editor's workspace folders.
     pub(super) folders: Vec<PathBuf>,
-    /// Folders that are rule sets whatever is in them; from the editor's settings.
-    pub(super) named: Vec<PathBuf>,
+    /// Folders that the editor's settings declare to be rule sets, regardless of their contents.
+    pub(super) configured: Vec<PathBuf>,
     sets: BTreeMap<Root, Set>,
     roots: BTreeMap<Uri, Vec<Root>>,
-    /// Rule sets right below a folder.
-    below: BTreeMap<PathBuf, Vec<PathBuf>>,
+    /// Cache of the rule sets directly under each folder.
+    children: BTreeMap<PathBuf, Vec<PathBuf>>,
     /// Names of the files outside its folder that a rule set imports.
     imported: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
 impl Rulesets {
-    /// The rule sets of a document. First the one around it: a folder that is named in the
-    /// settings, else the nearest folder, at the document or above it, with a file that has the
-    /// `ruleset` block. Then those that import it. When there is none, the files beside it.
+    /// Returns a document's rule sets. The enclosing one comes first: a configured folder, or else the
+    /// nearest ancestor with a `ruleset` block. Importing rule sets follow. If there are none, the document's
+    /// sibling files form a rule set.
     pub(super) fn roots(&mut self, uri: &Uri, documents: &Documents) -> Vec<Root> {
         if let Some(known) = self.roots.get(uri) {
             return known.clone();
         }
-        if !is_ours(uri) {
+        if !is_supported(uri) {
             return Vec::new();
         }
         let roots: Vec<Root> = match uri::path(uri) {
-            None => vec![Root::Alone(uri.clone())],
+            None => vec![Root::Untitled(uri.clone())],
             Some(path) => self.folders(&path, documents),
         };
         self.roots.insert(uri.clone(), roots.clone());
@@ -65,49 +64,57 @@ impl Rulesets {
     }
 
     fn folders(&mut self, path: &Path, documents: &Documents) -> Vec<Root> {
-        let Some(own) = path.parent() else { return Vec::new() };
-        let mut found: Vec<PathBuf> = self.around(path, own, documents).into_iter().collect();
-        for folder in self.neighbours(path, own, documents) {
+        let Some(parent) = path.parent() else { return Vec::new() };
+        let mut found: Vec<PathBuf> = self.enclosing(path, parent, documents).into_iter().collect();
+        for folder in self.candidate_importers(path, parent, documents) {
             if !found.contains(&folder) && self.imports(&folder, path, documents) {
                 found.push(folder);
             }
         }
         if found.is_empty() {
-            return vec![Root::Flat(own.to_owned())];
+            return vec![Root::Flat(parent.to_owned())];
         }
         found.into_iter().map(Root::Folder).collect()
     }
 
-    fn around(&self, path: &Path, own: &Path, documents: &Documents) -> Option<PathBuf> {
-        if let Some(named) = longest(&self.named, path) {
-            return Some(named);
+    fn enclosing(&self, path: &Path, parent: &Path, documents: &Documents) -> Option<PathBuf> {
+        if let Some(configured) = innermost(&self.configured, path) {
+            return Some(configured);
         }
-        let top = longest(&self.folders, path);
-        for folder in own.ancestors().take(cairn_sources::FOLDER_DEPTH_MAX) {
+        let workspace = innermost(&self.folders, path);
+        for folder in parent.ancestors().take(cairn_sources::FOLDER_DEPTH_MAX) {
             if has_ruleset(folder, documents) {
                 return Some(folder.to_owned());
             }
-            if top.as_deref() == Some(folder) {
+            if workspace.as_deref() == Some(folder) {
                 break;
             }
         }
         None
     }
 
-    /// Rule sets that may import a file: an import reaches what lies below the folder above a rule
-    /// set.
-    fn neighbours(&mut self, path: &Path, own: &Path, documents: &Documents) -> BTreeSet<PathBuf> {
-        let mut found: BTreeSet<PathBuf> = self.named.iter().cloned().collect();
+    /// Returns the rule sets that could import a file. An import can reach anything under the parent of its
+    /// rule set's folder.
+    fn candidate_importers(
+        &mut self,
+        path: &Path,
+        parent: &Path,
+        documents: &Documents,
+    ) -> BTreeSet<PathBuf> {
+        let mut found: BTreeSet<PathBuf> = self.configured.iter().cloned().collect();
         found.extend(self.sets.keys().filter_map(|root| match root {
             Root::Folder(folder) => Some(folder.clone()),
-            Root::Flat(_) | Root::Alone(_) => None,
+            Root::Flat(_) | Root::Untitled(_) => None,
         }));
-        let top = longest(&self.folders, path);
-        let depth = if top.is_some() { cairn_sources::FOLDER_DEPTH_MAX } else { OUTSIDE_DEPTH_MAX };
-        for above in own.ancestors().take(depth) {
-            let below = self.below.entry(above.to_owned());
-            found.extend(below.or_insert_with(|| rulesets_below(above, documents)).iter().cloned());
-            if top.as_deref() == Some(above) {
+        let workspace = innermost(&self.folders, path);
+        let depth =
+            if workspace.is_some() { cairn_sources::FOLDER_DEPTH_MAX } else { OUTSIDE_DEPTH_MAX };
+        for ancestor in parent.ancestors().take(depth) {
+            let children = self.children.entry(ancestor.to_owned());
+            found.extend(
+                children.or_insert_with(|| rulesets_below(ancestor, documents)).iter().cloned(),
+            );
+            if workspace.as_deref() == Some(ancestor) {
                 break;
             }
         }
@@ -123,8 +130,9 @@ impl Rulesets {
         }
         let root = Root::Folder(folder.to_owned());
         let known = self.sets.contains_key(&root);
-        let found =
-            beside(&self.sets.entry(root.clone()).or_default().sources(&root, folder, documents));
+        let found = external_names(
+            &self.sets.entry(root.clone()).or_default().sources(&root, folder, documents),
+        );
         let imports = found.contains(&name);
         if !imports && !known {
             self.sets.remove(&root);
@@ -133,10 +141,11 @@ impl Rulesets {
         imports
     }
 
-    /// Forgets where the files belong that a rule set has begun to import, or imports no more.
-    fn claim(&mut self, root: &Root, sources: &[Source]) {
+    /// Records a rule set's imports, and invalidates the cached roots of files that it has started or stopped
+    /// importing.
+    fn update_imports(&mut self, root: &Root, sources: &[Source]) {
         let Root::Folder(folder) = root else { return };
-        let found = beside(sources);
+        let found = external_names(sources);
         self.roots.retain(|uri, roots| match root.name(uri) {
             Some(name) if name.starts_with("../") => roots.contains(root) == found.contains(&name),
             _ => true,
@@ -144,18 +153,18 @@ impl Rulesets {
         self.imported.insert(folder.clone(), found);
     }
 
-    /// Forgets which document belongs where, and all that was read: a `ruleset` block may have come
-    /// or gone.
-    pub(super) fn forget(&mut self) {
+    /// Invalidates all cached roots and file contents, since a `ruleset` block may have been added or
+    /// removed.
+    pub(super) fn invalidate(&mut self) {
         self.roots.clear();
-        self.below.clear();
+        self.children.clear();
         self.imported.clear();
         for set in self.sets.values_mut() {
-            set.forget();
+            set.invalidate();
         }
     }
 
-    /// What was analysed of rule sets with this document is old.
+    /// Invalidates the analysis of every rule set that contains this document.
     pub(super) fn changed(&mut self, uri: &Uri) {
         for (root, set) in &mut self.sets {
             let Some(name) = root.name(uri) else { continue };
@@ -165,12 +174,12 @@ impl Rulesets {
         }
     }
 
-    /// The rule sets of all open documents, each checked: what is imported is known then, and with
-    /// it which rule sets these are.
-    pub(super) fn settle(&mut self, documents: &Documents) -> Vec<Root> {
+    /// Analyzes and returns the rule sets of all open documents. Iterates to a fixed point, because analysis
+    /// reveals imports, which can change those rule sets.
+    pub(super) fn resolve(&mut self, documents: &Documents) -> Vec<Root> {
         let mut roots = BTreeSet::new();
-        // Whatever is not settled by then is at the next change.
-        for _ in 0..SETTLE_COUNT_MAX {
+        // Anything left unresolved is picked up at the next change.
+        for _ in 0..RESOLVE_PASSES_MAX {
             let found: BTreeSet<Root> =
                 documents.iter().flat_map(|(uri, _)| self.roots(uri, documents)).collect();
             if found == roots {
@@ -184,25 +193,25 @@ impl Rulesets {
         roots.into_iter().collect()
     }
 
-    /// Forgets rule sets without an open document; returns them.
+    /// Removes and returns the rule sets without an open document.
     pub(super) fn prune(&mut self, open: &[Root]) -> Vec<Root> {
-        let gone: Vec<Root> =
+        let removed: Vec<Root> =
             self.sets.keys().filter(|root| !open.contains(root)).cloned().collect();
-        for root in &gone {
+        for root in &removed {
             self.sets.remove(root);
         }
         self.roots.retain(|_, roots| roots.iter().all(|root| open.contains(root)));
-        gone
+        removed
     }
 
-    /// The rule set as it stands, checked; what was checked before counts until a change.
+    /// Returns the rule set's current analysis, which is cached until the next change.
     pub(super) fn analysis(&mut self, root: &Root, documents: &Documents) -> Arc<Analysis> {
         let set = self.sets.entry(root.clone()).or_default();
         if let Some(known) = &set.analysis {
             return known.clone();
         }
         let sources = match root {
-            Root::Alone(uri) => {
+            Root::Untitled(uri) => {
                 let text = documents.get(uri).map(|document| document.text.clone());
                 vec![Source { name: format!("untitled{SUFFIX}"), text: text.unwrap_or_default() }]
             }
@@ -213,24 +222,24 @@ impl Rulesets {
             None => Analysis::new(sources),
         });
         set.analysis = Some(analysis.clone());
-        self.claim(root, analysis.sources());
+        self.update_imports(root, analysis.sources());
         analysis
     }
 
-    /// Why a rule set's folder cannot be read, if it cannot.
+    /// Returns the error from reading a rule set's folder, if any.
     pub(super) fn unreadable(&self, root: &Root) -> Option<&SourcesError> {
         self.sets.get(root)?.unreadable.as_ref()
     }
 }
 
-/// The longest of the folders that a path lies in.
-fn longest(folders: &[PathBuf], path: &Path) -> Option<PathBuf> {
-    let around = folders.iter().filter(|folder| path.starts_with(folder));
-    around.max_by_key(|folder| folder.as_os_str().len()).cloned()
+/// Returns the deepest of `folders` that contains `path`.
+fn innermost(folders: &[PathBuf], path: &Path) -> Option<PathBuf> {
+    let containing = folders.iter().filter(|folder| path.starts_with(folder));
+    containing.max_by_key(|folder| folder.as_os_str().len()).cloned()
 }
 
-/// The names of those sources that lie outside their rule set's folder.
-fn beside(sources: &[Source]) -> BTreeSet<String> {
+/// Returns the names of the sources outside the rule set's folder.
+fn external_names(sources: &[Source]) -> BTreeSet<String> {
     let outside = sources.iter().filter(|source| source.name.starts_with("../"));
     outside.map(|source| source.name.clone()).collect()
 }
@@ -261,14 +270,14 @@ mod tests {
         };
         let mut rulesets = Rulesets { folders: vec![dir.path().into()], ..Rulesets::default() };
         assert_eq!(folder(&mut rulesets, &zone), Path::new("hunt"));
-        // Not all that the editor has open.
+        // A stray file's root is its own folder, not the whole workspace.
         assert_eq!(folder(&mut rulesets, &stray), Path::new("stray"));
         let mut alone = Rulesets::default();
         assert_eq!(folder(&mut alone, &stray), Path::new("stray"));
-        let named = vec![dir.path().join("hunt/zones")];
-        let mut named = Rulesets { named, ..Rulesets::default() };
-        assert_eq!(folder(&mut named, &zone), Path::new("hunt/zones"));
-        assert_eq!(named.root(&put("README.md", ""), &documents), None);
+        let configured = vec![dir.path().join("hunt/zones")];
+        let mut configured = Rulesets { configured, ..Rulesets::default() };
+        assert_eq!(folder(&mut configured, &zone), Path::new("hunt/zones"));
+        assert_eq!(configured.root(&put("README.md", ""), &documents), None);
     }
 
     #[test]
@@ -326,19 +335,19 @@ mod tests {
         let mut rulesets = Rulesets::default();
         let root = |name: &str| Root::Folder(dir.path().join(name));
         let both = [root("hunt"), root("raid")];
-        // Neither is open, and it is so again after everything is read anew.
+        // Both importers are found although neither is open, also after invalidation.
         for _ in 0..2 {
             assert_eq!(rulesets.roots(&zones, &documents), both);
-            assert_eq!(rulesets.settle(&documents), both);
-            rulesets.forget();
+            assert_eq!(rulesets.resolve(&documents), both);
+            rulesets.invalidate();
         }
-        // An import that is only typed counts, and one that is typed away does not.
+        // Adding or removing an import takes effect before the file is saved.
         let quest = uri::of(&dir.path().join("quest/quest.rules.hcl")).unwrap();
         documents.open(quest.clone(), 1, head("quest") + import).unwrap();
         documents.open(hunt.clone(), 1, head("hunt")).unwrap();
-        rulesets.forget();
-        let settled = [root("hunt"), root("quest"), root("raid")];
-        assert_eq!(rulesets.settle(&documents), settled);
+        rulesets.invalidate();
+        let resolved = [root("hunt"), root("quest"), root("raid")];
+        assert_eq!(rulesets.resolve(&documents), resolved);
         assert_eq!(rulesets.roots(&zones, &documents), [root("quest"), root("raid")]);
         let change = lsp_types::TextDocumentContentChangeEvent {
             range: None,
@@ -348,12 +357,12 @@ mod tests {
         let encoding = cairn_ruleset::lang::ide::Encoding::Utf8;
         documents.change(&quest, 2, vec![change], encoding).unwrap();
         rulesets.changed(&quest);
-        assert_eq!(rulesets.settle(&documents), settled);
+        assert_eq!(rulesets.resolve(&documents), resolved);
         assert_eq!(rulesets.roots(&zones, &documents), [root("raid")]);
     }
 
     #[test]
-    fn an_open_document_counts_over_the_disk_and_hidden_files_never() {
+    fn open_documents_override_disk_and_hidden_files_are_ignored() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("a.rules.hcl"), "ruleset \"disk\" {\n}").unwrap();
         std::fs::write(dir.path().join("b.rules.hcl"), "").unwrap();

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use crate::documents::Documents;
 use crate::uri;
 
-/// Bytes of a file that are searched for the `ruleset` block when a root is looked for.
+/// Maximum size of a file that is searched for a `ruleset` block.
 const SEARCHED_BYTES_MAX: u64 = cairn_sources::FILE_BYTES_MAX;
-/// Files of one folder that are looked into for it.
+/// Maximum number of entries searched per folder.
 const SEARCHED_COUNT_MAX: usize = 1_024;
-/// Rule sets right below one folder that are asked whether they import a document.
+/// Maximum number of rule sets under one folder that are checked for importing a document.
 const NEIGHBOUR_COUNT_MAX: usize = 64;
 
-/// Folders right below a folder that hold a rule set, in order. Links are not followed.
+/// Returns the direct subfolders that are rule sets, sorted. Symbolic links are not followed.
 pub(super) fn rulesets_below(folder: &Path, documents: &Documents) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
     let folders = entries
@@ -28,7 +28,7 @@ pub(super) fn rulesets_below(folder: &Path, documents: &Documents) -> Vec<PathBu
     folders
 }
 
-/// Whether a file of the folder itself holds the `ruleset` block.
+/// Whether a file directly in the folder has a `ruleset` block.
 pub(super) fn has_ruleset(folder: &Path, documents: &Documents) -> bool {
     let open = |path: &Path| uri::of(path).and_then(|uri| documents.get(&uri));
     let unsaved = documents.iter().filter_map(|(uri, document)| {
@@ -44,7 +44,7 @@ pub(super) fn has_ruleset(folder: &Path, documents: &Documents) -> bool {
         .filter(|path| cairn_sources::is_source(path) && open(path).is_none());
     files.take(SEARCHED_COUNT_MAX).any(|path| {
         let small = std::fs::metadata(&path)
-            .is_ok_and(|about| about.is_file() && about.len() <= SEARCHED_BYTES_MAX);
+            .is_ok_and(|meta| meta.is_file() && meta.len() <= SEARCHED_BYTES_MAX);
         small && std::fs::read_to_string(&path).is_ok_and(|text| declares(&text))
     })
 }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_too_many_neighbours_the_first_count() {
+    fn discovery_keeps_first_rule_sets_by_name() {
         let dir = tempfile::tempdir().unwrap();
         let put = |number: usize| {
             let folder = dir.path().join(format!("{number:03}"));
@@ -74,7 +74,7 @@ mod tests {
         let mut folders: Vec<PathBuf> = (0..NEIGHBOUR_COUNT_MAX).map(put).collect();
         let found = || rulesets_below(dir.path(), &Documents::default());
         assert_eq!(found(), folders);
-        // In the order of their names, whichever was made last.
+        // The order is by name, not by creation time.
         std::fs::rename(folders.remove(0), dir.path().join("zzz")).unwrap();
         folders.push(dir.path().join("zzz"));
         assert_eq!(found(), folders);
@@ -84,8 +84,8 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_looked_for_line_by_line() {
-        for (text, holds) in [
+    fn ruleset_block_is_detected_at_line_start() {
+        for (text, expected) in [
             ("ruleset \"a\" {\n}", true),
             ("# x\n\t ruleset\"a\"{}", true),
             ("ruleset{}", true),
@@ -93,7 +93,7 @@ mod tests {
             ("rulesets \"a\" {}", false),
             ("# ruleset \"a\" {}", false),
         ] {
-            assert_eq!(declares(text), holds, "{text}");
+            assert_eq!(declares(text), expected, "{text}");
         }
     }
 }

@@ -11,39 +11,39 @@ use cairn_sources::{SourcesError, Which};
 
 use crate::documents::Documents;
 use crate::inputs::Cache;
-use crate::root::{Root, is_ours, relative};
+use crate::root::{Root, is_supported, relative};
 use crate::uri;
 
-/// How old what was read from disk may be when a document changes. Editors tell when files
-/// change; this is for those that do not.
+/// Maximum age of cached disk contents when a document changes. This is a fallback for editors that do not
+/// report file changes.
 const DISK_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// What is known of one rule set.
+/// The cached state of one rule set.
 #[derive(Default)]
 pub(super) struct Set {
-    /// When the files were read, unless they must be read again; and the files.
+    /// The time of the last read (`None` if invalidated), and the files read.
     disk: Option<(Option<Instant>, Vec<Source>)>,
-    /// Files that an unsaved import asks for; `None` for those that cannot be had. As old as `disk`.
-    asked: BTreeMap<String, Option<String>>,
+    /// Files loaded for unsaved imports, or `None` if unreadable. Refreshed together with `disk`.
+    imports: BTreeMap<String, Option<String>>,
     /// The table sources and plain files.
     pub(super) inputs: Cache,
-    /// What was found in the files, until one of them changes.
+    /// The analysis, cached until a file changes.
     pub(super) analysis: Option<Arc<Analysis>>,
-    /// Why the folder cannot be read.
+    /// The error from the last attempt to read the folder.
     pub(super) unreadable: Option<SourcesError>,
 }
 
 impl Set {
-    /// Has the files read again when they are asked for.
-    pub(super) fn forget(&mut self) {
-        // The files stay: they are what counts if the folder cannot be read now.
+    /// Forces the next access to reread the files.
+    pub(super) fn invalidate(&mut self) {
+        // Keep the files as a fallback in case the folder has become unreadable.
         if let Some((read, _)) = &mut self.disk {
             *read = None;
         }
         self.analysis = None;
     }
 
-    /// The files, as old as a second where the editor has none of them open.
+    /// Returns the current sources. Files that are not open may be up to [`DISK_AGE_MAX`] old.
     pub(super) fn sources(
         &mut self,
         root: &Root,
@@ -51,10 +51,11 @@ impl Set {
         documents: &Documents,
     ) -> Vec<Source> {
         let flat = matches!(root, Root::Flat(_));
-        let age = |read: &Option<Instant>| read.is_some_and(|read| read.elapsed() < DISK_AGE_MAX);
-        if !self.disk.as_ref().is_some_and(|(read, _)| age(read)) {
+        let is_fresh =
+            |read: &Option<Instant>| read.is_some_and(|read| read.elapsed() < DISK_AGE_MAX);
+        if !self.disk.as_ref().is_some_and(|(read, _)| is_fresh(read)) {
             self.unreadable = None;
-            self.asked.clear();
+            self.imports.clear();
             let read = if flat { cairn_sources::read_flat } else { cairn_sources::read_with_tests };
             let found = match read(folder) {
                 Ok(found) => found,
@@ -62,7 +63,7 @@ impl Set {
                 // The rules may be open and not saved yet.
                 Err(SourcesError::TestsOnly { .. }) => cairn_sources::find(folder, Which::Here)
                     .map_or(Vec::new(), |found| found.into_iter().map(|one| one.source).collect()),
-                // The last files that could be read are nearer to the truth than none.
+                // Fall back to the last successful read instead of an empty rule set.
                 Err(error) => {
                     self.unreadable = Some(error);
                     self.disk.take().map(|(_, found)| found).unwrap_or_default()
@@ -75,17 +76,18 @@ impl Set {
             disk.iter().partition(|source| source.name.starts_with("../"));
         let mut all: BTreeMap<String, Source> =
             within.into_iter().map(|source| (source.name.clone(), source.clone())).collect();
-        for (uri, document) in documents.iter().filter(|(uri, _)| is_ours(uri)) {
+        for (uri, document) in documents.iter().filter(|(uri, _)| is_supported(uri)) {
             let name = uri::path(uri).and_then(|path| relative(folder, &path));
-            let ours = |name: &String| !(name.starts_with("../") || flat && name.contains('/'));
-            if let Some(name) = name.filter(ours) {
+            let is_member =
+                |name: &String| !(name.starts_with("../") || flat && name.contains('/'));
+            if let Some(name) = name.filter(is_member) {
                 let source = Source { name: name.clone(), text: document.text.clone() };
                 all.insert(name, source);
             }
         }
-        // Imports as they stand in the editor, saved or not.
-        let mut waiting: Vec<String> = all.keys().cloned().collect();
-        while let Some(name) = waiting.pop() {
+        // Follow the imports of the current text, including unsaved edits.
+        let mut pending: Vec<String> = all.keys().cloned().collect();
+        while let Some(name) = pending.pop() {
             let names = all.get(&name).map(lang::imports).unwrap_or_default();
             for name in names {
                 if all.contains_key(&name) || all.len() >= cairn_sources::FILE_COUNT_MAX {
@@ -98,14 +100,14 @@ impl Set {
                     (Some(open), _) => Some(open.text.clone()),
                     (None, Some(read)) => Some(read.text.clone()),
                     (None, None) => self
-                        .asked
+                        .imports
                         .entry(name.clone())
                         .or_insert_with(|| cairn_sources::read_import(folder, &name).ok().flatten())
                         .clone(),
                 };
                 if let Some(text) = text {
                     all.insert(name.clone(), Source { name: name.clone(), text });
-                    waiting.push(name);
+                    pending.push(name);
                 }
             }
         }

@@ -41,7 +41,7 @@ pub(super) fn of(path: &Path) -> Option<Uri> {
     text.parse().ok()
 }
 
-/// The one spelling by which we know what a URI names: editors escape differently.
+/// Normalizes a URI, since editors differ in how they percent-encode paths.
 pub(super) fn canonical(uri: &Uri) -> Uri {
     path(uri).and_then(|path| of(&path)).unwrap_or_else(|| uri.clone())
 }
@@ -64,8 +64,8 @@ mod unix {
     }
 }
 
-/// The same for drives (`/C:/a`) and network shares (`host/share/a`). Editors disagree on the case of a drive
-/// letter, so it is made uppercase.
+/// Converts paths and locations for drives (`/C:/a`) and network shares (`host/share/a`). Drive letters are
+/// made uppercase, because editors disagree on their case.
 #[cfg(any(windows, test))]
 mod windows {
     use std::path::{Path, PathBuf};

@@ -9,70 +9,67 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use crate::Event;
 use crate::job::{Job, Report};
 
-/// What the worker says of its job.
+/// An update on the worker's current job.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Ran {
-    /// So many hundredths are done.
+pub(super) enum WorkerEvent {
+    /// Progress, as a percentage.
     Percent(u32),
-    /// It has none any more.
-    Ended(End),
+    /// The job has ended and the worker is idle.
+    Ended(JobResult),
 }
 
-/// How a job ended.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum End {
-    /// It is through.
+pub(super) enum JobResult {
+    /// The test ran to completion.
     Done(Report),
-    /// It was told to stop before that.
+    /// The job was canceled.
     Stopped,
-    /// A bug in us ended it.
+    /// The job hit a bug in Cairn.
     Panicked,
 }
 
-/// A thread with at most one job. It ends, with whatever it is at, when this goes; nobody waits for
-/// it.
+/// A detached thread that runs one job at a time. Dropping the handle cancels the job and ends the thread.
 pub(super) struct Worker {
     jobs: SyncSender<(Job, Arc<AtomicBool>)>,
-    /// Whether the job that was started last is wanted still.
-    wanted: Arc<AtomicBool>,
+    /// Cleared to cancel the most recent job.
+    keep_going: Arc<AtomicBool>,
 }
 
 impl Worker {
-    /// Starts the thread; what it has to say goes to `tell`, which may make it wait.
-    ///
-    /// # Errors
-    /// There can be no more threads.
-    pub(super) fn spawn(tell: SyncSender<Event>) -> io::Result<Worker> {
-        // Room for a job that is handed over before the thread has come back for it.
+    /// Spawns the thread. It reports to `events`, and blocks while that channel is full.
+    pub(super) fn spawn(events: SyncSender<Event>) -> io::Result<Worker> {
+        // One slot, for a job that is submitted before the thread is back at `recv`.
         let (jobs, receive) = sync_channel::<(Job, Arc<AtomicBool>)>(1);
         std::thread::Builder::new().name("lsp-test".into()).spawn(move || {
-            for (job, wanted) in receive {
-                // A session that is over listens to nothing, and wants nothing.
-                let say = |ran: Ran| drop(tell.send(Event::Ran(ran)));
-                let run =
-                    || job.run(&|| wanted.load(Ordering::Relaxed), &mut |p| say(Ran::Percent(p)));
-                // The session, and whoever waits for an answer, outlives a bug in what it runs.
-                say(Ran::Ended(match catch_unwind(AssertUnwindSafe(run)) {
-                    Ok(Some(report)) => End::Done(report),
-                    Ok(None) => End::Stopped,
-                    Err(_) => End::Panicked,
+            for (job, keep_going) in receive {
+                // Sending fails only after the session has ended.
+                let emit = |event: WorkerEvent| drop(events.send(Event::Worker(event)));
+                let run = || {
+                    job.run(&|| keep_going.load(Ordering::Relaxed), &mut |p| {
+                        emit(WorkerEvent::Percent(p))
+                    })
+                };
+                // Catch panics, so that the session survives and the request gets a response.
+                emit(WorkerEvent::Ended(match catch_unwind(AssertUnwindSafe(run)) {
+                    Ok(Some(report)) => JobResult::Done(report),
+                    Ok(None) => JobResult::Stopped,
+                    Err(_) => JobResult::Panicked,
                 }));
             }
         })?;
-        Ok(Worker { jobs, wanted: Arc::default() })
+        Ok(Worker { jobs, keep_going: Arc::default() })
     }
 
-    /// Hands a job over. The one before it has ended: there is room for it, and the thread is there
-    /// until this goes.
+    /// Submits a job. The previous job must have ended, which guarantees a free slot.
     pub(super) fn start(&mut self, job: Job) {
-        self.wanted = Arc::new(AtomicBool::new(true));
-        let handed = self.jobs.try_send((job, self.wanted.clone()));
-        debug_assert!(handed.is_ok(), "one job at a time");
+        self.keep_going = Arc::new(AtomicBool::new(true));
+        let sent = self.jobs.try_send((job, self.keep_going.clone()));
+        debug_assert!(sent.is_ok(), "one job at a time");
     }
 
-    /// Has the job end soon.
+    /// Asks the current job to stop at its next cancellation check.
     pub(super) fn stop(&self) {
-        self.wanted.store(false, Ordering::Relaxed);
+        self.keep_going.store(false, Ordering::Relaxed);
     }
 }
 

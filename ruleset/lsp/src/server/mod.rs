@@ -1,8 +1,8 @@
 //! One editor session: its state, and how each message changes it.
 
-mod answer;
 mod navigate;
 mod rename;
+mod requests;
 pub(crate) mod runs;
 
 use std::cell::RefCell;
@@ -19,7 +19,7 @@ use lsp_types::{
     RegistrationParams, RenameOptions, SaveOptions, ServerCapabilities, ServerInfo,
     ShowMessageParams, TextDocumentSyncCapability, TextDocumentSyncKind, TextDocumentSyncOptions,
     TextDocumentSyncSaveOptions, Uri, WorkDoneProgressOptions, WorkspaceFoldersServerCapabilities,
-    WorkspaceServerCapabilities, notification as told, request as asked,
+    WorkspaceServerCapabilities, notification, request,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -27,7 +27,7 @@ use serde_json::Value;
 
 use crate::client::{self, Client};
 use crate::convert::Convert;
-use crate::documents::{Documents, Refused};
+use crate::documents::{DocumentError, Documents};
 use crate::failures::Failures;
 use crate::job::Job;
 use crate::pages::Pages;
@@ -36,22 +36,22 @@ use crate::rulesets::Rulesets;
 use crate::uri;
 use runs::Runs;
 
-/// What an event led to.
+/// The effects of handling one event.
 #[derive(Default)]
-pub(crate) struct Step {
-    /// For the editor, in order.
+pub(crate) struct Effects {
+    /// Messages to send to the editor, in order.
     pub(crate) send: Vec<Message>,
     /// Some text changed: diagnostics are due soon.
     pub(crate) changed: bool,
-    /// The next test for the worker, which has none.
+    /// The next job for the worker, which is idle.
     pub(crate) start: Option<Job>,
-    /// The test that the worker has is not wanted any more.
+    /// Whether to cancel the worker's current job.
     pub(crate) stop: bool,
     /// The session is over.
     pub(crate) exit: bool,
 }
 
-/// Everything the server knows.
+/// The state of one session.
 #[derive(Default)]
 pub(crate) struct Server {
     pub(crate) client: Option<Client>,
@@ -60,54 +60,57 @@ pub(crate) struct Server {
     pub(crate) runs: Runs,
     pub(crate) failures: Failures,
     pub(crate) pages: RefCell<Pages>,
-    /// What the editor was told about each file, so that it is told once. By file and not by rule
-    /// set: a file may belong to several, and the editor knows nothing of them.
-    published: BTreeMap<Uri, Told>,
-    /// Faults that the editor was told of.
+    /// The diagnostics last published for each file, to avoid resending them. Keyed by file, because a file
+    /// may belong to several rule sets and the editor is unaware of them.
+    published: BTreeMap<Uri, Published>,
+    /// Folder read errors that have already been shown.
     warned: BTreeMap<Root, String>,
     shut_down: bool,
 }
 
-/// What was said of a file.
+/// The diagnostics published for one file.
 #[derive(PartialEq)]
-struct Told {
-    /// As the editor writes it.
+struct Published {
+    /// The URI in the editor's spelling.
     uri: Uri,
     version: Option<i32>,
     found: Vec<lsp_types::Diagnostic>,
 }
 
-/// An error for the editor.
-pub(crate) struct Fault {
+/// A JSON-RPC error.
+pub(crate) struct RpcError {
     pub(crate) code: ErrorCode,
     pub(crate) message: String,
 }
 
-impl Fault {
-    pub(crate) fn invalid(message: impl Into<String>) -> Fault {
-        Fault { code: ErrorCode::InvalidParams, message: message.into() }
+impl RpcError {
+    pub(crate) fn invalid(message: impl Into<String>) -> RpcError {
+        RpcError { code: ErrorCode::InvalidParams, message: message.into() }
     }
 }
 
-/// The parameters of a message.
-pub(crate) fn params<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
-    serde_json::from_value(value).map_err(|error| Fault::invalid(error.to_string()))
+/// Deserializes the parameters of a message.
+pub(crate) fn params<T: DeserializeOwned>(value: Value) -> Result<T, RpcError> {
+    serde_json::from_value(value).map_err(|error| RpcError::invalid(error.to_string()))
 }
 
-/// The request that a notification cancels.
+/// Returns the id of the request that a `$/cancelRequest` notification cancels.
 pub(crate) fn cancelled(message: &Notification) -> Option<RequestId> {
-    if message.method != told::Cancel::METHOD {
+    if message.method != notification::Cancel::METHOD {
         return None;
     }
     serde_json::from_value(message.params.get("id")?.clone()).ok()
 }
 
-/// An error as the answer to a request.
-pub(crate) fn refuse(id: RequestId, code: ErrorCode, message: impl Into<String>) -> Message {
+pub(crate) fn error_response(
+    id: RequestId,
+    code: ErrorCode,
+    message: impl Into<String>,
+) -> Message {
     Response::new_err(id, code as i32, message.into()).into()
 }
 
-pub(crate) fn tell<N: told::Notification>(params: impl Serialize) -> Message {
+pub(crate) fn notify<N: notification::Notification>(params: impl Serialize) -> Message {
     Notification::new(N::METHOD.to_owned(), params).into()
 }
 
@@ -116,55 +119,57 @@ impl Server {
         self.shut_down
     }
 
-    /// Does what a message asks for.
-    pub(crate) fn handle(&mut self, message: Message) -> Step {
+    /// Handles one message from the editor.
+    pub(crate) fn handle(&mut self, message: Message) -> Effects {
         match message {
             Message::Request(request) => self.request(request),
             Message::Notification(message) => self.notification(message),
-            // Answers to what we asked change nothing.
-            Message::Response(_) => Step::default(),
+            // Responses to the server's own requests need no handling.
+            Message::Response(_) => Effects::default(),
         }
     }
 
-    fn request(&mut self, request: Request) -> Step {
+    fn request(&mut self, request: Request) -> Effects {
         let Request { id, method, params } = request;
-        let mut step = Step::default();
-        let answer = if self.shut_down {
-            Err(Fault { code: ErrorCode::InvalidRequest, message: "shut down already".into() })
-        } else if method == asked::Initialize::METHOD {
+        let mut fx = Effects::default();
+        let result = if self.shut_down {
+            Err(RpcError { code: ErrorCode::InvalidRequest, message: "shut down already".into() })
+        } else if method == request::Initialize::METHOD {
             self.initialize(params)
         } else if let Some(client) = self.client {
             match method.as_str() {
-                asked::Shutdown::METHOD => {
+                request::Shutdown::METHOD => {
                     self.shut_down = true;
-                    self.cancel_all(&mut step);
+                    self.cancel_all(&mut fx);
                     Ok(Value::Null)
                 }
-                asked::ExecuteCommand::METHOD => return self.command(client, id, params),
-                asked::Rename::METHOD => self.rename(client, params, &mut step.send),
-                _ => self.answer(client, &method, params),
+                request::ExecuteCommand::METHOD => return self.command(client, id, params),
+                request::Rename::METHOD => self.rename(client, params, &mut fx.send),
+                _ => self.dispatch(client, &method, params),
             }
         } else {
-            let message = "`initialize` comes first".to_owned();
-            Err(Fault { code: ErrorCode::ServerNotInitialized, message })
+            let message = "expected `initialize` first".to_owned();
+            Err(RpcError { code: ErrorCode::ServerNotInitialized, message })
         };
-        step.send.push(match answer {
+        fx.send.push(match result {
             Ok(value) => Response { id, result: Some(value), error: None }.into(),
-            Err(fault) => refuse(id, fault.code, fault.message),
+            Err(error) => error_response(id, error.code, error.message),
         });
-        step
+        fx
     }
 
-    fn initialize(&mut self, value: Value) -> Result<Value, Fault> {
+    fn initialize(&mut self, value: Value) -> Result<Value, RpcError> {
         if self.client.is_some() {
-            let message = "`initialize` was sent before".to_owned();
-            return Err(Fault { code: ErrorCode::InvalidRequest, message });
+            let message = "`initialize` was already sent".to_owned();
+            return Err(RpcError { code: ErrorCode::InvalidRequest, message });
         }
         let params: InitializeParams = params(value)?;
         let client = Client::of(&params.capabilities);
         self.rulesets.folders = client::folders(&params);
-        self.rulesets.named =
-            client::named(params.initialization_options.as_ref(), &self.rulesets.folders);
+        self.rulesets.configured = client::configured_roots(
+            params.initialization_options.as_ref(),
+            &self.rulesets.folders,
+        );
         self.client = Some(client);
         let result = InitializeResult {
             capabilities: capabilities(client),
@@ -173,80 +178,85 @@ impl Server {
                 version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             }),
         };
-        serde_json::to_value(result).map_err(|error| Fault::invalid(error.to_string()))
+        serde_json::to_value(result).map_err(|error| RpcError::invalid(error.to_string()))
     }
 
-    fn notification(&mut self, message: Notification) -> Step {
-        let mut step = Step::default();
-        if message.method == told::Exit::METHOD {
-            step.exit = true;
-            return step;
+    fn notification(&mut self, message: Notification) -> Effects {
+        let mut fx = Effects::default();
+        if message.method == notification::Exit::METHOD {
+            fx.exit = true;
+            return fx;
         }
-        let Some(client) = self.client.filter(|_| !self.shut_down) else { return step };
+        let Some(client) = self.client.filter(|_| !self.shut_down) else { return fx };
         if let Some(id) = cancelled(&message) {
             return self.cancel(&id);
         }
-        let done = match message.method.as_str() {
-            told::Initialized::METHOD => {
-                step.send.extend(watch_files(client));
+        let result = match message.method.as_str() {
+            notification::Initialized::METHOD => {
+                fx.send.extend(watch_files(client));
                 Ok(false)
             }
-            told::DidOpenTextDocument::METHOD => self.open(message.params),
-            told::DidChangeTextDocument::METHOD => self.change(client, message.params),
-            told::DidCloseTextDocument::METHOD => self.close(message.params),
-            told::DidSaveTextDocument::METHOD | told::DidChangeWatchedFiles::METHOD => {
-                self.rulesets.forget();
+            notification::DidOpenTextDocument::METHOD => self.open(message.params),
+            notification::DidChangeTextDocument::METHOD => self.change(client, message.params),
+            notification::DidCloseTextDocument::METHOD => self.close(message.params),
+            notification::DidSaveTextDocument::METHOD
+            | notification::DidChangeWatchedFiles::METHOD => {
+                self.rulesets.invalidate();
                 Ok(true)
             }
-            told::DidChangeWorkspaceFolders::METHOD => self.folders(message.params),
-            told::WorkDoneProgressCancel::METHOD => {
+            notification::DidChangeWorkspaceFolders::METHOD => self.folders(message.params),
+            notification::WorkDoneProgressCancel::METHOD => {
                 match params::<lsp_types::WorkDoneProgressCancelParams>(message.params) {
                     Ok(params) => return self.cancel_progress(&params.token),
-                    Err(fault) => Err(fault),
+                    Err(error) => Err(error),
                 }
             }
-            // What a server need not know, it ignores.
+            // The protocol allows ignoring unknown notifications.
             _ => Ok(false),
         };
-        match done {
-            Ok(changed) => step.changed = changed,
-            Err(fault) => {
-                // A document may be followed no more.
-                step.changed = true;
-                step.send.push(tell::<told::ShowMessage>(ShowMessageParams {
+        match result {
+            Ok(changed) => fx.changed = changed,
+            Err(error) => {
+                // The error may have dropped a document, which changes the diagnostics.
+                fx.changed = true;
+                fx.send.push(notify::<notification::ShowMessage>(ShowMessageParams {
                     typ: MessageType::WARNING,
-                    message: format!("cairn: {}: {}", message.method, fault.message),
+                    message: format!("cairn: {}: {}", message.method, error.message),
                 }));
             }
         }
-        step
+        fx
     }
 
-    fn open(&mut self, value: Value) -> Result<bool, Fault> {
+    fn open(&mut self, value: Value) -> Result<bool, RpcError> {
         let params: lsp_types::DidOpenTextDocumentParams = params(value)?;
         let document = params.text_document;
-        let unnamed = !document.uri.as_str().starts_with("file:");
-        if !root::is_ours(&document.uri) || (unnamed && document.language_id != "cairn") {
+        let is_untitled = !document.uri.as_str().starts_with("file:");
+        if !root::is_supported(&document.uri) || (is_untitled && document.language_id != "cairn") {
             return Ok(false);
         }
-        self.documents.open(document.uri, document.version, document.text).map_err(refused)?;
-        self.rulesets.forget();
+        self.documents
+            .open(document.uri, document.version, document.text)
+            .map_err(document_error)?;
+        self.rulesets.invalidate();
         Ok(true)
     }
 
-    fn change(&mut self, client: Client, value: Value) -> Result<bool, Fault> {
-        let named = value.pointer("/textDocument/uri").and_then(Value::as_str);
-        let named = named.and_then(|uri| uri.parse().ok()).map(|uri: Uri| uri::canonical(&uri));
+    fn change(&mut self, client: Client, value: Value) -> Result<bool, RpcError> {
+        let target = value.pointer("/textDocument/uri").and_then(Value::as_str);
+        let target = target.and_then(|uri| uri.parse().ok()).map(|uri: Uri| uri::canonical(&uri));
         let params: lsp_types::DidChangeTextDocumentParams = match params(value) {
             Ok(params) => params,
-            // Whatever the editor changed, its text is another one now.
-            Err(fault) => match named.filter(|uri| self.documents.close(uri)) {
-                Some(uri) => return Err(self.lost(format!("{}: {}", uri.as_str(), fault.message))),
-                None => return Err(fault),
+            // The change cannot be applied, so the tracked text is now out of sync.
+            Err(error) => match target.filter(|uri| self.documents.close(uri)) {
+                Some(uri) => {
+                    return Err(self.desynced(format!("{}: {}", uri.as_str(), error.message)));
+                }
+                None => return Err(error),
             },
         };
         let document = params.text_document;
-        if !root::is_ours(&document.uri) {
+        if !root::is_supported(&document.uri) {
             return Ok(false);
         }
         let (uri, changes) = (uri::canonical(&document.uri), params.content_changes);
@@ -255,52 +265,52 @@ impl Server {
                 self.rulesets.changed(&uri);
                 Ok(true)
             }
-            // It is followed no more, or never was, which was said then.
-            Err(Refused::NotOpen { .. }) => Ok(false),
-            Err(why) => Err(self.lost(why.to_string())),
+            // The document is not tracked. Any warning was shown when it was dropped.
+            Err(DocumentError::NotOpen { .. }) => Ok(false),
+            Err(reason) => Err(self.desynced(reason.to_string())),
         }
     }
 
-    /// A document was forgotten because its text is not known any more.
-    fn lost(&mut self, why: String) -> Fault {
-        self.rulesets.forget();
-        Fault::invalid(format!(
-            "{why}. What is on disk counts until you close the document and open it again"
+    /// Invalidates the caches after an out-of-sync document was dropped, and returns the warning to show.
+    fn desynced(&mut self, reason: String) -> RpcError {
+        self.rulesets.invalidate();
+        RpcError::invalid(format!(
+            "{reason}. The file on disk is used until you close the document and open it again"
         ))
     }
 
-    fn close(&mut self, value: Value) -> Result<bool, Fault> {
+    fn close(&mut self, value: Value) -> Result<bool, RpcError> {
         let params: lsp_types::DidCloseTextDocumentParams = params(value)?;
         self.documents.close(&uri::canonical(&params.text_document.uri));
-        self.rulesets.forget();
+        self.rulesets.invalidate();
         Ok(true)
     }
 
-    fn folders(&mut self, value: Value) -> Result<bool, Fault> {
+    fn folders(&mut self, value: Value) -> Result<bool, RpcError> {
         let params: lsp_types::DidChangeWorkspaceFoldersParams = params(value)?;
-        let gone = client::paths(&params.event.removed);
+        let removed = client::paths(&params.event.removed);
         let folders = &mut self.rulesets.folders;
-        folders.retain(|folder| !gone.contains(folder));
+        folders.retain(|folder| !removed.contains(folder));
         folders.extend(client::paths(&params.event.added));
-        self.rulesets.forget();
+        self.rulesets.invalidate();
         Ok(true)
     }
 
-    /// Diagnostics of every rule set that has an open document, as far as they are news. A file
-    /// has the findings of all rule sets that it belongs to, and none when no rule set has any.
-    pub(crate) fn publish(&mut self) -> Step {
-        let mut step = Step::default();
-        let Some(client) = self.client else { return step };
-        let roots = self.rulesets.settle(&self.documents);
-        for gone in self.rulesets.prune(&roots) {
-            self.warned.remove(&gone);
+    /// Publishes the changed diagnostics of every rule set with an open document. Each file gets the union of
+    /// the diagnostics of all its rule sets.
+    pub(crate) fn publish(&mut self) -> Effects {
+        let mut fx = Effects::default();
+        let Some(client) = self.client else { return fx };
+        let roots = self.rulesets.resolve(&self.documents);
+        for removed in self.rulesets.prune(&roots) {
+            self.warned.remove(&removed);
         }
         self.failures.retain(&roots);
         self.runs.retain(&roots);
         let mut files: BTreeMap<Uri, Vec<lsp_types::Diagnostic>> = BTreeMap::new();
         for root in &roots {
             let analysis = self.rulesets.analysis(root, &self.documents);
-            self.warn(root, &mut step);
+            self.warn(root, &mut fx);
             let convert = Convert::new(&analysis, root, client, &self.documents);
             for key in (0..analysis.sources().len() as u32).filter_map(|file| convert.key(file)) {
                 files.entry(key).or_default();
@@ -315,43 +325,43 @@ impl Server {
             for (key, found) in checked.into_iter().chain(self.failures.diagnostics(root, &convert))
             {
                 let all = files.entry(key).or_default();
-                // Two rule sets find the same mistake in a file that both import.
+                // Rule sets that import the same file report the same errors in it.
                 if !all.contains(&found) {
                     all.push(found);
                 }
             }
         }
-        let gone: Vec<Uri> =
+        let removed: Vec<Uri> =
             self.published.keys().filter(|key| !files.contains_key(key)).cloned().collect();
-        for told in gone.iter().filter_map(|key| self.published.remove(key)) {
-            step.send.push(diagnostics(told.uri, None, Vec::new()));
+        for current in removed.iter().filter_map(|key| self.published.remove(key)) {
+            fx.send.push(diagnostics(current.uri, None, Vec::new()));
         }
         for (key, found) in files {
             let version = self.documents.get(&key).map(|document| document.version);
-            let told = Told { uri: self.documents.spelled(key.clone()), version, found };
-            let known = self.published.get(&key);
-            let quiet = known.is_none() && version.is_none() && told.found.is_empty();
-            if quiet || known == Some(&told) {
+            let current = Published { uri: self.documents.client_uri(key.clone()), version, found };
+            let previous = self.published.get(&key);
+            let quiet = previous.is_none() && version.is_none() && current.found.is_empty();
+            if quiet || previous == Some(&current) {
                 continue;
             }
-            // The editor keeps what it was told by the spelling that it was told under.
-            if let Some(old) = known.filter(|old| old.uri != told.uri) {
-                step.send.push(diagnostics(old.uri.clone(), None, Vec::new()));
+            // The editor keys diagnostics by URI spelling, so clear those under the old spelling.
+            if let Some(old) = previous.filter(|old| old.uri != current.uri) {
+                fx.send.push(diagnostics(old.uri.clone(), None, Vec::new()));
             }
-            step.send.push(diagnostics(told.uri.clone(), version, told.found.clone()));
-            self.published.insert(key, told);
+            fx.send.push(diagnostics(current.uri.clone(), version, current.found.clone()));
+            self.published.insert(key, current);
         }
-        step
+        fx
     }
 
-    /// Says once why a folder cannot be read.
-    fn warn(&mut self, root: &Root, step: &mut Step) {
+    /// Reports a folder's read error, unless it has already been shown.
+    fn warn(&mut self, root: &Root, fx: &mut Effects) {
         let Some(error) = self.rulesets.unreadable(root).map(ToString::to_string) else {
             self.warned.remove(root);
             return;
         };
         if self.warned.get(root) != Some(&error) {
-            step.send.push(tell::<told::ShowMessage>(ShowMessageParams {
+            fx.send.push(notify::<notification::ShowMessage>(ShowMessageParams {
                 typ: MessageType::ERROR,
                 message: format!("cairn: {error}"),
             }));
@@ -360,12 +370,16 @@ impl Server {
     }
 }
 
-fn refused(why: Refused) -> Fault {
-    Fault::invalid(why.to_string())
+fn document_error(reason: DocumentError) -> RpcError {
+    RpcError::invalid(reason.to_string())
 }
 
 fn diagnostics(uri: Uri, version: Option<i32>, diagnostics: Vec<lsp_types::Diagnostic>) -> Message {
-    tell::<told::PublishDiagnostics>(PublishDiagnosticsParams { uri, diagnostics, version })
+    notify::<notification::PublishDiagnostics>(PublishDiagnosticsParams {
+        uri,
+        diagnostics,
+        version,
+    })
 }
 
 /// Asks the editor to report rule files, table sources and checked plain files that change on disk.
@@ -386,11 +400,11 @@ fn watch_files(client: Client) -> Option<Message> {
     };
     let registration = Registration {
         id: "rules".to_owned(),
-        method: told::DidChangeWatchedFiles::METHOD.to_owned(),
+        method: notification::DidChangeWatchedFiles::METHOD.to_owned(),
         register_options: serde_json::to_value(options).ok(),
     };
     let params = RegistrationParams { registrations: vec![registration] };
-    let method = asked::RegisterCapability::METHOD.to_owned();
+    let method = request::RegisterCapability::METHOD.to_owned();
     Some(Request::new("watch".to_owned().into(), method, params).into())
 }
 

@@ -1,4 +1,4 @@
-//! Where a name is declared and used, in every rule set that knows it.
+//! Go to definition and find references, across rule sets.
 //!
 //! A name that is declared in a shared file is the same name in all rule sets that import the file;
 //! one that a shared file only uses is declared by each of them.
@@ -13,15 +13,15 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::convert::Convert;
-use crate::server::answer::{Here, to};
-use crate::server::{Fault, Server, params};
+use crate::server::requests::{FileContext, to_json};
+use crate::server::{RpcError, Server, params};
 use crate::uri;
 
-/// Places in order, each once, though several rule sets hold its file.
+/// Sorted locations, deduplicated across the rule sets that share a file.
 #[derive(Default)]
-struct Places(BTreeMap<(Uri, Position, Position), Location>);
+struct Locations(BTreeMap<(Uri, Position, Position), Location>);
 
-impl Places {
+impl Locations {
     fn add(&mut self, convert: &Convert<'_>, spans: &[Span]) {
         for span in spans {
             if let (Some(key), Some(at)) = (convert.key(span.file), convert.location(*span)) {
@@ -30,65 +30,69 @@ impl Places {
         }
     }
 
-    fn answer(self) -> Result<Value, Fault> {
-        to(self.0.into_values().collect::<Vec<_>>())
+    fn into_json(self) -> Result<Value, RpcError> {
+        to_json(self.0.into_values().collect::<Vec<_>>())
     }
 }
 
 impl Server {
-    /// The declarations of the name at a place; `null` about documents that are none of ours.
-    pub(super) fn definition(&mut self, client: Client, value: Value) -> Result<Value, Fault> {
-        let asked: GotoDefinitionParams = params(value)?;
-        let all = self.everywhere(client, &asked.text_document_position_params);
+    /// Returns the declarations of the symbol at a position, or `null` for unsupported documents.
+    pub(super) fn definition(&mut self, client: Client, value: Value) -> Result<Value, RpcError> {
+        let request: GotoDefinitionParams = params(value)?;
+        let all = self.locate_all(client, &request.text_document_position_params);
         if all.is_empty() {
             return Ok(Value::Null);
         }
-        let mut places = Places::default();
-        for (here, offset) in &all {
-            let convert = Convert::new(&here.analysis, &here.root, client, &self.documents);
-            places.add(&convert, &here.analysis.definition(here.file, *offset));
+        let mut locations = Locations::default();
+        for (doc, offset) in &all {
+            let convert = Convert::new(&doc.analysis, &doc.root, client, &self.documents);
+            locations.add(&convert, &doc.analysis.definition(doc.file, *offset));
         }
-        places.answer()
+        locations.into_json()
     }
 
-    /// All uses of the name at a place, with its declarations if they are asked for; `null` about
-    /// documents that are none of ours.
-    pub(super) fn references(&mut self, client: Client, value: Value) -> Result<Value, Fault> {
-        let asked: ReferenceParams = params(value)?;
-        let declared = asked.context.include_declaration;
-        let all = self.everywhere(client, &asked.text_document_position);
+    /// Returns all uses of the symbol at a position, and its declarations if requested. The result is `null`
+    /// for unsupported documents.
+    pub(super) fn references(&mut self, client: Client, value: Value) -> Result<Value, RpcError> {
+        let request: ReferenceParams = params(value)?;
+        let declared = request.context.include_declaration;
+        let all = self.locate_all(client, &request.text_document_position);
         if all.is_empty() {
             return Ok(Value::Null);
         }
-        let mut places = Places::default();
+        let mut locations = Locations::default();
         let mut declarations: BTreeSet<(Uri, u32)> = BTreeSet::new();
-        for (here, offset) in &all {
-            let convert = Convert::new(&here.analysis, &here.root, client, &self.documents);
-            places.add(&convert, &here.analysis.references(here.file, *offset, declared));
-            let spans = here.analysis.definition(here.file, *offset);
+        for (doc, offset) in &all {
+            let convert = Convert::new(&doc.analysis, &doc.root, client, &self.documents);
+            locations.add(&convert, &doc.analysis.references(doc.file, *offset, declared));
+            let spans = doc.analysis.definition(doc.file, *offset);
             let at = |span: Span| Some((convert.key(span.file)?, span.start));
             declarations.extend(spans.into_iter().filter_map(at));
         }
-        // A rule set that does not hold the document may import what it uses.
+        // Other rule sets may import the declaring file without containing this document.
         for (key, offset) in declarations {
             for root in self.rulesets.roots(&key, &self.documents) {
-                let Some(here) = self.within(root, &key) else { continue };
-                let convert = Convert::new(&here.analysis, &here.root, client, &self.documents);
-                places.add(&convert, &here.analysis.references(here.file, offset, declared));
+                let Some(doc) = self.locate_in(root, &key) else { continue };
+                let convert = Convert::new(&doc.analysis, &doc.root, client, &self.documents);
+                locations.add(&convert, &doc.analysis.references(doc.file, offset, declared));
             }
         }
-        places.answer()
+        locations.into_json()
     }
 
-    /// A place in every rule set that holds its document.
-    fn everywhere(&mut self, client: Client, at: &TextDocumentPositionParams) -> Vec<(Here, u32)> {
+    /// Resolves a position in every rule set that contains its document.
+    fn locate_all(
+        &mut self,
+        client: Client,
+        at: &TextDocumentPositionParams,
+    ) -> Vec<(FileContext, u32)> {
         let key = uri::canonical(&at.text_document.uri);
         let mut all = Vec::new();
         for root in self.rulesets.roots(&key, &self.documents) {
-            let Some(here) = self.within(root, &key) else { continue };
-            let convert = Convert::new(&here.analysis, &here.root, client, &self.documents);
-            let offset = convert.offset(here.file, at.position);
-            all.push((here, offset));
+            let Some(doc) = self.locate_in(root, &key) else { continue };
+            let convert = Convert::new(&doc.analysis, &doc.root, client, &self.documents);
+            let offset = convert.offset(doc.file, at.position);
+            all.push((doc, offset));
         }
         all
     }

@@ -10,7 +10,7 @@ use lsp_server::{ErrorCode, Message, RequestId, Response};
 use lsp_types::{
     ExecuteCommandParams, MessageType, ProgressParams, ProgressParamsValue, ProgressToken,
     ShowMessageParams, Uri, WorkDoneProgress, WorkDoneProgressBegin, WorkDoneProgressEnd,
-    WorkDoneProgressReport, notification as told,
+    WorkDoneProgressReport, notification,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,70 +18,71 @@ use serde_json::Value;
 use crate::client::Client;
 use crate::job::{Job, Report};
 use crate::root::Root;
-use crate::server::answer::{failed, to};
-use crate::server::{Fault, Server, Step, params, refuse, tell};
-use crate::worker::{End, Ran};
+use crate::server::requests::{failed, to_json};
+use crate::server::{Effects, RpcError, Server, error_response, notify, params};
+use crate::worker::{JobResult, WorkerEvent};
 
-/// The command of the lens.
+/// The command that the code lens invokes.
 pub(crate) const COMMAND: &str = "cairn.runTest";
-/// Runs that have not ended, the one with the worker included; one more is refused.
+/// Maximum number of queued runs, including the active one. Further requests are rejected.
 pub(crate) const RUN_COUNT_MAX: usize = 16;
 
-/// What the lens hands over.
+/// The argument that the code lens passes to the command.
 #[derive(Deserialize)]
 struct Argument {
     uri: Uri,
     test: String,
 }
 
-/// Runs that have not ended, in order; the first is with the worker.
+/// The queue of unfinished runs. The worker is executing the first.
 #[derive(Default)]
 pub(crate) struct Runs(VecDeque<Run>);
 
 struct Run {
-    /// The request; `None` when it was answered because it was cancelled.
+    /// The pending request, or `None` once it has been canceled and answered.
     id: Option<RequestId>,
-    /// Where to show what it finds; `None` when the rule set was closed meanwhile.
+    /// The rule set to show failures in, or `None` if it has been closed.
     root: Option<Root>,
     job: Job,
-    /// Where the editor wants to hear how far it is.
+    /// The editor's token for progress notifications.
     token: Option<ProgressToken>,
 }
 
 impl Runs {
-    /// Forgets where to show what is found in rule sets that nobody has open any more.
+    /// Detaches runs from rule sets that are no longer open.
     pub(crate) fn retain(&mut self, open: &[Root]) {
         for run in &mut self.0 {
             run.root = run.root.take().filter(|root| open.contains(root));
         }
     }
 
-    /// Has the worker begin with the first run.
-    fn start(&self, step: &mut Step) {
+    /// Starts the first queued run on the worker.
+    fn start(&self, fx: &mut Effects) {
         let Some(run) = self.0.front() else { return };
-        step.start = Some(run.job.clone());
+        fx.start = Some(run.job.clone());
         let begin = WorkDoneProgressBegin {
             title: format!("Test \"{}\"", run.job.test()),
             cancellable: Some(true),
             message: None,
             percentage: Some(0),
         };
-        step.send.extend(run.progress(WorkDoneProgress::Begin(begin)));
+        fx.send.extend(run.progress(WorkDoneProgress::Begin(begin)));
     }
 
-    /// Ends a run before its time.
-    fn cancel(&mut self, at: usize, why: &str, step: &mut Step) {
+    /// Cancels the run at index `at` of the queue.
+    fn cancel(&mut self, at: usize, reason: &str, fx: &mut Effects) {
         if at > 0 {
-            let gone = self.0.remove(at).and_then(|run| run.id);
-            step.send.extend(gone.map(|id| refuse(id, ErrorCode::RequestCanceled, why)));
+            let removed = self.0.remove(at).and_then(|run| run.id);
+            fx.send
+                .extend(removed.map(|id| error_response(id, ErrorCode::RequestCanceled, reason)));
         } else if let Some(run) = self.0.front_mut()
             && let Some(id) = run.id.take()
         {
-            let end = WorkDoneProgressEnd { message: Some(why.to_owned()) };
-            step.send.extend(run.progress(WorkDoneProgress::End(end)));
+            let end = WorkDoneProgressEnd { message: Some(reason.to_owned()) };
+            fx.send.extend(run.progress(WorkDoneProgress::End(end)));
             run.token = None;
-            step.send.push(refuse(id, ErrorCode::RequestCanceled, why));
-            step.stop = true;
+            fx.send.push(error_response(id, ErrorCode::RequestCanceled, reason));
+            fx.stop = true;
         }
     }
 }
@@ -90,143 +91,142 @@ impl Run {
     fn progress(&self, progress: WorkDoneProgress) -> Option<Message> {
         let value = ProgressParamsValue::WorkDone(progress);
         let token = self.token.clone()?;
-        Some(tell::<told::Progress>(ProgressParams { token, value }))
+        Some(notify::<notification::Progress>(ProgressParams { token, value }))
     }
 }
 
 impl Server {
-    /// Carries out a command. There is no answer yet when it is a run.
-    pub(crate) fn command(&mut self, client: Client, id: RequestId, value: Value) -> Step {
-        let mut step = Step::default();
+    /// Handles `workspace/executeCommand`. An accepted run is answered when it ends.
+    pub(crate) fn command(&mut self, client: Client, id: RequestId, value: Value) -> Effects {
+        let mut fx = Effects::default();
         match self.run(client, value) {
             Ok(run) => {
                 self.runs.0.push_back(Run { id: Some(id), ..run });
                 if self.runs.0.len() == 1 {
-                    self.runs.start(&mut step);
+                    self.runs.start(&mut fx);
                 }
             }
-            Err(fault) => step.send.push(refuse(id, fault.code, fault.message)),
+            Err(error) => fx.send.push(error_response(id, error.code, error.message)),
         }
-        step
+        fx
     }
 
-    fn run(&mut self, client: Client, value: Value) -> Result<Run, Fault> {
+    fn run(&mut self, client: Client, value: Value) -> Result<Run, RpcError> {
         let params: ExecuteCommandParams = params(value)?;
         if params.command != COMMAND {
-            return Err(Fault::invalid(format!(
+            return Err(RpcError::invalid(format!(
                 "there is no command `{}`; the only one is `{COMMAND}`",
                 params.command
             )));
         }
         let first = params.arguments.into_iter().next().unwrap_or_default();
         let argument: Argument = crate::server::params(first)?;
-        let here = self
-            .here(&argument.uri)
+        let doc = self
+            .locate(&argument.uri)
             .ok_or_else(|| failed(format!("{} holds no rules", argument.uri.as_str())))?;
-        let job = Job::new(here.analysis, argument.test).map_err(failed)?;
+        let job = Job::new(doc.analysis, argument.test).map_err(failed)?;
         let actual_count = self.runs.0.len();
         if actual_count >= RUN_COUNT_MAX {
             return Err(failed(format!(
-                "{actual_count} tests run or wait for it, limit {RUN_COUNT_MAX}; run this one when \
+                "{actual_count} tests running or queued, limit {RUN_COUNT_MAX}; run this one when \
                  one of them has ended, or cancel some"
             )));
         }
         let token = params.work_done_progress_params.work_done_token.filter(|_| client.progress);
-        Ok(Run { id: None, root: Some(here.root), job, token })
+        Ok(Run { id: None, root: Some(doc.root), job, token })
     }
 
-    /// What the worker says of the first run.
-    pub(crate) fn ran(&mut self, ran: Ran) -> Step {
-        let mut step = Step::default();
-        match ran {
-            Ran::Percent(percent) => {
+    /// Handles progress or a result for the active run.
+    pub(crate) fn on_worker_event(&mut self, event: WorkerEvent) -> Effects {
+        let mut fx = Effects::default();
+        match event {
+            WorkerEvent::Percent(percent) => {
                 let report =
                     WorkDoneProgressReport { percentage: Some(percent), ..Default::default() };
                 let run = self.runs.0.front();
-                let told = run.and_then(|run| run.progress(WorkDoneProgress::Report(report)));
-                step.send.extend(told);
+                let progress = run.and_then(|run| run.progress(WorkDoneProgress::Report(report)));
+                fx.send.extend(progress);
             }
-            Ran::Ended(end) => {
+            WorkerEvent::Ended(end) => {
                 if let Some(run) = self.runs.0.pop_front() {
-                    self.end(run, end, &mut step);
+                    self.end(run, end, &mut fx);
                 }
-                self.runs.start(&mut step);
+                self.runs.start(&mut fx);
             }
         }
-        step
+        fx
     }
 
-    fn end(&mut self, mut run: Run, end: End, step: &mut Step) {
-        // One that was cancelled is answered already.
+    fn end(&mut self, mut run: Run, end: JobResult, fx: &mut Effects) {
+        // A canceled run has already been answered.
         let Some(id) = run.id.take() else { return };
-        let done = match end {
-            End::Done(report) => Ok(report),
-            End::Stopped => {
-                Err(Fault { code: ErrorCode::RequestCanceled, message: "cancelled".to_owned() })
+        let result = match end {
+            JobResult::Done(report) => Ok(report),
+            JobResult::Stopped => {
+                Err(RpcError { code: ErrorCode::RequestCanceled, message: "cancelled".to_owned() })
             }
-            End::Panicked => {
-                let message = "the test could not be run to its end; please report this rule set";
-                Err(Fault { code: ErrorCode::InternalError, message: message.to_owned() })
+            JobResult::Panicked => {
+                let message = "the test ended with an internal error; please report this rule set";
+                Err(RpcError { code: ErrorCode::InternalError, message: message.to_owned() })
             }
         };
-        let message = match &done {
+        let message = match &result {
             Ok(report) => report.summary(),
-            Err(fault) => fault.message.clone(),
+            Err(error) => error.message.clone(),
         };
         let end = WorkDoneProgressEnd { message: Some(message) };
-        step.send.extend(run.progress(WorkDoneProgress::End(end)));
-        let answer = done.and_then(|report| {
-            let value = to(&report);
-            self.show(&run, report, step);
+        fx.send.extend(run.progress(WorkDoneProgress::End(end)));
+        let response = result.and_then(|report| {
+            let value = to_json(&report);
+            self.show(&run, report, fx);
             value
         });
-        step.send.push(match answer {
+        fx.send.push(match response {
             Ok(value) => Response { id, result: Some(value), error: None }.into(),
-            Err(fault) => refuse(id, fault.code, fault.message),
+            Err(error) => error_response(id, error.code, error.message),
         });
     }
 
-    /// Tells a person how a run went, and shows what it found where it is expected, if that is
-    /// still what stands there.
-    fn show(&mut self, run: &Run, report: Report, step: &mut Step) {
+    /// Shows a run's summary, and publishes its failures as diagnostics if the rule set is unchanged.
+    fn show(&mut self, run: &Run, report: Report, fx: &mut Effects) {
         let typ = if report.failed == 0 { MessageType::INFO } else { MessageType::ERROR };
         let mut message = report.summary();
-        let now = run.root.clone().map(|root| {
+        let current = run.root.clone().map(|root| {
             let analysis = self.rulesets.analysis(&root, &self.documents);
             (root, analysis)
         });
-        match now.filter(|(_, analysis)| run.job.is_of(analysis)) {
+        match current.filter(|(_, analysis)| run.job.matches(analysis)) {
             Some((root, analysis)) => {
-                self.failures.keep(root, analysis, report);
-                step.changed = true;
+                self.failures.record(root, analysis, report);
+                fx.changed = true;
             }
-            None => message.push_str(" (in the rules as they were when it was asked for)"),
+            None => message.push_str(" (for the rules at the time of the request)"),
         }
-        step.send.push(tell::<told::ShowMessage>(ShowMessageParams { typ, message }));
+        fx.send.push(notify::<notification::ShowMessage>(ShowMessageParams { typ, message }));
     }
 
-    /// Cancels the run of a request; none has it that was answered already.
-    pub(crate) fn cancel(&mut self, id: &RequestId) -> Step {
+    /// Cancels the run for a request id. Does nothing if the request has been answered.
+    pub(crate) fn cancel(&mut self, id: &RequestId) -> Effects {
         self.cancel_where(|run| run.id.as_ref() == Some(id))
     }
 
-    /// Cancels the run whose progress is shown under a token.
-    pub(crate) fn cancel_progress(&mut self, token: &ProgressToken) -> Step {
+    /// Cancels the run with this progress token.
+    pub(crate) fn cancel_progress(&mut self, token: &ProgressToken) -> Effects {
         self.cancel_where(|run| run.token.as_ref() == Some(token))
     }
 
-    fn cancel_where(&mut self, is: impl Fn(&Run) -> bool) -> Step {
-        let mut step = Step::default();
-        if let Some(at) = self.runs.0.iter().position(is) {
-            self.runs.cancel(at, "cancelled", &mut step);
+    fn cancel_where(&mut self, predicate: impl Fn(&Run) -> bool) -> Effects {
+        let mut fx = Effects::default();
+        if let Some(at) = self.runs.0.iter().position(predicate) {
+            self.runs.cancel(at, "cancelled", &mut fx);
         }
-        step
+        fx
     }
 
-    /// Cancels all runs: the session ends.
-    pub(crate) fn cancel_all(&mut self, step: &mut Step) {
+    /// Cancels all runs at shutdown.
+    pub(crate) fn cancel_all(&mut self, fx: &mut Effects) {
         for at in (0..self.runs.0.len()).rev() {
-            self.runs.cancel(at, "the session ends", step);
+            self.runs.cancel(at, "the server is shutting down", fx);
         }
     }
 }

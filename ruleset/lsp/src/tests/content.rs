@@ -5,7 +5,7 @@ use serde_json::json;
 use super::editor::{Editor, main};
 
 #[test]
-fn problems_show_in_their_file_and_at_their_block_until_the_file_is_fixed() {
+fn problems_appear_in_file_and_block_until_fixed() {
     let blocks = "files \"config\" { from = \"config\" }\ndata_table \"t\" {\n  from = \"t.csv\"\n  \
                   key = \"id\"\n  column \"id\" { type = int }\n}\n";
     let mut editor = Editor::new();
@@ -17,6 +17,6 @@ fn problems_show_in_their_file_and_at_their_block_until_the_file_is_fixed() {
     assert_eq!(uris.each_ref().map(|uri| editor.codes(uri).len()), [2, 1, 1]);
     editor.put("hunt/config/a.yaml", "a: 1\n");
     editor.put("hunt/t.csv", "id\n1\n");
-    editor.tell("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
+    editor.notify("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
     assert_eq!(uris.each_ref().map(|uri| editor.codes(uri).len()), [0, 0, 0]);
 }

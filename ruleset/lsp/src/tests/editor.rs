@@ -8,9 +8,9 @@ use lsp_server::Message;
 use serde_json::{Value, json};
 
 use crate::job::Job;
-use crate::server::{Server, Step};
+use crate::server::{Effects, Server};
 use crate::uri;
-use crate::worker::{End, Ran};
+use crate::worker::{JobResult, WorkerEvent};
 
 pub(super) const ZONES: &str = "enum \"zone\" { values = [\"meadow\", \"crypt\"] }\n";
 
@@ -23,18 +23,18 @@ pub(super) fn main(name: &str) -> String {
     )
 }
 
-/// An editor with what it was told.
+/// A fake editor that records the server's output.
 pub(super) struct Editor {
     pub(super) server: Server,
     pub(super) dir: tempfile::TempDir,
-    /// Diagnostics by URI as it was told.
-    pub(super) shown: BTreeMap<String, Vec<Value>>,
-    pub(super) said: Vec<String>,
+    /// The latest published diagnostics, by URI.
+    pub(super) diagnostics: BTreeMap<String, Vec<Value>>,
+    pub(super) messages: Vec<String>,
     pub(super) progress: Vec<Value>,
-    /// Answers that nobody has looked at, by request.
-    pub(super) answers: BTreeMap<i32, Value>,
-    asked: i32,
-    /// What the worker has, and whether it was told to stop.
+    /// Unclaimed responses, by request id.
+    pub(super) responses: BTreeMap<i32, Value>,
+    last_id: i32,
+    /// The worker's current job. `stopped` records whether it was canceled.
     pub(super) job: Option<Job>,
     pub(super) stopped: bool,
 }
@@ -50,11 +50,11 @@ impl Editor {
         let mut editor = Editor {
             server: Server::default(),
             dir,
-            shown: BTreeMap::new(),
-            said: Vec::new(),
+            diagnostics: BTreeMap::new(),
+            messages: Vec::new(),
             progress: Vec::new(),
-            answers: BTreeMap::new(),
-            asked: 0,
+            responses: BTreeMap::new(),
+            last_id: 0,
             job: None,
             stopped: false,
         };
@@ -63,7 +63,7 @@ impl Editor {
         editor.put("shared/zones.rules.hcl", ZONES);
         let folder = json!({ "uri": editor.uri(""), "name": "rules" });
         let params = json!({ "capabilities": capabilities, "workspaceFolders": [folder] });
-        assert!(editor.ask("initialize", params)["error"].is_null());
+        assert!(editor.request("initialize", params)["error"].is_null());
         editor
     }
 
@@ -78,101 +78,103 @@ impl Editor {
         uri::of(Path::new(path.to_str().unwrap())).unwrap().as_str().to_owned()
     }
 
-    fn step(&mut self, step: Step) {
-        for message in step.send {
+    fn apply(&mut self, fx: Effects) {
+        for message in fx.send {
             match message {
-                Message::Notification(told) => match told.method.as_str() {
+                Message::Notification(notification) => match notification.method.as_str() {
                     "textDocument/publishDiagnostics" => {
-                        let uri = told.params["uri"].as_str().unwrap().to_owned();
-                        let found = told.params["diagnostics"].as_array().unwrap().clone();
-                        self.shown.insert(uri, found);
+                        let uri = notification.params["uri"].as_str().unwrap().to_owned();
+                        let found = notification.params["diagnostics"].as_array().unwrap().clone();
+                        self.diagnostics.insert(uri, found);
                     }
-                    "$/progress" => self.progress.push(told.params),
-                    _ => self.said.push(told.params["message"].as_str().unwrap().to_owned()),
+                    "$/progress" => self.progress.push(notification.params),
+                    _ => self
+                        .messages
+                        .push(notification.params["message"].as_str().unwrap().to_owned()),
                 },
-                Message::Response(answer) => {
-                    let answer = serde_json::to_value(answer).unwrap();
-                    let id = i32::try_from(answer["id"].as_i64().unwrap()).unwrap();
-                    let before = self.answers.insert(id, answer);
+                Message::Response(response) => {
+                    let response = serde_json::to_value(response).unwrap();
+                    let id = i32::try_from(response["id"].as_i64().unwrap()).unwrap();
+                    let before = self.responses.insert(id, response);
                     assert!(before.is_none(), "answered twice: {before:?}");
                 }
                 Message::Request(_) => {}
             }
         }
-        if step.stop {
+        if fx.stop {
             assert!(self.job.is_some(), "nothing to stop");
             self.stopped = true;
         }
-        if step.start.is_some() {
+        if fx.start.is_some() {
             assert!(self.job.is_none(), "one at a time");
-            (self.job, self.stopped) = (step.start, false);
+            (self.job, self.stopped) = (fx.start, false);
         }
     }
 
-    /// Asks, and does not wait.
+    /// Sends a request and returns its id.
     pub(super) fn send(&mut self, method: &str, params: Value) -> i32 {
-        self.asked += 1;
-        let request = lsp_server::Request::new(self.asked.into(), method.to_owned(), params);
-        let step = self.server.handle(request.into());
-        self.step(step);
-        self.asked
+        self.last_id += 1;
+        let request = lsp_server::Request::new(self.last_id.into(), method.to_owned(), params);
+        let fx = self.server.handle(request.into());
+        self.apply(fx);
+        self.last_id
     }
 
-    /// Asks what is answered at once.
-    pub(super) fn ask(&mut self, method: &str, params: Value) -> Value {
+    /// Sends a request and returns its immediate response.
+    pub(super) fn request(&mut self, method: &str, params: Value) -> Value {
         let id = self.send(method, params);
-        self.answers.remove(&id).unwrap_or_else(|| panic!("{method} is not answered"))
+        self.responses.remove(&id).unwrap_or_else(|| panic!("{method} is not answered"))
     }
 
-    pub(super) fn tell(&mut self, method: &str, params: Value) {
-        let told = lsp_server::Notification::new(method.to_owned(), params);
-        let step = self.server.handle(told.into());
-        self.step(step);
+    pub(super) fn notify(&mut self, method: &str, params: Value) {
+        let notification = lsp_server::Notification::new(method.to_owned(), params);
+        let fx = self.server.handle(notification.into());
+        self.apply(fx);
     }
 
     pub(super) fn open(&mut self, uri: &str, text: &str) {
         let document = json!({ "uri": uri, "languageId": "cairn", "version": 1, "text": text });
-        self.tell("textDocument/didOpen", json!({ "textDocument": document }));
+        self.notify("textDocument/didOpen", json!({ "textDocument": document }));
     }
 
     pub(super) fn close(&mut self, uri: &str) {
-        self.tell("textDocument/didClose", json!({ "textDocument": { "uri": uri } }));
+        self.notify("textDocument/didClose", json!({ "textDocument": { "uri": uri } }));
     }
 
     pub(super) fn change(&mut self, uri: &str, version: i32, changes: Value) {
         let document = json!({ "uri": uri, "version": version });
         let params = json!({ "textDocument": document, "contentChanges": changes });
-        self.tell("textDocument/didChange", params);
+        self.notify("textDocument/didChange", params);
     }
 
-    /// The codes that show in a file after the quiet.
+    /// Publishes diagnostics, as after the debounce, and returns a file's diagnostic codes.
     pub(super) fn codes(&mut self, uri: &str) -> Vec<String> {
-        let step = self.server.publish();
-        self.step(step);
-        let shown = self.shown.get(uri).into_iter().flatten();
-        shown.map(|found| found["code"].as_str().unwrap_or("test").to_owned()).collect()
+        let fx = self.server.publish();
+        self.apply(fx);
+        let diagnostics = self.diagnostics.get(uri).into_iter().flatten();
+        diagnostics.map(|found| found["code"].as_str().unwrap_or("test").to_owned()).collect()
     }
 
     pub(super) fn rename(&mut self, uri: &str, line: u32, character: u32, name: &str) -> Value {
         let at = json!({ "line": line, "character": character });
         let params = json!({ "textDocument": { "uri": uri }, "position": at, "newName": name });
-        self.ask("textDocument/rename", params)
+        self.request("textDocument/rename", params)
     }
 
-    /// What the worker says next.
-    pub(super) fn ran(&mut self, ran: Ran) {
-        let step = self.server.ran(ran);
-        self.step(step);
+    /// Delivers a worker event to the server.
+    pub(super) fn worker_event(&mut self, event: WorkerEvent) {
+        let fx = self.server.on_worker_event(event);
+        self.apply(fx);
     }
 
-    /// Has the worker do what it has: all of it, unless it was told to stop.
+    /// Runs the worker's job to completion, unless it was canceled.
     pub(super) fn work(&mut self) {
         let job = self.job.take().expect("a job");
         let (stopped, mut percents) = (self.stopped, Vec::new());
         let report = job.run(&|| !stopped, &mut |percent| percents.push(percent));
         for percent in percents {
-            self.ran(Ran::Percent(percent));
+            self.worker_event(WorkerEvent::Percent(percent));
         }
-        self.ran(Ran::Ended(report.map_or(End::Stopped, End::Done)));
+        self.worker_event(WorkerEvent::Ended(report.map_or(JobResult::Stopped, JobResult::Done)));
     }
 }

@@ -11,15 +11,15 @@ use cairn_ruleset::lang::Source;
 use cairn_ruleset::lang::ide::Analysis;
 use serde_json::{Value, json};
 
-use super::{RULES, frames, open, request, tell};
+use super::{RULES, frames, notification, open, request};
 use crate::job::Job;
-use crate::worker::{End, Ran, Worker};
+use crate::worker::{JobResult, Worker, WorkerEvent};
 use crate::{Event, uri};
 
-/// Nothing here waits for a time; this ends a test that would wait for ever.
+/// Timeout that only ends a hung test. No test depends on elapsed time.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// A quick test, and one that rolls some billions of entries.
+/// Returns rules with a quick test, and a slow one that rolls a very large number of entries.
 fn rules() -> String {
     let outcomes: String = (0..8)
         .map(|n| format!("  emit \"flood{n}\" {{\n    table = pile\n    count = 1000\n  }}\n"))
@@ -36,13 +36,13 @@ fn rules() -> String {
     )
 }
 
-/// What is sent comes out, until nobody sends any more.
-struct Wire {
+/// A reader that is fed by a channel and reaches EOF when the sender is dropped.
+struct ChannelReader {
     from: Receiver<Vec<u8>>,
     bytes: io::Cursor<Vec<u8>>,
 }
 
-impl Read for Wire {
+impl Read for ChannelReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.bytes.position() == self.bytes.get_ref().len() as u64 {
             let Ok(bytes) = self.from.recv() else { return Ok(0) };
@@ -52,13 +52,13 @@ impl Read for Wire {
     }
 }
 
-/// Passes on each message that is written.
-struct Frames {
+/// A writer that parses each flushed message and forwards it to a channel.
+struct ChannelWriter {
     to: Sender<Value>,
     bytes: Vec<u8>,
 }
 
-impl Write for Frames {
+impl Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.bytes.extend(bytes);
         Ok(bytes.len())
@@ -67,40 +67,41 @@ impl Write for Frames {
     fn flush(&mut self) -> io::Result<()> {
         let text = String::from_utf8(std::mem::take(&mut self.bytes)).unwrap();
         let (_, body) = text.split_once("\r\n\r\n").unwrap();
-        // A test that has seen enough listens no more.
+        // The test may already have dropped the receiver.
         let _ = self.to.send(serde_json::from_str(body)?);
         Ok(())
     }
 }
 
-/// A session, and what it said so far.
+/// A running session and the messages received from it.
 struct Live {
     dir: tempfile::TempDir,
     to: Sender<Vec<u8>>,
     from: Receiver<Value>,
-    said: Vec<Value>,
+    received: Vec<Value>,
     session: JoinHandle<io::Result<bool>>,
 }
 
 impl Live {
-    /// Has the rules open.
+    /// Starts a session and opens the rules.
     fn new() -> Live {
         let dir = tempfile::tempdir().unwrap();
         let (to, receive) = channel();
         let (send, from) = channel();
         let session = std::thread::spawn(move || {
-            let wire = Wire { from: receive, bytes: io::Cursor::default() };
-            let mut frames = Frames { to: send, bytes: Vec::new() };
+            let wire = ChannelReader { from: receive, bytes: io::Cursor::default() };
+            let mut frames = ChannelWriter { to: send, bytes: Vec::new() };
             crate::run(BufReader::new(wire), &mut frames)
         });
-        let mut live = Live { dir, to, from, said: Vec::new(), session };
+        let mut live = Live { dir, to, from, received: Vec::new(), session };
         let folder = json!({ "uri": uri::of(live.dir.path()).unwrap(), "name": "rules" });
-        let can = json!({ "window": { "workDoneProgress": true } });
-        let params = json!({ "capabilities": can, "workspaceFolders": [folder] });
+        let capabilities = json!({ "window": { "workDoneProgress": true } });
+        let params = json!({ "capabilities": capabilities, "workspaceFolders": [folder] });
         live.send(&request(1, "initialize", params));
         live.send(&open(live.dir.path(), "a.rules.hcl", &rules()));
-        let shown = live.until(|told| told["method"] == "textDocument/publishDiagnostics");
-        assert_eq!(shown["params"]["diagnostics"], json!([]));
+        let published =
+            live.wait_for(|update| update["method"] == "textDocument/publishDiagnostics");
+        assert_eq!(published["params"]["diagnostics"], json!([]));
         live
     }
 
@@ -112,24 +113,24 @@ impl Live {
         self.to.send(frames(std::slice::from_ref(message))).unwrap();
     }
 
-    /// The next message that is as it should be.
-    fn until(&mut self, is: impl Fn(&Value) -> bool) -> Value {
-        // For all of them together: progress comes for hours.
+    /// Waits for the next message that matches the predicate.
+    fn wait_for(&mut self, predicate: impl Fn(&Value) -> bool) -> Value {
+        // Use one overall deadline, because progress messages could keep arriving for hours.
         let deadline = Instant::now() + DEADLINE;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Ok(message) = self.from.recv_timeout(left) else {
-                panic!("it does not come; what came: {:#?}", self.said)
+                panic!("timed out; received: {:#?}", self.received)
             };
-            self.said.push(message.clone());
-            if is(&message) {
+            self.received.push(message.clone());
+            if predicate(&message) {
                 return message;
             }
         }
     }
 
-    fn answer(&mut self, id: i32) -> Value {
-        self.until(|message| message["id"] == id && message["method"].is_null())
+    fn response(&mut self, id: i32) -> Value {
+        self.wait_for(|message| message["id"] == id && message["method"].is_null())
     }
 
     fn run(&self, id: i32, test: &str) {
@@ -139,14 +140,14 @@ impl Live {
         self.send(&request(id, "workspace/executeCommand", params));
     }
 
-    /// Waits until a test is with the worker.
-    fn has_begun(&mut self, id: i32) {
-        self.until(|told| {
-            told["params"]["token"] == id && told["params"]["value"]["kind"] == "begin"
+    /// Waits until the worker has started the run.
+    fn wait_started(&mut self, id: i32) {
+        self.wait_for(|update| {
+            update["params"]["token"] == id && update["params"]["value"]["kind"] == "begin"
         });
     }
 
-    /// Nothing more is sent; how it ended.
+    /// Closes the input, and returns whether the session shut down cleanly.
     fn end(self) -> bool {
         drop(self.to);
         self.session.join().unwrap().unwrap()
@@ -154,82 +155,85 @@ impl Live {
 }
 
 #[test]
-fn an_editor_is_served_while_a_test_runs_and_can_cancel_it() {
+fn server_stays_responsive_and_can_cancel_running_test() {
     let mut live = Live::new();
     live.run(2, "slow");
-    live.has_begun(2);
+    live.wait_started(2);
     let document = json!({ "uri": live.uri(), "version": 2 });
-    let place = json!({ "textDocument": document, "position": { "line": 4, "character": 10 } });
-    live.send(&request(3, "textDocument/hover", place));
-    assert!(live.answer(3)["result"]["contents"]["value"].is_string());
+    let params = json!({ "textDocument": document, "position": { "line": 4, "character": 10 } });
+    live.send(&request(3, "textDocument/hover", params));
+    assert!(live.response(3)["result"]["contents"]["value"].is_string());
     let start = json!({ "line": 0, "character": 0 });
     let change = json!({ "range": { "start": start, "end": start }, "text": "@" });
     let changed = json!({ "textDocument": document, "contentChanges": [change] });
-    live.send(&tell("textDocument/didChange", changed));
-    live.until(|told| told["params"]["version"] == 2);
-    let answered = live.said.iter().any(|message| message["id"] == 2);
-    assert!(!answered, "it is no slow test: {:#?}", live.said);
+    live.send(&notification("textDocument/didChange", changed));
+    live.wait_for(|update| update["params"]["version"] == 2);
+    let answered = live.received.iter().any(|message| message["id"] == 2);
+    assert!(!answered, "the slow test finished early: {:#?}", live.received);
 
-    live.send(&tell("$/cancelRequest", json!({ "id": 2 })));
-    assert_eq!(live.answer(2)["error"]["code"], -32800);
-    // One at a time: this one begins when the worker has let go of the other.
+    live.send(&notification("$/cancelRequest", json!({ "id": 2 })));
+    assert_eq!(live.response(2)["error"]["code"], -32800);
+    // The next run starts only after the worker has abandoned the canceled one.
     let change =
         json!({ "range": { "start": start, "end": { "line": 0, "character": 1 } }, "text": "" });
     let document = json!({ "uri": live.uri(), "version": 3 });
     let changed = json!({ "textDocument": document, "contentChanges": [change] });
-    live.send(&tell("textDocument/didChange", changed));
+    live.send(&notification("textDocument/didChange", changed));
     live.run(4, "quick");
-    let ran = live.answer(4);
-    assert_eq!(ran["result"]["passed"], 1, "{ran}");
+    let result = live.response(4);
+    assert_eq!(result["result"]["passed"], 1, "{result}");
 
     live.run(5, "slow");
     live.run(6, "quick");
-    live.has_begun(5);
+    live.wait_started(5);
     live.send(&request(7, "shutdown", Value::Null));
-    live.send(&tell("exit", Value::Null));
-    assert!(live.answer(7)["error"].is_null());
+    live.send(&notification("exit", Value::Null));
+    assert!(live.response(7)["error"].is_null());
     for id in [5, 6] {
-        let answer = live.said.iter().find(|said| said["id"] == id).expect("before `shutdown`");
-        assert_eq!(answer["error"]["code"], -32800, "{answer}");
+        let response =
+            live.received.iter().find(|sent| sent["id"] == id).expect("before `shutdown`");
+        assert_eq!(response["error"]["code"], -32800, "{response}");
     }
     assert!(live.end());
 }
 
 #[test]
-fn an_editor_that_goes_away_waits_for_no_test() {
+fn exit_does_not_wait_for_running_test() {
     for exits in [true, false] {
         let mut live = Live::new();
         live.run(2, "slow");
-        live.has_begun(2);
+        live.wait_started(2);
         if exits {
-            live.send(&tell("exit", Value::Null));
+            live.send(&notification("exit", Value::Null));
         }
-        assert!(!live.end(), "it did not say `shutdown`");
+        assert!(!live.end(), "`shutdown` was not sent");
     }
 }
 
 #[test]
-fn a_worker_ends_with_what_it_is_at() {
+fn worker_cancels_job_on_stop_and_drop() {
     let source = Source { name: "a.rules.hcl".to_owned(), text: rules() };
     let analysis = Arc::new(Analysis::new(vec![source]));
     let job = |test: &str| Job::new(analysis.clone(), test.to_owned()).unwrap();
     let (send, receive) = sync_channel(1);
     let mut worker = Worker::spawn(send).unwrap();
     let next = || match receive.recv_timeout(DEADLINE) {
-        Ok(Event::Ran(ran)) => Some(ran),
-        Ok(_) => panic!("the worker said what it cannot know"),
+        Ok(Event::Worker(result)) => Some(result),
+        Ok(_) => panic!("unexpected event from the worker"),
         Err(_) => None,
     };
     worker.start(job("quick"));
-    assert!(matches!(next(), Some(Ran::Ended(End::Done(report))) if report.passed == 1));
+    assert!(
+        matches!(next(), Some(WorkerEvent::Ended(JobResult::Done(report))) if report.passed == 1)
+    );
     worker.start(job("slow"));
     worker.stop();
-    assert_eq!(next(), Some(Ran::Ended(End::Stopped)));
-    // What is said after a stop is of the job that was stopped alone.
+    assert_eq!(next(), Some(WorkerEvent::Ended(JobResult::Stopped)));
+    // A stop affects only the job that was running.
     worker.start(job("quick"));
-    assert!(matches!(next(), Some(Ran::Ended(End::Done(_)))));
+    assert!(matches!(next(), Some(WorkerEvent::Ended(JobResult::Done(_)))));
     worker.start(job("slow"));
     drop(worker);
-    assert_eq!(next(), Some(Ran::Ended(End::Stopped)));
-    assert!(receive.recv().is_err(), "the thread lives on");
+    assert_eq!(next(), Some(WorkerEvent::Ended(JobResult::Stopped)));
+    assert!(receive.recv().is_err(), "the worker thread is still running");
 }

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::editor::{Editor, main};
 use crate::job::DIFFERENCE_COUNT_MAX;
 use crate::server::runs::RUN_COUNT_MAX;
-use crate::worker::{End, Ran};
+use crate::worker::{JobResult, WorkerEvent};
 
-/// Two tests of the hunt that fail, the second one in two of its four cases.
+/// Returns the `hunt` rules with two failing tests. The second fails in two of its four cases.
 fn failing() -> String {
     main("hunt")
         + "test \"t\" {\n  on        = kill\n  trigger   = { zone = \"crypt\" }\n  not_fired = [reward]\n}\n\
@@ -16,7 +16,7 @@ fn failing() -> String {
            { trigger = { zone = \"meadow\" } }, { trigger = { zone = \"meadow\" } },\n  ]\n}\n"
 }
 
-/// An editor that has the hunt open, with its tests.
+/// Returns an editor that has `failing()` open, and the document's URI.
 fn editor(capabilities: Value) -> (Editor, String) {
     let mut editor = Editor::with(capabilities);
     let hunt = editor.uri("hunt/hunt.rules.hcl");
@@ -36,76 +36,79 @@ impl Editor {
     }
 
     fn cancel(&mut self, id: i32) {
-        self.tell("$/cancelRequest", json!({ "id": id }));
+        self.notify("$/cancelRequest", json!({ "id": id }));
     }
 
-    /// The code of the error that a request was answered with.
-    fn refused(&mut self, id: i32) -> Value {
-        self.answers.remove(&id).expect("an answer")["error"]["code"].clone()
+    /// Takes a request's response and returns its error code.
+    fn error_code(&mut self, id: i32) -> Value {
+        self.responses.remove(&id).expect("an answer")["error"]["code"].clone()
     }
 }
 
 #[test]
-fn questions_and_edits_do_not_wait_for_a_run() {
+fn requests_and_edits_do_not_wait_for_a_run() {
     let (mut editor, hunt) = editor(json!({}));
     let id = editor.run(&hunt, "u");
-    let place =
+    let params =
         json!({ "textDocument": { "uri": hunt }, "position": { "line": 5, "character": 10 } });
-    let hover = editor.ask("textDocument/hover", place);
+    let hover = editor.request("textDocument/hover", params);
     assert!(hover["result"]["contents"]["value"].is_string(), "{hover}");
     editor.change(&hunt, 2, json!([{ "text": "@@@" }]));
     assert!(!editor.codes(&hunt).is_empty());
-    assert!(editor.answers.is_empty(), "{:?}", editor.answers);
+    assert!(editor.responses.is_empty(), "{:?}", editor.responses);
     editor.work();
-    let ran = editor.answers.remove(&id).unwrap();
-    assert_eq!((&ran["result"]["passed"], &ran["result"]["failed"]), (&json!(2), &json!(2)));
+    let response = editor.responses.remove(&id).unwrap();
+    assert_eq!(
+        (&response["result"]["passed"], &response["result"]["failed"]),
+        (&json!(2), &json!(2))
+    );
 }
 
 #[test]
-fn what_a_test_found_is_forgotten_when_the_disk_changes() {
+fn failures_are_cleared_when_disk_changes() {
     let (mut editor, hunt) = editor(json!({}));
     let id = editor.run(&hunt, "t");
     editor.work();
-    assert_eq!(editor.answers[&id]["result"]["failed"], 1);
+    assert_eq!(editor.responses[&id]["result"]["failed"], 1);
     assert_eq!(editor.codes(&hunt), ["test"]);
-    // Saved as it is, nothing has changed.
-    editor.tell("textDocument/didSave", json!({ "textDocument": { "uri": hunt } }));
+    // Saving unchanged text keeps the failure.
+    editor.notify("textDocument/didSave", json!({ "textDocument": { "uri": hunt } }));
     assert_eq!(editor.codes(&hunt), ["test"]);
     editor.put("hunt/more.rules.hcl", "# more\n");
-    editor.tell("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
+    editor.notify("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
     assert_eq!(editor.codes(&hunt), [""; 0]);
 }
 
 #[test]
-fn what_a_run_found_is_shown_where_it_was_run_and_nowhere_else() {
-    let late = "(in the rules as they were when it was asked for)";
+fn failures_are_shown_only_for_the_tested_text() {
+    let stale = "(for the rules at the time of the request)";
     let (mut editor, hunt) = editor(json!({}));
-    // Another text by now, and what was known of the first is not lost when that is back.
+    // A run on outdated text is not shown, and does not discard the failures of the restored text.
     editor.run(&hunt, "t");
     editor.work();
     editor.change(&hunt, 2, json!([{ "text": failing() + "# more\n" }]));
     editor.run(&hunt, "u");
     editor.change(&hunt, 3, json!([{ "text": failing() }]));
     editor.work();
-    assert!(editor.said.pop().unwrap().ends_with(late));
+    assert!(editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), ["test"]);
-    // The same text, edited and back.
+    // The text is edited and restored during the run.
     editor.run(&hunt, "u");
     editor.change(&hunt, 4, json!([{ "text": "@@@" }]));
     editor.codes(&hunt);
     editor.change(&hunt, 5, json!([{ "text": failing() }]));
     editor.work();
-    assert!(!editor.said.pop().unwrap().ends_with(late));
+    assert!(!editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), ["test"; 2]);
-    // Closed meanwhile, and opened again.
+    // The document is closed and reopened during the run.
     editor.run(&hunt, "t");
     editor.close(&hunt);
     assert_eq!(editor.codes(&hunt), [""; 0]);
     editor.open(&hunt, &failing());
     editor.work();
-    assert!(editor.said.pop().unwrap().ends_with(late));
+    assert!(editor.messages.pop().unwrap().ends_with(stale));
     assert_eq!(editor.codes(&hunt), [""; 0]);
-    // Closed just now: what is kept goes with it.
+    // The document is closed just before the run ends, which discards the failures.
     editor.run(&hunt, "t");
     editor.close(&hunt);
     editor.work();
@@ -115,64 +118,64 @@ fn what_a_run_found_is_shown_where_it_was_run_and_nowhere_else() {
 }
 
 #[test]
-fn runs_wait_for_each_other_and_one_too_many_is_refused() {
+fn runs_are_queued_up_to_the_limit() {
     let (mut editor, hunt) = editor(json!({}));
     let mut ids: Vec<i32> = (0..RUN_COUNT_MAX).map(|_| editor.run(&hunt, "t")).collect();
-    assert!(editor.answers.is_empty(), "{:?}", editor.answers);
-    let refused = editor.ask("workspace/executeCommand", command(&hunt, "t"));
-    let why = refused["error"]["message"].as_str().unwrap();
-    assert!(why.starts_with("16 tests run or wait for it, limit 16; "), "{why}");
-    // One that waits leaves at once, and there is room.
+    assert!(editor.responses.is_empty(), "{:?}", editor.responses);
+    let rejected = editor.request("workspace/executeCommand", command(&hunt, "t"));
+    let message = rejected["error"]["message"].as_str().unwrap();
+    assert!(message.starts_with("16 tests running or queued, limit 16; "), "{message}");
+    // Canceling a queued run frees its slot immediately.
     let third = ids.remove(2);
     editor.cancel(third);
-    assert_eq!((editor.refused(third), editor.stopped), (json!(-32800), false));
+    assert_eq!((editor.error_code(third), editor.stopped), (json!(-32800), false));
     ids.push(editor.run(&hunt, "t"));
     for id in ids {
-        assert!(editor.answers.is_empty(), "{:?}", editor.answers);
+        assert!(editor.responses.is_empty(), "{:?}", editor.responses);
         editor.work();
-        assert_eq!(editor.answers.remove(&id).unwrap()["result"]["failed"], 1);
+        assert_eq!(editor.responses.remove(&id).unwrap()["result"]["failed"], 1);
     }
     assert!(editor.job.is_none());
 }
 
 #[test]
-fn a_run_that_is_cancelled_is_answered_once_and_the_next_waits_for_its_end() {
+fn canceled_run_is_answered_once_and_blocks_next_until_it_ends() {
     let (mut editor, hunt) = editor(json!({}));
     let (first, second) = (editor.run(&hunt, "t"), editor.run(&hunt, "u"));
     editor.cancel(first);
-    assert_eq!((editor.refused(first), editor.stopped), (json!(-32800), true));
+    assert_eq!((editor.error_code(first), editor.stopped), (json!(-32800), true));
     editor.stopped = false;
-    // Answered already, never asked, and no number.
+    // Ids that are already answered, unknown or invalid are ignored.
     for id in [json!(first), json!(99), json!({})] {
-        editor.tell("$/cancelRequest", json!({ "id": id }));
+        editor.notify("$/cancelRequest", json!({ "id": id }));
     }
-    assert!(editor.answers.is_empty() && !editor.stopped);
-    // It had ended before it heard: nobody hears of it.
+    assert!(editor.responses.is_empty() && !editor.stopped);
+    // The job finishes before it sees the cancellation, and its result is discarded.
     editor.work();
-    assert!(editor.answers.is_empty() && editor.said.is_empty());
+    assert!(editor.responses.is_empty() && editor.messages.is_empty());
     editor.work();
-    assert_eq!(editor.answers.remove(&second).unwrap()["result"]["failed"], 2);
+    assert_eq!(editor.responses.remove(&second).unwrap()["result"]["failed"], 2);
     let third = editor.run(&hunt, "t");
     editor.cancel(third);
     editor.work();
-    assert_eq!(editor.refused(third), json!(-32800));
-    assert!(editor.job.is_none() && editor.answers.is_empty());
+    assert_eq!(editor.error_code(third), json!(-32800));
+    assert!(editor.job.is_none() && editor.responses.is_empty());
     assert_eq!(editor.codes(&hunt), ["test"; 2]);
 }
 
 #[test]
-fn a_bug_in_a_run_is_an_answer_and_the_next_runs() {
+fn panicking_run_returns_error_and_next_run_starts() {
     let (mut editor, hunt) = editor(json!({}));
     let (first, second) = (editor.run(&hunt, "t"), editor.run(&hunt, "t"));
     editor.job = None;
-    editor.ran(Ran::Ended(End::Panicked));
-    assert_eq!(editor.refused(first), json!(-32603));
+    editor.worker_event(WorkerEvent::Ended(JobResult::Panicked));
+    assert_eq!(editor.error_code(first), json!(-32603));
     editor.work();
-    assert_eq!(editor.answers.remove(&second).unwrap()["result"]["failed"], 1);
+    assert_eq!(editor.responses.remove(&second).unwrap()["result"]["failed"], 1);
 }
 
 #[test]
-fn of_too_many_differences_the_first_are_shown_and_all_are_counted() {
+fn differences_are_truncated_but_all_failures_counted() {
     for count in [DIFFERENCE_COUNT_MAX, DIFFERENCE_COUNT_MAX + 1] {
         let (mut editor, hunt) = editor(json!({}));
         let row = "    { trigger = { zone = \"meadow\" } },\n";
@@ -183,20 +186,20 @@ fn of_too_many_differences_the_first_are_shown_and_all_are_counted() {
         editor.change(&hunt, 2, json!([{ "text": main("hunt") + &test }]));
         let id = editor.run(&hunt, "v");
         editor.work();
-        let ran = editor.answers.remove(&id).unwrap();
-        assert_eq!(ran["result"]["failed"], count, "{ran}");
-        let shown = ran["result"]["differences"].as_array().unwrap();
-        assert_eq!(shown.len(), DIFFERENCE_COUNT_MAX);
+        let response = editor.responses.remove(&id).unwrap();
+        assert_eq!(response["result"]["failed"], count, "{response}");
+        let differences = response["result"]["differences"].as_array().unwrap();
+        assert_eq!(differences.len(), DIFFERENCE_COUNT_MAX);
         assert_eq!(editor.codes(&hunt).len(), DIFFERENCE_COUNT_MAX);
     }
 }
 
 #[test]
-fn whoever_asks_hears_how_far_a_run_is() {
-    let can = json!({ "window": { "workDoneProgress": true } });
-    for (capabilities, token, hears) in [
-        (can.clone(), Some(json!("t")), true),
-        (can, None, false),
+fn progress_requires_capability_and_token() {
+    let supported = json!({ "window": { "workDoneProgress": true } });
+    for (capabilities, token, expects_progress) in [
+        (supported.clone(), Some(json!("t")), true),
+        (supported, None, false),
         (json!({}), Some(json!(7)), false),
     ] {
         let (mut editor, hunt) = editor(capabilities);
@@ -206,10 +209,10 @@ fn whoever_asks_hears_how_far_a_run_is() {
         }
         editor.send("workspace/executeCommand", params.clone());
         editor.work();
-        let told = |editor: &mut Editor| -> Vec<Value> {
+        let take_progress = |editor: &mut Editor| -> Vec<Value> {
             let all = std::mem::take(&mut editor.progress);
-            assert!(all.iter().all(|told| Some(&told["token"]) == token.as_ref()), "{all:?}");
-            all.iter().map(|told| told["value"].clone()).collect()
+            assert!(all.iter().all(|one| Some(&one["token"]) == token.as_ref()), "{all:?}");
+            all.iter().map(|one| one["value"].clone()).collect()
         };
         let expected = [
             json!({ "kind": "begin", "title": "Test \"u\"", "cancellable": true, "percentage": 0 }),
@@ -217,24 +220,31 @@ fn whoever_asks_hears_how_far_a_run_is() {
             json!({ "kind": "report", "percentage": 50 }),
             json!({ "kind": "report", "percentage": 75 }),
         ];
-        let mut heard = told(&mut editor);
-        if !hears {
-            assert_eq!(heard, [Value::Null; 0]);
+        let mut received = take_progress(&mut editor);
+        if !expects_progress {
+            assert_eq!(received, [Value::Null; 0]);
             continue;
         }
-        let end = heard.pop().unwrap();
-        assert_eq!(heard, expected);
+        let end = received.pop().unwrap();
+        assert_eq!(received, expected);
         let message = end["message"].as_str().unwrap();
         assert!(end["kind"] == "end" && message.starts_with("u: 2 of 4 failed: "), "{end}");
-        // One that waits has not begun; one that has ends when it is cancelled, by either name.
+        // A queued run reports no progress. The active run reports its end when canceled, here by its token.
         let first = editor.send("workspace/executeCommand", params.clone());
         let second = editor.send("workspace/executeCommand", params);
         editor.cancel(second);
-        editor.tell("window/workDoneProgress/cancel", json!({ "token": token }));
-        editor.ran(Ran::Percent(50));
-        let heard = told(&mut editor);
-        assert_eq!(heard[1..], [json!({ "kind": "end", "message": "cancelled" })], "{heard:?}");
-        assert_eq!((editor.refused(first), editor.refused(second)), (json!(-32800), json!(-32800)));
+        editor.notify("window/workDoneProgress/cancel", json!({ "token": token }));
+        editor.worker_event(WorkerEvent::Percent(50));
+        let received = take_progress(&mut editor);
+        assert_eq!(
+            received[1..],
+            [json!({ "kind": "end", "message": "cancelled" })],
+            "{received:?}"
+        );
+        assert_eq!(
+            (editor.error_code(first), editor.error_code(second)),
+            (json!(-32800), json!(-32800))
+        );
         assert!(editor.stopped);
     }
 }
@@ -243,9 +253,9 @@ fn whoever_asks_hears_how_far_a_run_is() {
 fn shutdown_answers_every_run() {
     let (mut editor, hunt) = editor(json!({}));
     let runs = [editor.run(&hunt, "t"), editor.run(&hunt, "t"), editor.run(&hunt, "u")];
-    assert!(editor.ask("shutdown", Value::Null)["error"].is_null());
-    assert_eq!(runs.map(|id| editor.refused(id)), [json!(-32800), json!(-32800), json!(-32800)]);
+    assert!(editor.request("shutdown", Value::Null)["error"].is_null());
+    assert_eq!(runs.map(|id| editor.error_code(id)), [json!(-32800), json!(-32800), json!(-32800)]);
     assert!(editor.stopped);
     editor.work();
-    assert!(editor.job.is_none() && editor.answers.is_empty() && editor.said.is_empty());
+    assert!(editor.job.is_none() && editor.responses.is_empty() && editor.messages.is_empty());
 }

@@ -1,12 +1,12 @@
-//! Rule sets that share a file, and lost documents, as an editor sees them. The session has no
-//! clock or streams.
+//! Shared files and out-of-sync documents, from an editor's point of view. The session has no clock or
+//! streams.
 
 use serde_json::json;
 
 use super::editor::{Editor, ZONES, main};
 
 #[test]
-fn a_file_of_two_rule_sets_keeps_its_findings_when_one_goes() {
+fn diagnostics_survive_closing_a_related_document() {
     let mut editor = Editor::new();
     let (hunt, zones) = (editor.uri("hunt/hunt.rules.hcl"), editor.uri("shared/zones.rules.hcl"));
     let bad = main("hunt").replace("\"crypt\"", "\"nowhere\"");
@@ -15,23 +15,23 @@ fn a_file_of_two_rule_sets_keeps_its_findings_when_one_goes() {
     assert_eq!(found.len(), 1, "{found:?}");
     editor.open(&zones, ZONES);
     assert_eq!(editor.codes(&hunt), found);
-    editor.tell("textDocument/didSave", json!({ "textDocument": { "uri": hunt } }));
+    editor.notify("textDocument/didSave", json!({ "textDocument": { "uri": hunt } }));
     assert_eq!(editor.codes(&hunt), found);
     editor.close(&zones);
     assert_eq!(editor.codes(&hunt), found);
-    // The other way round: the shared file's findings stay while one rule set has them.
+    // Conversely, the shared file keeps its diagnostics when an importer is closed.
     editor.open(&zones, "enum \"zone\" { values = [\"crypt\", \"crypt\"] }\n");
     let shared = editor.codes(&zones);
-    assert_eq!(shared.len(), 1, "once, though two rule sets have it: {shared:?}");
+    assert_eq!(shared.len(), 1, "duplicates must be merged: {shared:?}");
     editor.close(&hunt);
     assert_eq!(editor.codes(&zones), shared);
     editor.close(&zones);
     assert_eq!(editor.codes(&zones), [""; 0]);
-    assert!(editor.shown.values().all(Vec::is_empty), "{:?}", editor.shown);
+    assert!(editor.diagnostics.values().all(Vec::is_empty), "{:?}", editor.diagnostics);
 }
 
 #[test]
-fn a_change_of_a_shared_file_shows_in_every_rule_set() {
+fn shared_file_change_affects_every_importer() {
     let mut editor = Editor::new();
     let (hunt, raid) = (editor.uri("hunt/hunt.rules.hcl"), editor.uri("raid/raid.rules.hcl"));
     let zones = editor.uri("shared/zones.rules.hcl");
@@ -46,34 +46,34 @@ fn a_change_of_a_shared_file_shows_in_every_rule_set() {
 }
 
 #[test]
-fn a_rename_edits_every_rule_set_that_shares_the_name_or_none() {
+fn rename_edits_all_importers_or_none() {
     let mut editor = Editor::new();
     let names = ["hunt/hunt.rules.hcl", "raid/raid.rules.hcl", "shared/zones.rules.hcl"];
     let [hunt, raid, zones] = names.map(|name| editor.uri(name));
     editor.open(&hunt, &main("hunt"));
     // From a use in one rule set, and from the declaration, which is not open.
     for (from, line, character) in [(&hunt, 6, 20), (&zones, 0, 7)] {
-        let answer = editor.rename(from, line, character, "area");
-        let changes = answer["result"]["changes"].as_object().unwrap();
+        let response = editor.rename(from, line, character, "area");
+        let changes = response["result"]["changes"].as_object().unwrap();
         let edited: Vec<&str> = changes.keys().map(String::as_str).collect();
         let mut expected = [hunt.as_str(), raid.as_str(), zones.as_str()];
         expected.sort_unstable();
-        assert_eq!(edited, expected, "{answer}");
+        assert_eq!(edited, expected, "{response}");
         for edits in changes.values() {
-            assert_eq!(edits.as_array().unwrap().len(), 1, "{answer}");
+            assert_eq!(edits.as_array().unwrap().len(), 1, "{response}");
         }
     }
     // The other rule set has the new name already.
     let taken = main("raid") + "enum \"area\" { values = [\"a\"] }\n";
     editor.put("raid/raid.rules.hcl", &taken);
-    editor.tell("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
+    editor.notify("workspace/didChangeWatchedFiles", json!({ "changes": [] }));
     let refused = editor.rename(&hunt, 6, 20, "area");
-    let why = refused["error"]["message"].as_str().unwrap();
-    assert!(why.contains("/raid: ") && why.contains("is refused"), "{why}");
+    let message = refused["error"]["message"].as_str().unwrap();
+    assert!(message.contains("/raid: ") && message.contains("is refused"), "{message}");
 }
 
 #[test]
-fn an_import_counts_before_it_is_saved() {
+fn unsaved_import_takes_effect() {
     let mut editor = Editor::new();
     let head = "ruleset \"quest\" {\n  dialect = 1\n  context = \"quest@1\"\n}\n";
     editor.put("quest/quest.rules.hcl", head);
@@ -90,35 +90,35 @@ fn an_import_counts_before_it_is_saved() {
 }
 
 #[test]
-fn a_stray_file_is_a_rule_set_of_its_folder_alone() {
+fn stray_file_does_not_include_subfolders() {
     let mut editor = Editor::new();
     let stray = editor.uri("stray.rules.hcl");
     editor.open(&stray, ZONES);
     assert!(!editor.codes(&stray).is_empty());
-    assert_eq!(editor.shown.keys().collect::<Vec<_>>(), [&stray], "{:?}", editor.shown);
+    assert_eq!(editor.diagnostics.keys().collect::<Vec<_>>(), [&stray], "{:?}", editor.diagnostics);
 }
 
 #[test]
-fn an_editor_is_answered_in_its_own_spelling() {
+fn responses_use_the_editors_uri_spelling() {
     let mut editor = Editor::new();
-    let ours = editor.uri("hunt/hunt.rules.hcl");
-    let theirs = ours.replace("%2B", "+");
-    assert_ne!(ours, theirs);
+    let canonical = editor.uri("hunt/hunt.rules.hcl");
+    let unescaped = canonical.replace("%2B", "+");
+    assert_ne!(canonical, unescaped);
     let bad = main("hunt").replace("\"crypt\"", "\"nowhere\"");
-    editor.open(&theirs, &bad);
-    assert_eq!(editor.codes(&theirs).len(), 1);
-    assert!(!editor.shown.contains_key(&ours), "{:?}", editor.shown);
-    let answer = editor.rename(&theirs, 5, 10, "slain");
-    assert!(answer["result"]["changes"][&theirs].is_array(), "{answer}");
-    // Whoever writes it differently has the same document, and the old spelling is cleared.
-    editor.open(&ours, &bad);
-    assert_eq!((editor.codes(&ours).len(), editor.codes(&theirs).len()), (1, 0));
-    editor.close(&theirs);
-    assert_eq!(editor.codes(&ours), [""; 0]);
+    editor.open(&unescaped, &bad);
+    assert_eq!(editor.codes(&unescaped).len(), 1);
+    assert!(!editor.diagnostics.contains_key(&canonical), "{:?}", editor.diagnostics);
+    let response = editor.rename(&unescaped, 5, 10, "slain");
+    assert!(response["result"]["changes"][&unescaped].is_array(), "{response}");
+    // Another spelling opens the same document, and clears the diagnostics under the old one.
+    editor.open(&canonical, &bad);
+    assert_eq!((editor.codes(&canonical).len(), editor.codes(&unescaped).len()), (1, 0));
+    editor.close(&unescaped);
+    assert_eq!(editor.codes(&canonical), [""; 0]);
 }
 
 #[test]
-fn a_document_whose_text_is_lost_is_followed_no_more() {
+fn out_of_sync_document_is_dropped_until_reopened() {
     let mut editor = Editor::new();
     let hunt = editor.uri("hunt/hunt.rules.hcl");
     let start = json!({ "line": 0, "character": 0 });
@@ -131,13 +131,13 @@ fn a_document_whose_text_is_lost_is_followed_no_more() {
         (1, insert("# x\n")),
     ] {
         editor.open(&hunt, &main("hunt"));
-        editor.said.clear();
+        editor.messages.clear();
         editor.change(&hunt, version, changes);
-        assert_eq!(editor.said.len(), 1);
-        assert!(editor.said[0].contains("open it again"), "{:?}", editor.said);
-        // Said once; what follows is about a text that nobody has here.
+        assert_eq!(editor.messages.len(), 1);
+        assert!(editor.messages[0].contains("open it again"), "{:?}", editor.messages);
+        // The warning appears once, and later changes are ignored.
         editor.change(&hunt, 3, insert("@@@"));
-        assert_eq!((editor.codes(&hunt).len(), editor.said.len()), (0, 1));
+        assert_eq!((editor.codes(&hunt).len(), editor.messages.len()), (0, 1));
         editor.close(&hunt);
     }
     editor.open(&hunt, &main("hunt"));
@@ -146,11 +146,11 @@ fn a_document_whose_text_is_lost_is_followed_no_more() {
 }
 
 #[test]
-fn a_rename_that_changes_draws_says_so() {
-    let can = json!({ "workspace": { "workspaceEdit": {
+fn rename_warns_when_draws_change() {
+    let supported = json!({ "workspace": { "workspaceEdit": {
         "documentChanges": true, "changeAnnotationSupport": {} } } });
-    for capabilities in [json!({}), can.clone()] {
-        let annotates = capabilities == can;
+    for capabilities in [json!({}), supported.clone()] {
+        let annotates = capabilities == supported;
         let mut editor = Editor::with(capabilities);
         let hunt = editor.uri("hunt/hunt.rules.hcl");
         let plain = main("hunt");
@@ -161,23 +161,24 @@ fn a_rename_that_changes_draws_says_so() {
         ] {
             editor.open(&hunt, &text);
             assert_eq!(editor.codes(&hunt), [""; 0]);
-            editor.said.clear();
-            let answer = editor.rename(&hunt, 8, 7, "prize");
-            let annotation = &answer["result"]["changeAnnotations"]["redraws"];
-            let asked = annotation["needsConfirmation"] == json!(true);
-            assert_eq!(asked, draws && annotates, "{answer}");
-            let said = editor.said.iter().any(|said| said.contains("`reward` is now `prize`"));
-            assert_eq!(said, draws && !annotates, "{:?}", editor.said);
-            if asked {
-                let edit = &answer["result"]["documentChanges"][0]["edits"][0];
-                assert_eq!(edit["annotationId"], "redraws", "{answer}");
+            editor.messages.clear();
+            let response = editor.rename(&hunt, 8, 7, "prize");
+            let annotation = &response["result"]["changeAnnotations"]["redraws"];
+            let confirms = annotation["needsConfirmation"] == json!(true);
+            assert_eq!(confirms, draws && annotates, "{response}");
+            let warned =
+                editor.messages.iter().any(|text| text.contains("`reward` is now `prize`"));
+            assert_eq!(warned, draws && !annotates, "{:?}", editor.messages);
+            if confirms {
+                let edit = &response["result"]["documentChanges"][0]["edits"][0];
+                assert_eq!(edit["annotationId"], "redraws", "{response}");
             }
         }
     }
 }
 
 #[test]
-fn references_and_definitions_are_those_of_every_rule_set() {
+fn references_and_definitions_span_rule_sets() {
     let mut editor = Editor::new();
     let names = ["hunt/hunt.rules.hcl", "raid/raid.rules.hcl", "shared/zones.rules.hcl"];
     let [hunt, raid, zones] = names.map(|name| editor.uri(name));
@@ -185,39 +186,40 @@ fn references_and_definitions_are_those_of_every_rule_set() {
     let shared = ZONES.to_owned() + common;
     editor.put("shared/zones.rules.hcl", &shared);
     editor.open(&zones, &shared);
-    let mut found = |method: &str, uri: &str, line: u32, character: u32, declared: bool| {
+    let mut query = |method: &str, uri: &str, line: u32, character: u32, declared: bool| {
         let at = json!({ "line": line, "character": character });
         let params = json!({ "textDocument": { "uri": uri }, "position": at,
             "context": { "includeDeclaration": declared } });
-        let answer = editor.ask(&format!("textDocument/{method}"), params);
-        let places: Vec<(String, u64)> = (answer["result"].as_array().expect("places").iter())
-            .map(|place| {
-                let line = place["range"]["start"]["line"].as_u64().unwrap();
-                (place["uri"].as_str().unwrap().to_owned(), line)
-            })
-            .collect();
-        places
+        let response = editor.request(&format!("textDocument/{method}"), params);
+        let locations: Vec<(String, u64)> =
+            (response["result"].as_array().expect("an array").iter())
+                .map(|location| {
+                    let line = location["range"]["start"]["line"].as_u64().unwrap();
+                    (location["uri"].as_str().unwrap().to_owned(), line)
+                })
+                .collect();
+        locations
     };
-    let at = |places: &[(&String, u64)]| -> Vec<(String, u64)> {
-        places.iter().map(|(uri, line)| ((*uri).clone(), *line)).collect()
+    let at = |locations: &[(&String, u64)]| -> Vec<(String, u64)> {
+        locations.iter().map(|(uri, line)| ((*uri).clone(), *line)).collect()
     };
-    // The enum, from its declaration and from a use of it in a file of one rule set alone.
+    // Query the enum from its declaration and from a use in each rule set's own file.
     for (uri, line, character) in [(&zones, 0, 7), (&hunt, 6, 20), (&raid, 6, 20)] {
-        let all = found("references", uri, line, character, true);
+        let all = query("references", uri, line, character, true);
         assert_eq!(all, at(&[(&hunt, 6), (&raid, 6), (&zones, 0)]), "{uri}");
-        let uses = found("references", uri, line, character, false);
+        let uses = query("references", uri, line, character, false);
         assert_eq!(uses, at(&[(&hunt, 6), (&raid, 6)]), "{uri}");
-        assert_eq!(found("definition", uri, line, character, true), at(&[(&zones, 0)]));
+        assert_eq!(query("definition", uri, line, character, true), at(&[(&zones, 0)]));
     }
-    // The trigger is each rule set's own: both declare what the shared file uses.
+    // Each rule set declares its own trigger, and the shared file's use resolves to both.
     let own = |uri| at(&[(uri, 5), (uri, 9), (&zones, 2)]);
-    assert_eq!(found("references", &hunt, 5, 10, true), own(&hunt));
-    assert_eq!(found("references", &raid, 5, 10, true), own(&raid));
+    assert_eq!(query("references", &hunt, 5, 10, true), own(&hunt));
+    assert_eq!(query("references", &raid, 5, 10, true), own(&raid));
     let both = at(&[(&hunt, 5), (&hunt, 9), (&raid, 5), (&raid, 9), (&zones, 2)]);
-    assert_eq!(found("references", &zones, 2, 8, true), both);
-    assert_eq!(found("definition", &zones, 2, 8, true), at(&[(&hunt, 5), (&raid, 5)]));
-    // A name of the shared file that nothing else uses stands there once.
-    assert_eq!(found("references", &zones, 1, 8, true), at(&[(&zones, 1)]));
+    assert_eq!(query("references", &zones, 2, 8, true), both);
+    assert_eq!(query("definition", &zones, 2, 8, true), at(&[(&hunt, 5), (&raid, 5)]));
+    // An otherwise unused name in the shared file is listed once.
+    assert_eq!(query("references", &zones, 1, 8, true), at(&[(&zones, 1)]));
 }
 
 #[test]
