@@ -73,7 +73,7 @@ impl Output {
 
 /// Writes lines to stdout, see [`raw`]; what is no text in them is shown as text.
 pub fn line(text: &str) {
-    put(&[&text::lines(text), "\n"]);
+    put(&[&text::sanitize_lines(text), "\n"]);
 }
 
 /// Writes a document to stdout as it is.
@@ -124,7 +124,7 @@ pub fn ending(exit: Exit) -> Exit {
 pub fn offer(text: &str) {
     let mut out = io::stdout().lock();
     let _ = out
-        .write_all(text::lines(text).as_bytes())
+        .write_all(text::sanitize_lines(text).as_bytes())
         .and_then(|()| out.write_all(b"\n"))
         .and_then(|()| out.flush());
 }
@@ -132,7 +132,7 @@ pub fn offer(text: &str) {
 /// Writes a line of progress or advice to stderr; it is lost when stderr is closed.
 pub fn note(text: &str) {
     let mut out = io::stderr().lock();
-    let text = text::lines(text);
+    let text = text::sanitize_lines(text);
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(b"\n"));
 }
 
@@ -176,7 +176,7 @@ impl io::Write for Stream {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        raw(&text::lines(&String::from_utf8_lossy(&self.0)));
+        raw(&text::sanitize_lines(&String::from_utf8_lossy(&self.0)));
         self.0.clear();
         if is_read() { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     }
@@ -192,7 +192,8 @@ pub fn failure(format: Format, failure: &Failure) {
 
 /// Rows in aligned columns, two spaces apart, without trailing blanks. What people wrote stays in its cell.
 pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let shown = |row: &Vec<String>| row.iter().map(|cell| text::words(cell).into_owned()).collect();
+    let shown =
+        |row: &Vec<String>| row.iter().map(|cell| text::sanitize(cell).into_owned()).collect();
     let rows: Vec<Vec<String>> = rows.iter().map(shown).collect();
     let mut widths: Vec<usize> = head.iter().map(|cell| text::width(cell)).collect();
     for row in &rows {

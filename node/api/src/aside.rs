@@ -7,8 +7,10 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::AsideError;
-use cairn_types::aside::{Aside, Decided, Decision, Done, Shown};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
+use cairn_types::dead_letter::{
+    DeadLetter, DeadLetters, Decision, ResolveRequest, ResolveResponse,
+};
 use cairn_types::problem::Problem;
 
 use crate::events::{EVENTS_COUNT_MAX, shown_payload};
@@ -24,9 +26,9 @@ pub async fn list(State(api): State<Api>) -> Result<Response, Problem> {
     let events = aside.into_iter().take(EVENTS_COUNT_MAX).map(|(dot, event)| {
         let (payload, payload_base64url) = shown_payload(&event.payload);
         let (id, topic, time_ms) = (dot.to_string(), event.topic, event.time_ms);
-        Shown { id, topic, payload, payload_base64url, time_ms }
+        DeadLetter { id, topic, payload, payload_base64url, time_ms }
     });
-    Ok(Json(Aside { count, events: events.collect() }).into_response())
+    Ok(Json(DeadLetters { count, events: events.collect() }).into_response())
 }
 
 /// `POST`: publishes all of them again, or forgets them.
@@ -39,13 +41,13 @@ pub async fn decide(
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
-    let Decided { action } = from_json(&bytes)?;
+    let ResolveRequest { action } = from_json(&bytes)?;
     let done = match action {
         Decision::Publish => api.agent.publish_aside().await,
         Decision::Drop => api.agent.drop_aside().await,
     };
     let count = done.map_err(|error| failed(&error))?;
-    Ok(Json(Done { count }).into_response())
+    Ok(Json(ResolveResponse { count }).into_response())
 }
 
 fn failed(error: &AsideError) -> Problem {

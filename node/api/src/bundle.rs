@@ -118,7 +118,7 @@ async fn live_digest(api: &Api, named: Option<&str>) -> Result<Digest, Problem> 
     if api.agent.channels().contains(&channel) {
         return Ok(api.live(Some(&channel))?.digest());
     }
-    let standing = api.recorded(&channel).await?.standing();
+    let standing = api.recorded(&channel).await?.stable_versions();
     standing.first().map(|version| version.digest).ok_or_else(|| {
         Problem::of(StatusCode::SERVICE_UNAVAILABLE, "nothing-live", "no version is live yet")
             .detail(format!("channel `{channel}` has no version"))

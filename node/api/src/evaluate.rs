@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use cairn_runtime::live::json::{borrowed, refused};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::evaluate::{Answer, Batch, Payload, answered};
+use cairn_types::evaluate::{Batch, BatchResponse, Payload, batch_items};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
@@ -30,7 +30,7 @@ impl Which {
 
 /// Shows the shape of a batch if the body is JSON with an error outside its requests.
 fn hint_at_wrapper(problem: Problem) -> Problem {
-    let field = problem.place.field.as_deref().unwrap_or_default();
+    let field = problem.location.field.as_deref().unwrap_or_default();
     if problem.code != "bad-request" || field.starts_with("requests[") {
         return problem;
     }
@@ -73,7 +73,7 @@ pub async fn evaluate(
     for (index, result) in places.into_iter().zip(encoded) {
         let result = result.map_err(|error| {
             let problem = refused(&error);
-            let field = problem.place.field.as_deref().unwrap_or_default();
+            let field = problem.location.field.as_deref().unwrap_or_default();
             let place = format!("requests[{index}]{field}");
             problem.field(place)
         });
@@ -81,8 +81,8 @@ pub async fn evaluate(
             *answer = Some(result.and_then(|json| json.map_err(|error| unencodable(&error))));
         }
     }
-    let results = answered(all.into_iter().flatten().collect())?;
-    Ok(body::answer(&Answer { served: live.served(), results }))
+    let results = batch_items(all.into_iter().flatten().collect())?;
+    Ok(body::answer(&BatchResponse { served: live.served(), results }))
 }
 
 fn unencodable(error: &serde_json::Error) -> Problem {

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::KillError;
 use cairn_control::kill::KILL_BYTES_MAX;
 use cairn_gossip::{Fault, Notice};
-use cairn_types::kills::{Kills, Switched};
+use cairn_types::kills::{KillResponse, Kills};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
@@ -92,7 +92,7 @@ pub async fn switch(
     api.operated(Some(&register.effective().channel)).await?;
     let kill = api.agent.kill(signed).await.map_err(|error| refused(&error))?;
     let (channel, rule, off, counter) = (kill.channel, kill.rule, kill.off, kill.counter);
-    Ok(Json(Switched { channel, rule, off, counter }).into_response())
+    Ok(Json(KillResponse { channel, rule, off, counter }).into_response())
 }
 
 fn refused(error: &KillError) -> Problem {

@@ -21,7 +21,7 @@ use cairn_sdk::report::Read;
 use cairn_types::bits::{Player, Seed};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Outcome, PityMap};
-use cairn_types::number::Whole;
+use cairn_types::number::JsonInt;
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::suggest;
@@ -139,12 +139,12 @@ impl Circumstances {
         // existing players to other buckets.
         let key = text("targetingKey")?.map_or(0, |key| key.parse().unwrap_or(name_hash(&key)));
         let Player(player) = attribute(&attributes, "cairn.player")?.unwrap_or(Player(key));
-        let now_ms: Option<Whole<u64>> = attribute(&attributes, "cairn.now_ms")?;
+        let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let request = EvalRequest {
             player,
             // So that chance differs from player to player, and a flag stays what it is.
             seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
-            now_ms: now_ms.map(|Whole(now)| i64::try_from(now).unwrap_or(i64::MAX)),
+            now_ms: now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX)),
             place: Place { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
             ..EvalRequest::default()
         };

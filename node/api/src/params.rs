@@ -13,7 +13,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
 use cairn_types::suggest;
-use cairn_types::value::{ParamValue, ShownType};
+use cairn_types::value::{JsonType, ParamValue};
 use serde::{Deserialize, Serialize};
 
 use crate::etag::{self, Read};
@@ -34,7 +34,7 @@ pub struct Which {
 #[derive(Debug, Serialize)]
 struct Param {
     #[serde(flatten)]
-    ty: ShownType,
+    ty: JsonType,
     value: ParamValue,
     /// What decided the value: `default`, `zone`, `shard`, `zone and shard`.
     origin: &'static str,
@@ -150,7 +150,7 @@ async fn answer(
         Err(error) => {
             let mut problem = refused(&error);
             // In the query there is no request around it.
-            problem.place.field = error.field().map(|field| field.replacen('.', "", 1));
+            problem.location.field = error.field().map(|field| field.replacen('.', "", 1));
             Err(problem)
         }
     };

@@ -10,7 +10,7 @@ use cairn_runtime::live::json::refused;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
-use cairn_types::roll::{Answer, Request};
+use cairn_types::roll::{Request, RollResponse};
 
 use crate::evaluate::Which;
 use crate::{Api, body};
@@ -32,6 +32,6 @@ pub async fn roll(
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
-    let fallen = live.roll(&request).map_err(|error| refused(&error))?.into();
-    Ok(Json(Answer { served: live.served(), table, seed, fallen }).into_response())
+    let result = live.roll(&request).map_err(|error| refused(&error))?.into();
+    Ok(Json(RollResponse { served: live.served(), table, seed, result }).into_response())
 }

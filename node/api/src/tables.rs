@@ -16,7 +16,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::served::Served;
 use cairn_types::suggest;
-use cairn_types::value::{ShownCell, ShownType};
+use cairn_types::value::{JsonCell, JsonType};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -61,7 +61,7 @@ struct Declaration<'a> {
 struct Column<'a> {
     name: &'a str,
     #[serde(flatten)]
-    ty: ShownType,
+    ty: JsonType,
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<&'a [String]>,
     optional: bool,
@@ -96,7 +96,7 @@ struct Cells<'a>(Row<'a>);
 
 impl Serialize for Cells<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.cells().map(|(column, cell)| (&column.name, ShownCell(cell))))
+        serializer.collect_map(self.0.cells().map(|(column, cell)| (&column.name, JsonCell(cell))))
     }
 }
 
@@ -115,7 +115,7 @@ impl<'a> Column<'a> {
     fn of(column: &'a data::Column) -> Column<'a> {
         Column {
             name: &column.name,
-            ty: ShownType::of_cells(&column.ty),
+            ty: JsonType::of_cells(&column.ty),
             values: match &column.ty.kind {
                 Kind::Enum(of) => Some(&of.values),
                 _ => None,

@@ -28,7 +28,7 @@ use cairn_trust::tls::HttpsClient;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Body;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
@@ -303,7 +303,7 @@ impl Answer {
         };
         let message = match problem.detail.is_empty() {
             true => problem.title,
-            false => format!("{}: {}", problem.title, words(&problem.detail)),
+            false => format!("{}: {}", problem.title, sanitize(&problem.detail)),
         };
         Err(Failure { hint: problem.hint, ..Failure::new(exit, message) })
     }

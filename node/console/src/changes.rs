@@ -1,7 +1,7 @@
 //! Renders the differences between two versions in the terms of the rule source. No I/O.
 
 use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use maud::{Markup, PreEscaped, html};
 
 /// Most changes to rules, most changed tables and files, and most details of one change that a page
@@ -65,7 +65,7 @@ fn head(action: Action, kind: &str, name: &str) -> Markup {
     html! {
         p {
             span aria-hidden="true" { (sign) " " }
-            strong { (words(name)) } " " span class="soft" { (kind) ", " (word) }
+            strong { (sanitize(name)) } " " span class="soft" { (kind) ", " (word) }
         }
     }
 }
@@ -73,10 +73,10 @@ fn head(action: Action, kind: &str, name: &str) -> Markup {
 fn detail(detail: &Detail) -> Markup {
     html! {
         p {
-            @if !detail.what.is_empty() { (words(&detail.what)) ": " }
-            @if let Some(old) = &detail.old { del { (words(old)) } }
+            @if !detail.what.is_empty() { (sanitize(&detail.what)) ": " }
+            @if let Some(old) = &detail.old { del { (sanitize(old)) } }
             @if detail.old.is_some() && detail.new.is_some() { " → " }
-            @if let Some(new) = &detail.new { ins { (words(new)) } }
+            @if let Some(new) = &detail.new { ins { (sanitize(new)) } }
         }
     }
 }
@@ -86,7 +86,7 @@ fn diff_line(line: &str) -> Markup {
     let text = html! {
         @for (at, part) in line.split('\t').enumerate() {
             @if at > 0 { (PreEscaped("&#9;")) }
-            (words(part))
+            (sanitize(part))
         }
     };
     html! {
@@ -99,5 +99,5 @@ fn diff_line(line: &str) -> Markup {
 }
 
 fn breaks(breaks: &[String]) -> Markup {
-    html! { @for what in breaks { p { strong { "breaking: " } (words(what)) } } }
+    html! { @for what in breaks { p { strong { "breaking: " } (sanitize(what)) } } }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_merkle::Digest;
-use cairn_types::status::{MemberChannel, MemberState, Trial, is_passing};
+use cairn_types::status::{MemberChannel, MemberState, NodeRollout, is_transient};
 
 use crate::answers::Answers;
 use crate::view::{Fleet, Node, Stage, Zone};
@@ -95,7 +95,11 @@ fn names(answers: &Answers) -> BTreeMap<Digest, &str> {
     of.chain(own).collect()
 }
 
-fn stage(theirs: &MemberChannel, trials: &[Trial], answers: &Answers) -> (Stage, Option<String>) {
+fn stage(
+    theirs: &MemberChannel,
+    trials: &[NodeRollout],
+    answers: &Answers,
+) -> (Stage, Option<String>) {
     let now = &answers.channel;
     let trial = trials
         .iter()
@@ -105,7 +109,7 @@ fn stage(theirs: &MemberChannel, trials: &[Trial], answers: &Answers) -> (Stage,
     let is_outside = trial.is_some_and(|trial| !trial.included);
     match (failed, rejected) {
         (Some(failed), _) => (Stage::Fails, Some(format!("{} ({})", failed.reason, failed.code))),
-        (_, Some(why)) if !is_passing(&why.code) => {
+        (_, Some(why)) if !is_transient(&why.code) => {
             let stage = if now.rollout.is_some() { Stage::Fails } else { Stage::Unwell };
             (stage, Some(format!("{} ({})", why.reason, why.code)))
         }

@@ -1,7 +1,7 @@
 //! The HTML page of one channel. Each section has an id, so that it can be updated on its own.
 
 use cairn_client::escape;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::actions::{Act, offers};
@@ -118,7 +118,7 @@ pub fn page(view: &View, frame: &Frame) -> String {
 
 /// Markup as it is sent. It has no control characters of its own: those that somebody wrote are shown as text.
 fn text(markup: &Markup) -> String {
-    words(&markup.0).into_owned()
+    sanitize(&markup.0).into_owned()
 }
 
 /// A page beside the main one, with a way back to it; `again` for one that is worth loading again.

@@ -106,7 +106,7 @@ pub fn troubles(
 /// Whether a problem is about another node, by the words that agents have for them.
 fn is_of_member(said: &str) -> bool {
     use MemberState::{DiskFull, Down, Lagging, OtherRoot, Rejecting};
-    let words = [Lagging, DiskFull, Rejecting, OtherRoot, Down].map(MemberState::word);
+    let words = [Lagging, DiskFull, Rejecting, OtherRoot, Down].map(MemberState::label);
     let is_named = |word: &str| {
         said.contains(&format!(" {word}: ")) || said.contains(&format!(" {word} for "))
     };

@@ -45,7 +45,7 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
         generation: channel.generation,
         frozen: channel.frozen,
         decides: status.coordinator.is_usable(),
-        before: channel.before().map(|before| before.version.clone()),
+        before: channel.previous().map(|before| before.version.clone()),
         release,
         fleet: fleet(&placed, channel.version.as_deref(), memory.reached()),
         spread: memory.spread(),

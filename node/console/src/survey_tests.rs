@@ -115,7 +115,7 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
         p99_us_max: None,
         salt: 0,
     });
-    let trial = |included: bool| -> cairn_types::status::Trial {
+    let trial = |included: bool| -> cairn_types::status::NodeRollout {
         let trial = json!({"channel": HUNT, "generation": 8, "included": included, "failed": null});
         serde_json::from_value(trial).unwrap()
     };

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use cairn_types::text::{padded, width, words};
+use cairn_types::text::{padded, sanitize, width};
 
 use crate::page::{Lost, spread_words};
 use crate::view::{Mood, View, Zone, ago, grouped};
@@ -95,7 +95,7 @@ struct Screen {
 impl Screen {
     /// A line, cut where the terminal ends.
     fn line(&mut self, line: &str) {
-        let line = words(line);
+        let line = sanitize(line);
         match line.char_indices().nth(self.columns) {
             Some(_) => {
                 let cut: String = line.chars().take(self.columns.saturating_sub(1)).collect();

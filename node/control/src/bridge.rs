@@ -255,7 +255,7 @@ impl Request {
             ));
         }
         parts.extend(now.rollout.as_ref().map(|_| format!("{newest} is rolling out")));
-        parts.extend(now.before().map(|before| {
+        parts.extend(now.previous().map(|before| {
             format!(
                 "if {newest} is bad, `cairn rollback --from {newest} --channel {channel} --reason TEXT` \
                  returns to {}",
@@ -270,7 +270,8 @@ impl Request {
 /// recently live version skip a freeze or the steps of a policy.
 fn rolls_back(now: &Channel, target: &BundleRef, has_steps: bool) -> bool {
     let must_be_recent = now.has_old_agents && (has_steps || now.frozen);
-    line::is_back(now, &target.digest) && (!must_be_recent || now.standing().contains(target))
+    line::is_back(now, &target.digest)
+        && (!must_be_recent || now.stable_versions().contains(target))
 }
 
 fn is_program(writer: &str) -> bool {
@@ -324,13 +325,13 @@ pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
         (None, Some(behind), _) => Report::waits("Converging", behind),
         (None, None, Some(rollout)) if rollout.paused => {
             let message =
-                format!("{}, paused; `cairn rollout promote` advances it", rollout.shown());
+                format!("{}, paused; `cairn rollout promote` advances it", rollout.step_label());
             Report { is_paused: true, ..Report::waits("InSteps", message) }
         }
         (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
-            Report::waits("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.shown()))
+            Report::waits("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
         }
-        (None, None, Some(rollout)) => Report::waits("InSteps", rollout.shown()),
+        (None, None, Some(rollout)) => Report::waits("InSteps", rollout.step_label()),
         (None, None, None) => {
             let mut parts = vec![format!("{wanted} is live, generation {}", goal.generation)];
             let down = (!tally.down.is_empty()).then(|| names(&tally.down));

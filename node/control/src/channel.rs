@@ -3,7 +3,7 @@
 use cairn_core::Agent;
 use cairn_gossip::{Directive, Replica};
 use cairn_merkle::Digest;
-use cairn_types::status::{ChannelStatus, FETCH_CODE, Progress, Rejection, is_of_host};
+use cairn_types::status::{ChannelStatus, FETCH_CODE, Progress, Rejection, is_host_fault};
 
 use crate::host::Host;
 
@@ -43,7 +43,7 @@ fn status(
         .filter(|rejected| rejected.generation >= desired)
         .map(|rejected| rejected.fault.clone());
     // A local fault is retried, and rejects nothing.
-    let rejected = fault.clone().filter(|fault| !is_of_host(&fault.code));
+    let rejected = fault.clone().filter(|fault| !is_host_fault(&fault.code));
     // Beside a rejection, a version whose reload failed cannot be mistaken for a success.
     let since = if rejected.is_some() { 0 } else { desired };
     let (serving, files_fault) = match host.files(name).map(|files| files.report(since)) {

@@ -10,7 +10,7 @@ use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
 use cairn_types::status::{
-    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, Rejection, Trial, is_of_reload,
+    CHECK_CODE, ChannelStatus, MemberChannel, NO_CHANNEL, NodeRollout, Rejection, is_reload_fault,
 };
 use cairn_types::traffic::{ANY_TRIGGER, Usage};
 use serde::de::DeserializeOwned;
@@ -206,10 +206,10 @@ impl From<&Served> for MemberChannel {
     }
 }
 
-impl From<&Participation> for Trial {
-    fn from(part: &Participation) -> Trial {
+impl From<&Participation> for NodeRollout {
+    fn from(part: &Participation) -> NodeRollout {
         let Participation { channel, generation, included, failed, .. } = part.clone();
-        Trial { channel, generation, included, failed }
+        NodeRollout { channel, generation, included, failed }
     }
 }
 
@@ -294,7 +294,7 @@ impl Report {
             others.extend(part.measured.errors.as_mut().map(|(_, reason)| reason));
         }
         let coded = rejected.chain(failed).map(|Rejection { code, reason }| {
-            let has_output = code == CHECK_CODE || is_of_reload(code);
+            let has_output = code == CHECK_CODE || is_reload_fault(code);
             (reason, if has_output { output_chars_max } else { chars_max })
         });
         for (reason, chars_max) in coded.chain(others.into_iter().map(|reason| (reason, chars_max)))

@@ -6,7 +6,7 @@ use cairn_ruleset::breaking::{self, compare_all};
 use cairn_ruleset::plan::AnyKind;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::{plural, words};
+use cairn_types::text::{plural, sanitize};
 use serde::Serialize;
 
 use super::version::Version;
@@ -87,7 +87,7 @@ fn plain(finding: &Finding) -> String {
         finding.rule,
         finding.kind.word(),
         finding.name,
-        words(&finding.what),
+        sanitize(&finding.what),
         finding.why,
         finding.instead
     )
@@ -101,7 +101,7 @@ fn github(finding: &Finding) -> String {
         "{} {}: {}; {}. Instead: {}",
         finding.kind.word(),
         finding.name,
-        words(&finding.what),
+        sanitize(&finding.what),
         finding.why,
         finding.instead
     );

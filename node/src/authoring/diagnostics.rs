@@ -7,7 +7,7 @@ use annotate_snippets::renderer::DecorStyle;
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use cairn_ruleset::data::Problem;
 use cairn_ruleset::lang::{Code, Diagnostic, Problems, Severity, Source, Span};
-use cairn_types::finding::{Finding, Label, Place};
+use cairn_types::finding::{Finding, Label, SourceSpan};
 use cairn_types::text::plural;
 use serde::Serialize;
 
@@ -49,9 +49,9 @@ pub fn located<'a>(problems: &'a Problems, found: &Diagnostic) -> Option<&'a Pro
 }
 
 /// The position of a [`located`] problem.
-pub fn problem_place(problem: &Problem) -> Place {
+pub fn problem_place(problem: &Problem) -> SourceSpan {
     let (line, column) = (problem.line as usize, problem.column.max(1) as usize);
-    Place { file: problem.file.clone(), line, column, end_line: line, end_column: column }
+    SourceSpan { file: problem.file.clone(), line, column, end_line: line, end_column: column }
 }
 
 /// The findings as plain values.
@@ -60,7 +60,7 @@ pub fn findings(
     diagnostics: &[Diagnostic],
     problems: &Problems,
 ) -> Vec<Finding> {
-    let label = |span, text: &str| Label { place: place(sources, span), message: text.to_owned() };
+    let label = |span, text: &str| Label { span: place(sources, span), message: text.to_owned() };
     let finding = |found: &Diagnostic| {
         let mut labels: Vec<_> =
             found.labels.iter().map(|(span, text)| label(*span, text)).collect();
@@ -73,7 +73,7 @@ pub fn findings(
         };
         let (code, severity) = (found.code.to_string(), word(found.severity));
         let (cause, fix) = (found.cause.clone(), found.help.clone());
-        Finding { code, severity, message, place, labels, cause, fix }
+        Finding { code, severity, message, span: place, labels, cause, fix }
     };
     diagnostics.iter().map(finding).collect()
 }
@@ -146,7 +146,7 @@ fn group<'a>(
     let mut group = Group::with_title(level.primary_title(message).id(found.code.to_string()));
     if let Some(problem) = problem {
         // The line is not quoted: the file may be binary, or hold a secret.
-        let Place { file, line, column, .. } = problem_place(problem);
+        let SourceSpan { file, line, column, .. } = problem_place(problem);
         group = group.element(Origin::path(file).line(line).char_column(column));
     } else if let Some(source) = sources.get(found.span.file as usize) {
         let window = Window::around(&source.text, &[range(&source.text, found.span)]);
@@ -249,9 +249,9 @@ fn line_end(text: &str, at: usize) -> usize {
     text[at..].find('\n').map_or(text.len(), |newline| at + newline)
 }
 
-fn place(sources: &[Source], span: Span) -> Place {
+fn place(sources: &[Source], span: Span) -> SourceSpan {
     let Some(source) = sources.get(span.file as usize) else {
-        return Place { file: String::new(), line: 1, column: 1, end_line: 1, end_column: 1 };
+        return SourceSpan { file: String::new(), line: 1, column: 1, end_line: 1, end_column: 1 };
     };
     let mark = range(&source.text, span);
     let position = |at: usize| {
@@ -260,7 +260,7 @@ fn place(sources: &[Source], span: Span) -> Place {
         (line, 1 + source.text[start..at].chars().count())
     };
     let ((line, column), (end_line, end_column)) = (position(mark.start), position(mark.end));
-    Place { file: source.name.clone(), line, column, end_line, end_column }
+    SourceSpan { file: source.name.clone(), line, column, end_line, end_column }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub fn annotations(
     let lines: Vec<String> = diagnostics::findings(read, found, problems)
         .into_iter()
         .map(|finding| {
-            let place = &finding.place;
+            let place = &finding.span;
             let path =
                 places.get(&place.file).map_or(Path::new(&place.file), |p| cairn_sources::shown(p));
             let path = cairn_platform::with_slashes(path);

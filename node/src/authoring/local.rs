@@ -113,7 +113,7 @@ pub fn wrong(path: &Path, judged: &Judged) -> Failure {
     }
     failure.findings =
         diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems);
-    failure.shown =
+    failure.rendered =
         Some(diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, false));
     failure
 }

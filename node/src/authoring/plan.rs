@@ -12,7 +12,7 @@ use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::preview::Factor;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use maud::Markup;
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
@@ -152,7 +152,7 @@ fn print(
     if has_odds && format == Format::Table {
         output::note(&odds_note());
     }
-    check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&words(&line)));
+    check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
     let is_fine = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
     Ok(if is_fine { Exit::Ok } else { Exit::Findings })
 }

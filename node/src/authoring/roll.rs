@@ -10,7 +10,7 @@ use cairn_types::bits;
 use cairn_types::body::from_json;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::roll::{Absent, Fallen, Request};
+use cairn_types::roll::{ExcludedEntry, Request, RollResult};
 use serde_json::{Map, Value};
 
 use super::eval::{
@@ -109,7 +109,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&answer)?,
         Format::Table => {
-            let fallen: Fallen = serde_json::from_value(answer).map_err(|error| {
+            let fallen: RollResult = serde_json::from_value(answer).map_err(|error| {
                 Failure::internal(format!("the response is not a valid roll: {error}"))
             })?;
             output::line(&show(&fallen));
@@ -151,7 +151,7 @@ fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
-    let fallen: Fallen = live.roll(&request).map_err(|error| problem(refused(&error)))?.into();
+    let fallen: RollResult = live.roll(&request).map_err(|error| problem(refused(&error)))?.into();
     let mut answer = serde_json::json!({
         "ruleset": live.ruleset(),
         "version": live.version(),
@@ -166,7 +166,7 @@ fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
     Ok(answer)
 }
 
-fn show(fallen: &Fallen) -> String {
+fn show(fallen: &RollResult) -> String {
     let rows = fallen.loot.iter().map(|drop| vec![drop.item.clone(), drop.count.to_string()]);
     let mut text = output::table(&["ITEM", "COUNT"], &rows.collect::<Vec<_>>());
     if let Some(misses) = misses(&fallen.pity) {
@@ -177,10 +177,10 @@ fn show(fallen: &Fallen) -> String {
 }
 
 /// What could not fall, and what would let it.
-fn left_out(args: &Args, all: &[Absent]) -> Option<String> {
+fn left_out(args: &Args, all: &[ExcludedEntry]) -> Option<String> {
     let names = |judged: bool| {
         let of = all.iter().filter(|out| out.judged == judged);
-        let name = |Absent { table, entry, .. }: &Absent| match *table == args.table {
+        let name = |ExcludedEntry { table, entry, .. }: &ExcludedEntry| match *table == args.table {
             true => entry.clone(),
             false => format!("{table}.{entry}"),
         };

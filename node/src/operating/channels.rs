@@ -77,7 +77,7 @@ fn row(channel: &Channel) -> Vec<String> {
     let marks = [(channel.frozen, "frozen"), (channel.revoked, "signed by a revoked key")];
     let marks = marks.into_iter().filter(|(is_set, _)| *is_set).map(|(_, mark)| mark.to_owned());
     let state: Vec<String> =
-        channel.rollout.iter().map(|rollout| rollout.shown()).chain(marks).collect();
+        channel.rollout.iter().map(|rollout| rollout.step_label()).chain(marks).collect();
     let state = if state.is_empty() { "live".to_owned() } else { state.join(", ") };
     vec![
         channel.channel.clone(),

@@ -42,7 +42,7 @@ pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
     output::note(&format!(
         "warning: not durable yet: {}. It is in effect, but only on the agents' disks until the coordinator \
          stores it; `cairn status` shows when",
-        cairn_types::text::words(&cause)
+        cairn_types::text::sanitize(&cause)
     ));
     Some(false)
 }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use cairn_client::escape;
-use cairn_types::aside::{self, Decided, Decision};
+use cairn_types::dead_letter::{self, Decision, ResolveRequest};
 use cairn_types::duration;
 use cairn_types::events::{
     self, Accepted, Ack, Acked, Consumers, Deleted, Delivered, Key, Polled, parse_level,
 };
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -187,7 +187,7 @@ async fn consumers(args: &Names, format: Format) -> Result<Exit, Failure> {
         let done: Deleted = client.delete(&format!("/v1/consumers/{}", escape(name))).await?;
         match format {
             Format::Json => output::json(&done)?,
-            Format::Table => output::line(&format!("consumer {} deleted", words(&done.deleted))),
+            Format::Table => output::line(&format!("consumer {} deleted", sanitize(&done.deleted))),
         }
         return Ok(Exit::Ok);
     }
@@ -195,7 +195,7 @@ async fn consumers(args: &Names, format: Format) -> Result<Exit, Failure> {
     let rows = all.consumers.iter().map(|one| {
         let idle = duration::show(Duration::from_secs(one.idle_ms / 1_000));
         vec![
-            words(&one.name).into_owned(),
+            sanitize(&one.name).into_owned(),
             one.behind_count.to_string(),
             if one.connected { "connected".to_owned() } else { idle },
         ]
@@ -217,7 +217,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
         (true, _) => Decision::Publish,
         (_, true) => Decision::Drop,
         _ => {
-            let aside: aside::Aside = client.read(PATH).await?;
+            let aside: dead_letter::DeadLetters = client.read(PATH).await?;
             match format {
                 Format::Json => output::json(&aside)?,
                 Format::Table => output::line(&show_aside(&aside)),
@@ -225,8 +225,8 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
             return Ok(Exit::Ok);
         }
     };
-    let body = encoded(&Decided { action })?;
-    let done: aside::Done = client.post(PATH, &[], body).await?;
+    let body = encoded(&ResolveRequest { action })?;
+    let done: dead_letter::ResolveResponse = client.post(PATH, &[], body).await?;
     match format {
         Format::Json => output::json(&done)?,
         Format::Table => output::line(&match action {
@@ -237,7 +237,7 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn show_aside(aside: &aside::Aside) -> String {
+fn show_aside(aside: &dead_letter::DeadLetters) -> String {
     if aside.events.is_empty() {
         return "no dead-lettered events".to_owned();
     }
@@ -247,7 +247,7 @@ fn show_aside(aside: &aside::Aside) -> String {
         .map(|event| {
             let payload = event.payload.as_ref().map(|payload| payload.get());
             let payload = payload.or(event.payload_base64url.as_deref()).unwrap_or("");
-            words(&format!("{}  {}  {payload}", event.id, event.topic)).into_owned()
+            sanitize(&format!("{}  {}  {payload}", event.id, event.topic)).into_owned()
         })
         .collect();
     if let more @ 1.. = aside.count - aside.events.len() {
@@ -303,7 +303,7 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
                     let payload = event.payload.as_ref().map(|payload| payload.get());
                     let payload = payload.or(event.payload_base64url.as_deref());
                     let payload = payload.unwrap_or("");
-                    output::line(&format!("{}  {}  {payload}", event.id, words(&event.topic)));
+                    output::line(&format!("{}  {}  {payload}", event.id, sanitize(&event.topic)));
                 }
             }
             if !output::is_read() {

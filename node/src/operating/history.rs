@@ -7,7 +7,7 @@ use cairn_types::channels::History;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use crate::authoring::plan;
 use crate::authoring::version::Version;
@@ -60,7 +60,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if !status.controller {
         output::note(&format!(
             "this agent shows only what it has received; controllers have the whole history: {}",
-            words(&status.controllers().join(", "))
+            sanitize(&status.controllers().join(", "))
         ));
     }
     let more = history.generations.len().saturating_sub(args.limit);

@@ -15,7 +15,7 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::{KillStatus, Kills};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
 
@@ -137,7 +137,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                     output::note(&format!(
                         "warning: {} had killed `{rule}` without a time limit; kill it again \
                          without --for to keep it disabled",
-                        words(&before.actor)
+                        sanitize(&before.actor)
                     ));
                 }
                 if known
@@ -181,7 +181,7 @@ pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
     for kill in command::unmatched(&known) {
         output::note(&format!(
             "warning: `{}` is killed, but this version has no such rule or fragment; if it was renamed, kill the new name",
-            words(&kill.rule)
+            sanitize(&kill.rule)
         ));
     }
 }
@@ -263,7 +263,7 @@ async fn wait(
         }
         if took >= PATIENCE && !std::mem::replace(&mut said, true) {
             let (confirmed, nodes) = (now.confirmed, now.nodes);
-            let behind = words(&now.behind.join(", ")).into_owned();
+            let behind = sanitize(&now.behind.join(", ")).into_owned();
             output::note(&format!("  {word} on {confirmed}/{nodes} nodes, waiting for {behind}"));
         }
         if took >= timeout {
@@ -274,7 +274,7 @@ async fn wait(
                     now.confirmed,
                     now.nodes,
                     duration::show(took),
-                    words(&now.behind.join(", "))
+                    sanitize(&now.behind.join(", "))
                 ),
             )
             .hint("the change continues to propagate; `cairn kill` shows its progress"));

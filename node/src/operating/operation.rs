@@ -180,7 +180,7 @@ impl<'a> Operation<'a> {
             Some(change) => change
                 .rollout
                 .as_ref()
-                .map(|rollout| format!(", {}", Rollout::from(rollout).shown()))
+                .map(|rollout| format!(", {}", Rollout::from(rollout).step_label()))
                 .unwrap_or_default(),
         };
         self.note(&format!("generation {} names {}{detail}", goal.generation, goal.version));

@@ -13,7 +13,7 @@ use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use tokio::time::Instant;
 
 use super::summary::{self, Summary};
@@ -102,7 +102,7 @@ pub(super) async fn check(
         Err(failure) => {
             output::note(&format!(
                 "warning: cannot compare the versions: {}",
-                words(&failure.message)
+                sanitize(&failure.message)
             ));
             return Ok(None);
         }
@@ -125,7 +125,7 @@ pub(super) async fn check(
         return Err(Failure::new(Exit::Findings, why).hint(hint));
     }
     for Break { what, .. } in breaks.iter().take(SHOWN_MAX) {
-        output::note(&format!("warning: breaking change in {}", words(what)));
+        output::note(&format!("warning: breaking change in {}", sanitize(what)));
     }
     if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));

@@ -10,7 +10,7 @@ use cairn_gossip::rollout::Share;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Factor, Preview, percent};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use serde::Serialize;
 
 use self::gaps::Gaps;
@@ -79,7 +79,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
     let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
     let totals = &preview.totals;
-    let mut gaps = match now.standing().first().filter(|live| live.digest != version.digest) {
+    let mut gaps = match now.stable_versions().first().filter(|live| live.digest != version.digest)
+    {
         Some(live) => Gaps::find(&client, [live, &version], totals, max_odds_change).await,
         None => Gaps::default(),
     };
@@ -104,8 +105,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     for node in preview.coverage.missing.iter().take(SHOWN_MAX) {
         output::note(&format!(
             "warning: {} is not included: {}",
-            words(&node.name),
-            words(&node.reason)
+            sanitize(&node.name),
+            sanitize(&node.reason)
         ));
     }
     if totals.truncated {
@@ -135,7 +136,7 @@ fn show(preview: &Preview, gaps: &Gaps, findings: &[String]) -> String {
         totals.triggers.iter().filter(|(_, one)| one.differing > 0).map(|(trigger, one)| {
             vec![trigger.clone(), percent(one.differing, one.inputs), one.inputs.to_string()]
         });
-    let findings = findings.iter().take(SHOWN_MAX).map(|one| format!("! {}", words(one)));
+    let findings = findings.iter().take(SHOWN_MAX).map(|one| format!("! {}", sanitize(one)));
     let mut parts = vec![
         preview.summary(gaps.not_examined.is_empty()),
         table(&["TRIGGER", "REFUSED", "CAUSE"], refusals.collect()),

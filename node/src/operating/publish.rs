@@ -20,7 +20,7 @@ use cairn_types::durability::Storage;
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use cairn_types::versions::UPLOAD_BYTES_MAX;
 
 use super::upload_progress::Meter;
@@ -87,7 +87,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         )),
     }
     if let Some(storage) = stored.storage.as_ref().filter(|_| format == Format::Table) {
-        output::note(&words(&location(storage)));
+        output::note(&sanitize(&location(storage)));
     }
     Ok(Exit::Ok)
 }

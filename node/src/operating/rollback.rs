@@ -9,7 +9,7 @@ use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
@@ -100,7 +100,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         ));
     }
     if let Some(one) = now.quarantined.iter().find(|one| one.digest == target.digest) {
-        output::note(&format!("warning: {version} is quarantined: {}", words(&one.reason)));
+        output::note(&format!("warning: {version} is quarantined: {}", sanitize(&one.reason)));
     }
     if !args.plan {
         return apply(operation, args.from.as_deref(), target, pace, args.break_glass).await;
@@ -145,7 +145,7 @@ async fn send_receipt(operation: &Operation<'_>) {
     {
         output::note(&format!(
             "warning: cannot record that this rollback is done: {}; use --from for the next one",
-            words(&failure.message)
+            sanitize(&failure.message)
         ));
     }
 }

@@ -8,7 +8,7 @@ use cairn_types::channels::{Channel, History, Node, Progress, Step as Generation
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::wait::Wait;
 use crate::flags::{ChannelArgs, NodeArgs};
@@ -50,10 +50,10 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let named =
                 progress.nodes.iter().filter(|node| !matches!(&*node.stage, "outside" | "active"));
             for node in named.take(NAMED_MAX) {
-                let reason = node.reason.as_deref().map(|reason| format!(": {}", words(reason)));
+                let reason = node.reason.as_deref().map(|reason| format!(": {}", sanitize(reason)));
                 output::line(&format!(
                     "  {} {}{}",
-                    words(&node.name),
+                    sanitize(&node.name),
                     node.stage,
                     reason.unwrap_or_default()
                 ));
@@ -137,8 +137,8 @@ pub(super) async fn follow(
                 let message = format!(
                     "the rollout of {} is stalled at {}: {}",
                     goal.version,
-                    rollout.shown(),
-                    words(&progress.detail)
+                    rollout.step_label(),
+                    sanitize(&progress.detail)
                 );
                 return Err(Failure::new(Exit::Timeout, message).hint(
                     "it continues if the cause goes away; `cairn rollout promote` advances it, `abort` rolls it back",
@@ -153,7 +153,7 @@ pub(super) async fn follow(
 fn sentence(progress: &Progress) -> String {
     let (channel, version) = (&progress.channel, progress.version.as_deref().unwrap_or("nothing"));
     let Some(rollout) = &progress.rollout else {
-        return format!("{channel}: {}; {version} is live", words(&progress.detail));
+        return format!("{channel}: {}; {version} is live", sanitize(&progress.detail));
     };
     let takes_part = |node: &&Node| !matches!(&*node.stage, "outside" | "silent");
     let included = progress.nodes.iter().filter(takes_part).count();
@@ -168,8 +168,8 @@ fn sentence(progress: &Progress) -> String {
     };
     format!(
         "{channel}: {version} is at {} with {included} of {} nodes: {}{next}",
-        rollout.shown(),
+        rollout.step_label(),
         progress.nodes.len(),
-        words(&progress.detail)
+        sanitize(&progress.detail)
     )
 }

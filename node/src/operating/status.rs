@@ -9,9 +9,9 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{
-    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_of_reload, is_passing,
+    ChannelStatus, MemberState, MemberStatus, Rejection, Status, is_reload_fault, is_transient,
 };
-use cairn_types::text::{plural, words};
+use cairn_types::text::{plural, sanitize};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -81,7 +81,8 @@ fn show(status: &Status, operated: &[Channel]) -> String {
     let warnings = [&status.warnings[..], &status.game_warnings].concat();
     for (prefix, all) in [("!", &status.problems), ("warning:", &warnings)] {
         let shown = all.iter().take(PROBLEMS_SHOWN_MAX);
-        let mut shown: Vec<String> = shown.map(|one| format!("{prefix} {}", words(one))).collect();
+        let mut shown: Vec<String> =
+            shown.map(|one| format!("{prefix} {}", sanitize(one))).collect();
         if let more @ 1.. = all.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
             shown.push(format!("{prefix} … and {more} more, which -o json lists"));
         }
@@ -92,7 +93,7 @@ fn show(status: &Status, operated: &[Channel]) -> String {
         let line = format!(
             "! {rule} is disabled on {channel}, on {confirmed}/{nodes} nodes, by {actor}: {reason}"
         );
-        words(&line).into_owned()
+        sanitize(&line).into_owned()
     });
     let killed: Vec<String> = killed.collect();
     if !killed.is_empty() {
@@ -100,7 +101,7 @@ fn show(status: &Status, operated: &[Channel]) -> String {
     }
     let staged = operated.iter().filter(|one| one.rollout.is_some()).map(|one| &one.channel);
     for channel in status.trials.iter().map(|trial| &trial.channel).chain(staged) {
-        let channel = words(channel);
+        let channel = sanitize(channel);
         parts.push(format!(
             "{channel}: a staged rollout is in progress, see `cairn rollout status`"
         ));
@@ -109,7 +110,7 @@ fn show(status: &Status, operated: &[Channel]) -> String {
     for channel in frozen.chain(operated.iter().filter(|one| one.frozen).map(|one| &one.channel)) {
         parts.push(format!(
             "{} is frozen: it accepts no new version; `cairn history` shows when and by whom",
-            words(channel)
+            sanitize(channel)
         ));
     }
     let channels: Vec<Vec<String>> = status.channels.iter().map(channel_row).collect();
@@ -150,7 +151,7 @@ fn game_rows(status: &Status) -> Vec<Vec<String>> {
                 [&node, channel, &games.count.to_string(), &games.program, &games.sdk, &rules];
             rows.push((
                 games.stuck_on.is_none(),
-                row.map(|cell| words(cell).into_owned()).to_vec(),
+                row.map(|cell| sanitize(cell).into_owned()).to_vec(),
             ));
         }
     }
@@ -169,8 +170,8 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
         match &channel.rejected {
             Some(Rejection { code, reason }) => {
                 let verdict = match code {
-                    code if is_passing(code) => "retrying",
-                    code if is_of_reload(code) => "not reloaded",
+                    code if is_transient(code) => "retrying",
+                    code if is_reload_fault(code) => "not reloaded",
                     _ => "rejected",
                 };
                 format!("{verdict}: {reason} ({code})")
@@ -186,7 +187,7 @@ fn member_row(member: &MemberStatus) -> Vec<String> {
         let version = channel
             .active
             .as_ref()
-            .map(|version| format!(" ({})", words(version)))
+            .map(|version| format!(" ({})", sanitize(version)))
             .unwrap_or_default();
         format!("{} @{}{version}", channel.channel, channel.active_generation)
     });
@@ -229,7 +230,7 @@ fn summary(status: &Status) -> String {
     };
     format!(
         "{} ({}): {}{}{}; {coordinator}; root {}",
-        words(&status.name),
+        sanitize(&status.name),
         short(&status.node),
         plural(alive, "other node"),
         if unwell == 0 { String::new() } else { format!(", {unwell} of them unhealthy") },
@@ -246,7 +247,7 @@ fn fleet(status: &Status) -> Option<String> {
     parts.push(match (status.controller, status.controllers()) {
         (true, _) => "this node is a controller".to_owned(),
         (false, controllers) if controllers.is_empty() => "no live controller".to_owned(),
-        (false, controllers) => format!("controllers: {}", words(&controllers.join(", "))),
+        (false, controllers) => format!("controllers: {}", sanitize(&controllers.join(", "))),
     });
     parts.extend(durability.content.map(|content| content.to_string()));
     let pending: Vec<&str> = durability.pending.iter().map(|kind| kind.name()).collect();
@@ -256,9 +257,9 @@ fn fleet(status: &Status) -> Option<String> {
 
 /// The first 12 digits of an id or a digest.
 fn short(id: &str) -> String {
-    words(id).chars().take(12).collect()
+    sanitize(id).chars().take(12).collect()
 }
 
 fn or_dash(text: Option<&str>) -> String {
-    words(text.unwrap_or("-")).into_owned()
+    sanitize(text.unwrap_or("-")).into_owned()
 }

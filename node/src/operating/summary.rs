@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use tokio::sync::oneshot;
 
 use crate::authoring::plan;
@@ -37,7 +37,7 @@ pub(super) async fn print(summary: Option<Summary>, timeout: Duration) {
         Some(Err(failure)) => vec![format!("warning: {}", failure.message)],
         None => vec![format!("the summary takes too long; {history} shows the changes")],
     };
-    lines.iter().for_each(|line| output::note(&words(line)));
+    lines.iter().for_each(|line| output::note(&sanitize(line)));
 }
 
 /// Runs `work` on a detached thread: the runtime would wait for a blocking task before the process exits.

@@ -12,7 +12,7 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{MemberState, MemberStatus, Status};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use serde::Serialize;
 
 use super::durable;
@@ -64,7 +64,7 @@ pub(super) async fn check_reach(client: &Client, channel: &str) -> Result<(), Fa
     });
     let down: Vec<String> = down.map(MemberStatus::label).collect();
     if !down.is_empty() {
-        output::note(&format!("warning: DOWN, to catch up later: {}", words(&down.join(", "))));
+        output::note(&format!("warning: DOWN, to catch up later: {}", sanitize(&down.join(", "))));
     }
     Ok(())
 }
@@ -154,7 +154,7 @@ impl Wait {
                 if !pending.is_empty() {
                     output::note(&format!(
                         "{version} is not live on {}, within --max-failing",
-                        words(&pending.join(", "))
+                        sanitize(&pending.join(", "))
                     ));
                 }
                 warn_locked_out(&status, &goal.channel);
@@ -183,7 +183,7 @@ impl Wait {
                     tally.active_count(),
                     tally.nodes.len(),
                     duration::show(elapsed),
-                    words(&pending.join(", "))
+                    sanitize(&pending.join(", "))
                 );
                 return Err(Failure::new(Exit::Timeout, message)
                     .hint("the change continues to propagate; `cairn status` shows its progress"));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use uuid::fmt::Hyphenated;
 
-use crate::number::whole;
+use crate::number::parse_int;
 
 const NOT_A_SEED: &str = "not an integer from -2^63 to 2^64-1";
 const NOT_A_PLAYER: &str = "not an integer from -2^63 to 2^64-1 or a UUID with hyphens";
@@ -18,20 +18,14 @@ pub struct Seed(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Player(pub u64);
 
-/// Parses a seed. A negative number stands for its two's complement, as in a Java `long`.
-///
-/// # Errors
-/// Names the accepted range.
+/// Parses a seed. A negative number maps to its two's complement, as in a Java `long`.
 pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().or_else(|_| text.parse().map(i64::cast_unsigned)).map_err(|_| NOT_A_SEED)
 }
 
-/// Parses a player id: a number as for [`seed`], or a UUID, which stands for the XOR of its halves.
+/// Parses a player id: a number as for [`seed`], or a UUID, which maps to the XOR of its halves.
 ///
 /// A game can compute that in any language without a library. Hyphens are required, because 32 digits may be a number.
-///
-/// # Errors
-/// Names the accepted forms.
 pub fn player(text: &str) -> Result<u64, &'static str> {
     seed(text).or_else(|_| {
         let uuid: Hyphenated = text.parse().map_err(|_| NOT_A_PLAYER)?;
@@ -42,7 +36,7 @@ pub fn player(text: &str) -> Result<u64, &'static str> {
 
 impl<'de> Deserialize<'de> for Seed {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Seed, D::Error> {
-        whole(&Box::<RawValue>::deserialize(deserializer)?, seed)
+        parse_int(&Box::<RawValue>::deserialize(deserializer)?, seed)
             .map(Seed)
             .map_err(D::Error::custom)
     }
@@ -50,7 +44,7 @@ impl<'de> Deserialize<'de> for Seed {
 
 impl<'de> Deserialize<'de> for Player {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Player, D::Error> {
-        whole(&Box::<RawValue>::deserialize(deserializer)?, player)
+        parse_int(&Box::<RawValue>::deserialize(deserializer)?, player)
             .map(Player)
             .map_err(D::Error::custom)
     }

@@ -2,16 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One such condition, with its remedy.
+/// A condition that blocks a rollout or a rollback, with its remedy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocker {
-    /// Its kind.
     pub kind: BlockerKind,
     /// The affected channel; absent if all are affected.
     pub channel: Option<String>,
-    /// What is wrong.
+    /// A description of the problem.
     pub cause: String,
-    /// What to do.
+    /// The remedy.
     pub fix: String,
 }
 
@@ -19,7 +18,7 @@ pub struct Blocker {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockerKind {
-    /// This agent, or the members that watch it for this one, cannot reach the coordinator.
+    /// This agent, or the watchers that it relies on, cannot reach the coordinator.
     CoordinatorUnreachable,
     /// The coordinator answers, but refuses writes.
     CoordinatorReadOnly,
@@ -33,7 +32,7 @@ pub enum BlockerKind {
     GenerationAhead,
     /// This node's TLS certificate is near its expiry, or past it.
     CertificateExpiring,
-    /// Nobody supplies the content of a channel's version, or of its rollback target.
+    /// No node supplies the content of a channel's version, or of its rollback target.
     ContentMissing,
     /// The etcd prefix in this controller's settings, or every game host of a channel, belongs to another fleet.
     ForeignFleet,

@@ -7,13 +7,13 @@ use crate::problem::Problem;
 /// Largest body of a request, except the upload of a bundle.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// Decodes JSON. A byte order mark before it means nothing.
+/// Decodes JSON, ignoring a leading byte order mark.
 ///
 /// # Errors
 /// 400 with the field, the line and the column.
 pub fn from_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Problem> {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    // To keep track of the place costs more than reading: only what does not fit is read again for it.
+    // Tracking the field path costs more than parsing, so only invalid input is parsed again with it.
     if let Ok(Ok(value)) = str::from_utf8(bytes).map(serde_json::from_str) {
         return Ok(value);
     }
@@ -21,22 +21,22 @@ pub fn from_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Problem> 
     let decoded = serde_path_to_error::deserialize(&mut decoder);
     let value = decoded.map_err(|error| {
         let field = error.path().to_string();
-        wrong(error.inner(), Some(field).filter(|field| field != "."))
+        to_problem(error.inner(), Some(field).filter(|field| field != "."))
     })?;
-    decoder.end().map_err(|error| wrong(&error, None))?;
+    decoder.end().map_err(|error| to_problem(&error, None))?;
     Ok(value)
 }
 
-fn wrong(error: &serde_json::Error, field: Option<String>) -> Problem {
+fn to_problem(error: &serde_json::Error, field: Option<String>) -> Problem {
     let (code, title) = if error.is_data() {
         ("bad-request", "invalid request body")
     } else {
         ("bad-json", "the body is not JSON")
     };
     let mut problem = Problem::bad(code, title, error.to_string());
-    problem.place.field = field;
-    problem.place.line = Some(error.line());
-    problem.place.column = Some(error.column());
+    problem.location.field = field;
+    problem.location.line = Some(error.line());
+    problem.location.column = Some(error.column());
     problem
 }
 
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_means_nothing() {
+    fn byte_order_mark_is_ignored() {
         let marked = "\u{feff}{\"requests\": []}";
         assert!(from_json::<Outer>(marked.as_bytes()).unwrap().requests.is_empty());
     }
@@ -79,10 +79,10 @@ mod tests {
     #[test]
     fn errors_name_field_line_and_column() {
         let problem = from_json::<Outer>(b"{\"requests\":[\n{\"seed\":-7}]}").unwrap_err();
-        assert_eq!(problem.place.field.as_deref(), Some("requests[0].seed"));
-        assert_eq!((problem.place.line, problem.code.as_str()), (Some(2), "bad-request"));
+        assert_eq!(problem.location.field.as_deref(), Some("requests[0].seed"));
+        assert_eq!((problem.location.line, problem.code.as_str()), (Some(2), "bad-request"));
         let problem = from_json::<Outer>(b"{\"requests\": [").unwrap_err();
-        assert_eq!((problem.place.line, problem.code.as_str()), (Some(1), "bad-json"));
+        assert_eq!((problem.location.line, problem.code.as_str()), (Some(1), "bad-json"));
         assert!(from_json::<Outer>(b"{\"requests\":[]} x").is_err());
         let nested = [b"{\"requests\":".as_slice(), &[b'['; 5_000]].concat();
         assert!(from_json::<Outer>(&nested).is_err());

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::problem::Problem;
 
-/// See the [module](self).
+/// An array of which at most `MAX` elements are decoded.
 #[derive(Debug)]
 pub struct Bounded<T, const MAX: usize> {
     items: Vec<T>,
@@ -17,7 +17,7 @@ pub struct Bounded<T, const MAX: usize> {
 }
 
 impl<T, const MAX: usize> Bounded<T, MAX> {
-    /// The elements of the array in the body's `field`.
+    /// Returns the elements of the array in the body's `field`.
     ///
     /// # Errors
     /// 413 if there are more than `MAX`.

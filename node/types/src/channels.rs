@@ -11,7 +11,7 @@ use crate::problem::Problem;
 /// `GET /v1/channels`: every channel of the cluster that is not deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Channels {
-    /// In order of their names.
+    /// Sorted by name.
     pub channels: Vec<Channel>,
 }
 
@@ -22,23 +22,23 @@ pub struct Channel {
     pub channel: String,
     /// Newest generation, 0 before the first directive.
     pub generation: u64,
-    /// What should be live.
+    /// The desired version.
     pub version: Option<String>,
-    /// Its digest.
+    /// The digest of `version`.
     pub digest: Option<Digest>,
-    /// The last directives, newest first. Of releases in steps but the newest one they name the version
-    /// that the other nodes were on.
+    /// The latest directives, newest first. Entries of staged rollouts name their baseline, except for the
+    /// newest entry.
     pub chain: Vec<Step>,
-    /// The versions that are or were live, the present one first, each once.
+    /// The versions that are or were live, the current one first, each once.
     #[serde(default)]
     pub versions: Vec<BundleRef>,
-    /// Versions that were gone back from and not made live since, the latest first.
+    /// Versions that were rolled back and not released since, latest first.
     #[serde(default)]
     pub quarantined: Vec<Quarantined>,
-    /// The release in steps that is under way.
+    /// The running staged rollout.
     #[serde(default)]
     pub rollout: Option<Rollout>,
-    /// Whether no new version is taken.
+    /// Whether new releases are blocked.
     #[serde(default)]
     pub frozen: bool,
     /// Whether a bridge has a key.
@@ -74,25 +74,23 @@ pub struct Channel {
 /// A recent rollback, and the outcome of its command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollback {
-    /// The digest of its directive.
+    /// The digest of the rollback's directive.
     pub directive: Digest,
-    /// The public key that signed it.
+    /// The public key that signed the directive.
     pub key: Digest,
-    /// Its actor.
     pub actor: String,
-    /// Its reason.
     pub reason: String,
-    /// Whether the channel is still at its target, or further back.
+    /// Whether the channel is still at the rollback's target, or at an earlier version.
     pub in_effect: bool,
-    /// Whether its command reported success.
+    /// Whether the command reported success.
     pub reported: bool,
     /// The order that the key's next receipt must exceed.
     pub receipt_order: u64,
 }
 
 impl Channel {
-    /// The versions that are or were live on the whole channel, the present one first.
-    pub fn standing(&self) -> Vec<BundleRef> {
+    /// Returns the versions that are or were fully rolled out, the current one first.
+    pub fn stable_versions(&self) -> Vec<BundleRef> {
         let mut versions = self.versions.clone();
         if self.rollout.is_some() {
             versions.retain(|version| Some(version.digest) != self.digest);
@@ -100,34 +98,35 @@ impl Channel {
         versions
     }
 
-    /// Whether the record must be replaced before all nodes can follow it.
+    /// Returns whether the record must be replaced before all nodes can follow it.
     pub fn needs_signing(&self) -> bool {
         self.revoked || (self.generation_floor > self.generation && !self.restored)
     }
 
-    /// The earlier versions of the line, latest first.
+    /// Returns the earlier versions of the line, latest first.
     pub fn line(&self) -> Vec<&BundleRef> {
         match &self.line {
             Some(line) => line.iter().collect(),
-            None => good(self.versions.iter().skip(1), &self.quarantined).collect(),
+            None => unquarantined(self.versions.iter().skip(1), &self.quarantined).collect(),
         }
     }
 
-    /// The target of a plain rollback: the latest earlier version of the line that is not quarantined.
-    pub fn before(&self) -> Option<&BundleRef> {
-        good(self.line(), &self.quarantined).next()
+    /// Returns the target of a plain rollback: the latest earlier version of the line that is not
+    /// quarantined.
+    pub fn previous(&self) -> Option<&BundleRef> {
+        unquarantined(self.line(), &self.quarantined).next()
     }
 
     /// Reads a record that this node has verified.
     ///
     /// # Errors
-    /// 500 when it does not decode after all.
+    /// 500 if the record does not decode.
     pub fn of(name: &str, record: Option<&ChannelRecord>) -> Result<Channel, Problem> {
         let chain = record.into_iter().flat_map(|record| &record.chain);
         let mut chain = chain.map(Step::of).collect::<Result<Vec<_>, _>>()?;
         let signed = record.into_iter().flat_map(|record| &record.chain);
-        // Only the newest release may be under way. The command line of the first release finds its way
-        // back in this list: it must not lead to what never got through its steps.
+        // Only the newest rollout can be running. The initial 0.1.0 CLI picks its rollback target from this
+        // list, which therefore must not name a version whose rollout never completed.
         for (step, signed) in chain.iter_mut().zip(signed).skip(1) {
             let directive = Directive::decode(&signed.body).ok();
             if let Some(rollout) = directive.and_then(|directive| directive.rollout) {
@@ -151,14 +150,14 @@ impl Channel {
         let quarantined: Vec<Quarantined> = quarantined.collect();
         let line = match directive.as_ref().filter(|directive| directive.format > 1) {
             Some(directive) => directive.line(),
-            None => good(versions.iter().skip(1), &quarantined).cloned().collect(),
+            None => unquarantined(versions.iter().skip(1), &quarantined).cloned().collect(),
         };
         let withdrawn = record.zip(versions.first()).and_then(|(record, live)| {
             let mut older =
                 record.chain.iter().skip(1).flat_map(|one| Directive::decode(&one.body));
-            let left = older.find(|older| older.target != *live)?;
-            left.rollout.filter(|rollout| rollout.baseline == *live)?;
-            good([&left.target], &quarantined).next().cloned()
+            let replaced = older.find(|older| older.target != *live)?;
+            replaced.rollout.filter(|rollout| rollout.baseline == *live)?;
+            unquarantined([&replaced.target], &quarantined).next().cloned()
         });
         Ok(Channel {
             channel: name.to_owned(),
@@ -183,8 +182,8 @@ impl Channel {
     }
 }
 
-/// Those of `versions` that are not quarantined.
-fn good<'a>(
+/// Filters out the quarantined versions.
+fn unquarantined<'a>(
     versions: impl IntoIterator<Item = &'a BundleRef>,
     quarantined: &[Quarantined],
 ) -> impl Iterator<Item = &'a BundleRef> {
@@ -193,50 +192,48 @@ fn good<'a>(
         .filter(|version| quarantined.iter().all(|one| one.digest != version.digest))
 }
 
-/// A version that is not made live by mistake.
+/// A rolled-back version that is protected against an accidental release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quarantined {
-    /// Its version.
     pub version: String,
-    /// Its digest.
     pub digest: Digest,
-    /// Bytes of its envelope.
+    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
-    /// Why it was gone back from.
+    /// The reason for the rollback.
     pub reason: String,
 }
 
-/// How a version goes through a channel, step by step.
+/// The plan and the current step of a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollout {
-    /// What nodes stay on until their step comes.
+    /// The baseline, which nodes serve until a step includes them.
     pub from: BundleRef,
-    /// Whom each step adds: `10%`, `zone=NAME` or `label=NAME`.
+    /// The nodes that each step adds: `10%`, `zone=NAME` or `label=NAME`.
     pub steps: Vec<String>,
-    /// The step in force, from 1.
+    /// The current step, from 1.
     pub step: u8,
-    /// How long a step must hold before the next one.
+    /// Time that a step must stay healthy before the next one starts.
     pub bake_ms: u32,
-    /// Whether no further step is taken.
+    /// Whether automatic advancement is suspended.
     pub paused: bool,
-    /// Nodes that may fail before it goes back by itself.
+    /// Number of nodes that may fail without an automatic rollback.
     pub failing_max: u16,
-    /// Evaluations that a node may refuse beyond those before, of 10,000.
+    /// Tolerated rise of a node's evaluation error rate, in basis points.
     pub refused_max: u16,
-    /// What 99 of 100 evaluations may take, in microseconds.
+    /// Maximum p99 evaluation latency, in microseconds.
     pub p99_us_max: Option<u32>,
-    /// Decides with a node's id when its step comes.
+    /// Hashed with a node's id to determine the step that includes the node.
     pub salt: u64,
-    /// The share of a step's nodes that may fail, of 10,000.
+    /// The share of a step's nodes that may fail, in basis points.
     pub failing_share: Option<u16>,
-    /// How long a step may spend not baking before it is stalled; absent for the default.
+    /// Time that a step may spend not baking before it is stalled; absent for the default.
     pub progress_deadline_ms: Option<u32>,
     /// The successful evaluations that a step's canaries must see before it passes.
     pub evaluations_min: Option<u32>,
     /// Whether the game gates are off.
     #[serde(default)]
     pub ignores_games: bool,
-    /// The share of nodes, of 10,000, that the leader included to replace canaries.
+    /// The share of nodes, in basis points, that the leader included to replace canaries.
     #[serde(default)]
     pub widened: u16,
 }
@@ -264,10 +261,10 @@ impl From<&cairn_gossip::Rollout> for Rollout {
 }
 
 impl Rollout {
-    /// As a directive has it.
+    /// Converts to the form that directives store.
     ///
     /// # Errors
-    /// A step that does not read.
+    /// A step does not parse.
     pub fn planned(&self) -> Result<cairn_gossip::Rollout, String> {
         let (failing_max, error_rate_max) = (self.failing_max, self.refused_max);
         Ok(cairn_gossip::Rollout {
@@ -288,9 +285,9 @@ impl Rollout {
         })
     }
 
-    /// The step in force, for people.
+    /// Formats the current step for display.
     #[must_use]
-    pub fn shown(&self) -> String {
+    pub fn step_label(&self) -> String {
         let step = self.steps.get(usize::from(self.step.saturating_sub(1)));
         format!("step {} of {} ({})", self.step, self.steps.len(), step.map_or("?", String::as_str))
     }
@@ -301,37 +298,36 @@ impl Rollout {
 pub struct Step {
     /// Position in the history.
     pub generation: u64,
-    /// Digest of the directive: what the next one names as its predecessor.
+    /// Digest of the directive, by which its successor refers to it.
     pub directive: Digest,
-    /// The version that it made live.
+    /// The version that the directive made live.
     pub version: String,
-    /// Its digest.
+    /// The digest of `version`.
     pub digest: Digest,
-    /// Bytes of its envelope.
+    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
-    /// Who asked for it.
+    /// The user or system that requested the change.
     pub actor: String,
-    /// Which program wrote it.
+    /// The program that wrote the directive.
     pub writer: String,
-    /// Why.
     pub reason: String,
-    /// When, by the writer's clock.
+    /// The time of the change, by the writer's clock.
     pub time_ms: u64,
-    /// Whether it went straight into gossip.
+    /// Whether the directive bypassed the coordinator.
     pub break_glass: bool,
-    /// Whether the channel takes no new version from here on.
+    /// Whether the channel is frozen as of this generation.
     #[serde(default)]
     pub frozen: bool,
-    /// The directive of an operator that whoever leads carried on with this one.
+    /// For a leader's directive, the directive whose plan it executes.
     #[serde(default)]
     pub plan: Option<Digest>,
-    /// The operator's policy under which somebody else signed it.
+    /// The operator's policy under which a bridge signed the directive.
     #[serde(default)]
     pub policy: Option<Digest>,
-    /// In a release in steps: which one, and whom it added.
+    /// In a staged rollout, the step's number and the nodes that it added.
     #[serde(default)]
     pub step: Option<String>,
-    /// The key that signed it. Unlike `actor`, the signer cannot choose this.
+    /// The key that signed the directive. Unlike `actor`, the signer cannot choose this.
     pub signer: Option<Signer>,
     /// The key that signed `plan`.
     pub plan_signer: Option<Signer>,
@@ -342,7 +338,7 @@ pub struct Step {
 pub struct Signer {
     /// The key's id.
     pub id: String,
-    /// Its name in the key list, also after a revocation; absent if the list does not have it.
+    /// The key's name in the key list, also after a revocation; absent if the list does not have it.
     pub name: Option<String>,
 }
 
@@ -357,16 +353,16 @@ impl Step {
     /// Reads a directive that this node has verified.
     ///
     /// # Errors
-    /// 500 when it does not decode after all.
+    /// 500 if the directive does not decode.
     pub fn of(signed: &SignedDirective) -> Result<Step, Problem> {
         let directive = Directive::decode(&signed.body).map_err(|fault| {
             Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "a record is corrupt")
                 .detail(fault.to_string())
         })?;
         let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
-        let mandate = plan.and_then(|plan| plan.delegation).or(directive.delegation);
+        let delegation = plan.and_then(|plan| plan.delegation).or(directive.delegation);
         Ok(Step {
-            policy: mandate.map(|mandate| Digest::of(&mandate.policy.body)),
+            policy: delegation.map(|delegation| Digest::of(&delegation.policy.body)),
             signer: Signer::of(signed),
             plan_signer: directive.plan.as_deref().and_then(Signer::of),
             generation: directive.generation,
@@ -381,44 +377,42 @@ impl Step {
             break_glass: directive.break_glass,
             frozen: directive.freeze,
             plan: directive.plan.map(|plan| plan.digest()),
-            step: directive.rollout.map(|rollout| Rollout::from(&rollout).shown()),
+            step: directive.rollout.map(|rollout| Rollout::from(&rollout).step_label()),
         })
     }
 }
 
-/// What a proposal led to.
+/// The response to an accepted proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposed {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The generation that is now on record.
+    /// The recorded generation.
     pub generation: u64,
 }
 
-/// What a node remembers of a channel.
+/// A channel's history, as stored on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Every generation that the node heard of, newest first: at most a thousand.
+    /// The generations that the node has received, newest first; at most 1,000.
     pub generations: Vec<Step>,
 }
 
-/// How a release in steps does.
+/// The status of a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Its generation.
     pub generation: u64,
-    /// The version that it brings; without a release, what is live.
+    /// The version being rolled out, or else the live version.
     pub version: Option<String>,
-    /// None when no release in steps is under way.
+    /// `None` if no staged rollout is running.
     pub rollout: Option<Rollout>,
-    /// `holds` (the next step comes when this one has held for its time), `waits`, `fails` (it goes
-    /// back), or `none`.
+    /// `holds` (healthy and baking), `waits` (blocked), `fails` (to be rolled back) or `none`.
     pub state: String,
-    /// Why.
+    /// An explanation of `state`.
     pub detail: String,
     /// Whether the step has exceeded its progress deadline.
     #[serde(default)]
@@ -427,14 +421,14 @@ pub struct Progress {
     pub nodes: Vec<Node>,
 }
 
-/// A node in a release in steps.
+/// A node in a staged rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its name for people.
+    /// The display name.
     pub name: String,
-    /// `outside` (its step has not come), `silent`, `coming`, `active` or `failed`.
+    /// `outside` (on the baseline), `silent` (no report), `coming` (not active yet), `active` or `failed`.
     pub stage: String,
-    /// Why it failed.
+    /// The reason why the node failed or blocks the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

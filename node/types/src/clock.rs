@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch. For people, figures and the record: it decides no order.
+/// Returns milliseconds since the Unix epoch. For display, metrics and audit records, never for ordering.
 #[expect(clippy::disallowed_methods, reason = "this is the real clock")]
 pub fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -24,7 +24,6 @@ thread_local! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the compressed data is corrupt, or expands to more than {bytes_max} bytes")]
 pub struct ExpandError {
-    /// The limit.
     pub bytes_max: usize,
 }
 
@@ -42,24 +41,25 @@ pub fn compress(bytes: &[u8]) -> Option<Vec<u8>> {
     matches!(status, Ok(Status::StreamEnd)).then_some(compressed)
 }
 
-/// Reverses [`compress`]. Allocates at most `bytes_max` and one, whatever the input is.
+/// Reverses [`compress`]. Allocates at most `bytes_max + 1` bytes for any input.
 ///
 /// # Errors
 /// See [`ExpandError`].
 pub fn expand(compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ExpandError> {
     let mut bytes = Vec::with_capacity(bytes_max + 1);
-    let is_whole = DECOMPRESSOR.with_borrow_mut(|stream| {
+    let is_complete = DECOMPRESSOR.with_borrow_mut(|stream| {
         stream.reset(false);
         let status = stream.decompress_vec(compressed, &mut bytes, FlushDecompress::Finish);
         matches!(status, Ok(Status::StreamEnd)) && stream.total_in() == compressed.len() as u64
     });
-    (is_whole && bytes.len() <= bytes_max).then_some(bytes).ok_or(ExpandError { bytes_max })
+    (is_complete && bytes.len() <= bytes_max).then_some(bytes).ok_or(ExpandError { bytes_max })
 }
 
-/// Whether an evenly spaced sample has about as few pairs of equal bytes as random bytes have: one in 256.
+/// Returns whether an evenly spaced sample has about as few pairs of equal bytes as random bytes have: one in
+/// 256.
 fn looks_random(bytes: &[u8]) -> bool {
     let (mut counts, mut equal_pairs) = ([0_usize; 256], 0);
-    // An odd step meets every byte of aligned numbers.
+    // An odd stride samples every byte position of aligned numbers.
     let step = (bytes.len() / SAMPLE_BYTES).saturating_sub(1) | 1;
     for byte in bytes.iter().step_by(step).take(SAMPLE_BYTES) {
         equal_pairs += counts[usize::from(*byte)];
@@ -94,7 +94,7 @@ mod tests {
         let mostly_random = [&[0; 1_500][..], &random].concat();
         assert!(!looks_random(&mostly_random));
         assert_eq!(compress(&mostly_random), None);
-        assert_eq!(compress(&text()), Some(compressed), "the abandoned stream left a trace");
+        assert_eq!(compress(&text()), Some(compressed), "the compressor was not reset");
     }
 
     #[test]
@@ -112,7 +112,7 @@ mod tests {
         ];
         for (input, bytes_max) in cases {
             assert_eq!(expand(input, bytes_max), Err(ExpandError { bytes_max }));
-            assert_eq!(expand(&compressed, length), Ok(text()), "the error left a trace");
+            assert_eq!(expand(&compressed, length), Ok(text()), "the decompressor was not reset");
         }
     }
 }

@@ -16,11 +16,11 @@ pub struct Durability {
     pub content: Option<ContentUsage>,
     /// Some of the records in etcd that are malformed, oversized or not signed by this cluster.
     pub skipped: Vec<Skipped>,
-    /// Why etcd refuses to read or store the fleet's state.
+    /// The error with which etcd refuses to read or store the fleet's state.
     pub error: Option<String>,
 }
 
-/// A kind of operators' decisions.
+/// A kind of state that operators change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decisions {
@@ -38,7 +38,7 @@ pub enum Decisions {
 }
 
 impl Decisions {
-    /// Its name in messages.
+    /// Returns the name used in messages.
     pub fn name(self) -> &'static str {
         match self {
             Decisions::Channels => "channel records",
@@ -53,7 +53,7 @@ impl Decisions {
 /// The content of versions in etcd. Also part of a node's report, so its layout is frozen.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContentUsage {
-    /// Its bytes, each fragment counted once.
+    /// Total size, counting each fragment once.
     pub bytes: u64,
     /// The limit of `bytes`.
     pub budget_bytes: u64,
@@ -83,14 +83,12 @@ impl fmt::Display for ContentUsage {
 /// A record in etcd that is not applied. Also part of a node's report, so its layout is frozen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Skipped {
-    /// Its key.
     pub key: String,
-    /// The reason for skipping it.
     pub reason: String,
 }
 
 impl Skipped {
-    /// The remedy.
+    /// Returns the remedy.
     pub fn fix(&self) -> &'static str {
         match self.key.contains("v1/channel/") {
             true => "`cairn rollout VERSION` with a valid key replaces it",
@@ -105,13 +103,13 @@ impl fmt::Display for Skipped {
     }
 }
 
-/// Where a published version is stored.
+/// The storage locations of a published version.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
-    /// Whether etcd has its content.
+    /// Whether etcd has the content.
     pub etcd: bool,
     /// The names of the controllers that have confirmed a copy on their disks.
     pub disks: Vec<String>,
-    /// Why etcd does not have it; absent if it does, and with an embedded coordinator.
+    /// The reason why the content is not in etcd; absent if it is, and with an embedded coordinator.
     pub reason: Option<String>,
 }

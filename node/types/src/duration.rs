@@ -3,26 +3,24 @@
 use std::time::Duration;
 
 /// Parses a whole number with a unit of `ms`, `s`, `m`, `h` or `d`.
-///
-/// # Errors
-/// Says what was written and what is accepted.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is not a duration; use for example 500ms, 30s, 5m, 2h or 3d");
-    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
+    let invalid =
+        || format!("`{text}` is not a duration; use for example 500ms, 30s, 5m, 2h or 3d");
+    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(invalid)?;
     let (number, unit) = text.split_at(split);
-    let number: u64 = number.parse().map_err(|_| wrong())?;
+    let number: u64 = number.parse().map_err(|_| invalid())?;
     let unit_ms = match unit {
         "ms" => 1,
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
         "d" => 86_400_000,
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
-    number.checked_mul(unit_ms).map(Duration::from_millis).ok_or_else(wrong)
+    number.checked_mul(unit_ms).map(Duration::from_millis).ok_or_else(invalid)
 }
 
-/// A latency for people: microseconds below one millisecond, else milliseconds with one digit.
+/// Formats a latency: microseconds below 1 ms, else milliseconds or seconds with one decimal.
 pub fn show(duration: Duration) -> String {
     let micros = duration.as_micros();
     match micros {
@@ -32,7 +30,7 @@ pub fn show(duration: Duration) -> String {
     }
 }
 
-/// A length of time as [`parse`] reads it, in the largest unit that it is a whole number of.
+/// Formats a duration for [`parse`], in the largest unit that divides it evenly.
 pub fn exact(duration: Duration) -> String {
     let ms = duration.as_millis();
     let units = [("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
@@ -57,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_exactly_reads_the_same() {
+    fn exact_format_round_trips() {
         for text in ["0ms", "500ms", "90s", "1m", "2h", "36h", "1500ms"] {
             assert_eq!(exact(parse(text).unwrap()), text);
         }

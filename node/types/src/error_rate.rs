@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::traffic::{Counts, NAMES_MAX, OTHER, total};
 
-/// Fewer errors fail no gate: somebody tried something by hand.
+/// Fewer errors never fail a gate: they may come from a manual test.
 const ERRORS_MIN: f64 = 5.0;
 /// A baseline reflects about this many of the latest evaluations.
 const BASELINE_EVALUATIONS: f64 = 100_000.0;
 /// The standard errors by which a rate must exceed a baseline that has errors of its own. It is high because the
 /// test is repeated throughout a rollout, on every canary.
 const Z_MIN: f64 = 4.0;
-/// Most triggers in an [`ErrorSample`].
+/// Maximum number of triggers in an [`ErrorSample`].
 const SAMPLED_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,7 +33,7 @@ impl Rate {
         self.errors / self.attempts.max(1.0)
     }
 
-    /// A two-proportion z-test. A baseline without errors leaves no room for chance.
+    /// Runs a two-proportion z-test. A baseline without errors gets no statistical margin.
     fn exceeds(self, baseline: Rate, allowed: f64) -> bool {
         let mut margin = allowed;
         if baseline.errors >= 1.0 {
@@ -80,7 +80,7 @@ impl ErrorRates {
         }
     }
 
-    /// Its overall rate, and the highest rates of single triggers.
+    /// Returns the overall rate, and the highest rates of single triggers.
     pub fn sample(&self) -> ErrorSample {
         let counts = |rate: &Rate| (rate.attempts.round() as u64, rate.errors.round() as u64);
         let mut failing: Vec<_> = self.triggers.iter().filter(|one| one.1.errors >= 1.0).collect();
@@ -89,7 +89,7 @@ impl ErrorRates {
         ErrorSample { overall: counts(&self.overall), triggers: triggers.collect() }
     }
 
-    /// The sum of some samples.
+    /// Returns the sum of some samples.
     pub fn pooled<'a>(samples: impl IntoIterator<Item = &'a ErrorSample>) -> ErrorRates {
         let add = |rate: &mut Rate, (attempts, errors): (u64, u64)| {
             rate.add(attempts.saturating_sub(errors), errors);
@@ -128,7 +128,7 @@ pub struct ErrorSample {
 }
 
 impl ErrorSample {
-    /// The size of the sample.
+    /// Returns the size of the sample.
     pub fn attempts(&self) -> u64 {
         self.triggers.iter().map(|(_, (attempts, _))| *attempts).fold(self.overall.0, u64::max)
     }
@@ -144,7 +144,7 @@ pub struct ErrorCounts {
 }
 
 impl ErrorCounts {
-    /// The latest evaluations of a version; empty if this node has not served it.
+    /// Returns the latest evaluations of a version; empty if this node has not served it.
     pub fn of(&self, version: Digest) -> ErrorSample {
         let known = self.versions.iter().find(|(digest, _)| *digest == version);
         known.map(|(_, sample)| sample.clone()).unwrap_or_default()

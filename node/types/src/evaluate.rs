@@ -8,19 +8,18 @@ use serde_json::value::RawValue;
 
 use crate::bits::{Player, Seed};
 use crate::bounded::Bounded;
-use crate::number::{Whole, Wholes, by_name};
+use crate::number::{JsonInt, JsonInts, int_map};
 use crate::problem::Problem;
 use crate::served::Served;
-use crate::value::Shown;
+use crate::value::JsonValue;
 
-/// Most evaluations in one request. One more is refused with the limit.
+/// Maximum number of evaluations in one request. A larger batch is rejected.
 pub const REQUESTS_COUNT_MAX: usize = 1_024;
 
 /// The request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Batch<'a> {
-    /// The evaluations.
     #[serde(borrow)]
     pub requests: Bounded<Request<Fields<'a>>, REQUESTS_COUNT_MAX>,
 }
@@ -33,43 +32,43 @@ pub type Fields<'a> = BTreeMap<FieldName<'a>, &'a RawValue>;
 #[serde(transparent)]
 pub struct FieldName<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
-/// One evaluation, as a client asks for it.
+/// The request for one evaluation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
-    /// What happened. May be left out when a rule is named.
+    /// The trigger to evaluate. Optional if `rule` is set.
     pub trigger: Option<String>,
-    /// Only this rule.
+    /// Restricts the evaluation to this rule.
     pub rule: Option<String>,
     /// The trigger's fields.
     #[serde(default)]
     pub context: C,
-    /// What chance is drawn from.
+    /// The random seed.
     #[serde(default)]
     pub seed: Seed,
-    /// Whose evaluation it is, for `bucket`.
+    /// The player id, for `bucket`.
     #[serde(default)]
     pub player: Player,
-    /// Where it happened, for parameters with overrides: the node's own when left out, none for "".
+    /// The zone for parameter overrides. Defaults to the node's; "" means none.
     pub zone: Option<String>,
-    /// The same for the shard.
+    /// The shard for parameter overrides, with the same defaults as `zone`.
     pub shard: Option<String>,
-    /// Milliseconds since the Unix epoch; the node's clock when left out.
-    pub now_ms: Option<Whole<i64>>,
-    /// Counts of the sliding windows; 0 when left out.
+    /// Milliseconds since the Unix epoch. Defaults to the node's clock.
+    pub now_ms: Option<JsonInt<i64>>,
+    /// Sliding-window counts. Each defaults to 0.
     #[serde(default)]
-    pub counters: Wholes,
-    /// Which timers count as active; by `now_ms` when left out.
+    pub counters: JsonInts,
+    /// The timers' active states. Derived from `now_ms` by default.
     #[serde(default)]
     pub active: BTreeMap<String, bool>,
-    /// What the player has missed so far: table, entry, misses.
+    /// The player's pity counters: misses by table and entry.
     #[serde(default)]
-    pub pity: BTreeMap<String, Wholes>,
+    pub pity: BTreeMap<String, JsonInts>,
 }
 
 /// The response body.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answer<R = Answered> {
+pub struct BatchResponse<R = BatchItem> {
     /// The version that evaluated the whole batch.
     #[serde(flatten)]
     pub served: Served,
@@ -77,37 +76,34 @@ pub struct Answer<R = Answered> {
     pub results: Vec<R>,
 }
 
-/// What becomes of one evaluation of several.
+/// The result of one evaluation in a batch.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-pub enum Answered<O = Outcome> {
-    /// It was made.
+pub enum BatchItem<O = Outcome> {
     Outcome(O),
-    /// It was refused.
     Refused(Refusal),
 }
 
-/// An evaluation that was refused.
+/// A failed evaluation.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Refusal {
-    /// Why; its field names the request.
+    /// The error, whose `field` identifies the request.
     pub error: Problem,
 }
 
-/// The results of a batch, in order.
+/// Returns the results of a batch, in order.
 ///
 /// # Errors
-/// The first problem where every request has one, as has the only request of most batches: then there
-/// is nothing to answer.
-pub fn answered<O>(all: Vec<Result<O, Problem>>) -> Result<Vec<Answered<O>>, Problem> {
+/// The first problem, if every request failed. Most batches have only one request.
+pub fn batch_items<O>(all: Vec<Result<O, Problem>>) -> Result<Vec<BatchItem<O>>, Problem> {
     if all.iter().all(Result::is_err)
         && let Some(Err(first)) = all.first()
     {
         return Err(first.clone());
     }
     let each = all.into_iter().map(|one| match one {
-        Ok(outcome) => Answered::Outcome(outcome),
-        Err(error) => Answered::Refused(Refusal { error }),
+        Ok(outcome) => BatchItem::Outcome(outcome),
+        Err(error) => BatchItem::Refused(Refusal { error }),
     });
     Ok(each.collect())
 }
@@ -115,44 +111,42 @@ pub fn answered<O>(all: Vec<Result<O, Problem>>) -> Result<Vec<Answered<O>>, Pro
 /// The outcome of one evaluation. A client reads payloads (`P`) as raw JSON, which keeps every digit.
 /// The agent borrows the names (`S`) from the version.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Outcome<P = BTreeMap<String, Shown>, S = String> {
+pub struct Outcome<P = BTreeMap<String, JsonValue>, S = String> {
     /// Names of the rules that fired, in declared order.
     pub fired: Vec<S>,
-    /// Names of the rules that were asked for and are switched off.
+    /// Names of the requested rules that a kill switch disables.
     #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
     pub off: Vec<S>,
-    /// What those that fired emit.
+    /// The outcomes that the fired rules emit.
     pub outcomes: Vec<Emitted<P, S>>,
-    /// What the player has missed now.
+    /// The player's updated pity counters.
     #[serde(default, skip_serializing_if = "PityMap::is_empty")]
     pub pity: PityMap,
-    /// Misses that were given for what this version does not know; they are in `pity` as they were.
+    /// Supplied pity counters that this version does not define. They are returned unchanged in `pity`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unknown_pity: Vec<Unknown>,
+    pub unknown_pity: Vec<UnknownCounter>,
 }
 
 /// One outcome of a rule that fired.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Emitted<P, S = String> {
-    /// The rule.
     pub rule: S,
-    /// The name of its `emit` block.
+    /// The name of the `emit` block.
     pub name: S,
     /// `caller` or `cluster`.
     pub audience: Cow<'static, str>,
     /// The items that dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loot: Vec<Dropped>,
-    /// Its fields.
     pub payload: P,
 }
 
-/// A payload that is only written. It is ordered by name like a map, and cheaper to build.
+/// A payload that is only serialized. It is ordered by name like a map, and cheaper to build.
 #[derive(Debug)]
-pub struct Payload<'a>(Vec<(&'a str, Shown)>);
+pub struct Payload<'a>(Vec<(&'a str, JsonValue)>);
 
-impl<'a> FromIterator<(&'a str, Shown)> for Payload<'a> {
-    fn from_iter<I: IntoIterator<Item = (&'a str, Shown)>>(fields: I) -> Self {
+impl<'a> FromIterator<(&'a str, JsonValue)> for Payload<'a> {
+    fn from_iter<I: IntoIterator<Item = (&'a str, JsonValue)>>(fields: I) -> Self {
         let mut fields = Vec::from_iter(fields);
         fields.sort_unstable_by_key(|(name, _)| *name);
         Payload(fields)
@@ -168,27 +162,27 @@ impl Serialize for Payload<'_> {
 /// An item of a loot roll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// Its name.
     pub item: String,
-    /// How many.
     pub count: u32,
 }
 
-/// A count that changed nothing and was handed back.
+/// A pity counter for an unknown table or entry, which is returned unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unknown {
-    /// The loot table that was named.
+pub struct UnknownCounter {
     pub table: String,
-    /// The entry that was named.
     pub entry: String,
-    /// The nearest name that is known.
+    /// A suggestion of the closest known name.
     pub hint: String,
 }
 
-/// Loot table → entry → misses: what a host keeps with each player.
+/// Pity counters (loot table → entry → misses), which a game stores with each player.
 pub type PityMap = BTreeMap<String, BTreeMap<String, u64>>;
 
-/// A player's misses, as they are meant.
-pub fn misses(given: BTreeMap<String, Wholes>) -> PityMap {
-    given.into_iter().map(|(table, entries)| (table, by_name(entries))).collect()
+/// Converts a request's pity counters to plain integers.
+pub fn pity_map(counters: BTreeMap<String, JsonInts>) -> PityMap {
+    counters.into_iter().map(|(table, entries)| (table, int_map(entries))).collect()
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{BatchItem as Answered, BatchResponse as Answer, UnknownCounter as Unknown};

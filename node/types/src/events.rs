@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 
 use crate::bounded::Bounded;
 
-/// Most events in a [`PublishBatch`].
+/// Maximum number of events in a [`PublishBatch`].
 pub const BATCH_COUNT_MAX: usize = 256;
 
 /// Body of a publish.
@@ -16,7 +16,7 @@ pub const BATCH_COUNT_MAX: usize = 256;
 pub struct Publish {
     /// The topic that consumers filter by.
     pub topic: String,
-    /// Only consumers of this channel receive it; without one, all do.
+    /// Only consumers of this channel receive the event; without one, all do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
     /// Any JSON, kept byte for byte.
@@ -25,7 +25,7 @@ pub struct Publish {
     pub key: Option<Key>,
     /// Durability to wait for: see [`parse_level`]. `local` by default.
     pub level: Option<String>,
-    /// How long to wait for that level.
+    /// Timeout for reaching `level`.
     pub timeout_ms: Option<u64>,
     /// The publisher's cursor, if the event depends on what it has read.
     pub cursor: Option<String>,
@@ -66,7 +66,7 @@ pub struct AcceptedBatch {
     pub ids: Vec<String>,
     /// The level that was reached.
     pub level: String,
-    /// Whether an earlier attempt had stored all of them.
+    /// Whether an earlier attempt had stored all the events.
     pub repeated: bool,
 }
 
@@ -75,24 +75,24 @@ pub struct AcceptedBatch {
 pub struct Consumers {
     /// The names for which this agent stores a cursor, in order.
     pub consumers: Vec<ConsumerStatus>,
-    /// How many there may be.
+    /// Maximum number of consumers.
     pub limit: usize,
 }
 
 /// The response to the deletion of a consumer.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Deleted {
-    /// Its name.
+    /// The consumer's name.
     pub deleted: String,
 }
 
-/// Names one thing that must happen once, however many agents announce it.
+/// A deduplication key: events with equal keys are delivered once, however many agents publish them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Key {
-    /// What kind of thing.
+    /// The namespace of `n`.
     pub scope: String,
-    /// Which of them.
+    /// The occurrence within `scope`.
     pub n: u64,
 }
 
@@ -112,7 +112,7 @@ pub struct Accepted {
 pub struct Polled<E = Delivered> {
     /// The delivered events, oldest first.
     pub events: Vec<E>,
-    /// The position after the last of them.
+    /// The position after the last event.
     pub cursor: String,
     /// The events that were skipped before these.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -125,39 +125,35 @@ pub struct Polled<E = Delivered> {
 /// One delivered event.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Delivered {
-    /// The id that its publisher was given.
+    /// The id that was returned to the publisher.
     pub id: String,
-    /// Its topic.
     pub topic: String,
-    /// Its channel, unless it is for the whole fleet.
+    /// The channel, unless the event is for the whole fleet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
-    /// Its payload, if that is JSON.
+    /// The payload, if it is JSON.
     pub payload: Option<Box<RawValue>>,
     /// Any other payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload_base64url: Option<String>,
-    /// Its deduplication key.
+    /// The deduplication key.
     pub key: Option<Key>,
-    /// When it was published, by the publisher's clock.
+    /// The publication time, by the publisher's clock.
     pub time_ms: u64,
     /// The position after this event.
     pub cursor: String,
 }
 
-/// `local` or `replicated:R`.
-///
-/// # Errors
-/// Says what was written and what is accepted.
+/// Parses a durability level: `local` or `replicated:R`.
 pub fn parse_level(text: &str) -> Result<Level, String> {
-    let wrong = || format!("`{text}` is not a level; use local or replicated:2");
+    let invalid = || format!("`{text}` is not a level; use local or replicated:2");
     match text.split_once(':') {
         None if text == "local" => Ok(Level::Local),
         Some(("replicated", copies)) => match copies.parse() {
             Ok(count @ 1..) => Ok(Level::Replicated { count }),
-            _ => Err(wrong()),
+            _ => Err(invalid()),
         },
-        _ => Err(wrong()),
+        _ => Err(invalid()),
     }
 }
 

@@ -2,31 +2,31 @@
 
 use std::process::ExitCode;
 
-/// The exit codes of every verb. They never change meaning.
+/// The exit codes of every subcommand. They never change meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Done.
+    /// Success.
     Ok = 0,
-    /// A bug in Cairn, or the machine failed us (disk full, no memory).
+    /// A bug in Cairn, or a system failure (disk full, out of memory).
     Internal = 1,
     /// The command line or a setting is wrong.
     Usage = 2,
-    /// The input was read and something is wrong with it, or two things differ.
+    /// The input has errors, or a comparison found differences.
     Findings = 3,
     /// A rollout was accepted and a node rejected it.
     Rollout = 4,
-    /// What was waited for did not happen in time; it may still happen.
+    /// The wait timed out; the operation may still complete.
     Timeout = 5,
     /// An agent or the coordinator could not be reached.
     Unreachable = 6,
-    /// Somebody else was first, or a version already exists with other content.
+    /// A concurrent change won, or a version already exists with other content.
     Conflict = 7,
 }
 
 impl Exit {
-    /// The word for this code in JSON output.
-    pub fn word(self) -> &'static str {
+    /// Returns the code's name in JSON output.
+    pub fn name(self) -> &'static str {
         match self {
             Exit::Ok => "ok",
             Exit::Internal => "internal",

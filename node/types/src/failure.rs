@@ -6,20 +6,20 @@ use serde::Serialize;
 use crate::exit::Exit;
 use crate::finding::Finding;
 
-/// An error that ends a verb.
+/// An error that ends a subcommand.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
     /// Decides the exit code.
     pub exit: Exit,
-    /// What happened, with the actual values.
+    /// A description of the error, with the actual values.
     pub message: String,
-    /// What to do about it.
+    /// The suggested remedy.
     pub hint: Option<String>,
-    /// What the compiler found, for JSON.
+    /// Compiler diagnostics, for JSON output.
     pub findings: Vec<Finding>,
-    /// The same as text, shown above the message.
-    pub shown: Option<String>,
+    /// The diagnostics as text, printed above the message.
+    pub rendered: Option<String>,
 }
 
 /// The JSON shape of a [`Failure`].
@@ -40,32 +40,32 @@ struct Body<'a> {
 }
 
 impl Failure {
-    /// A failure without advice.
+    /// Creates a failure without a hint.
     pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
-        Failure { exit, message: message.into(), hint: None, findings: Vec::new(), shown: None }
+        Failure { exit, message: message.into(), hint: None, findings: Vec::new(), rendered: None }
     }
 
-    /// The command line or a setting is wrong.
+    /// Creates a failure for an invalid command line or setting.
     pub fn usage(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Usage, message)
     }
 
-    /// A bug, or the machine failed.
+    /// Creates a failure for a bug or a system error.
     pub fn internal(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Internal, message)
     }
 
-    /// The same with advice.
+    /// Sets the hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hint = Some(hint.into());
         self
     }
 
-    /// One JSON document: `{"error": {"code", "exit", "message", "hint", "findings"}}`.
+    /// Returns one JSON document: `{"error": {"code", "exit", "message", "hint", "findings"}}`.
     pub fn to_json(&self) -> String {
         let body = Body {
-            code: self.exit.word(),
+            code: self.exit.name(),
             exit: self.exit as u8,
             message: &self.message,
             hint: self.hint.as_deref(),
@@ -74,11 +74,11 @@ impl Failure {
         serde_json::to_string(&Document { error: body }).unwrap_or_default()
     }
 
-    /// Lines for people: what the compiler found, the error, then what to do.
+    /// Formats the diagnostics, the error and the hint for a terminal.
     pub fn to_text(&self) -> String {
         let mut text = String::new();
-        if let Some(shown) = &self.shown {
-            text.push_str(shown);
+        if let Some(rendered) = &self.rendered {
+            text.push_str(rendered);
             text.push_str("\n\n");
         }
         text.push_str("error: ");
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_reads_the_same_as_text_and_as_json() {
+    fn failure_renders_as_text_and_json() {
         let failure = Failure::new(Exit::Unreachable, "etcd at http://e:1 does not answer")
             .hint("start it, or use --break-glass");
         assert_eq!(

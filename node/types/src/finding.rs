@@ -2,39 +2,37 @@
 
 use serde::Serialize;
 
-/// A finding as JSON.
+/// A compiler error or warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// `C0101`.
+    /// The diagnostic code, such as `C0101`.
     pub code: String,
     /// `error` or `warning`.
     pub severity: &'static str,
-    /// What is wrong.
+    /// A summary of the problem.
     pub message: String,
-    /// Where.
     #[serde(flatten)]
-    pub place: Place,
-    /// Other places that matter, each with a note.
+    pub span: SourceSpan,
+    /// Related spans, each with a note.
     pub labels: Vec<Label>,
-    /// Why it is wrong.
+    /// An explanation of the problem.
     pub cause: String,
-    /// What to do.
+    /// The suggested remedy.
     pub fix: String,
 }
 
-/// A secondary place of a [`Finding`].
+/// A secondary span of a [`Finding`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Label {
-    /// Where.
     #[serde(flatten)]
-    pub place: Place,
-    /// What it has to do with the finding.
+    pub span: SourceSpan,
+    /// The span's relation to the diagnostic.
     pub message: String,
 }
 
-/// A place in a source file, counted from 1.
+/// A range in a source file. Lines and columns start at 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Place {
+pub struct SourceSpan {
     /// The file, relative to the rule set.
     pub file: String,
     /// Line of the first character.
@@ -46,3 +44,7 @@ pub struct Place {
     /// Column after the last character.
     pub end_column: usize,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::SourceSpan as Place;

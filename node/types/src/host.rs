@@ -13,25 +13,24 @@ use crate::problem::Problem;
 
 /// Lets a request through if `Host`, and `Origin` where a browser sent one, name loopback.
 pub async fn guard(request: Request, next: Next) -> Response {
-    match foreign(request.headers()) {
+    match foreign_header(request.headers()) {
         Some((name, value)) => Problem::of(
             StatusCode::FORBIDDEN,
             "foreign-host",
             "this API accepts only requests for localhost",
         )
-        .detail(format!("the request's {name} is `{}`", cut(&value)))
+        .detail(format!("the request's {name} is `{}`", truncate(&value)))
         .hint("use http://127.0.0.1:PORT, http://localhost:PORT or the Unix socket")
         .into_response(),
         None => next.run(request).await,
     }
 }
 
-/// The header that shows that a request comes from elsewhere.
+/// Returns the first header that identifies a request as non-local or cross-site.
 ///
-/// A page's plain link or image carries no `Origin`, but every browser of today says in
-/// `Sec-Fetch-Site` that it comes from another site: a GET of `/v1/events` would end the session
-/// of a real consumer.
-fn foreign(headers: &HeaderMap) -> Option<(HeaderName, String)> {
+/// A plain link or image carries no `Origin`, but modern browsers mark it as cross-site in `Sec-Fetch-Site`.
+/// Without this check, such a GET of `/v1/events` would end the session of a real consumer.
+fn foreign_header(headers: &HeaderMap) -> Option<(HeaderName, String)> {
     let refused = |name: HeaderName, passes: fn(&str) -> bool| {
         let texts = headers.get_all(&name).iter();
         let mut texts = texts.map(|value| String::from_utf8_lossy(value.as_bytes()));
@@ -59,7 +58,7 @@ fn is_local(text: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(100).collect()
 }
 
@@ -74,7 +73,7 @@ mod tests {
             for (name, value) in pairs {
                 headers.append(*name, value.parse().unwrap());
             }
-            let found = foreign(&headers).map(|(_, value)| value);
+            let found = foreign_header(&headers).map(|(_, value)| value);
             assert_eq!(found.as_deref(), refused, "{pairs:?}");
         };
         check(&[("host", "localhost:1")], None);

@@ -2,23 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What became of a key list that was sent here.
+/// The response to a submitted key list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeysRenewed {
-    /// Whether it is in force.
-    pub result: Renewed,
-    /// Serial of the list in force.
+pub struct KeysResponse {
+    pub result: KeyListOutcome,
+    /// Serial of the key list now in effect.
     pub serial: u64,
 }
 
-/// What became of a key list that a node heard of.
+/// The outcome of offering a key list to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Renewed {
-    /// It is in force now.
+pub enum KeyListOutcome {
+    /// The list was accepted and is now in effect.
     Taken,
-    /// It was in force already.
+    /// The list was already in effect.
     Known,
-    /// Another list stands before it.
+    /// Another list takes precedence.
     Older,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{KeyListOutcome as Renewed, KeysResponse as KeysRenewed};

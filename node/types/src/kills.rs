@@ -5,59 +5,57 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-/// What was ever switched off, and what can be.
+/// All kill switches, and the names that can be disabled.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Kills {
-    /// The last word on each rule and fragment.
+    /// The latest record for each rule and fragment.
     pub kills: Vec<KillStatus>,
-    /// Rules and fragments of the version that is live on the channel that was named.
+    /// The rules and fragments of the requested channel's live version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// The rules of each of those fragments.
+    /// The rules of each fragment in `names`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fragments: BTreeMap<String, Vec<String>>,
 }
 
-/// What a signed word led to.
+/// The response to a signed kill or unkill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Switched {
+pub struct KillResponse {
     /// `<ruleset>/<name>`.
     pub channel: String,
     /// The rule or fragment.
     pub rule: String,
-    /// Switched off, or on again.
+    /// Whether the rule is disabled.
     pub off: bool,
-    /// Of the record that is in force now.
+    /// The counter of the record now in effect.
     pub counter: u32,
 }
 
-/// The last word on a rule or a fragment, and how far it got.
+/// The latest record for a rule or fragment, and its propagation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KillStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,
     /// Name of the rule or of the fragment.
     pub rule: String,
-    /// Switched off, or on again.
+    /// Whether the rule is disabled.
     pub off: bool,
-    /// Who.
     pub actor: String,
-    /// Why.
     pub reason: String,
-    /// When, by the clock of whoever signed it, in milliseconds since the Unix epoch.
+    /// The signer's wall clock, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// After how long whoever leads switches it on again.
+    /// The duration after which the leader enables the rule again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasts_ms: Option<u64>,
-    /// What the next word on it has one more of.
+    /// The record's sequence number, which the next record increments.
     pub counter: u32,
-    /// Live nodes that serve the channel and have it in force.
+    /// Number of live nodes that serve the channel and have applied the record.
     pub confirmed: usize,
-    /// Live nodes that serve the channel, and those that have not said so far.
+    /// Number of live nodes that serve the channel or have not reported yet.
     pub nodes: usize,
-    /// The others, by name.
+    /// Names of nodes that have not confirmed the record.
     pub behind: Vec<String>,
-    /// What was signed for it, to be named when the key is revoked.
+    /// Digests of the signed records, which a key revocation can list to keep them valid.
     pub signed: Vec<Digest>,
     /// The kills that the next record has seen; absent if the agent is too old to report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,3 +73,7 @@ pub struct Seen {
     /// Later kills, each by its counter and the first four bytes of its digest, in ascending order.
     pub kills: Vec<(u32, u32)>,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::KillResponse as Switched;

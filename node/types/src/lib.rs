@@ -7,7 +7,7 @@
 //! | modules | contents |
 //! |---|---|
 //! | [`status`], [`channels`], [`versions`], [`kills`], [`keys`], [`durability`] | bodies of the control plane |
-//! | [`events`], [`aside`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
+//! | [`events`], [`dead_letter`], [`evaluate`], [`roll`], [`served`], [`number`], [`value`] | bodies of the data plane |
 //! | [`traffic`], [`preview`] | what games do, and what a version would change for them |
 //! | [`problem`], [`body`], [`query`], [`host`] | API errors, and the request checks that all our HTTP servers apply |
 //! | [`deflate`] | compression of content in uploads and between agents |
@@ -16,13 +16,13 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
-pub mod aside;
 pub mod bits;
 pub mod blocker;
 pub mod body;
 pub mod bounded;
 pub mod channels;
 pub mod clock;
+pub mod dead_letter;
 pub mod deflate;
 pub mod durability;
 pub mod duration;
@@ -49,3 +49,7 @@ pub mod text;
 pub mod traffic;
 pub mod value;
 pub mod versions;
+
+// Former names.
+#[doc(hidden)]
+pub use self::dead_letter as aside;

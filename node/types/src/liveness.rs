@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Liveness {
     /// The game processes that are connected, including idle ones. A health probe counts as one.
     pub running: u32,
-    /// The longest time since one of them made progress, leaving out those that are declared idle.
+    /// The longest time since a game made progress, leaving out those that are declared idle.
     pub quiet_for: Duration,
     /// The processes that have ended without an orderly exit since the agent started. A probe that
     /// reaches its failure threshold counts as one.
@@ -27,8 +27,8 @@ pub struct Liveness {
 /// The state of games that have not loaded the live version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lag {
-    /// All are declared idle, and load it when they wake.
+    /// All games are declared idle, and load the version when they wake.
     Idle,
-    /// Some run on another version.
+    /// Some games run another version.
     Active,
 }

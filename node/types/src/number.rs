@@ -7,47 +7,47 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-/// A whole number as clients write it: `5`, `5.0` where a program has floats alone, and `"5"`, since 64
-/// bits fit into no float.
+/// An integer in any form that clients write: `5`, `5.0` from languages with only floats, or `"5"`, because a
+/// float cannot hold 64 bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Whole<T>(pub T);
+pub struct JsonInt<T>(pub T);
 
-impl<'de, T: FromStr> Deserialize<'de> for Whole<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Whole<T>, D::Error> {
+impl<'de, T: FromStr> Deserialize<'de> for JsonInt<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JsonInt<T>, D::Error> {
         let raw = Box::<RawValue>::deserialize(deserializer)?;
         let parse =
             |text: &str| text.parse().map_err(|_| "not a whole number in the allowed range");
-        whole(&raw, parse).map(Whole).map_err(D::Error::custom)
+        parse_int(&raw, parse).map(JsonInt).map_err(D::Error::custom)
     }
 }
 
-/// Applies `parse` to any spelling that [`Whole`] accepts. The error includes the value.
-pub(crate) fn whole<T>(
+/// Applies `parse` to any spelling that [`JsonInt`] accepts. The error includes the value.
+pub(crate) fn parse_int<T>(
     raw: &RawValue,
     parse: impl Fn(&str) -> Result<T, &'static str>,
 ) -> Result<T, String> {
     let text = raw.get();
     let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
     parse(without_zeros(quoted.unwrap_or(text)))
-        .or_else(|reason| parse(without_zeros(&plain(text).ok_or(reason)?)))
+        .or_else(|reason| parse(without_zeros(&expand_exponent(text).ok_or(reason)?)))
         .map_err(|reason| format!("{text:.64} is {reason}"))
 }
 
-/// Whole numbers by name.
-pub type Wholes = BTreeMap<String, Whole<u64>>;
+/// Integers by name.
+pub type JsonInts = BTreeMap<String, JsonInt<u64>>;
 
-/// Numbers by name, as they are meant.
-pub fn by_name(given: Wholes) -> BTreeMap<String, u64> {
-    given.into_iter().map(|(name, Whole(number))| (name, number)).collect()
+/// Converts the values to plain integers.
+pub fn int_map(values: JsonInts) -> BTreeMap<String, u64> {
+    values.into_iter().map(|(name, JsonInt(number))| (name, number)).collect()
 }
 
 /// Largest exponent that is written out. Beyond it a number is out of every range anyway.
 const EXPONENT_MAX: u32 = 40;
 
-/// The same number without an exponent: `1e-05` becomes `0.00001`, `12.50` stays.
+/// Returns the same number without an exponent: `1e-05` becomes `0.00001`, `12.50` stays.
 ///
 /// JSON writers use exponents for small and large numbers; the language's own texts do not.
-pub fn plain(text: &str) -> Option<String> {
+pub fn expand_exponent(text: &str) -> Option<String> {
     let Some(split) = text.find(['e', 'E']) else { return Some(text.to_owned()) };
     let exponent: i32 = text[split + 1..].parse().ok()?;
     if exponent.unsigned_abs() > EXPONENT_MAX {
@@ -79,7 +79,8 @@ pub fn plain(text: &str) -> Option<String> {
     })
 }
 
-/// `5` for `5.0`; what has other decimals stays as it is, to be refused.
+/// Strips an all-zero fraction: `5.0` becomes `5`. Other input is returned unchanged, and fails to parse
+/// later.
 pub fn without_zeros(number: &str) -> &str {
     match number.split_once('.') {
         Some((whole, zeros)) if !whole.is_empty() && zeros.bytes().all(|byte| byte == b'0') => {
@@ -89,13 +90,18 @@ pub fn without_zeros(number: &str) -> &str {
     }
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::{JsonInt as Whole, JsonInts as Wholes};
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn whole_numbers_come_as_clients_write_them() {
-        let read = |text: &str| serde_json::from_str::<Whole<u64>>(text).ok().map(|whole| whole.0);
+    fn integers_parse_from_numbers_floats_and_strings() {
+        let read =
+            |text: &str| serde_json::from_str::<JsonInt<u64>>(text).ok().map(|whole| whole.0);
         let id = 76_561_197_980_428_154;
         for (text, want) in [
             ("5", Some(5)),
@@ -127,9 +133,9 @@ mod tests {
             ("1e2", "100"),
             ("0.1e1", "1"),
         ] {
-            assert_eq!(plain(text).as_deref(), Some(want), "{text}");
+            assert_eq!(expand_exponent(text).as_deref(), Some(want), "{text}");
         }
-        assert_eq!(plain("1e400"), None);
-        assert_eq!(plain("1e99999999999"), None);
+        assert_eq!(expand_exponent("1e400"), None);
+        assert_eq!(expand_exponent("1e99999999999"), None);
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::text::plural;
 use crate::traffic::{Coverage, Tally, add};
 
-/// An item that dropped fewer times than this in both versions says nothing about its odds.
+/// Minimum number of drops in either version for an item's odds to be significant.
 pub const DROPS_MIN: u64 = 10;
 
 /// The body of `POST /v1/channels/RULESET/NAME/preview`.
@@ -21,18 +21,18 @@ pub const DROPS_MIN: u64 = 10;
 pub struct Request {
     /// The candidate, a published version.
     pub digest: Digest,
-    /// How long to wait for the nodes.
+    /// Timeout for the nodes' responses.
     pub timeout_ms: u32,
 }
 
-/// Its response.
+/// The response to a [`Request`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preview {
     /// `<ruleset>/<name>`.
     pub channel: String,
     /// The nodes that contributed.
     pub coverage: Coverage,
-    /// The sum of their results.
+    /// The sum of the nodes' results.
     pub totals: Totals,
 }
 
@@ -50,15 +50,15 @@ pub struct Totals {
 pub struct TriggerTotals {
     /// The inputs that the live version accepts.
     pub inputs: u64,
-    /// Those that the candidate refuses.
+    /// The inputs that only the candidate rejects.
     pub refused: u64,
-    /// The same by cause. A cause names a field, never a value.
+    /// `refused` by cause. A cause names a field, never a value.
     pub causes: Tally,
-    /// Those that the candidate accepts, with other rules, values or loot.
+    /// The inputs that the candidate accepts, with different rules, values or loot.
     pub differing: u64,
-    /// Of the inputs that both accept, those for which a rule fired.
+    /// For each rule, the inputs for which it fired, among those that both versions accept.
     pub rules: BTreeMap<String, Pair>,
-    /// Of the same inputs, those for which an item dropped.
+    /// For each item, the inputs for which it dropped, among those that both versions accept.
     pub items: BTreeMap<String, Pair>,
 }
 
@@ -72,7 +72,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// How many times larger one count is than the other, where 0 counts as 1.
+    /// Returns the ratio of the larger count to the smaller, where 0 counts as 1.
     pub fn factor(self) -> f64 {
         self.live.max(self.candidate) as f64 / self.live.min(self.candidate).max(1) as f64
     }
@@ -81,20 +81,18 @@ impl Pair {
 /// A rule or an item whose count differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shift<'a> {
-    /// The trigger.
     pub trigger: &'a str,
     /// The rule or the item.
     pub name: &'a str,
-    /// Whether it is an item.
+    /// Whether `name` is an item.
     pub is_item: bool,
-    /// Its counts.
     pub counts: Pair,
-    /// The inputs that they refer to.
+    /// Number of inputs that both versions accept.
     pub inputs: u64,
 }
 
 impl Shift<'_> {
-    /// The share of the inputs in the live version and in the candidate.
+    /// Returns the share of the inputs in the live version and in the candidate.
     pub fn shares(&self) -> [String; 2] {
         [self.counts.live, self.counts.candidate].map(|count| percent(count, self.inputs))
     }
@@ -120,12 +118,12 @@ impl Totals {
         }
     }
 
-    /// The sum of one count over all triggers.
+    /// Returns the sum of one count over all triggers.
     pub fn sum(&self, count: impl Fn(&TriggerTotals) -> u64) -> u64 {
         self.triggers.values().map(count).fold(0, u64::saturating_add)
     }
 
-    /// Each cause of a refusal with its trigger and count, the commonest first.
+    /// Returns each cause of a refusal with its trigger and count, the commonest first.
     pub fn refusals(&self) -> Vec<(&str, &str, u64)> {
         let all = self.triggers.iter().flat_map(|(trigger, totals)| {
             totals.causes.iter().map(|(cause, count)| (trigger.as_str(), cause.as_str(), *count))
@@ -135,7 +133,7 @@ impl Totals {
         all
     }
 
-    /// The rules and items whose counts differ, by the largest difference.
+    /// Returns the rules and items whose counts differ, by the largest difference.
     pub fn shifts(&self) -> Vec<Shift<'_>> {
         let mut all = Vec::new();
         for (trigger, totals) in &self.triggers {
@@ -157,7 +155,8 @@ impl Totals {
 }
 
 impl Preview {
-    /// The result in one sentence. Unless the sample `covers_all` changes, it does not claim that nothing differs.
+    /// Returns the result in one sentence. Unless the sample `covers_all` changes, it does not claim that
+    /// nothing differs.
     pub fn summary(&self, covers_all: bool) -> String {
         let (totals, Coverage { serving, answered, .. }) = (&self.totals, &self.coverage);
         let inputs = totals.sum(|one| one.inputs);
@@ -182,11 +181,11 @@ impl Preview {
     }
 }
 
-/// A share with one decimal. Only none and all are shown as 0 and 100.
-pub fn percent(part: u64, whole: u64) -> String {
-    match 100.0 * part as f64 / whole.max(1) as f64 {
+/// Formats a percentage with one decimal. It is never rounded to 0 or 100.
+pub fn percent(part: u64, total: u64) -> String {
+    match 100.0 * part as f64 / total.max(1) as f64 {
         _ if part == 0 => "0 %".to_owned(),
-        _ if part >= whole => "100 %".to_owned(),
+        _ if part >= total => "100 %".to_owned(),
         ..0.05 => "<0.1 %".to_owned(),
         share => format!("{:.1} %", share.min(99.9)),
     }
@@ -197,7 +196,7 @@ pub fn percent(part: u64, whole: u64) -> String {
 pub struct Factor(f64);
 
 impl Factor {
-    /// Whether a change by `factor` is over this limit by more than a rounding error.
+    /// Returns whether a change by `factor` is over this limit by more than a rounding error.
     pub fn is_exceeded_by(self, factor: f64) -> bool {
         factor > self.0 * (1.0 + 1e-9)
     }
@@ -227,8 +226,8 @@ mod tests {
 
     #[test]
     fn a_share_is_never_rounded_to_none_or_all() {
-        let shown = [0, 1, 2_000, 99_999, 100_000].map(|part| percent(part, 100_000));
-        assert_eq!(shown, ["0 %", "<0.1 %", "2.0 %", "99.9 %", "100 %"]);
+        let formatted = [0, 1, 2_000, 99_999, 100_000].map(|part| percent(part, 100_000));
+        assert_eq!(formatted, ["0 %", "<0.1 %", "2.0 %", "99.9 %", "100 %"]);
     }
 
     #[test]

@@ -10,26 +10,26 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{title}: {detail}")]
 pub struct Problem {
-    /// The kind of error in words.
+    /// A human-readable summary of the kind of error.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// What happened this time, with the values.
+    /// A description of this occurrence, with the values.
     pub detail: String,
-    /// A stable word for programs.
+    /// A stable, machine-readable code.
     pub code: String,
-    /// What to do about it.
+    /// The suggested remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// Where in the request. Apart, because most results that could hold a problem hold none.
+    /// The error's location in the request. Boxed to keep `Result`s small.
     #[serde(flatten)]
-    pub place: Box<Place>,
+    pub location: Box<Location>,
 }
 
-/// A place in a request.
+/// A location in a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
-    /// In its body or query: `requests[3].context.level`.
+pub struct Location {
+    /// The path in the body or query, such as `requests[3].context.level`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
     /// Line of the body, from 1, when it is not JSON.
@@ -40,7 +40,7 @@ pub struct Place {
     pub column: Option<usize>,
 }
 
-/// What goes over the wire.
+/// The wire form of a [`Problem`].
 #[derive(Serialize)]
 struct Document<'a> {
     #[serde(rename = "type")]
@@ -50,7 +50,7 @@ struct Document<'a> {
 }
 
 impl Problem {
-    /// A problem without detail.
+    /// Returns a problem without detail.
     pub fn of(status: StatusCode, code: &str, title: &str) -> Problem {
         Problem {
             title: title.to_owned(),
@@ -58,56 +58,56 @@ impl Problem {
             detail: String::new(),
             code: code.to_owned(),
             hint: None,
-            place: Box::default(),
+            location: Box::default(),
         }
     }
 
-    /// The request is wrong (400).
+    /// Creates a 400 for an invalid request.
     pub fn bad(code: &str, title: &str, detail: impl Into<String>) -> Problem {
         Problem::of(StatusCode::BAD_REQUEST, code, title).detail(detail)
     }
 
-    /// Something that the request names does not exist (404).
+    /// Creates a 404 for a resource that does not exist.
     pub fn missing(code: &str, title: &str, detail: impl Into<String>) -> Problem {
         Problem::of(StatusCode::NOT_FOUND, code, title).detail(detail)
     }
 
-    /// More than a limit (413).
-    pub fn too_large(what: &str, actual_bytes: Option<u64>, limit_bytes: u64) -> Problem {
+    /// Creates a 413 for an exceeded size limit.
+    pub fn too_large(subject: &str, actual_bytes: Option<u64>, limit_bytes: u64) -> Problem {
         let detail = match actual_bytes {
-            Some(actual) => format!("{what} is {actual} bytes, limit {limit_bytes}"),
-            None => format!("{what} is more than {limit_bytes} bytes"),
+            Some(actual) => format!("{subject} is {actual} bytes, limit {limit_bytes}"),
+            None => format!("{subject} is more than {limit_bytes} bytes"),
         };
         Problem::of(StatusCode::PAYLOAD_TOO_LARGE, "too-large", "the request is too large")
             .detail(detail)
             .hint("send less data per request")
     }
 
-    /// The agent is shutting down, or stopped itself (503).
+    /// Creates a 503 for an agent that is shutting down or has stopped itself.
     pub fn stopped(reason: impl std::fmt::Display) -> Problem {
         Problem::of(StatusCode::SERVICE_UNAVAILABLE, "stopped", "the agent is stopping")
             .detail(reason.to_string())
             .hint("retry after it restarts, or use another agent")
     }
 
-    /// The same with what happened this time.
+    /// Sets the detail.
     #[must_use]
     pub fn detail(mut self, detail: impl Into<String>) -> Problem {
         self.detail = detail.into();
         self
     }
 
-    /// The same with advice.
+    /// Sets the hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Problem {
         self.hint = Some(hint.into());
         self
     }
 
-    /// The same with the place in the request body.
+    /// Sets the path of the offending field.
     #[must_use]
     pub fn field(mut self, field: impl Into<String>) -> Problem {
-        self.place.field = Some(field.into());
+        self.location.field = Some(field.into());
         self
     }
 }
@@ -129,3 +129,7 @@ impl IntoResponse for Problem {
         response
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Location as Place;

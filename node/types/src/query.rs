@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use crate::problem::Problem;
 
-/// The query, decoded. What does not fit is a problem document that names the parameter.
+/// The decoded query. An invalid one is rejected with a problem document that names the parameter.
 #[derive(Debug)]
 pub struct Query<T>(pub T);
 

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::bits::{Player, Seed};
-use crate::evaluate::{Dropped, PityMap, Unknown};
-use crate::number::{Whole, Wholes};
+use crate::evaluate::{Dropped, PityMap, UnknownCounter};
+use crate::number::{JsonInt, JsonInts};
 use crate::served::Served;
 
-/// A roll, as a client asks for it.
+/// The request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
@@ -19,41 +19,41 @@ pub struct Request {
     /// The random seed.
     #[serde(default)]
     pub seed: Seed,
-    /// How often to roll.
+    /// Number of rolls.
     #[serde(default = "once")]
-    pub count: Whole<u32>,
-    /// With a trigger and its fields, conditional entries are judged; without, they are left out.
+    pub count: JsonInt<u32>,
+    /// The trigger against which conditional entries are evaluated. Without one, they are excluded.
     pub trigger: Option<String>,
     /// The trigger's fields.
     #[serde(default)]
     pub context: BTreeMap<String, Box<RawValue>>,
-    /// Whose roll it is, for `bucket`.
+    /// The player id, for `bucket`.
     #[serde(default)]
     pub player: Player,
-    /// Milliseconds since the Unix epoch; the node's clock when left out.
-    pub now_ms: Option<Whole<i64>>,
-    /// Counts of the sliding windows; 0 when left out.
+    /// Milliseconds since the Unix epoch. Defaults to the node's clock.
+    pub now_ms: Option<JsonInt<i64>>,
+    /// Sliding-window counts. Each defaults to 0.
     #[serde(default)]
-    pub counters: Wholes,
-    /// Which timers count as active; by `now_ms` when left out.
+    pub counters: JsonInts,
+    /// The timers' active states. Derived from `now_ms` by default.
     #[serde(default)]
     pub active: BTreeMap<String, bool>,
-    /// Where it happened, for parameters with overrides: the node's own when left out, none for "".
+    /// The zone for parameter overrides. Defaults to the node's; "" means none.
     pub zone: Option<String>,
-    /// The same for the shard.
+    /// The shard for parameter overrides, with the same defaults as `zone`.
     pub shard: Option<String>,
-    /// What the player has missed so far: table, entry, misses.
+    /// The player's pity counters: misses by table and entry.
     #[serde(default)]
-    pub pity: BTreeMap<String, Wholes>,
+    pub pity: BTreeMap<String, JsonInts>,
 }
 
-fn once() -> Whole<u32> {
-    Whole(1)
+fn once() -> JsonInt<u32> {
+    JsonInt(1)
 }
 
 /// The response body.
 #[derive(Debug, Serialize)]
-pub struct Answer {
+pub struct RollResponse {
     /// The version that was rolled on.
     #[serde(flatten)]
     pub served: Served,
@@ -61,37 +61,39 @@ pub struct Answer {
     pub table: String,
     /// The seed that was used.
     pub seed: u64,
-    /// The result.
     #[serde(flatten)]
-    pub fallen: Fallen,
+    pub result: RollResult,
 }
 
-/// What a roll gives, as JSON.
+/// The result of a roll.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Fallen {
-    /// What fell.
+pub struct RollResult {
+    /// The items that dropped.
     pub loot: Vec<Dropped>,
-    /// What the player has missed now.
+    /// The player's updated pity counters.
     #[serde(default, skip_serializing_if = "PityMap::is_empty")]
     pub pity: PityMap,
-    /// Misses that were given for what this version does not know; they are in `pity` as they were.
+    /// Supplied pity counters that this version does not define. They are returned unchanged in `pity`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unknown_pity: Vec<Unknown>,
-    /// Conditional entries that could not fall.
+    pub unknown_pity: Vec<UnknownCounter>,
+    /// Conditional entries that were excluded from the roll.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub left_out: Vec<Absent>,
-    /// Rules that roll the table and are switched off.
+    pub left_out: Vec<ExcludedEntry>,
+    /// Rules that roll the table and are disabled by a kill switch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub off: Vec<String>,
 }
 
-/// An entry that could not fall, as JSON.
+/// A conditional entry that was excluded from a roll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Absent {
-    /// Its table.
+pub struct ExcludedEntry {
     pub table: String,
-    /// Its name.
     pub entry: String,
-    /// False when neither its table nor a rule that rolls it is on the given trigger, or none was given.
+    /// Whether the condition was evaluated. False without a trigger, or if neither the table nor a rule that
+    /// rolls it uses that trigger.
     pub judged: bool,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{ExcludedEntry as Absent, RollResponse as Answer, RollResult as Fallen};

@@ -3,19 +3,18 @@
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-/// The version that an answer is of. One answer is of one version.
+/// The single version from which a whole response was computed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Served {
     /// `<ruleset>/<name>`.
     pub channel: String,
     /// Name of the rule set.
     pub ruleset: String,
-    /// Its version.
     pub version: String,
     /// Position in the channel's history.
     pub generation: u64,
     /// Digest of the bundle.
     pub digest: Digest,
-    /// Milliseconds since coordinator or peers last spoke about the channel.
+    /// Milliseconds since the last update about the channel from the coordinator or a peer.
     pub staleness_ms: u64,
 }

@@ -10,7 +10,7 @@ const UNITS: [(&str, u64); 7] = [
     ("B", 1),
 ];
 
-/// A size for people, in the largest binary unit that it reaches.
+/// Formats a size in the largest binary unit that it reaches.
 pub fn show(bytes: u64) -> String {
     match UNITS[..3].iter().find(|(_, unit)| bytes >= *unit) {
         Some((name, unit)) if bytes.is_multiple_of(*unit) => format!("{} {name}", bytes / unit),
@@ -20,16 +20,13 @@ pub fn show(bytes: u64) -> String {
 }
 
 /// Parses a whole number with a unit.
-///
-/// # Errors
-/// Says what was written and what is accepted.
 pub fn parse(text: &str) -> Result<u64, String> {
-    let wrong = || format!("`{text}` is not a size; use for example 512MiB or 1GiB");
-    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
+    let invalid = || format!("`{text}` is not a size; use for example 512MiB or 1GiB");
+    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(invalid)?;
     let (number, unit) = text.split_at(split);
-    let number: u64 = number.parse().map_err(|_| wrong())?;
+    let number: u64 = number.parse().map_err(|_| invalid())?;
     let known = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim_start()));
-    known.and_then(|(_, bytes)| number.checked_mul(*bytes)).ok_or_else(wrong)
+    known.and_then(|(_, bytes)| number.checked_mul(*bytes)).ok_or_else(invalid)
 }
 
 #[cfg(test)]

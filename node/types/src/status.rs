@@ -8,55 +8,55 @@ use crate::durability::Durability;
 use crate::kills::KillStatus;
 use crate::traffic::Usage;
 
-/// What this node knows, at one moment.
+/// A snapshot of this node's state.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Status {
     /// This node's id, 32 hex digits.
     pub node: String,
-    /// Its name for people.
+    /// The display name.
     pub name: String,
-    /// The zone of its games, if it has one.
+    /// The zone of the node's games, if set.
     pub zone: Option<String>,
-    /// Its labels; absent if the agent is too old to report them.
+    /// The node's labels; absent if the agent is too old to report them.
     pub labels: Option<Vec<String>>,
-    /// Whether games read from it. A node without games is never a canary.
+    /// Whether games read from this node. A node without games is never a canary.
     #[serde(default = "yes")]
     pub has_games: bool,
-    /// Whether it is a controller: it has a coordinator in its settings.
+    /// Whether this node is a controller, i.e. is configured with a coordinator.
     #[serde(default = "yes")]
     pub controller: bool,
-    /// Whether it forwards its events to a controller.
+    /// Whether this node forwards its events to a controller.
     #[serde(default)]
     pub ephemeral: bool,
-    /// The id of its fleet; absent until the fleet's first release.
+    /// The fleet id; absent until the fleet's first release.
     pub fleet: Option<String>,
-    /// Why a seed, or a node that dials this one, is refused as part of another fleet.
+    /// The reason why a seed, or a node that dials this one, is refused as part of another fleet.
     pub foreign_peer: Option<String>,
-    /// Whether it has just started and may not know all members yet.
+    /// Whether this node has just started and may not know all members yet.
     #[serde(default)]
     pub joining: bool,
-    /// Whether it is joining only because members that its fleet had have not been heard from.
+    /// Whether `joining` is set only because former members have not reconnected.
     #[serde(default)]
     pub awaits_members: bool,
-    /// The nodes that it has refused in the last seconds as part of another fleet.
+    /// The nodes that were refused in the last few seconds as part of another fleet.
     #[serde(default)]
     pub locked_out: Vec<LockedOut>,
-    /// Where it listens for peers.
+    /// The gossip listen address.
     #[serde(default)]
     pub gossip: String,
-    /// The origin of the events it accepts: the node itself.
+    /// The origin id of the events accepted here, which is the node's own.
     #[serde(default)]
     pub origin: String,
-    /// How often this state directory has been started.
+    /// Number of starts with this state directory.
     #[serde(default)]
     pub incarnation: u32,
     /// Content root: equal root and equal vector mean equal state.
     #[serde(default)]
     pub root: Digest,
-    /// Delivered events per stream, `origin-life` → highest contiguous sequence.
+    /// Delivered events per stream, `origin-incarnation` → highest contiguous sequence.
     #[serde(default)]
     pub vector: std::collections::BTreeMap<String, u64>,
-    /// What somebody should look at, one sentence each; empty when all is well.
+    /// Problems that need attention, one sentence each; empty if healthy.
     #[serde(default)]
     pub problems: Vec<String>,
     /// Conditions worth knowing that do not fail `status --check`, one sentence each.
@@ -71,7 +71,7 @@ pub struct Status {
     /// Peers, each once, this node not included.
     #[serde(default)]
     pub members: Vec<MemberStatus>,
-    /// Seeds of the settings through which this node does not get into the cluster.
+    /// Configured seeds through which this node cannot join the cluster.
     #[serde(default)]
     pub seeds: Vec<SeedStatus>,
     /// One entry per configured channel, in that order.
@@ -79,17 +79,17 @@ pub struct Status {
     /// The games on this node, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,
-    /// How this node does in releases in steps.
+    /// This node's status in each running staged rollout.
     #[serde(default)]
-    pub trials: Vec<Trial>,
-    /// What is switched off, on any channel.
+    pub trials: Vec<NodeRollout>,
+    /// The active kill switches of all channels.
     #[serde(default)]
     pub kills: Vec<KillStatus>,
-    /// The coordinator from here.
+    /// This node's view of the coordinator.
     pub coordinator: CoordinatorStatus,
     /// The coordinator's stored state; absent if the agent is too old to report it.
     pub durability: Option<Durability>,
-    /// Whom this node believes.
+    /// The keys that this node trusts.
     #[serde(default)]
     pub keys: KeysStatus,
     /// Events delivered here since the start of this process.
@@ -98,13 +98,13 @@ pub struct Status {
     /// Duplicates rejected here since the start of this process.
     #[serde(default)]
     pub duplicates_count: u64,
-    /// Bytes of the event log here.
+    /// Size of the local event log.
     #[serde(default)]
     pub log_bytes: u64,
-    /// How many it may hold: beyond it the oldest go.
+    /// Maximum size of the event log; beyond it, the oldest events are evicted.
     #[serde(default)]
     pub log_bytes_max: u64,
-    /// More of the event log; all zero if the agent is too old to report it.
+    /// Details of the event log; all zero if the agent is too old to report it.
     #[serde(default)]
     pub log: LogStatus,
     /// Milliseconds since this process started the agent.
@@ -112,15 +112,16 @@ pub struct Status {
     pub uptime_ms: u64,
 }
 
-/// Most controllers that a message names.
+/// Maximum number of controllers that a message names.
 const CONTROLLERS_SHOWN_MAX: usize = 5;
 
-/// Stands in for the channels of a controller that has none. Releases before 0.6 take an empty list for a missing
-/// report, and their commands would wait for it forever.
+/// Placeholder for the channels of a controller that has none. Releases before 0.6 take an empty list for a
+/// missing report, and their commands would wait for it forever.
 pub const NO_CHANNEL: &str = "(none)";
 
 impl Status {
-    /// Whether it is in the first moments of joining. A rollback may wait for those, but not for absent members.
+    /// Returns whether the node is in the initial phase of joining. A rollback may wait for that, but not for
+    /// absent members.
     pub fn is_starting(&self) -> bool {
         self.joining && !self.awaits_members
     }
@@ -134,13 +135,13 @@ impl Status {
         }
     }
 
-    /// Whether this is a controller that still waits for its coordinator's first answer. With an empty disk, it
-    /// knows no channel until then.
+    /// Returns whether this is a controller that still waits for its coordinator's first answer. With an
+    /// empty disk, it knows no channel until then.
     pub fn is_loading(&self) -> bool {
         self.controller && self.coordinator.detail.as_deref() == Some(NO_ANSWER_YET)
     }
 
-    /// The channels that this node or another one serves.
+    /// Returns the channels that this node or another one serves.
     pub fn fleet_channels(&self) -> std::collections::BTreeSet<&str> {
         let others =
             self.members.iter().flat_map(|member| &member.channels).map(|one| one.channel.as_str());
@@ -148,14 +149,15 @@ impl Status {
         self.channels.iter().map(|own| own.channel.as_str()).chain(others).collect()
     }
 
-    /// Some of the other controllers that are alive, each with the address of its API if that is known.
+    /// Returns some of the other controllers that are alive, each with the address of its API if that is
+    /// known.
     pub fn controllers(&self) -> Vec<String> {
         let controllers = self.members.iter().filter(|member| member.controller && member.alive);
-        let shown = |member: &MemberStatus| match &member.api {
+        let describe = |member: &MemberStatus| match &member.api {
             Some(api) => format!("{} ({api})", member.label()),
             None => member.label(),
         };
-        controllers.take(CONTROLLERS_SHOWN_MAX).map(shown).collect()
+        controllers.take(CONTROLLERS_SHOWN_MAX).map(describe).collect()
     }
 }
 
@@ -164,59 +166,59 @@ impl Status {
 pub struct ChannelStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Newest generation heard here, 0 when none.
+    /// Newest generation received, or 0.
     pub generation: u64,
-    /// Version that the newest directive wants here: in a release in steps the old one, until the
-    /// step of this node comes.
+    /// The version that this node should serve. In a staged rollout, the baseline until a step includes the
+    /// node.
     pub desired: Option<String>,
-    /// Its digest.
+    /// The digest of `desired`.
     pub desired_digest: Option<Digest>,
-    /// How far the desired version got here.
+    /// The local progress of the desired version.
     #[serde(default)]
     pub progress: Progress,
-    /// Why it was rejected here, or why its reload failed.
+    /// The reason why the desired version was rejected or failed to reload.
     pub rejected: Option<Rejection>,
-    /// Generation that answers reads, 0 when none. With `--files`, it advances once the reload has ended.
+    /// Generation that serves reads, 0 when none. With `--files`, it advances once the reload has ended.
     pub active_generation: u64,
-    /// Version that answers reads.
+    /// Version that serves reads.
     pub active: Option<String>,
-    /// Digest that answers reads.
+    /// The digest of `active`.
     pub active_digest: Option<Digest>,
     /// Versions that can become live here without a download.
     #[serde(default)]
     pub staged: Vec<String>,
-    /// Milliseconds since coordinator or peers last spoke about this channel.
+    /// Milliseconds since the last update about this channel from the coordinator or a peer.
     #[serde(default)]
     pub staleness_ms: u64,
-    /// Who asked for the newest generation.
+    /// The actor of the newest directive.
     pub actor: Option<String>,
-    /// Why.
+    /// The reason of the newest directive.
     pub reason: Option<String>,
-    /// Whether the channel takes no new version.
+    /// Whether new releases are blocked.
     #[serde(default)]
     pub frozen: bool,
 }
 
-/// How far a version got on this node, in the order of the progress pointers.
+/// The stages of a version on this node, in order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Progress {
     /// No directive yet.
     #[default]
     None,
-    /// A directive names it.
+    /// A directive for the version was received.
     Heard,
-    /// All its bytes arrived.
+    /// All content has arrived.
     Fetched,
-    /// Signature, root and limits hold.
+    /// Signature, Merkle root and limits are valid.
     Verified,
-    /// It is durable here.
+    /// The content is durable on this node.
     Stored,
     /// Image built, code compiled, smoke evaluation passed.
     Staged,
-    /// It answers reads.
+    /// The version serves reads.
     Active,
-    /// It failed a step; the live version stays.
+    /// A stage failed; the live version is unchanged.
     Rejected,
     /// A value from a newer agent.
     #[serde(other)]
@@ -224,7 +226,7 @@ pub enum Progress {
 }
 
 impl Progress {
-    /// The name that it has in JSON.
+    /// Returns the name used in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Progress::None => "none",
@@ -240,33 +242,33 @@ impl Progress {
     }
 }
 
-/// Why a version was rejected on a node.
+/// The reason why a node rejected a version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejection {
     /// Code, such as `stage.compile`.
     pub code: String,
-    /// What happened, with values.
+    /// A description of the error, with values.
     pub reason: String,
 }
 
-/// What is wrong with a node, worst last.
+/// A node's health, in order of increasing severity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
-    /// Nothing that this node knows of.
+    /// No known problem.
     #[default]
     Up,
-    /// It was told to stop.
+    /// Stopped gracefully.
     Stopped,
-    /// It had time enough for the newest generation of a channel, and serves an earlier one.
+    /// Still serves an earlier generation of a channel after the grace period.
     Lagging,
-    /// Its disk has no room for events and versions.
+    /// Has too little disk space for events and versions.
     DiskFull,
-    /// It does not take a version, and serves the one before; or it has failed to reload a version's files.
+    /// Rejected a version and serves the previous one, or failed to reload a version's files.
     Rejecting,
-    /// It trusts another root key than this node.
+    /// Trusts a different root key than this node.
     OtherRoot,
-    /// It is no member any more.
+    /// Declared down by failure detection.
     Down,
     /// A value from a newer agent.
     #[serde(other)]
@@ -274,7 +276,7 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// The name that it has in JSON.
+    /// Returns the name used in JSON.
     pub fn name(self) -> &'static str {
         match self {
             MemberState::Up => "up",
@@ -288,8 +290,8 @@ impl MemberState {
         }
     }
 
-    /// For people.
-    pub fn word(self) -> &'static str {
+    /// Returns the display text.
+    pub fn label(self) -> &'static str {
         match self {
             MemberState::Up => "up",
             MemberState::Stopped => "stopped",
@@ -308,88 +310,87 @@ impl MemberState {
 pub struct MemberStatus {
     /// Node id, 32 hex digits.
     pub node: String,
-    /// Its name for people, once it told.
+    /// The display name, once the peer has reported.
     pub name: Option<String>,
-    /// The zone of its games, if it has one.
+    /// The zone of the peer's games, if set.
     pub zone: Option<String>,
-    /// Its labels; absent if it has not reported them.
+    /// The peer's labels; absent if it has not reported them.
     pub labels: Option<Vec<String>>,
-    /// Whether games read from it.
+    /// Whether games read from the peer.
     #[serde(default = "yes")]
     pub has_games: bool,
-    /// Whether it is a controller; false until it has reported.
+    /// Whether the peer is a controller; false until it has reported.
     #[serde(default = "yes")]
     pub controller: bool,
-    /// The URL of its API, if it is a controller of release 0.3 or later.
+    /// The URL of the peer's API, if it is a controller of release 0.3 or later.
     pub api: Option<String>,
-    /// Where it is dialled, or was. Empty when it is down and ran a release that did not say.
+    /// The last known gossip address. Empty for a down peer whose release did not report one.
     #[serde(default)]
     pub addr: String,
-    /// How it does.
+    /// The peer's health.
     #[serde(default)]
     pub state: MemberState,
-    /// The same with what is wrong, if anything is.
+    /// An explanation of `state`, if there is a problem.
     pub detail: Option<String>,
-    /// Whether membership holds it for alive, and it did not say that it stops.
+    /// Whether the peer is a live member and has not announced its shutdown.
     #[serde(default = "yes")]
     pub alive: bool,
-    /// Whether our link to it is up.
+    /// Whether this node is connected to the peer.
     #[serde(default)]
     pub connected: bool,
-    /// Milliseconds since it was declared down; none while it lives.
+    /// Milliseconds since the peer was declared down; absent while it is live.
     pub down_ms: Option<u64>,
-    /// Whether it watches the coordinator and reaches it.
+    /// Whether the peer watches the coordinator and reaches it.
     #[serde(default)]
     pub watches: bool,
-    /// How far its clock is ahead of this node's, negative when it is behind; known of those that
-    /// this node speaks with.
+    /// The peer's clock skew: positive if ahead of this node. Known only for directly connected peers.
     pub clock_ahead_ms: Option<i64>,
-    /// Its channels, as it last reported them; see [`MemberStatus::has_reported`].
+    /// The peer's channels, as it last reported them; see [`MemberStatus::has_reported`].
     #[serde(default)]
     pub channels: Vec<MemberChannel>,
     /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
     #[serde(default)]
     pub channels_truncated: bool,
-    /// Its games, for each channel that has any.
+    /// The peer's games, for each channel that has any.
     #[serde(default)]
     pub usage: Vec<Usage>,
-    /// How it does in releases in steps.
+    /// The peer's status in each running staged rollout.
     #[serde(default)]
-    pub trials: Vec<Trial>,
+    pub trials: Vec<NodeRollout>,
 }
 
 impl MemberStatus {
-    /// Whether its report has arrived. A controller may report no channel.
+    /// Returns whether the peer's report has arrived. A controller may report no channel.
     pub fn has_reported(&self) -> bool {
         self.name.is_some() || !self.channels.is_empty()
     }
 
-    /// Its name, or the first 12 digits of its id while the name is unknown.
+    /// Returns the peer's name, or the first 12 digits of its id while the name is unknown.
     pub fn label(&self) -> String {
         self.name.clone().unwrap_or_else(|| self.node.chars().take(12).collect())
     }
 }
 
-/// One channel on a peer, as the peer told last.
+/// One channel on a peer, as last reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChannel {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Newest generation heard there, 0 when none; `rejected` is about it.
+    /// Newest generation that the peer has received, or 0; `rejected` refers to it.
     #[serde(default)]
     pub generation: u64,
-    /// Generation that answers reads there, 0 when none.
+    /// Generation that the peer serves, or 0.
     pub active_generation: u64,
-    /// Version that answers reads there, if this node knows its name.
+    /// Version that the peer serves, if this node knows its name.
     pub active: Option<String>,
-    /// Digest that answers reads there.
+    /// Digest that the peer serves.
     pub active_digest: Option<Digest>,
-    /// Why the newest generation was rejected there, if it was.
+    /// The reason why the peer rejected the newest generation, if it did.
     pub rejected: Option<Rejection>,
 }
 
 impl MemberChannel {
-    /// A channel on which no version is known.
+    /// Returns a channel on which no version is known.
     pub fn idle(channel: &str) -> MemberChannel {
         MemberChannel {
             channel: channel.to_owned(),
@@ -417,42 +418,41 @@ impl From<&ChannelStatus> for MemberChannel {
     }
 }
 
-/// How a node does in a release in steps.
+/// A node's status in a staged rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trial {
+pub struct NodeRollout {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The generation that this is about.
+    /// The generation that this status refers to.
     pub generation: u64,
-    /// Whether the node's step has come: it is to serve the new version.
+    /// Whether a step has included the node, so that it should serve the new version.
     pub included: bool,
-    /// Which gate does not hold there, and why.
+    /// The gate that failed on the node, with the reason.
     pub failed: Option<Rejection>,
 }
 
 /// A node that is refused as part of another fleet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockedOut {
-    /// Its name.
     pub name: String,
-    /// Its gossip address.
+    /// The gossip address.
     pub addr: String,
-    /// The id of its fleet.
+    /// The id of the node's fleet.
     pub fleet: String,
-    /// The channels that games read from it; absent before release 0.6.
+    /// The channels that games read from the node; absent before release 0.6.
     pub game_channels: Option<Vec<String>>,
 }
 
-/// A seed of the settings where nobody answers.
+/// A configured seed through which this node cannot join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedStatus {
-    /// As the settings name it.
+    /// The address as configured.
     pub addr: String,
-    /// Why nobody does, or why whoever does is no member.
+    /// The connection error, or the reason why the seed is not a member.
     pub reason: String,
 }
 
-/// Whom this node believes.
+/// The keys that this node trusts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeysStatus {
@@ -460,28 +460,28 @@ pub struct KeysStatus {
     pub cluster: Digest,
     /// Id of the root key.
     pub root: String,
-    /// Serial of the key list in force.
+    /// Serial of the key list in effect.
     pub serial: u64,
     /// The id of the `controller.key` that this node signs with, if the list authorises one that it has.
     pub controller: Option<String>,
-    /// Set when the last list that came is of another cluster or another root: this node and whoever
-    /// sent it do not trust the same keys.
+    /// Set if the last received key list belongs to another cluster or root key: this node and the sender do
+    /// not trust the same keys.
     pub refused: Option<String>,
 }
 
 /// The coordinator as this node sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorStatus {
-    /// Whether it answers: this node when that watches it, else others that do.
+    /// Whether the coordinator responds to this node or, if this node is not a watcher, to the watchers.
     pub reachable: bool,
-    /// Why not, or why this node does not use it all the same.
+    /// The reason why the coordinator is unreachable or unusable.
     pub detail: Option<String>,
     /// The elected controller, if known.
     pub leader: Option<String>,
-    /// Whether this node is one of those that watch it; the others hear from them.
+    /// Whether this node watches the coordinator. Other nodes rely on the watchers' reports.
     #[serde(default)]
     pub watches: bool,
-    /// Whether a live member has `controller.key`: without one nobody moves a release in steps.
+    /// Whether a live member has `controller.key`, without which staged rollouts do not advance.
     #[serde(default = "yes")]
     pub moves_releases: bool,
     /// Whether every live controller applies the game gates of release 0.6.
@@ -490,13 +490,13 @@ pub struct CoordinatorStatus {
 }
 
 impl CoordinatorStatus {
-    /// Whether it is reachable and belongs to this fleet.
+    /// Returns whether the coordinator is reachable and belongs to this fleet.
     pub fn is_usable(&self) -> bool {
         self.reachable && self.detail.is_none()
     }
 }
 
-/// What an agent of an earlier release does not say.
+/// The serde default of flags that older agents omit.
 fn yes() -> bool {
     true
 }
@@ -504,33 +504,33 @@ fn yes() -> bool {
 /// The event log of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogStatus {
-    /// Events that are kept.
+    /// Number of retained events.
     pub events: u64,
-    /// Their bytes.
+    /// Total size of the retained events.
     pub bytes: u64,
-    /// How many bytes are kept at most: the oldest go first.
+    /// Maximum size; the oldest events are evicted first.
     pub bytes_max: u64,
-    /// About how old the oldest event is.
+    /// Approximate age of the oldest event.
     pub age_ms: u64,
-    /// How old events become.
+    /// The retention period.
     pub age_max_ms: u64,
-    /// Publishers that are known, and each of their starts that is not forgotten.
+    /// Number of streams: one per unexpired incarnation of each publisher.
     pub streams: usize,
-    /// How many there may be: one more publisher is refused.
+    /// Maximum number of streams; further publishers are rejected.
     pub streams_max: usize,
     /// Consumer names with a stored cursor.
     #[serde(default)]
     pub consumers: usize,
-    /// How many there may be: one more is refused.
+    /// Maximum number of consumers; further ones are rejected.
     #[serde(default)]
     pub consumers_max: usize,
-    /// Events that this node took while it was alone for longer than anything is kept: they wait for
-    /// somebody to decide.
+    /// Number of dead-lettered events, which this node accepted while isolated for longer than the retention
+    /// period. An operator must republish or drop them.
     pub set_aside: u64,
-    /// The oldest events went for want of room, not for their age.
+    /// Whether the oldest events were evicted by the size limit rather than by age.
     #[serde(default)]
     pub short: bool,
-    /// What somebody should look at.
+    /// A problem that needs attention.
     pub problem: Option<String>,
 }
 
@@ -540,7 +540,7 @@ pub struct LogStatus {
 /// coordinator is reachable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Readiness {
-    /// Whether reads are answered on every configured channel.
+    /// Whether reads are served on every configured channel.
     pub ready: bool,
     /// One line per check, worst first.
     pub checks: Vec<Check>,
@@ -549,20 +549,20 @@ pub struct Readiness {
 /// One line of `readyz?verbose`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Check {
-    /// What was checked: `channel treasure_hunt/prod`, `coordinator`, `store`.
+    /// The subject of the check: `channel treasure_hunt/prod`, `coordinator`, `store`.
     pub name: String,
-    /// Whether it holds.
+    /// Whether the check passed.
     pub ok: bool,
-    /// Whether readiness depends on it.
+    /// Whether readiness depends on the check.
     pub required: bool,
-    /// What was found.
+    /// The observed state.
     pub detail: String,
 }
 
-/// Why it is not reachable while it was only just asked.
+/// The [`CoordinatorStatus::detail`] until the coordinator's first response.
 pub const NO_ANSWER_YET: &str = "no answer yet";
 
-/// The code of content that could not be had so far. It is asked for again.
+/// The code for content that could not be fetched yet. The fetch is retried.
 pub const FETCH_CODE: &str = "fetch";
 
 /// The code of a version whose files `--check-files` has rejected.
@@ -572,24 +572,29 @@ pub const RELOAD_FAILED_CODE: &str = "reload.failed";
 /// The code of a version that is live although `--on-activate` has timed out.
 pub const RELOAD_TIMEOUT_CODE: &str = "reload.timeout";
 
-/// Whether a fault with this code concerns a version that is live, but that the program may not have loaded.
-pub fn is_of_reload(code: &str) -> bool {
+/// Returns whether a fault with this code concerns a version that is live, but that the program may not have
+/// loaded.
+pub fn is_reload_fault(code: &str) -> bool {
     [RELOAD_FAILED_CODE, RELOAD_TIMEOUT_CODE].contains(&code)
 }
 
-/// Whether a fault with this code ends by itself: the version is not rejected, its node tries on.
-pub fn is_passing(code: &str) -> bool {
-    code == FETCH_CODE || is_of_host(code)
+/// Returns whether a fault with this code is transient: the node retries, and the version is not rejected.
+pub fn is_transient(code: &str) -> bool {
+    code == FETCH_CODE || is_host_fault(code)
 }
 
 /// The prefix of the codes of faults that are local to a host.
 pub const HOST: &str = "host.";
 
-/// Whether a fault with this code is one of the machine that it is said of: it is tried again there
-/// until it is over, and rejects nothing.
-pub fn is_of_host(code: &str) -> bool {
+/// Returns whether a fault with this code is local to the reporting host, which retries until it succeeds and
+/// does not reject the version.
+pub fn is_host_fault(code: &str) -> bool {
     code.starts_with(HOST)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::NodeRollout as Trial;
 
 #[cfg(test)]
 mod tests {

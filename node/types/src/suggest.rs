@@ -1,11 +1,11 @@
 //! "Did you mean" suggestions: the known name closest to the input.
 
-/// How unlike a name may be and still be offered, from 0 to 1.
+/// Minimum Jaro-Winkler similarity of a suggestion, from 0 to 1.
 const SIMILARITY_MIN: f64 = 0.7;
 /// Longest name that is compared: the comparison costs the product of both lengths.
 const NAME_CHARS_MAX: usize = 128;
 
-/// The nearest of `known`, if one is near enough to be a slip.
+/// Returns the closest of `known`, if it is similar enough to suggest a typo.
 pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     if name.len() > NAME_CHARS_MAX {
         return None;
@@ -18,8 +18,8 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .map(|(_, candidate)| candidate)
 }
 
-/// The nearest of many names that begin alike, of which [`nearest`] always finds one: at most a third
-/// of the letters differ, whatever their case.
+/// Returns the closest name by edit distance, if at most a third of the letters differ, ignoring case. Use it
+/// for names with a common prefix, for which [`nearest`] always finds a match.
 pub fn nearest_by_edits<'a>(
     name: &str,
     known: impl IntoIterator<Item = &'a str>,
@@ -36,7 +36,7 @@ pub fn nearest_by_edits<'a>(
         .map(|(_, candidate)| candidate)
 }
 
-/// The advice for an unknown name: the nearest one, or the first few that exist.
+/// Returns the hint for an unknown name: the nearest one, or the first few that exist.
 pub fn hint<'a>(name: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
     const SHOWN_COUNT: usize = 8;
     if let Some(near) = nearest(name, known.clone()) {
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_is_mended_and_nonsense_gets_the_list() {
+    fn typo_gets_suggestion_and_unrelated_name_gets_list() {
         let known = ["crypt_drop", "dragon_night"];
         assert_eq!(nearest("crypt_dorp", known), Some("crypt_drop"));
         assert_eq!(hint("crypt_dorp", known), "did you mean `crypt_drop`?");

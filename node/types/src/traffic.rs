@@ -1,4 +1,4 @@
-//! What games do with a channel: who they are, and what they evaluate, fire and drop.
+//! The games of a channel, and counts of their evaluations, fired rules and drops.
 //!
 //! Nodes exchange these types in postcard, so their fields are a wire format.
 
@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-/// Most triggers or rules that [`Counts`] names. The rest is counted as [`OTHER`].
+/// Maximum number of triggers or rules that [`Counts`] names. The rest is counted as [`OTHER`].
 pub const NAMES_MAX: usize = 500;
-/// The same for loot tables.
+/// Maximum number of loot tables that [`Counts`] names.
 pub const TABLES_MAX: usize = 100;
-/// The same for the items of a table, which has at most this many entries.
+/// Maximum number of named items per table, which has at most this many entries.
 const ITEMS_MAX: usize = 64;
-/// Stands for the names beyond a limit, and for a trigger that the version does not have.
+/// Placeholder for the names beyond a limit, and for a trigger that the version does not have.
 pub const OTHER: &str = "(other)";
-/// Stands in [`Usage::triggers`] for more triggers than a node can list.
+/// Placeholder in [`Usage::triggers`] for more triggers than a node can list.
 pub const ANY_TRIGGER: &str = "*";
 
 /// Counts by name.
@@ -39,14 +39,14 @@ pub struct Games {
     pub program: String,
     /// The SDK and its release.
     pub sdk: String,
-    /// The version that they still run, if they do not follow the node's live version.
+    /// The version that the processes still run, if they do not follow the node's live version.
     pub stuck_on: Option<String>,
-    /// How many there are.
+    /// Number of processes.
     pub count: u32,
 }
 
 impl Usage {
-    /// Whether a trigger was evaluated recently, or may have been.
+    /// Returns whether a trigger was evaluated recently, or may have been.
     pub fn has_used(&self, trigger: &str) -> bool {
         self.triggers.iter().any(|used| used == trigger || used == ANY_TRIGGER)
     }
@@ -65,7 +65,7 @@ pub struct Counts {
     pub drops: BTreeMap<String, Tally>,
 }
 
-/// The value for a name, or for [`OTHER`] if the map has `max` names without it.
+/// Returns the value for a name, or for [`OTHER`] if the map has `max` names without it.
 fn bounded<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str, max: usize) -> &'a mut T {
     let name = if map.len() < max || map.contains_key(name) { name } else { OTHER };
     map.entry(name.to_owned()).or_default()
@@ -77,7 +77,7 @@ pub fn add(tally: &mut Tally, name: &str, count: u64) {
     *total = total.saturating_add(count);
 }
 
-/// The sum of all counts.
+/// Returns the sum of all counts.
 pub fn total(tally: &Tally) -> u64 {
     tally.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
@@ -107,13 +107,11 @@ impl Counts {
 /// The traffic on one version since the channel's current generation began.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionTraffic {
-    /// The version.
     pub version: String,
-    /// Its digest.
     pub digest: Digest,
     /// The nodes that are counted.
     pub nodes: u32,
-    /// What their games did.
+    /// The totals of the nodes' games.
     pub counts: Counts,
     /// For tables that have dropped, the declared weights of the items that are only drawn by weight.
     /// A table without weights has its chances here, in billionths.
@@ -127,7 +125,7 @@ pub struct Traffic {
     pub channel: String,
     /// The nodes that contributed.
     pub coverage: Coverage,
-    /// One entry for each version that they serve.
+    /// One entry for each version that the nodes serve.
     pub versions: Vec<VersionTraffic>,
 }
 
@@ -145,23 +143,21 @@ impl Traffic {
     }
 }
 
-/// How much of a fleet an answer is based on.
+/// The part of a fleet that a survey's result is based on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// The live nodes that serve the channel and have games.
     pub serving: usize,
-    /// Those that answered. In a large fleet only some are asked.
+    /// Number of nodes that responded. In a large fleet only a sample is queried.
     pub answered: usize,
-    /// Those that were chosen and gave no answer.
+    /// The queried nodes that did not respond.
     pub missing: Vec<Missing>,
 }
 
-/// A node that gave no answer.
+/// A node that did not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
-    /// Its name.
     pub name: String,
-    /// Why.
     pub reason: String,
 }
 

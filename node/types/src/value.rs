@@ -8,18 +8,18 @@ use cairn_bundle::value::Value;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
-/// A value as it stands in an answer.
+/// A value in its JSON representation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown(pub Value);
+pub struct JsonValue(pub Value);
 
-impl Serialize for Shown {
+impl Serialize for JsonValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.0 {
             Value::Bool(value) => serializer.serialize_bool(*value),
             Value::Int(value) | Value::Duration(value) | Value::Instant(value) => {
                 serializer.serialize_i64(*value)
             }
-            // Always with a point: a client that types its numbers by their look must see one type.
+            // Always include a decimal point, so that clients that infer types from syntax see one type.
             Value::Decimal(_) => RawValue::from_string(self.0.written())
                 .map_err(serde::ser::Error::custom)?
                 .serialize(serializer),
@@ -30,14 +30,14 @@ impl Serialize for Shown {
 
 /// A table cell in a response; an empty one is `null`.
 #[derive(Clone, Copy, Debug)]
-pub struct ShownCell<'a>(pub Cell<'a>);
+pub struct JsonCell<'a>(pub Cell<'a>);
 
-impl Serialize for ShownCell<'_> {
+impl Serialize for JsonCell<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0 {
-            Cell::List(items) => serializer.collect_seq(items.map(ShownCell)),
+            Cell::List(items) => serializer.collect_seq(items.map(JsonCell)),
             Cell::Text(text) | Cell::Enum(_, text) => serializer.serialize_str(text),
-            cell => cell.to_value().map(Shown).serialize(serializer),
+            cell => cell.to_value().map(JsonValue).serialize(serializer),
         }
     }
 }
@@ -61,8 +61,8 @@ impl From<Cell<'_>> for ParamValue {
 impl Serialize for ParamValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            ParamValue::One(value) => Shown(value.clone()).serialize(serializer),
-            ParamValue::List(items) => serializer.collect_seq(items.iter().cloned().map(Shown)),
+            ParamValue::One(value) => JsonValue(value.clone()).serialize(serializer),
+            ParamValue::List(items) => serializer.collect_seq(items.iter().cloned().map(JsonValue)),
         }
     }
 }
@@ -76,25 +76,25 @@ impl fmt::Display for ParamValue {
 
 /// The type and range of a parameter or a column in a response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ShownType {
+pub struct JsonType {
     /// The name of the type, or `list`.
     #[serde(rename = "type")]
-    pub word: &'static str,
+    pub name: &'static str,
     /// The type of a list's items.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub items: Option<&'static str>,
     /// The smallest value or item; text has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub min: Option<Shown>,
+    pub min: Option<JsonValue>,
     /// The largest value or item; text has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub max: Option<Shown>,
+    pub max: Option<JsonValue>,
 }
 
-impl ShownType {
-    /// The type of single values in this range.
-    pub fn of_range(min: Value, max: Value) -> ShownType {
-        let word = match min {
+impl JsonType {
+    /// Returns the type of single values in this range.
+    pub fn of_range(min: Value, max: Value) -> JsonType {
+        let name = match min {
             Value::Bool(_) => "bool",
             Value::Int(_) => "int",
             Value::Decimal(_) => "decimal",
@@ -103,11 +103,11 @@ impl ShownType {
             Value::Enum(_) => "enum",
             Value::Symbol(_) => "symbol",
         };
-        ShownType { word, items: None, min: Some(Shown(min)), max: Some(Shown(max)) }
+        JsonType { name, items: None, min: Some(JsonValue(min)), max: Some(JsonValue(max)) }
     }
 
-    /// The type of a column, or of a text or list parameter.
-    pub fn of_cells(ty: &CellType) -> ShownType {
+    /// Returns the type of a column, or of a text or list parameter.
+    pub fn of_cells(ty: &CellType) -> JsonType {
         let bound = |raw: i64| match &ty.kind {
             Kind::Bool => Some(Value::Bool(raw != 0)),
             Kind::Int => Some(Value::Int(raw)),
@@ -117,14 +117,19 @@ impl ShownType {
             Kind::Enum(of) => of.values.get(raw as usize).cloned().map(Value::Enum),
             _ => None,
         };
-        let word = kind_word(&ty.kind);
-        let (word, items) = if ty.is_list { ("list", Some(word)) } else { (word, None) };
-        ShownType { word, items, min: bound(ty.min).map(Shown), max: bound(ty.max).map(Shown) }
+        let name = kind_name(&ty.kind);
+        let (name, items) = if ty.is_list { ("list", Some(name)) } else { (name, None) };
+        JsonType {
+            name,
+            items,
+            min: bound(ty.min).map(JsonValue),
+            max: bound(ty.max).map(JsonValue),
+        }
     }
 }
 
-/// The API's name for the type of a single value.
-pub fn kind_word(kind: &Kind) -> &'static str {
+/// Returns the API's name for the type of a single value.
+pub fn kind_name(kind: &Kind) -> &'static str {
     match kind {
         Kind::Bool => "bool",
         Kind::Int => "int",
@@ -136,6 +141,10 @@ pub fn kind_word(kind: &Kind) -> &'static str {
         _ => "text",
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{JsonCell as ShownCell, JsonType as ShownType, JsonValue as Shown};
 
 #[cfg(test)]
 mod tests {
@@ -151,7 +160,7 @@ mod tests {
             (Value::Bool(true), "true"),
             (Value::Enum("crypt".to_owned()), "\"crypt\""),
         ] {
-            assert_eq!(serde_json::to_string(&Shown(value)).unwrap(), json);
+            assert_eq!(serde_json::to_string(&JsonValue(value)).unwrap(), json);
         }
     }
 }

@@ -20,13 +20,13 @@ pub struct Versions {
 /// One published version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// As published.
+    /// The version number.
     pub version: String,
     /// Digest of the bundle.
     pub digest: Digest,
-    /// Bytes of its envelope: part of what a directive names.
+    /// Size of the envelope, which a directive includes in its reference to the bundle.
     pub envelope_bytes: u32,
-    /// When, by the publisher's clock, in milliseconds since the Unix epoch.
+    /// The publication time by the publisher's clock, in milliseconds since the Unix epoch.
     pub published_ms: u64,
     /// With `?content=true`, if the controller stores the bundle: a digest that is equal for versions that differ
     /// only in number and provenance.
@@ -39,23 +39,23 @@ pub struct Version {
 pub struct Stored {
     /// The rule set's name.
     pub ruleset: String,
-    /// Its version, create-only.
+    /// The version number, which is permanently bound to the content.
     pub version: String,
     /// The bundle's digest.
     pub digest: Digest,
     /// Bytes of the envelope.
     pub envelope_bytes: u32,
-    /// Whether the very same bundle was there before; publishing it again changes nothing.
+    /// Whether the identical bundle was already stored; publishing is idempotent.
     pub already: bool,
-    /// The node that stored it.
+    /// The node that stored the bundle.
     pub node: String,
-    /// Where it is stored; absent if the agent is too old to report it.
+    /// The storage locations; absent if the agent is too old to report them.
     pub storage: Option<Storage>,
 }
 
-/// The response to an upload that leaves out fragments which the controller lacks. Nothing was stored.
+/// The response to an upload that omits fragments which the controller does not have. Nothing was stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
-    /// Their positions among the bundle's distinct fragments, which are sorted by digest.
+    /// Indexes among the bundle's distinct fragments, which are sorted by digest.
     pub missing: Vec<u16>,
 }

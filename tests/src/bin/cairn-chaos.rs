@@ -71,14 +71,14 @@ async fn main() -> ExitCode {
     let (scenarios, settings) = match read(&given) {
         Ok(read) => read,
         Err(error) => {
-            eprintln!("error: {}", text::lines(&format!("{error:#}")));
+            eprintln!("error: {}", text::sanitize_lines(&format!("{error:#}")));
             return ExitCode::from(WRONG);
         }
     };
     match unless_stopped(run_all(&given, scenarios, &settings)).await {
         Ok(exit) => ExitCode::from(exit),
         Err(error) => {
-            eprintln!("error: {}", text::lines(&format!("{error:#}")));
+            eprintln!("error: {}", text::sanitize_lines(&format!("{error:#}")));
             ExitCode::from(FAILED)
         }
     }
@@ -92,9 +92,9 @@ async fn run_all(
 ) -> Result<u8> {
     let (mut exit, mut runs) = (HELD, Vec::new());
     for (file, scenario) in scenarios {
-        let name = text::words(&scenario.name).into_owned();
-        say(&format!("{name}: {}", text::words(&scenario.about)));
-        let progress = |line: &str| eprintln!("  {}", text::words(line));
+        let name = text::sanitize(&scenario.name).into_owned();
+        say(&format!("{name}: {}", text::sanitize(&scenario.about)));
+        let progress = |line: &str| eprintln!("  {}", text::sanitize(line));
         let command = repeats(&file, given, settings);
         let told = match run(&scenario, settings, &progress).await {
             Ok(outcome) => {
@@ -107,7 +107,8 @@ async fn run_all(
             Err(error) => {
                 exit = exit.max(FAILED);
                 let why = format!("{error:#}");
-                let told = format!("{name}: could not be run to its end: {}", text::lines(&why));
+                let told =
+                    format!("{name}: could not be run to its end: {}", text::sanitize_lines(&why));
                 runs.push(Err(Unfinished { scenario, command, why }));
                 told
             }
@@ -186,7 +187,7 @@ fn tell(name: &str, outcome: &Outcome) -> String {
     );
     let mut lines = vec![first];
     let found = outcome.findings.iter().take(FINDINGS_SHOWN);
-    lines.extend(found.map(|found| format!("  {}", text::lines(&found.message))));
+    lines.extend(found.map(|found| format!("  {}", text::sanitize_lines(&found.message))));
     if let Some(more @ 1..) = outcome.findings.len().checked_sub(FINDINGS_SHOWN) {
         lines.push(format!("  and {more} more"));
     }

@@ -19,7 +19,7 @@ use cairn_gossip::{
 };
 use cairn_merkle::Digest;
 use cairn_types::channels::Progress;
-use cairn_types::keys::KeysRenewed;
+use cairn_types::keys::KeysResponse;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
 use tokio::sync::{mpsc, oneshot};
@@ -179,7 +179,7 @@ pub(crate) enum Request {
     },
     RenewKeys {
         list: Bytes,
-        reply: oneshot::Sender<Result<KeysRenewed, RenewKeysError>>,
+        reply: oneshot::Sender<Result<KeysResponse, RenewKeysError>>,
     },
     /// `None` if too many surveys are open.
     Survey {

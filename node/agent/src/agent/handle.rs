@@ -20,7 +20,7 @@ use cairn_trust::identity::Verifier;
 use cairn_types::channels::Progress;
 use cairn_types::events::Consumers;
 
-use cairn_types::keys::KeysRenewed;
+use cairn_types::keys::KeysResponse;
 use cairn_types::kills::KillStatus;
 use cairn_types::status::{Readiness, Status};
 
@@ -348,7 +348,7 @@ impl AgentHandle {
     ///
     /// # Errors
     /// After [`RenewKeysError::NotKept`] it is in force; after the others nothing changed.
-    pub async fn renew_keys(&self, list: Bytes) -> Result<KeysRenewed, RenewKeysError> {
+    pub async fn renew_keys(&self, list: Bytes) -> Result<KeysResponse, RenewKeysError> {
         self.ask(|reply| Request::RenewKeys { list, reply }).await?
     }
 

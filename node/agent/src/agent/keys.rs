@@ -15,7 +15,7 @@ use cairn_trust::identity::{
     Verifier, epoch_age, epoch_revocations, sign_directive_body, sign_epoch,
 };
 use cairn_trust::timer_checkpoint::Handled;
-use cairn_types::keys::{KeysRenewed, Renewed};
+use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::status::KeysStatus;
 use cairn_types::text::with_sources;
 
@@ -52,7 +52,7 @@ impl Keys {
     ) -> Keys {
         let of_kind = |kind| stored.iter().filter(move |notice| notice.kind == kind);
         let is_unsaved = of_kind(Notice::KEYS)
-            .any(|list| matches!(verifier.renew(&list.body), Ok(Renewed::Taken)));
+            .any(|list| matches!(verifier.renew(&list.body), Ok(KeyListOutcome::Taken)));
         let mut keys = Keys {
             verifier,
             store,
@@ -93,10 +93,10 @@ impl Keys {
         &mut self,
         list: &[u8],
         fx: &mut Fx,
-    ) -> Result<KeysRenewed, RenewKeysError> {
+    ) -> Result<KeysResponse, RenewKeysError> {
         let result = self.verifier.renew(list)?;
         let serial = self.verifier.keyring().list().serial;
-        if result == Renewed::Taken {
+        if result == KeyListOutcome::Taken {
             tracing::info!(serial, "key list in effect");
             self.is_unsaved = true;
             self.reload(fx);
@@ -112,7 +112,7 @@ impl Keys {
                 .map_err(|error| RenewKeysError::NotKept { reason: with_sources(&error) })?;
             self.is_unsaved = false;
         }
-        Ok(KeysRenewed { result, serial })
+        Ok(KeysResponse { result, serial })
     }
 
     /// Sends the key list to the peers. One that has a later list answers with it.

@@ -15,7 +15,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::live::{EvalRequest, Live, Place};
 use cairn_sdk::Kills;
 use cairn_types::evaluate::PityMap;
-use cairn_types::value::Shown;
+use cairn_types::value::JsonValue;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
@@ -90,7 +90,7 @@ struct Payload<'a> {
     version: &'a str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     loot: Vec<Dropped<'a>>,
-    payload: BTreeMap<&'a str, Shown>,
+    payload: BTreeMap<&'a str, JsonValue>,
 }
 
 #[derive(Serialize)]
@@ -141,7 +141,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
             payload: outcome
                 .payload
                 .iter()
-                .map(|(name, value)| (*name, Shown(value.clone())))
+                .map(|(name, value)| (*name, JsonValue(value.clone())))
                 .collect(),
         };
         let payload = serde_json::to_vec(&payload).map_err(|error| error.to_string())?;

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cairn_types::status::{ChannelStatus, Progress, is_of_reload};
+use cairn_types::status::{ChannelStatus, Progress, is_reload_fault};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -79,7 +79,7 @@ impl Collector for State {
             ),
             state.served.iter().map(|one| {
                 let has_failed = one.progress == Progress::Rejected
-                    || one.rejected.as_ref().is_some_and(|fault| is_of_reload(&fault.code));
+                    || one.rejected.as_ref().is_some_and(|fault| is_reload_fault(&fault.code));
                 ([("channel", one.channel.as_str())], has_failed.into())
             }),
         )

@@ -119,5 +119,5 @@ impl<'a> Column<'a> {
 
 /// The protocol's name for a type; the HTTP API appends the unit.
 fn word(ty: &CellType) -> &'static str {
-    cairn_types::value::kind_word(&ty.kind).trim_end_matches("_ms")
+    cairn_types::value::kind_name(&ty.kind).trim_end_matches("_ms")
 }

@@ -308,7 +308,7 @@ fn refuse(outbox: &mut Vec<u8>, problem: &Problem) {
 /// Without a request around it, a field has no dot before it.
 fn problem_of(error: &EvalError) -> Problem {
     let mut problem = refused(error);
-    let field = problem.place.field.take();
-    problem.place.field = field.map(|field| field.trim_start_matches('.').to_owned());
+    let field = problem.location.field.take();
+    problem.location.field = field.map(|field| field.trim_start_matches('.').to_owned());
     problem
 }

@@ -88,7 +88,7 @@ impl Site {
         }
         // A rollout that replaced a staged rollback has a quarantined baseline.
         let is_quarantined = now.quarantined.iter().any(|one| one.digest == baseline.digest);
-        let target = if is_quarantined { now.before()? } else { baseline };
+        let target = if is_quarantined { now.previous()? } else { baseline };
         // With the tag, an object that asks for the version again while this is in flight is overtaken, and retries.
         let reason = format!("{version} {WITHDRAWN} {starter}");
         let author = Author { actor: format!("bridge{}", self.mark), reason, time_ms };

@@ -3,7 +3,7 @@
 use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
 use cairn_types::status::Status;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use cairn_types::traffic::Usage;
 
 use super::line::is_back;
@@ -30,7 +30,7 @@ pub struct Break {
 pub fn baseline(now: &Channel, target: &BundleRef, is_staged: bool) -> Option<BundleRef> {
     let skips_gates = now.rollout.is_some() && !is_staged && !is_rolling_back(now);
     let is_repeated = now.digest == Some(target.digest) && !skips_gates;
-    let live = now.standing().into_iter().next().filter(|_| !is_repeated)?;
+    let live = now.stable_versions().into_iter().next().filter(|_| !is_repeated)?;
     (live.digest != target.digest).then_some(live)
 }
 
@@ -85,7 +85,7 @@ pub fn refusal(
     let text = format!(
         "{version} would break running games: {what} (used in the last hour on {nodes}){more}"
     );
-    Some(words(&text).into_owned())
+    Some(sanitize(&text).into_owned())
 }
 
 /// The name and the games of each node that has any on a channel. A node that has just gone down counts, because

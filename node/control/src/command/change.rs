@@ -99,7 +99,7 @@ impl Change {
             prior: if deleted {
                 Vec::new()
             } else {
-                prior_versions(now.standing(), &self.target.digest)
+                prior_versions(now.stable_versions(), &self.target.digest)
             },
             quarantined: self.quarantined(now, &author.reason),
             plan: None,
@@ -228,7 +228,7 @@ mod tests {
         let (out, back, steps) = (ROLLOUT, ROLLBACK, "in steps");
         let check = |changes: &[(&str, &'static str)], expected: Option<&str>| {
             let now = after(changes);
-            let before = now.before().map(|version| version.version.as_str());
+            let before = now.previous().map(|version| version.version.as_str());
             assert_eq!(before, expected, "{changes:?}");
         };
         check(&[("1", out)], None);

@@ -53,7 +53,7 @@ impl History {
     /// Starts a rollout with two steps.
     pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
         let rollout = Some(Rollout {
-            baseline: self.now().standing().remove(0),
+            baseline: self.now().stable_versions().remove(0),
             steps: vec![Step::Part(1), Step::Part(10_000)],
             step: 0,
             salt: 0,

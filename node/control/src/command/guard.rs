@@ -9,7 +9,7 @@ use cairn_types::channels::{Channel, Rollout};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::change::Change;
 use super::release;
@@ -81,7 +81,7 @@ impl Snapshot {
             (Some(seen), Some(running))
                 if self.scope == Scope::Step && seen.step != running.step =>
             {
-                format!("has advanced to {}", running.shown())
+                format!("has advanced to {}", running.step_label())
             }
             (Some(_), None) if matches!(self.scope, Scope::Step | Scope::Rollout) => {
                 "has completed".to_owned()
@@ -102,7 +102,7 @@ impl Snapshot {
         else {
             return Ok(());
         };
-        let (actor, reason) = (words(&later.actor), words(&later.reason));
+        let (actor, reason) = (sanitize(&later.actor), sanitize(&later.reason));
         Err(Failure::new(
             Exit::Conflict,
             format!("`{rule}` was disabled again by {actor}: {reason}"),
@@ -147,7 +147,7 @@ pub fn promote(
         (None, _) if from.is_some() => Ok(None),
         (Some(running), Some(step)) if running.step > step => Ok(None),
         (Some(running), Some(step)) if running.step < step => {
-            let (channel, at) = (&now.channel, running.shown());
+            let (channel, at) = (&now.channel, running.step_label());
             Err(conflict(now, format!("the rollout on {channel} is at {at}, not at step {step}")))
         }
         _ => release::promote(now, all).map(Some),
@@ -181,7 +181,7 @@ pub fn is_running(now: &Channel, from: &str) -> Result<bool, Failure> {
     let was_completed = matches!(&now.chain[..], [newest, ended, ..]
         if newest.writer == CONTROLLER
             && ended.step.is_some()
-            && now.before().is_some_and(|before| before.digest == ended.digest));
+            && now.previous().is_some_and(|before| before.digest == ended.digest));
     if now.version.as_deref() == Some(from) && !was_completed {
         return Err(Failure::usage(format!("no staged rollout is running on {}", now.channel))
             .hint(format!("`cairn rollback --from {from}` leaves the live version")));
@@ -201,14 +201,14 @@ fn other_version(now: &Channel, expected: &str) -> Failure {
     let state = if now.rollout.is_some() { "being rolled out" } else { "live" };
     conflict(
         now,
-        format!("expected {} on {}, but {actual} is {state}", words(expected), now.channel),
+        format!("expected {} on {}, but {actual} is {state}", sanitize(expected), now.channel),
     )
 }
 
 fn conflict(now: &Channel, message: String) -> Failure {
     let last = now.chain.first().map(|step| {
         let author = if step.writer == CONTROLLER { "the leader" } else { step.actor.as_str() };
-        format!("; the last change was by {}: {}", words(author), words(&step.reason))
+        format!("; the last change was by {}: {}", sanitize(author), sanitize(&step.reason))
     });
     Failure::new(Exit::Conflict, message)
         .hint(format!("nothing was changed{}", last.unwrap_or_default()))

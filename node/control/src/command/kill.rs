@@ -4,7 +4,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::{KillStatus, Kills};
 use cairn_types::suggest;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::change::Author;
 use crate::kill::Kill;
@@ -107,7 +107,8 @@ pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus
         } else {
             "was enabled again"
         };
-        let message = format!("`{rule}` {state} ({}: {})", words(&now.actor), words(&now.reason));
+        let message =
+            format!("`{rule}` {state} ({}: {})", sanitize(&now.actor), sanitize(&now.reason));
         return Err(Failure::new(Exit::Conflict, message)
             .hint("check the disabled rules with `cairn kill`, then retry if necessary"));
     }

@@ -4,7 +4,7 @@ use cairn_types::blocker::BlockerKind;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{LockedOut, Status};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use crate::report::names;
 
@@ -15,8 +15,8 @@ use crate::report::names;
 pub fn check(status: &Status, channel: &str) -> Result<(), Failure> {
     let mut foreign = status.blockers.iter().filter(|one| one.kind == BlockerKind::ForeignFleet);
     match foreign.find(|one| one.channel.as_deref() == Some(channel)) {
-        Some(one) => Err(Failure::new(Exit::Unreachable, words(&one.cause).into_owned())
-            .hint(words(&one.fix).into_owned())),
+        Some(one) => Err(Failure::new(Exit::Unreachable, sanitize(&one.cause).into_owned())
+            .hint(sanitize(&one.fix).into_owned())),
         None => Ok(()),
     }
 }
@@ -33,7 +33,7 @@ pub(crate) fn hosts(all: &[LockedOut], channel: &str) -> Option<String> {
         one.game_channels.as_ref().is_none_or(|served| served.iter().any(|name| name == channel))
     });
     let shown: Vec<_> = serving.map(|one| format!("{} (fleet {})", one.name, one.fleet)).collect();
-    (!shown.is_empty()).then(|| words(&names(&shown)).into_owned())
+    (!shown.is_empty()).then(|| sanitize(&names(&shown)).into_owned())
 }
 
 #[cfg(test)]

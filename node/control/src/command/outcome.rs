@@ -7,9 +7,10 @@ use cairn_types::channels::{Channel, Progress};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{
-    FETCH_CODE, MemberChannel, MemberStatus, Rejection, Status, Trial, is_of_reload, is_passing,
+    FETCH_CODE, MemberChannel, MemberStatus, NodeRollout, Rejection, Status, is_reload_fault,
+    is_transient,
 };
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::change::Change;
 use super::lockout;
@@ -142,7 +143,7 @@ impl Goal {
     pub fn check_record(&self, now: &Channel) -> Result<(), Failure> {
         let is_replaced = now.generation >= self.generation && now.digest != Some(self.digest);
         let Some(newest) = now.chain.first().filter(|_| is_replaced) else { return Ok(()) };
-        let (version, to, reason) = (&self.version, &newest.version, words(&newest.reason));
+        let (version, to, reason) = (&self.version, &newest.version, sanitize(&newest.reason));
         let is_quarantined = now.quarantined.iter().any(|one| one.digest == self.digest);
         if self.is_staged
             && is_quarantined
@@ -156,7 +157,7 @@ impl Goal {
         }
         let message = format!(
             "{version} was superseded: {} made {to} live in the meantime: {reason}",
-            words(&newest.actor)
+            sanitize(&newest.actor)
         );
         Err(Failure::new(Exit::Conflict, message)
             .hint("check `cairn history`, then retry if necessary"))
@@ -171,7 +172,7 @@ impl Goal {
         if progress.state != "fails" {
             return Ok(());
         }
-        let (version, detail) = (&self.version, words(&progress.detail));
+        let (version, detail) = (&self.version, sanitize(&progress.detail));
         Err(Failure::new(Exit::Rollout, format!("the rollout of {version} has failed: {detail}"))
             .hint("`cairn rollout abort --reason TEXT` rolls it back now"))
     }
@@ -194,14 +195,14 @@ impl Goal {
         lockout::check(status, &self.channel)?;
         let tally = self.tally(status);
         let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
-        if is_of_reload(code) {
+        if is_reload_fault(code) {
             let message =
-                format!("{name} failed to reload {}: {} ({code})", self.version, words(reason));
+                format!("{name} failed to reload {}: {} ({code})", self.version, sanitize(reason));
             return Err(Failure::new(Exit::Rollout, message).hint(
                 "the files stay current there; fix the cause and restart that agent, or roll back",
             ));
         }
-        Err(Failure::new(Exit::Rollout, format!("{name} rejected {}: {} ({code})", self.version, words(reason)))
+        Err(Failure::new(Exit::Rollout, format!("{name} rejected {}: {} ({code})", self.version, sanitize(reason)))
             .hint("its last good version stays live; `cairn rollback --reason TEXT` rolls back everywhere"))
     }
 
@@ -209,7 +210,7 @@ impl Goal {
     pub fn tally(&self, status: &Status) -> Tally {
         let may_be_empty = !self.is_staged && status.controller && status.channels.is_empty();
         let mut tally = Tally { is_joining: status.joining, may_be_empty, ..Tally::default() };
-        let mut count = |node: &str, name: String, trials: &[Trial], state: State| {
+        let mut count = |node: &str, name: String, trials: &[NodeRollout], state: State| {
             if trials.iter().any(|trial| self.is_outside(trial)) {
                 tally.is_partial = true;
             } else {
@@ -246,7 +247,7 @@ impl Goal {
         Tally { down: down.map(name).collect(), ..tally }
     }
 
-    fn is_outside(&self, trial: &Trial) -> bool {
+    fn is_outside(&self, trial: &NodeRollout) -> bool {
         self.is_staged
             && trial.channel == self.channel
             && trial.generation >= self.generation
@@ -256,7 +257,7 @@ impl Goal {
     fn state(&self, served: &MemberChannel) -> State {
         let at = served.active_generation;
         if at >= self.generation && served.active_digest == Some(self.digest) {
-            let failed = served.rejected.clone().filter(|fault| is_of_reload(&fault.code));
+            let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
             return failed.map_or(State::Active, State::Rejected);
         }
         // A fault at an earlier generation says nothing about this one.
@@ -264,7 +265,7 @@ impl Goal {
             Some(fault) if fault.code == FETCH_CODE => {
                 State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
             }
-            Some(fault) if is_passing(&fault.code) => {
+            Some(fault) if is_transient(&fault.code) => {
                 State::Waiting(format!("generation {at}, retrying: {}", fault.reason))
             }
             Some(rejection) => State::Rejected(rejection.clone()),
@@ -278,7 +279,7 @@ impl Goal {
 
 /// A member's name, or the start of its id.
 fn name(member: &MemberStatus) -> String {
-    let name = member.name.as_deref().map(|name| words(name).into_owned());
+    let name = member.name.as_deref().map(|name| sanitize(name).into_owned());
     name.unwrap_or_else(|| member.node.chars().take(8).collect())
 }
 
@@ -368,8 +369,12 @@ mod tests {
 
     #[test]
     fn nodes_outside_a_step_do_not_count_and_an_empty_step_is_no_success() {
-        let trials =
-            vec![Trial { channel: "h/p".to_owned(), generation: 3, included: false, failed: None }];
+        let trials = vec![NodeRollout {
+            channel: "h/p".to_owned(),
+            generation: 3,
+            included: false,
+            failed: None,
+        }];
         let outside = MemberStatus { trials, ..member(served(3, 3, Digest([1; 32]))) };
         let staged = tally(true, outside.clone());
         assert!(staged.is_partial && staged.nodes.is_empty() && !staged.pending().is_empty());

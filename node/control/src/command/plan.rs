@@ -69,7 +69,7 @@ pub fn rollout(
         return Err(Failure::new(Exit::Conflict, message)
             .hint("run `cairn rollout unfreeze` first, or roll back immediately, without steps"));
     }
-    let Some(baseline) = now.standing().into_iter().next() else {
+    let Some(baseline) = now.stable_versions().into_iter().next() else {
         return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
             .hint("the first version has no baseline: roll it out without steps"));
     };

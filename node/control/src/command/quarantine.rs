@@ -3,7 +3,7 @@
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use cairn_types::versions::Version;
 
 /// Describes each rollback of `target` on another channel, and of its content under another version number.
@@ -27,7 +27,7 @@ pub fn warnings(
                 }
                 _ => continue,
             };
-            let reason = words(&left.reason);
+            let reason = sanitize(&left.reason);
             warnings.push(format!("{subject} was rolled back on {}: {reason}", other.channel));
         }
     }

@@ -6,7 +6,7 @@ use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::change::{BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};
 use super::plan;
@@ -47,7 +47,7 @@ pub fn release(
         return Err(Failure::usage(format!(
             "{} was rolled back: {}",
             one.version,
-            words(&one.reason)
+            sanitize(&one.reason)
         ))
         .hint("to deploy it anyway, add --override"));
     }
@@ -87,7 +87,7 @@ fn change(
         (Some(_), None) => return Ok(Some(change)),
         (Some(running), Some(Strategy { pace, .. })) if is_same(&running, &pace) => Some(running),
         (Some(running), Some(_)) => {
-            let step = cairn_types::channels::Rollout::from(&running).shown();
+            let step = cairn_types::channels::Rollout::from(&running).step_label();
             let message = format!(
                 "{} is already at {step}, with different steps or gates",
                 change.target.version

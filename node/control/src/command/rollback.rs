@@ -5,7 +5,7 @@ use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollback, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 use super::change::{BRIDGE, WITHDRAWN};
 use super::line;
@@ -97,7 +97,7 @@ pub fn rollback_target(
     }
     let state = if now.rollout.is_some() { "is rolling out" } else { "is at" };
     let gone = if is_gone { ", which was already rolled back" } else { "" };
-    let message = format!("{} {state} {}, not {}{gone}", now.channel, live.version, words(from));
+    let message = format!("{} {state} {}, not {}{gone}", now.channel, live.version, sanitize(from));
     Err(Failure::new(Exit::Conflict, message).hint(format!(
         "nothing was changed; check `cairn history`, then use --from {} if necessary",
         live.version
@@ -156,12 +156,12 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
     }
     if let Some(newest) = automatic(now) {
         let further =
-            now.before().map(|older| format!("; --to {} rolls back further", older.version));
+            now.previous().map(|older| format!("; --to {} rolls back further", older.version));
         let message = format!(
             "{} was already rolled back to {} automatically: {}",
             now.channel,
             live.version,
-            words(&newest.reason)
+            sanitize(&newest.reason)
         );
         return Err(Failure::new(Exit::Conflict, message).hint(format!(
             "nothing was changed; --to {} waits until it is live everywhere{}",
@@ -173,12 +173,12 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
 }
 
 fn earlier(now: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
-    now.before().cloned().ok_or_else(|| match now.quarantined.first() {
+    now.previous().cloned().ok_or_else(|| match now.quarantined.first() {
         Some(one) => Failure::usage(format!(
             "every version before {} was rolled back itself; the last one was {} ({})",
             live.version,
             one.version,
-            words(&one.reason)
+            sanitize(&one.reason)
         ))
         .hint(format!("to make it live again, specify it: --to {}", one.version)),
         None if now.versions.len() > 1 => {

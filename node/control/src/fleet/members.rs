@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_gossip::{Replica, Time};
 use cairn_types::duration::show;
 use cairn_types::status::{
-    MemberChannel, MemberState, MemberStatus, Status, is_of_reload, is_passing,
+    MemberChannel, MemberState, MemberStatus, Status, is_reload_fault, is_transient,
 };
 
 use super::{Fleet, Lag, Member};
@@ -101,7 +101,7 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
             format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason)
         }));
     }
-    all.extend(disk_low.then(|| format!("this node {}: {REFUSES}", MemberState::DiskFull.word())));
+    all.extend(disk_low.then(|| format!("this node {}: {REFUSES}", MemberState::DiskFull.label())));
     all.extend(status.channels.iter().filter_map(|own| {
         let own = MemberChannel::from(own);
         let (state, detail) = judge_channel(&own, lag.due(&own.channel, now))?;
@@ -125,8 +125,8 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
 /// A node's state for people. A failed reload has the state of a rejection, although the version is live.
 fn word(state: MemberState, channels: &[MemberChannel]) -> &'static str {
     let mut faults = channels.iter().filter_map(|one| one.rejected.as_ref());
-    let is_reload = faults.all(|fault| is_passing(&fault.code) || is_of_reload(&fault.code));
-    if state == MemberState::Rejecting && is_reload { "FAILED TO RELOAD" } else { state.word() }
+    let is_reload = faults.all(|fault| is_transient(&fault.code) || is_reload_fault(&fault.code));
+    if state == MemberState::Rejecting && is_reload { "FAILED TO RELOAD" } else { state.label() }
 }
 
 /// What nodes that live are called, and where they are.
@@ -191,7 +191,7 @@ fn judge(report: &Report, root: &str, due: impl Fn(&str) -> u64) -> (MemberState
 fn judge_channel(one: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
     let channel = &one.channel;
     match &one.rejected {
-        Some(rejected) if !is_passing(&rejected.code) => {
+        Some(rejected) if !is_transient(&rejected.code) => {
             let detail = format!("{channel}: {} ({})", rejected.reason, rejected.code);
             Some((MemberState::Rejecting, detail))
         }

@@ -8,7 +8,7 @@ use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
 use cairn_types::duration::show;
 use cairn_types::error_rate::ErrorRates;
-use cairn_types::status::{Rejection, is_passing};
+use cairn_types::status::{Rejection, is_transient};
 
 use super::Identity;
 use super::assessment::{Participant, Stage};
@@ -286,7 +286,7 @@ impl Roster {
         let served =
             report.served(&directive.channel).filter(|served| served.generation == part.generation);
         let rejected = served.and_then(|served| served.rejected.as_ref());
-        part.failed.as_ref().or(rejected.filter(|rejected| !is_passing(&rejected.code)))
+        part.failed.as_ref().or(rejected.filter(|rejected| !is_transient(&rejected.code)))
     }
 
     /// Adds the failures in the current reports.

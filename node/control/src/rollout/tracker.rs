@@ -168,7 +168,7 @@ impl Rollouts {
             return Some(format!("the rollout of {version} has failed: {}", tracked.detail));
         }
         tracked.step.is_stalled(rollout).then(|| {
-            let step = cairn_types::channels::Rollout::from(rollout).shown();
+            let step = cairn_types::channels::Rollout::from(rollout).step_label();
             let unmoved = match tracked.health {
                 Health::Healthy if tracked.is_ready(rollout) && (tracked.is_confirmed || tracked.challenge.is_none()) => ", but no leader advances it",
                 Health::Failing => ", but no leader rolls it back",

@@ -16,7 +16,7 @@ pub fn given(raw: &RawValue) -> Result<Given, String> {
     match text.as_bytes().first() {
         Some(b't' | b'f') => Ok(Given::Bool(text == "true")),
         Some(b'"') => serde_json::from_str(text).map(Given::Text).map_err(|e| e.to_string()),
-        Some(b'-' | b'0'..=b'9') => match number::plain(text) {
+        Some(b'-' | b'0'..=b'9') => match number::expand_exponent(text) {
             Some(plain) => Ok(Given::Number(plain)),
             None => Err(format!("{text} is too large or too small")),
         },

@@ -7,12 +7,14 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cairn_bundle::ir::Audience;
-use cairn_types::evaluate::{self, Dropped, Emitted, FieldName, Fields, Outcome, Unknown, misses};
+use cairn_types::evaluate::{
+    self, Dropped, Emitted, FieldName, Fields, Outcome, UnknownCounter, pity_map,
+};
 use cairn_types::number;
 use cairn_types::problem::Problem;
-use cairn_types::roll::{self, Absent, Fallen};
+use cairn_types::roll::{self, ExcludedEntry, RollResult};
 use cairn_types::served::Served;
-use cairn_types::value::Shown;
+use cairn_types::value::JsonValue;
 use serde_json::value::RawValue;
 
 use super::given::{borrow_given, given};
@@ -70,9 +72,9 @@ fn request<S, C>(context: BTreeMap<S, Given<S>>, body: evaluate::Request<C>) -> 
         player: body.player.0,
         place: Place { zone: body.zone, shard: body.shard },
         now_ms: body.now_ms.map(|now_ms| now_ms.0),
-        counters: number::by_name(body.counters),
+        counters: number::int_map(body.counters),
         active: body.active,
-        pity: misses(body.pity),
+        pity: pity_map(body.pity),
     }
 }
 
@@ -84,7 +86,7 @@ impl From<Evaluated<'_>> for Outcome {
 
 impl<'a> Evaluated<'a> {
     /// The outcome in a response, with payloads of type `P` and names of type `S`.
-    pub fn into_body<P: FromIterator<(S, Shown)>, S: From<&'a str>>(self) -> Outcome<P, S> {
+    pub fn into_body<P: FromIterator<(S, JsonValue)>, S: From<&'a str>>(self) -> Outcome<P, S> {
         let outcomes = self.outcomes.into_iter().map(|outcome| Emitted {
             rule: outcome.rule.into(),
             name: outcome.name.into(),
@@ -100,10 +102,10 @@ impl<'a> Evaluated<'a> {
             payload: outcome
                 .payload
                 .into_iter()
-                .map(|(name, value)| (name.into(), Shown(value)))
+                .map(|(name, value)| (name.into(), JsonValue(value)))
                 .collect(),
         });
-        let unknown_pity = self.unknown_pity.into_iter().map(Unknown::from).collect();
+        let unknown_pity = self.unknown_pity.into_iter().map(UnknownCounter::from).collect();
         let [fired, off] =
             [self.fired, self.off].map(|names| names.into_iter().map(S::from).collect());
         let pity = self.pity;
@@ -132,24 +134,24 @@ pub fn refused(error: &EvalError) -> Problem {
     let mut problem =
         Problem::bad(error.code(), "the request does not match the rule set", error.to_string());
     problem.hint = error.hint();
-    problem.place.field = error.field();
+    problem.location.field = error.field();
     problem
 }
 
-impl From<LeftOut> for Absent {
-    fn from(out: LeftOut) -> Absent {
-        Absent { table: out.table, entry: out.entry, judged: out.judged }
+impl From<LeftOut> for ExcludedEntry {
+    fn from(out: LeftOut) -> ExcludedEntry {
+        ExcludedEntry { table: out.table, entry: out.entry, judged: out.judged }
     }
 }
 
-impl From<Spoils> for Fallen {
-    fn from(spoils: Spoils) -> Fallen {
+impl From<Spoils> for RollResult {
+    fn from(spoils: Spoils) -> RollResult {
         let loot = spoils.loot.into_iter();
-        Fallen {
+        RollResult {
             loot: loot.map(|drop| Dropped { item: drop.item, count: drop.count }).collect(),
             pity: spoils.pity,
-            unknown_pity: spoils.unknown_pity.into_iter().map(Unknown::from).collect(),
-            left_out: spoils.left_out.into_iter().map(Absent::from).collect(),
+            unknown_pity: spoils.unknown_pity.into_iter().map(UnknownCounter::from).collect(),
+            left_out: spoils.left_out.into_iter().map(ExcludedEntry::from).collect(),
             off: spoils.off,
         }
     }
@@ -167,16 +169,16 @@ impl TryFrom<roll::Request> for RollRequest {
             context: fields("context", &body.context)?,
             player: body.player.0,
             now_ms: body.now_ms.map(|now_ms| now_ms.0),
-            counters: number::by_name(body.counters),
+            counters: number::int_map(body.counters),
             active: body.active,
-            pity: misses(body.pity),
+            pity: pity_map(body.pity),
             place: Place { zone: body.zone, shard: body.shard },
         })
     }
 }
 
-impl From<UnknownPity> for Unknown {
-    fn from(UnknownPity { table, entry, hint }: UnknownPity) -> Unknown {
-        Unknown { table, entry, hint }
+impl From<UnknownPity> for UnknownCounter {
+    fn from(UnknownPity { table, entry, hint }: UnknownPity) -> UnknownCounter {
+        UnknownCounter { table, entry, hint }
     }
 }

@@ -4,7 +4,7 @@ use cairn_bundle::content::Param;
 use cairn_bundle::ir::TimerDef;
 use cairn_bundle::value::Value;
 use cairn_sdk::{Origin, Page, Scope};
-use cairn_types::value::{ParamValue, ShownType};
+use cairn_types::value::{JsonType, ParamValue};
 
 use super::Live;
 
@@ -22,7 +22,7 @@ pub struct ParamInfo {
     /// Its overrides, by zone and shard.
     pub overrides: Vec<(Scope, ParamValue)>,
     /// Its type and range.
-    pub ty: ShownType,
+    pub ty: JsonType,
     /// What it counts.
     pub unit: Option<String>,
     /// What it is for.
@@ -38,7 +38,7 @@ impl ParamInfo {
             origin,
             default: param.default().into(),
             overrides: param.overrides().map(|(at, value)| (at.clone(), value.into())).collect(),
-            ty: ShownType::of_cells(&def.ty),
+            ty: JsonType::of_cells(&def.ty),
             unit: def.unit.clone(),
             doc: def.doc.clone(),
         }
@@ -94,7 +94,7 @@ impl Live {
             origin: *page.origins.get(usize::from(index))?,
             default: value(param.default),
             overrides: own.into_iter().map(|(scope, raw)| (scope, value(raw))).collect(),
-            ty: ShownType::of_range(single(param.slot.min), single(param.slot.max)),
+            ty: JsonType::of_range(single(param.slot.min), single(param.slot.max)),
             unit: param.unit.map(str::to_owned),
             doc: param.doc.to_owned(),
         })

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 use cairn_sdk::report::Activity;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
 use super::liveness::Observed;
@@ -64,7 +64,7 @@ pub struct Presence {
 /// A game's text, cut and with its control characters escaped.
 pub(super) fn tidy(text: &str, chars_max: usize) -> String {
     let cut: String = text.chars().take(chars_max).collect();
-    words(&cut).chars().take(chars_max).collect()
+    sanitize(&cut).chars().take(chars_max).collect()
 }
 
 impl Presence {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_core::StageFault;
 use cairn_merkle::Digest;
-use cairn_types::status::{CHECK_CODE, is_of_host};
+use cairn_types::status::{CHECK_CODE, is_host_fault};
 use cairn_types::text::with_sources;
 use thiserror::Error;
 
@@ -142,7 +142,7 @@ pub enum StageError {
 }
 
 impl StageError {
-    /// Stable and short, for machines: see [`cairn_types::status::is_of_host`].
+    /// Stable and short, for machines: see [`cairn_types::status::is_host_fault`].
     pub fn code(&self) -> &'static str {
         match self {
             StageError::Envelope { .. } => "stage.envelope",
@@ -168,7 +168,7 @@ impl StageError {
 
     /// Whether the next attempt may go well with the same content.
     pub fn passes(&self) -> bool {
-        is_of_host(self.code())
+        is_host_fault(self.code())
     }
 
     /// The same for the core and for people.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use cairn_client::Client;
 use cairn_runtime::live::Live;
 use cairn_types::body::BODY_BYTES_MAX;
-use cairn_types::evaluate::{Answer, REQUESTS_COUNT_MAX, Refusal, answered};
+use cairn_types::evaluate::{BatchResponse, REQUESTS_COUNT_MAX, Refusal, batch_items};
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
 use hyper::Method;
@@ -170,7 +170,7 @@ async fn ask(
         return Err(wrong(line, &rest, problem));
     }
     // Results stay as they were written: numbers keep their digits.
-    let answer: Answer<Box<RawValue>> = answer.decode()?;
+    let answer: BatchResponse<Box<RawValue>> = answer.decode()?;
     let (asked, given) = (batch.requests.len(), answer.results.len());
     if asked != given {
         let message = format!("the agent returned {given} results for {asked} requests");
@@ -195,7 +195,7 @@ fn note(result: &str, batch: &Batch, refused: &mut Refused) {
 
 /// The line that a problem is about, and the rest of the place that it names.
 fn place(problem: &Problem, batch: &Batch) -> Option<(u64, String)> {
-    let field = problem.place.field.as_deref()?;
+    let field = problem.location.field.as_deref()?;
     let (index, rest) = field.strip_prefix("requests[")?.split_once(']')?;
     let (line, _) = batch.requests.get(index.parse::<usize>().ok()?)?;
     Some((*line, rest.trim_start_matches('.').to_owned()))
@@ -213,12 +213,12 @@ fn wrong(line: u64, rest: &str, problem: Problem) -> Failure {
 fn here(live: &Live, batch: &Batch, refused: &mut Refused) -> Result<(), Failure> {
     let each = batch.requests.iter().enumerate().map(|(index, (_, request))| {
         evaluate_here(live, request.get()).map_err(|problem| {
-            let field = problem.place.field.clone().unwrap_or_default();
+            let field = problem.location.field.clone().unwrap_or_default();
             let dot = if field.is_empty() || field.starts_with('.') { "" } else { "." };
             problem.field(format!("requests[{index}]{dot}{field}"))
         })
     });
-    let results = answered(each.collect()).map_err(|problem| {
+    let results = batch_items(each.collect()).map_err(|problem| {
         let (line, rest) = place(&problem, batch).unwrap_or_default();
         wrong(line, &rest, problem)
     })?;

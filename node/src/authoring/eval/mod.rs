@@ -20,7 +20,7 @@ mod why;
 use cairn_client::escape;
 use cairn_runtime::live::Live;
 use cairn_runtime::live::json::refused;
-use cairn_types::evaluate::{Outcome, PityMap, Request, Unknown};
+use cairn_types::evaluate::{Outcome, PityMap, Request, UnknownCounter};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
@@ -190,7 +190,7 @@ fn evaluate_here(live: &Live, request: &str) -> Result<Outcome, Problem> {
 
 /// An API problem as it reads on the command line.
 pub fn problem(problem: Problem) -> Failure {
-    let place = problem.place.field.map_or_else(String::new, |field| format!(" ({field})"));
+    let place = problem.location.field.map_or_else(String::new, |field| format!(" ({field})"));
     let mut failure = Failure::usage(format!("{}: {}{place}", problem.title, problem.detail));
     failure.hint = problem.hint;
     failure
@@ -352,8 +352,8 @@ pub(super) fn misses(pity: &PityMap) -> Option<String> {
 }
 
 /// Warns of misses that changed nothing, on stderr: somebody typed them.
-pub(super) fn warn_of(unknown: &[Unknown]) {
-    for Unknown { table, entry, hint } in unknown {
+pub(super) fn warn_of(unknown: &[UnknownCounter]) {
+    for UnknownCounter { table, entry, hint } in unknown {
         output::note(&format!(
             "warning: there is no pity counter {table}.{entry} in this version; its misses are \
              unchanged\n  hint: {hint}"

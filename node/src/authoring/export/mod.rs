@@ -148,7 +148,7 @@ impl SheetArgs {
         };
         // A file or a pipe gets the text unchanged, but a terminal would obey its control characters.
         if self.out.is_none() && std::io::stdout().is_terminal() {
-            rows.iter_mut().flatten().for_each(|cell| *cell = text::words(cell).into_owned());
+            rows.iter_mut().flatten().for_each(|cell| *cell = text::sanitize(cell).into_owned());
         }
         let text = csv::text(head, &rows, separator)?;
         if let Some(out) = &self.out {

@@ -29,7 +29,7 @@ pub(super) fn lines(live: &Live) -> Vec<Line> {
         let values = std::iter::once((Scope::default(), default)).chain(overrides);
         values.map(move |(Scope { zone, shard }, value)| Line {
             name: name.clone(),
-            word: ty.word,
+            word: ty.name,
             items: ty.items,
             zone,
             shard,

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 
 /// Most changes to rules, most changed tables and files, and most details of one change to rules that
 /// are shown without --full.
@@ -60,7 +60,7 @@ impl<W: Write> Text<W> {
         change.details().try_for_each(|detail| self.detail(&detail, change.action, ":"))?;
         writeln!(self.out)?;
         for line in change.diff() {
-            let escaped = line.split('\t').map(words).collect::<Vec<_>>().join("\t");
+            let escaped = line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
             let line = match line.as_bytes().first() {
                 Some(b'+') => self.painted(Action::Added, escaped),
                 Some(b'-') => self.painted(Action::Removed, escaped),
@@ -81,15 +81,15 @@ impl<W: Write> Text<W> {
             Action::Removed => "-",
         };
         let sign = self.painted(action, sign.to_owned());
-        write!(self.out, "{sign} {kind} {}", words(name))
+        write!(self.out, "{sign} {kind} {}", sanitize(name))
     }
 
     /// Starts a line for the detail; one without a name continues the line of its change.
     fn detail(&mut self, detail: &Detail, action: Action, colon: &str) -> io::Result<()> {
         if !detail.what.is_empty() {
-            write!(self.out, "\n    {}", words(&detail.what))?;
+            write!(self.out, "\n    {}", sanitize(&detail.what))?;
         }
-        match (detail.old.as_deref().map(words), detail.new.as_deref().map(words), action) {
+        match (detail.old.as_deref().map(sanitize), detail.new.as_deref().map(sanitize), action) {
             (Some(old), Some(new), _) => write!(self.out, "{colon} {old} → {new}"),
             (None, Some(value), Action::Added) | (Some(value), None, Action::Removed) => {
                 write!(self.out, "{colon} {value}")
@@ -102,7 +102,7 @@ impl<W: Write> Text<W> {
 
     fn breaks(&mut self, breaks: &[String]) -> io::Result<()> {
         breaks.iter().try_for_each(|what| {
-            writeln!(self.out, "    ! breaking: {} (see `cairn breaking`)", words(what))
+            writeln!(self.out, "    ! breaking: {} (see `cairn breaking`)", sanitize(what))
         })
     }
 

@@ -181,7 +181,7 @@ impl Console {
         let view = &seen.view;
         let now = channel::read(&self.client, &view.channel).await?;
         let baseline = now.rollout.as_ref().map(|rollout| &rollout.from);
-        if let (Act::Back, Some(before)) = (act, now.before().or(baseline)) {
+        if let (Act::Back, Some(before)) = (act, now.previous().or(baseline)) {
             fields.entry("version".to_owned()).or_insert_with(|| before.version.clone());
         }
         let wanted = fields.get("version").filter(|_| matches!(act, Act::Back | Act::Release));

@@ -10,9 +10,9 @@ use cairn_client::keys::failed;
 use cairn_trust::directory;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::Decisions;
-use cairn_types::keys::{KeysRenewed, Renewed};
+use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::kills::Kills;
-use cairn_types::text::words;
+use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
 
@@ -40,7 +40,7 @@ pub(super) struct SendArgs {
 #[derive(Serialize)]
 struct Sent {
     #[serde(flatten)]
-    renewed: KeysRenewed,
+    renewed: KeysResponse,
     /// Whether the coordinator has the list; absent if the agent is too old to report that.
     durable: Option<bool>,
 }
@@ -59,10 +59,10 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Ok::<_, Failure>(Sent { renewed, durable })
     })?;
     let said = match renewed.result {
-        Renewed::Taken => "is in effect and propagating to all agents",
-        Renewed::Known => "was already in effect",
+        KeyListOutcome::Taken => "is in effect and propagating to all agents",
+        KeyListOutcome::Known => "was already in effect",
         // Whoever changes a list from an older one loses what others changed.
-        Renewed::Older => {
+        KeyListOutcome::Older => {
             let newer = renewed.serial;
             return Err(Failure::new(
                 Exit::Conflict,
@@ -114,7 +114,7 @@ async fn warn_revoked(client: &Client, before: Option<Kills>) {
         {
             output::note(&format!(
                 "warning: `{}` on {} is enabled again, because a revoked key killed it; `cairn kill` disables it",
-                words(&kill.rule),
+                sanitize(&kill.rule),
                 kill.channel
             ));
         }

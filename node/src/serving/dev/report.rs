@@ -9,7 +9,7 @@ use cairn_ruleset::ir::Program;
 use cairn_sources::Overlooked;
 use cairn_types::duration::show;
 use cairn_types::failure::Failure;
-use cairn_types::text::{plural, words};
+use cairn_types::text::{plural, sanitize};
 use serde_json::{Value, json};
 
 use crate::authoring::compile::Judged;
@@ -92,7 +92,7 @@ fn text(step: &Step<'_>) -> String {
         Step::Activated { version, generation, why, nodes } => {
             let active = nodes.iter().filter(|node| node.after.is_some()).count();
             let last = nodes.iter().filter_map(|node| node.after).max().unwrap_or_default();
-            let why = words(why);
+            let why = sanitize(why);
             let mut line = format!(
                 "activated  {version} on {active}/{} nodes in {} (generation {generation}, {why}):",
                 nodes.len(),

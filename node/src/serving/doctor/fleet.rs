@@ -5,7 +5,7 @@ use cairn_types::blocker::BlockerKind;
 use cairn_types::durability::{Decisions, Durability};
 use cairn_types::status::{
     ChannelStatus, CoordinatorStatus, FETCH_CODE, LogStatus, MemberState, MemberStatus,
-    NO_ANSWER_YET, Rejection, Status, is_of_reload, is_passing,
+    NO_ANSWER_YET, Rejection, Status, is_reload_fault, is_transient,
 };
 
 use super::Check;
@@ -39,7 +39,7 @@ fn channel(channel: &ChannelStatus) -> Check {
             format!("{name}: {desired} cannot be fetched: {reason}"),
             "start a member that has it, or publish it again; the agent retries automatically",
         ),
-        Some(Rejection { code, reason }) if is_passing(code) => Check::finding(
+        Some(Rejection { code, reason }) if is_transient(code) => Check::finding(
             CHECK,
             format!("{name}: {desired} is not live here yet: {reason} ({code})"),
             format!(
@@ -47,7 +47,7 @@ fn channel(channel: &ChannelStatus) -> Check {
                  automatically"
             ),
         ),
-        Some(Rejection { code, reason }) if is_of_reload(code) => Check::finding(
+        Some(Rejection { code, reason }) if is_reload_fault(code) => Check::finding(
             CHECK,
             format!("{name}: the files of {active} are current, but {reason} ({code})"),
             "fix the cause and restart the agent, which runs the command again, or `cairn rollback`",

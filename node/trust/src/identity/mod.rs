@@ -227,7 +227,7 @@ mod tests {
         Batch, DelegationProof, Event, Gates, Incarnation, Rollout, SignedBatch, Step, Stream,
         Verify, VersionVector,
     };
-    use cairn_types::keys::Renewed;
+    use cairn_types::keys::KeyListOutcome;
 
     use super::*;
 
@@ -420,9 +420,9 @@ mod tests {
         let mut draft = verifier.keyring().draft();
         draft.revoke(publisher.public().id(), &[live.bundle.digest]).unwrap();
         let (first, list) = (verifier.list_bytes(), draft.sign(&root).unwrap().encode());
-        assert_eq!(verifier.renew(&list), Ok(Renewed::Taken));
-        assert_eq!(verifier.renew(&list), Ok(Renewed::Known));
-        assert_eq!(verifier.renew(&first), Ok(Renewed::Older));
+        assert_eq!(verifier.renew(&list), Ok(KeyListOutcome::Taken));
+        assert_eq!(verifier.renew(&list), Ok(KeyListOutcome::Known));
+        assert_eq!(verifier.renew(&first), Ok(KeyListOutcome::Older));
         assert_eq!(clone.list_bytes(), list);
         assert_eq!(clone.head(&live), Ok(()), "the list names it as valid");
         assert!(matches!(clone.head(&other), Err(Fault::KeyNotAllowed { .. })));

@@ -18,7 +18,7 @@ use cairn_gossip::{
     SignedDirective, Verify, notice,
 };
 use cairn_merkle::Digest;
-use cairn_types::keys::Renewed;
+use cairn_types::keys::KeyListOutcome;
 
 use super::signature_cache::{self, Believed};
 use super::{
@@ -106,7 +106,7 @@ impl Verifier {
     ///
     /// # Errors
     /// Why the list is not to be believed; the one in force stays.
-    pub fn renew(&self, list: &[u8]) -> Result<Renewed, Refusal> {
+    pub fn renew(&self, list: &[u8]) -> Result<KeyListOutcome, Refusal> {
         let list = SignedKeyList::decode(list)?;
         loop {
             let present = self.keyring.load();
@@ -116,14 +116,14 @@ impl Verifier {
                     // Otherwise another list came in between: a later one, so this ends.
                     if Arc::ptr_eq(&before, &present) {
                         self.refused.store(None);
-                        return Ok(Renewed::Taken);
+                        return Ok(KeyListOutcome::Taken);
                     }
                 }
                 Succession::Older if *present.signed() == list => {
                     self.refused.store(None);
-                    return Ok(Renewed::Known);
+                    return Ok(KeyListOutcome::Known);
                 }
-                Succession::Older => return Ok(Renewed::Older),
+                Succession::Older => return Ok(KeyListOutcome::Older),
                 Succession::Refused(refusal) => {
                     self.refuse(&refusal);
                     return Err(refusal);

@@ -9,7 +9,7 @@ use cairn_merkle::Digest;
 use cairn_store::{Persist, TicketId};
 use cairn_trust::identity::blobs_of;
 use cairn_types::clock::wall_ms;
-use cairn_types::keys::{KeysRenewed, Renewed};
+use cairn_types::keys::{KeyListOutcome, KeysResponse};
 
 use super::EventLoop;
 use crate::agent::archive::Archiver;
@@ -250,9 +250,9 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn renew_keys(&mut self, list: &[u8]) -> Result<KeysRenewed, RenewKeysError> {
+    pub(super) fn renew_keys(&mut self, list: &[u8]) -> Result<KeysResponse, RenewKeysError> {
         let renewed = self.io.keys.renew(list, &mut self.fx);
-        if renewed.as_ref().is_ok_and(|renewed| renewed.result == Renewed::Taken) {
+        if renewed.as_ref().is_ok_and(|renewed| renewed.result == KeyListOutcome::Taken) {
             self.io.coordination.keys_changed(&mut self.control, &mut self.fx);
         }
         renewed
