@@ -3,7 +3,7 @@
 //! A real node that joins a fleet repeats its hello on every link, ahead of anything of that fleet. Here its
 //! peers learn the id at once, which is the same order.
 
-use cairn_control::archive::identity::{Foreign, meet};
+use cairn_control::archive::identity::{FleetMismatch, reconcile};
 use cairn_gossip::FleetId;
 
 use super::network::State;
@@ -25,9 +25,9 @@ impl World {
         &mut self,
         node: usize,
         fleet: Option<FleetId>,
-    ) -> Result<(), Foreign> {
+    ) -> Result<(), FleetMismatch> {
         let own = &mut self.nodes[node].disk.fleet;
-        let fleet = meet(*own, fleet)?;
+        let fleet = reconcile(*own, fleet)?;
         if std::mem::replace(own, fleet) == fleet {
             return Ok(());
         }

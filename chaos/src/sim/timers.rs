@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
-use cairn_control::timers::events::{self, Known};
+use cairn_control::timers::events::{self, Presence};
 use cairn_control::timers::ledger::{Fired, Ledger, Progress};
-use cairn_control::timers::{Epoch, Instant, Limits, Timer, Timers, View};
+use cairn_control::timers::{Instant, Limits, LiveVersion, Timer, Timers, View};
 use cairn_gossip::{Dot, Event, EventKey, Input, Level, Publish, Replica, Routing, tombstone};
 use cairn_merkle::Digest;
 
@@ -58,19 +58,23 @@ impl Leader {
         };
         let (timers, since_ms) =
             (Timer::new("simulated", &timer).into_iter().collect(), BEGAN_MS as i64 + 1);
-        let epochs = vec![Epoch { generation: 1, digest: Digest::default(), since_ms, timers }];
+        let versions =
+            vec![LiveVersion { generation: 1, digest: Digest::default(), since_ms, timers }];
         let mut leader =
             Leader { timers: Timers::new(limits, now_ms), ledger: Ledger::new(record, now_ms) };
         let handled_ms = leader.ledger.completed_ms();
-        leader.timers.live(View {
+        leader.timers.update(View {
             channel: CHANNEL.to_owned(),
-            epochs,
+            versions,
             held_from_ms: None,
             handled_ms,
         });
         let unhandled = leader.timers.unhandled(CHANNEL).concat().into_iter().map(
             |Instant { at_ms, .. }| {
-                (at_ms, if leader.has_fired(at_ms, replica) { Known::All } else { Known::NotAll })
+                (
+                    at_ms,
+                    if leader.has_fired(at_ms, replica) { Presence::All } else { Presence::NotAll },
+                )
             },
         );
         if let Some(at_ms) = events::handled_up_to(unhandled) {

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_agent::agent::ProposeError;
 use cairn_bundle::trust::Role;
-use cairn_control::admission::Known;
+use cairn_control::admission::ChannelView;
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
 use cairn_merkle::Digest;
@@ -78,7 +78,7 @@ pub async fn rollout(
 }
 
 /// What this agent knows about a channel that it serves, or that has a record.
-async fn known(api: &Api, channel: &str) -> Result<Known, Problem> {
+async fn known(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
     let known = api.agent.known(channel).await.map_err(Problem::stopped)?;
     if known.record.is_none() {
         api.operated(Some(channel)).await?;
@@ -86,7 +86,7 @@ async fn known(api: &Api, channel: &str) -> Result<Known, Problem> {
     Ok(known)
 }
 
-fn view(api: &Api, known: &Known) -> Result<Channel, Problem> {
+fn view(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     let keyring = api.agent.verifier().keyring();
     let has_bridge = keyring.list().entries.iter().any(|key| key.roles.contains(&Role::Bridge));
     let mut channel = Channel { has_bridge, ..known.view()? };

@@ -55,7 +55,7 @@ pub fn breaks(old: &Contents, new: &Contents) -> Result<Vec<Break>, Failure> {
     let found =
         breaking::compare_all(old, new).map_err(|error| Failure::internal(error.to_string()))?;
     let breaks = found.iter().map(|one| Break {
-        what: format!("{} {}: {}", one.kind.word(), one.name, one.what),
+        description: format!("{} {}: {}", one.kind.word(), one.name, one.what),
         triggers: [one.triggers(old), one.outcome_triggers(old), one.outcome_triggers(new)]
             .concat(),
         reinterprets_param: one.reinterprets_param(old),

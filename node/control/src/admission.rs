@@ -15,14 +15,14 @@ use cairn_types::problem::Problem;
 use crate::command::{BRIDGE, line};
 use crate::report::names;
 
-/// What a node knows about a channel.
+/// A node's view of a channel, against which proposals are checked.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Known {
+pub struct ChannelView {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Its durable record.
+    /// The channel's durable record.
     pub record: Option<ChannelRecord>,
-    /// Whether the key list no longer authorises that record.
+    /// Whether the key list no longer authorizes `record`.
     pub revoked: bool,
     /// The highest generation that any node is known to have used, or the [recovery floor](crate::recovery).
     pub floor: u64,
@@ -30,20 +30,20 @@ pub struct Known {
     pub restored: bool,
     /// A recovery floor that a command may have read before it was withdrawn, or 0.
     pub presumed_floor: u64,
-    /// The live nodes that serve the channel, or may.
+    /// The live nodes that serve the channel or have not reported otherwise.
     pub served_by: Vec<String>,
     /// The live nodes that run a release before 0.2.
     pub outdated: Vec<String>,
     /// The live nodes that run a release before 0.5.
     pub before_0_5: Vec<String>,
-    /// Those of them that serve the channel, or may.
+    /// The nodes of `before_0_5` that may serve the channel.
     pub without_content: Vec<String>,
     /// The live nodes that run a release before 0.6: their report's level is below `LEVEL_GAMES`.
     pub before_0_6: Vec<String>,
     /// The versions that this node holds, or that a live node serves on the channel and retains.
-    pub supplied: BTreeSet<Digest>,
+    pub available: BTreeSet<Digest>,
     /// The versions that this node is fetching, or has only just begun to search for.
-    pub coming: BTreeSet<Digest>,
+    pub fetching: BTreeSet<Digest>,
     /// The record's rollbacks, with their receipts.
     pub rollbacks: Vec<Rollback>,
 }
@@ -51,49 +51,40 @@ pub struct Known {
 /// A signed directive, and the generation that its author saw.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// The directive.
     pub signed: SignedDirective,
-    /// The generation that it replaces.
+    /// The generation to replace (compare-and-swap).
     pub expected: u64,
     /// See [`crate::authority::is_scoped`].
     pub is_scoped: bool,
-    /// A description of its version, if agents before 0.5 would reject that. It matters only while
-    /// [`Known::without_content`] has nodes.
+    /// A description of the version's content, if agents before 0.5 would reject it. Relevant only while
+    /// [`ChannelView::without_content`] is not empty.
     pub needs_0_5: Option<&'static str>,
 }
 
-/// Why a proposal is not admitted. The channel is unchanged.
+/// The reason for rejecting a proposal. The channel is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The channel is not at the expected generation.
     #[error("the channel is at generation {actual}")]
-    Conflict {
-        /// Its generation.
-        actual: u64,
-    },
+    Conflict { actual: u64 },
     /// The channel cannot be deleted.
     #[error("it is still served by {}", names(nodes))]
-    InUse {
-        /// The nodes that serve it.
-        nodes: Vec<String>,
-    },
+    InUse { nodes: Vec<String> },
     /// Some nodes could not follow the change.
     #[error("{feature} needs Cairn {release} on every agent; not upgraded yet: {}", names(nodes))]
     Outdated {
-        /// What they lack.
+        /// The unsupported feature.
         feature: &'static str,
-        /// The first release that has it.
+        /// The first release that supports `feature`.
         release: &'static str,
-        /// Their names.
         nodes: Vec<String>,
     },
-    /// Nobody is known to have the version.
+    /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
     NoContent {
-        /// Its name.
         version: String,
-        /// Whether it may still arrive at this node.
-        is_coming: bool,
+        /// Whether this node is still fetching the version.
+        is_fetching: bool,
     },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]
@@ -103,7 +94,7 @@ pub enum Refusal {
 /// A record's position in the total order of its channel: generation, break-glass flag, digest.
 pub type Order = (u64, bool, Digest);
 
-/// The position of a record; the lowest for `None` and for one that does not decode.
+/// Returns the position of a record; the lowest for `None` and for one that does not decode.
 pub fn order(record: Option<&ChannelRecord>) -> Order {
     let position = |newest: &SignedDirective| {
         let directive = Directive::decode(&newest.body).ok()?;
@@ -112,12 +103,9 @@ pub fn order(record: Option<&ChannelRecord>) -> Order {
     record.and_then(ChannelRecord::newest).and_then(position).unwrap_or_default()
 }
 
-/// The order of a record from the coordinator, if nodes accept it for `channel`. Any other must not block
-/// changes: the coordinator is trusted for order, never for content.
-///
-/// # Errors
-/// Why nodes do not accept it.
-pub fn checked(
+/// Verifies a record from the coordinator for `channel`, and returns its order. An invalid record must not
+/// block changes: the coordinator is trusted for order, never for content.
+pub fn verified_order(
     verify: &dyn Verify,
     channel: &str,
     record: &ChannelRecord,
@@ -128,8 +116,8 @@ pub fn checked(
     }
 }
 
-impl Known {
-    /// The channel as the API shows it.
+impl ChannelView {
+    /// Returns the channel's API representation.
     ///
     /// # Errors
     /// 500 if the record does not decode.
@@ -146,11 +134,8 @@ impl Known {
         })
     }
 
-    /// The record that results from a proposal. `stored` is the coordinator's, unverified; break-glass
-    /// passes none.
-    ///
-    /// # Errors
-    /// Why the proposal is not admitted.
+    /// Returns the record that results from a proposal. `stored` is the coordinator's, unverified;
+    /// break-glass passes none.
     pub fn admit(
         &self,
         proposal: &Proposal,
@@ -162,7 +147,7 @@ impl Known {
         // After a restore or a break-glass rollback the coordinator is behind the fleet.
         let stored = stored.filter(|stored| {
             order(Some(stored)) > order(self.record.as_ref())
-                && checked(verify, &directive.channel, stored).is_ok()
+                && verified_order(verify, &directive.channel, stored).is_ok()
         });
         let base = stored.or(self.record.as_ref());
         self.check_generation(&directive, proposal.expected, order(base).0)?;
@@ -178,13 +163,14 @@ impl Known {
         Ok(record)
     }
 
-    /// Whether a directive moves back on the line of `base`.
-    fn is_back(&self, directive: &Directive, base: Option<&ChannelRecord>) -> bool {
+    /// Returns whether a directive targets an earlier version in the line of `base`.
+    fn is_rollback(&self, directive: &Directive, base: Option<&ChannelRecord>) -> bool {
         Channel::of(&self.channel, base)
-            .is_ok_and(|now| line::is_back(&now, &directive.target.digest))
+            .is_ok_and(|state| line::is_earlier(&state, &directive.target.digest))
     }
 
-    /// Clients and nodes before 0.6 take exactly the recently live versions for targets of a rollback.
+    /// Rejects a roll-forward on a frozen channel, and a rollback that older nodes would reject. Clients and
+    /// nodes before 0.6 treat exactly the recently live versions as rollback targets.
     fn check_direction(
         &self,
         directive: &Directive,
@@ -198,7 +184,7 @@ impl Known {
         };
         let is_restricted = directive.delegation.is_some()
             || [ROLLBACK, BRIDGE].contains(&directive.writer.as_str());
-        if current.freeze && is_restricted && !self.is_back(directive, base) {
+        if current.freeze && is_restricted && !self.is_rollback(directive, base) {
             return Err(Refusal::Invalid(format!(
                 "the channel is frozen, and {} is not an earlier version of its line",
                 directive.target.version
@@ -236,15 +222,16 @@ impl Known {
         if actual != expected {
             return Err(Refusal::Conflict { actual });
         }
-        // Nodes at the floor would ignore it. The leader cannot choose its generation, and break-glass
-        // must not depend on what peers report.
+        // Nodes at the floor would ignore the directive. The leader cannot choose its generation, and
+        // break-glass must not depend on what peers report.
         if generation <= self.floor && directive.plan.is_none() && !directive.break_glass {
             return Err(Refusal::Conflict { actual: self.floor });
         }
         Ok(())
     }
 
-    /// A change that keeps the version, and the leader's steps, must work whatever has been lost.
+    /// Checks that the target's content is available. Changes that keep the version, and the leader's steps,
+    /// are exempt: they must work even after content was lost.
     fn check_content(
         &self,
         directive: &Directive,
@@ -253,12 +240,12 @@ impl Known {
         let (digest, versions) =
             (directive.target.digest, base.map(ChannelRecord::versions).unwrap_or_default());
         let is_current = versions.first().is_some_and(|current| current.digest == digest);
-        if is_current || directive.plan.is_some() || self.supplied.contains(&digest) {
+        if is_current || directive.plan.is_some() || self.available.contains(&digest) {
             return Ok(());
         }
         Err(Refusal::NoContent {
             version: directive.target.version.clone(),
-            is_coming: self.coming.contains(&digest),
+            is_fetching: self.fetching.contains(&digest),
         })
     }
 
@@ -276,7 +263,7 @@ impl Known {
             _ if directive.plan.is_some() || directive.writer == ROLLBACK => false,
             Some(0) => false,
             // A bridge rolls back by naming an earlier version.
-            _ => directive.writer != BRIDGE || !self.is_back(directive, base),
+            _ => directive.writer != BRIDGE || !self.is_rollback(directive, base),
         };
         if !is_release || self.without_content.is_empty() {
             return Ok(());
@@ -316,7 +303,7 @@ impl Known {
     /// Checks that all live nodes support a feature of release 0.2.
     ///
     /// # Errors
-    /// [`Refusal::Outdated`] with the names of those that do not.
+    /// [`Refusal::Outdated`] with the names of the older nodes.
     pub fn require(&self, feature: &'static str) -> Result<(), Refusal> {
         match self.outdated.is_empty() {
             true => Ok(()),
@@ -327,7 +314,7 @@ impl Known {
     }
 }
 
-/// The chain that a directive extends: `base`, or none if it may and does start a new one.
+/// Returns the chain that a directive extends: `base`, or none if it may and does start a new one.
 fn predecessor<'a>(
     directive: &Directive,
     base: Option<&'a ChannelRecord>,
@@ -339,7 +326,7 @@ fn predecessor<'a>(
         current.map_or((false, false), |current| (current.freeze, current.deleted));
     let refuse = |reason: &str| Err(Refusal::Invalid(reason.to_owned()));
     match directive.previous {
-        // The command line of the first release does not know freezes, and would end this one.
+        // The initial 0.1.0 CLI does not support freezes, and would unfreeze the channel.
         _ if is_frozen && directive.format == 1 && directive.writer != ROLLBACK => {
             refuse("the channel is frozen; unfreeze it with `cairn rollout unfreeze`")
         }
@@ -355,6 +342,10 @@ fn predecessor<'a>(
     }
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::ChannelView as Known;
+
 #[cfg(test)]
 mod tests {
     use cairn_gossip::{BundleRef, Gates, Limits, Rollout, Signature};
@@ -362,7 +353,7 @@ mod tests {
     use super::*;
     use crate::command::{Author, Change, ROLLOUT};
 
-    /// The directive that makes a version live after `record`, and the record that results.
+    /// Returns the directive that makes a version live after `record`, and the record that results.
     fn change(
         record: Option<&ChannelRecord>,
         version: u8,
@@ -371,15 +362,15 @@ mod tests {
         let digest = Digest([version; 32]);
         let target = BundleRef { digest, version: format!("{version}.0.0"), envelope_bytes: 1 };
         let author = Author { actor: "test".to_owned(), reason: "test".to_owned(), time_ms: 1 };
-        let now = Channel::of("hunt/prod", record).unwrap();
-        let directive = Change::to(target, writer).directive(&now, &author, None).unwrap();
+        let state = Channel::of("hunt/prod", record).unwrap();
+        let directive = Change::to(target, writer).directive(&state, &author, None).unwrap();
         let body = directive.encode().unwrap();
         let signed = SignedDirective { body, key: [0; 32], signature: Signature::default() };
         (directive, ChannelRecord::following(record, signed))
     }
 
     #[test]
-    fn older_nodes_block_a_rollout_without_game_gates_but_not_its_later_steps() {
+    fn older_nodes_block_start_of_rollout_without_game_gates() {
         let (first, record) = change(None, 1, ROLLOUT);
         let staged = |ignores_games| Directive {
             rollout: Some(Rollout {
@@ -395,11 +386,11 @@ mod tests {
             }),
             ..change(Some(&record), 2, ROLLOUT).0
         };
-        let known = Known { before_0_6: vec!["old-1".to_owned()], ..Known::default() };
+        let known = ChannelView { before_0_6: vec!["old-1".to_owned()], ..ChannelView::default() };
         let refusal = known.check_fleet(&staged(true), false).unwrap_err().to_string();
         assert!(refusal.ends_with("0.6 on every agent; not upgraded yet: old-1"), "{refusal}");
         assert_eq!(known.check_fleet(&staged(false), false), Ok(()));
-        assert_eq!(Known::default().check_fleet(&staged(true), false), Ok(()));
+        assert_eq!(ChannelView::default().check_fleet(&staged(true), false), Ok(()));
         let step = Directive { plan: record.newest().cloned().map(Box::new), ..staged(true) };
         assert_eq!(known.check_fleet(&step, false), Ok(()));
     }
@@ -409,25 +400,26 @@ mod tests {
         let mut history = crate::command::fixture::History::released(3);
         history.set(2, BRIDGE);
         let [back, forward] = [1, 3].map(|to| change(history.record.as_ref(), to, BRIDGE).0);
-        history.apply(&crate::command::freeze(&history.now(), true).unwrap()).unwrap();
+        history.apply(&crate::command::freeze(&history.current(), true).unwrap()).unwrap();
         let check =
-            |directive| Known::default().check_direction(directive, history.record.as_ref());
+            |directive| ChannelView::default().check_direction(directive, history.record.as_ref());
         assert_eq!(check(&back), Ok(()));
         assert!(check(&forward).unwrap_err().to_string().contains("frozen"));
     }
 
     #[test]
-    fn older_nodes_block_the_release_of_content_but_no_rollback() {
+    fn older_nodes_block_content_release_but_not_rollback() {
         let (_, first) = change(None, 1, ROLLOUT);
         let (_, record) = change(Some(&first), 2, ROLLOUT);
-        let known = Known { without_content: vec!["old-1".to_owned()], ..Known::default() };
-        let check = |known: &Known, version, writer| {
+        let known =
+            ChannelView { without_content: vec!["old-1".to_owned()], ..ChannelView::default() };
+        let check = |known: &ChannelView, version, writer| {
             known.check_readers(&change(Some(&record), version, writer).0, Some(&record), "content")
         };
         for (version, writer) in [(3, ROLLOUT), (3, BRIDGE), (1, ROLLOUT)] {
             let refusal = check(&known, version, writer).unwrap_err().to_string();
             assert!(refusal.ends_with("0.5 on every agent; not upgraded yet: old-1"), "{refusal}");
-            assert_eq!(check(&Known::default(), version, writer), Ok(()));
+            assert_eq!(check(&ChannelView::default(), version, writer), Ok(()));
         }
         for (version, writer) in [(1, ROLLBACK), (3, ROLLBACK), (1, BRIDGE), (2, "cli freeze")] {
             assert_eq!(check(&known, version, writer), Ok(()), "{version} by {writer}");
@@ -435,12 +427,16 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_exceeds_the_recovery_floor_and_survives_its_withdrawal() {
+    fn generation_above_recovery_floor_is_admitted_even_after_withdrawal() {
         let (first, record) = change(None, 1, ROLLOUT);
-        let withdrawn =
-            Known { record: Some(record), floor: 1, presumed_floor: 900, ..Known::default() };
-        let restored = Known { floor: 900, restored: true, ..withdrawn.clone() };
-        let admitted = |known: &Known| {
+        let withdrawn = ChannelView {
+            record: Some(record),
+            floor: 1,
+            presumed_floor: 900,
+            ..ChannelView::default()
+        };
+        let restored = ChannelView { floor: 900, restored: true, ..withdrawn.clone() };
+        let admitted = |known: &ChannelView| {
             [2, 500, 901, 950].map(|generation| {
                 known.check_generation(&Directive { generation, ..first.clone() }, 1, 1).is_ok()
             })
@@ -449,8 +445,8 @@ mod tests {
         assert_eq!(admitted(&withdrawn), [true, false, true, false]);
 
         // A bridge leaves a restored record alone, but an operator can confirm it.
-        let now = restored.view().unwrap();
-        assert!(!now.needs_signing());
-        assert!(crate::command::release(&now, first.target, None, false).unwrap().is_some());
+        let state = restored.view().unwrap();
+        assert!(!state.needs_signing());
+        assert!(crate::command::release(&state, first.target, None, false).unwrap().is_some());
     }
 }

@@ -1,10 +1,10 @@
-//! Authorisation: which key may sign which directive or kill switch.
+//! Authorization of the keys that sign directives and kill switches.
 //!
 //! The rules depend on the key list and the record alone, so all nodes reach the same result. The
 //! cryptography is behind [`Keys`].
 //!
-//! Generations stay below `(key list serial + 1) << 32`, so the list that revokes a key makes room above
-//! everything that the key signed.
+//! Generations stay below `(key list serial + 1) << 32`, so the list that revokes a key allows generations
+//! above everything that the key signed.
 
 use bytes::Bytes;
 use cairn_bundle::trust::Role;
@@ -20,24 +20,22 @@ use crate::kill::{Record, Register};
 use crate::receipt::Receipt;
 
 /// Each key list raises the highest allowed generation by 2^32. A stolen key therefore cannot use up a
-/// channel's generations: the list that revokes it makes room above everything that it signed.
+/// channel's generations: the list that revokes it allows generations above everything that it signed.
 const GENERATION_BITS_PER_LIST: u32 = 32;
 
 /// The kinds of signed documents. Each has its own signature domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Document {
-    /// A [`Directive`].
     Directive,
     /// A bridge's [`Policy`].
     Policy,
     /// A [`Kill`](crate::kill::Kill).
     Kill,
-    /// A [`Receipt`].
     Receipt,
 }
 
 impl Document {
-    /// Its name in messages.
+    /// Returns the name used in messages.
     pub fn name(self) -> &'static str {
         match self {
             Document::Directive => "directive",
@@ -73,26 +71,23 @@ pub trait Keys {
     /// As [`Keys::verify`].
     fn publisher(&self, head: &BundleHead) -> Result<(), Fault>;
 
-    /// The channel patterns to which a key is limited; `None` if it is not limited.
+    /// Returns the channel patterns to which a key is limited; `None` if it is not limited.
     fn scope(&self, key: &[u8; 32]) -> Option<Vec<String>>;
 
-    /// The serial number of the key list.
+    /// Returns the serial number of the key list.
     fn serial(&self) -> u64;
 }
 
-/// Decodes a directive, if its signer may sign it.
-///
-/// # Errors
-/// The first reason why not.
+/// Decodes a directive and verifies that its signer is authorized.
 pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive, Fault> {
-    let read = Directive::decode(&signed.body);
-    let directive = match read.as_ref().ok().and_then(|directive| directive.plan.as_deref()) {
-        None => decided(keys, signed, read)?,
+    let decoded = Directive::decode(&signed.body);
+    let directive = match decoded.as_ref().ok().and_then(|directive| directive.plan.as_deref()) {
+        None => verify_decision(keys, signed, decoded)?,
         Some(plan) => {
-            // The leader may only carry out what somebody else decided.
+            // The leader may only execute a plan that an operator or a bridge signed.
             signed_by(keys, Role::Controller, signed)?;
-            let plan = decided(keys, plan, Directive::decode(&plan.body))?;
-            let directive = read?;
+            let plan = verify_decision(keys, plan, Directive::decode(&plan.body))?;
+            let directive = decoded?;
             directive.check_plan(&plan).map_err(|reason| Document::Directive.denied(reason))?;
             directive
         }
@@ -105,15 +100,16 @@ pub fn directive(keys: &impl Keys, signed: &SignedDirective) -> Result<Directive
     Ok(directive)
 }
 
-/// A directive of an operator, or of a bridge under an operator's policy. `read` is its decoded body.
-fn decided(
+/// Verifies a directive of an operator, or of a bridge under an operator's policy. `decoded` is its decoded
+/// body.
+fn verify_decision(
     keys: &impl Keys,
     signed: &SignedDirective,
-    read: Result<Directive, Fault>,
+    decoded: Result<Directive, Fault>,
 ) -> Result<Directive, Fault> {
-    let is_mandated = read.as_ref().is_ok_and(|directive| directive.delegation.is_some());
-    signed_by(keys, if is_mandated { Role::Bridge } else { Role::Operator }, signed)?;
-    let directive = read?;
+    let is_delegated = decoded.as_ref().is_ok_and(|directive| directive.delegation.is_some());
+    signed_by(keys, if is_delegated { Role::Bridge } else { Role::Operator }, signed)?;
+    let directive = decoded?;
     in_scope(keys, Document::Directive, &signed.key, &directive.channel)?;
     if let Some(DelegationProof { policy, head }) = directive.delegation.as_deref() {
         keys.verify(Document::Policy, Role::Operator, policy, &Digest::of(&policy.body))?;
@@ -145,10 +141,11 @@ fn in_scope(
     }
 }
 
-/// A record in which the directives of a revoked `controller.key` are signed again with `sign`; `None` if that
-/// does not make it valid. Digests do not cover signatures, so it is the same record to every node.
+/// Returns a record in which the directives of a revoked `controller.key` are signed again with `sign`;
+/// `None` if that does not make it valid. Digests do not cover signatures, so it is the same record to every
+/// node.
 ///
-/// Only for a record that this node applied before the revocation: those decisions stand.
+/// Use only for a record that this node applied before the revocation: those decisions remain valid.
 pub fn countersign(
     keys: &impl Keys,
     record: &ChannelRecord,
@@ -164,38 +161,32 @@ pub fn countersign(
     Some(ChannelRecord { chain: record.chain.iter().map(valid).collect::<Option<_>>()? })
 }
 
-/// Whether a directive depends on a scoped key, which agents before 0.2 do not accept.
+/// Returns whether a directive depends on a scoped key, which agents before 0.2 do not accept.
 pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
     let Ok(directive) = Directive::decode(&signed.body) else { return false };
-    let delegator = directive.delegation.map(|mandate| mandate.policy.key);
+    let delegator = directive.delegation.map(|proof| proof.policy.key);
     delegator.iter().chain([&signed.key]).any(|key| keys.scope(key).is_some())
 }
 
-/// The register of a receipt, if a key that can roll back signed it.
-///
-/// # Errors
-/// The first reason why not.
+/// Verifies that a key authorized to roll back signed a receipt, and returns the receipt's register.
 pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<NoticeInfo, Fault> {
     let (receipt, signed) = Receipt::decode(notice)?;
     let verify = |role| keys.verify(Document::Receipt, role, &signed, &Digest::of(&signed.body));
     verify(Role::Operator).or_else(|fault| verify(Role::Bridge).map_err(|_| fault))?;
     in_scope(keys, Document::Receipt, &signed.key, &receipt.channel)?;
-    Ok(receipt.noted(&signed.key))
+    Ok(receipt.meta(&signed.key))
 }
 
-/// Decodes a kill-switch notice, if the signers of all its records may sign them.
-///
-/// # Errors
-/// The first reason why not.
+/// Decodes a kill-switch notice and verifies that the signers of all its records are authorized.
 pub fn kill(keys: &impl Keys, notice: &Notice) -> Result<Register, Fault> {
     let register = Register::decode(notice)?;
     register.records().try_for_each(|record| kill_record(keys, record))?;
     Ok(register)
 }
 
-/// A kill-switch notice without the records that the key list does not authorise, for
-/// [`cairn_gossip::Verify::valid_part`]. Revoking one key must not undo a concurrent kill by another.
-/// `None` if no record is left, and for other kinds of notices.
+/// Returns a kill-switch notice without the records that the key list does not authorize, for
+/// [`cairn_gossip::Verify::valid_part`]. Revoking one key must not undo a concurrent kill by another. `None`
+/// if no record is left, and for other kinds of notices.
 pub fn valid_kills(keys: &impl Keys, notice: &Notice) -> Option<Notice> {
     (notice.kind == Notice::KILL).then_some(())?;
     let register = Register::decode(notice).ok()?;

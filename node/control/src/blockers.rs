@@ -32,44 +32,45 @@ fn on_channel(channel: &str, kind: BlockerKind, cause: &str, fix: &str) -> Block
     }
 }
 
-/// Those of the coordinator and the leader. `is_losing_key`: every agent with a `controller.key` is unresponsive.
+/// Returns the blockers of the coordinator and the leader. `is_losing_key`: every agent with a
+/// `controller.key` is unresponsive.
 pub(crate) fn coordinator(
     election: &Election,
     is_losing_key: bool,
 ) -> impl Iterator<Item = Blocker> {
     let status = election.status();
-    let foreign = election.foreign().map(|why| {
-        let cause = format!("this controller does not use its etcd prefix, which {why}");
+    let foreign = election.foreign().map(|reason| {
+        let cause = format!("this controller does not use its etcd prefix, which {reason}");
         blocker(BlockerKind::ForeignFleet, cause, identity::FIX)
     });
-    let unreachable = status.detail.filter(|why| why != NO_ANSWER_YET && foreign.is_none()).map(|why| {
-        if election.lacks_controller() {
+    let unreachable = status.detail.filter(|reason| reason != NO_ANSWER_YET && foreign.is_none()).map(|reason| {
+        if election.has_no_controller() {
             let fix = format!("start a controller, or check --seed; live versions keep serving, and {BREAK_GLASS}");
-            return blocker(BlockerKind::CoordinatorUnreachable, why, fix);
+            return blocker(BlockerKind::CoordinatorUnreachable, reason, fix);
         }
         if election.others_reach() {
             let cause =
-                format!("this agent cannot reach the coordinator, though others do: {why}");
+                format!("this agent cannot reach the coordinator, though others do: {reason}");
             return blocker(
                 BlockerKind::CoordinatorUnreachable,
                 cause,
                 "check its connection to etcd; use another agent meanwhile",
             );
         }
-        let cause = format!("no agent reaches the coordinator: {why}");
+        let cause = format!("no agent reaches the coordinator: {reason}");
         blocker(
             BlockerKind::CoordinatorUnreachable,
             cause,
             format!("live versions keep serving, and {BREAK_GLASS}"),
         )
     });
-    let read_only = election.read_only().map(|why| {
+    let read_only = election.read_only().map(|reason| {
         let cause = format!(
-            "the coordinator rejects writes, so rollouts and automatic rollbacks fail: {why}"
+            "the coordinator rejects writes, so rollouts and automatic rollbacks fail: {reason}"
         );
         blocker(BlockerKind::CoordinatorReadOnly, cause, BREAK_GLASS)
     });
-    let keyless = ((!status.moves_releases || is_losing_key) && !election.lacks_controller()).then(|| {
+    let keyless = ((!status.moves_releases || is_losing_key) && !election.has_no_controller()).then(|| {
         let cause = "no live agent has a valid controller.key, so staged rollouts neither advance nor roll back";
         let fix = "put a key with the role `controller` into the controllers' trust directories as controller.key; they load it within seconds";
         blocker(BlockerKind::NoControllerKey, cause.to_owned(), fix)
@@ -77,7 +78,7 @@ pub(crate) fn coordinator(
     [foreign, unreachable, read_only, keyless].into_iter().flatten()
 }
 
-/// Those of one channel's record.
+/// Returns the blocker for a channel's revoked record or stalled rollout.
 pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> Option<Blocker> {
     let directive = crate::channel::directive(replica, channel)?;
     if let Some(fault) = replica.revoked(channel) {
@@ -90,7 +91,7 @@ pub(crate) fn channel(replica: &Replica, rollouts: &Rollouts, channel: &str) -> 
     Some(on_channel(channel, BlockerKind::RolloutStalled, &rollouts.stall(directive)?, fix))
 }
 
-/// The desired version of a channel, or the one that a rollback would return to, if nobody supplies it.
+/// Returns a blocker if no node supplies a channel's desired version or its rollback target.
 pub(crate) fn content(replica: &Replica, supply: &Supply, channel: &str) -> Option<Blocker> {
     let directive = crate::channel::directive(replica, channel)?;
     let is_target = |version: &BundleRef| version.digest == directive.target.digest;
@@ -116,14 +117,15 @@ fn content_of(version: &str) -> String {
     format!("the content of {version},")
 }
 
-/// Whether a blocker keeps `version` from going live on `channel`. A missing rollback target does not.
-pub(crate) fn stops(blocker: &Blocker, channel: &str, version: &str) -> bool {
+/// Returns whether a blocker keeps `version` from going live on `channel`. A missing rollback target does
+/// not.
+pub(crate) fn blocks_version(blocker: &Blocker, channel: &str, version: &str) -> bool {
     blocker.channel.as_deref() == Some(channel)
         && (blocker.kind != BlockerKind::ContentMissing
             || blocker.cause.contains(&content_of(version)))
 }
 
-/// Nodes that have used a generation above the record's `generation`, and ignore it.
+/// Returns the blocker for nodes that ignore a record because they have used a higher generation.
 pub(crate) fn generation_ahead(channel: &str, generation: u64, nodes: &[String]) -> Blocker {
     let cause = format!(
         "the valid record is at generation {generation}, below that of {}, probably after a key was revoked",
@@ -133,7 +135,7 @@ pub(crate) fn generation_ahead(channel: &str, generation: u64, nodes: &[String])
     on_channel(channel, BlockerKind::GenerationAhead, &cause, fix)
 }
 
-/// All game hosts of a channel belong to another fleet.
+/// Returns the blocker for a channel whose game hosts all belong to another fleet.
 pub(crate) fn locked_out(channel: &str, hosts: &str) -> Blocker {
     let cause = format!(
         "all game hosts are locked out as another fleet, so no change reaches a game: {hosts}"
@@ -143,7 +145,7 @@ pub(crate) fn locked_out(channel: &str, hosts: &str) -> Blocker {
     on_channel(channel, BlockerKind::ForeignFleet, &cause, fix)
 }
 
-/// A certificate near or past its expiry.
+/// Returns a blocker if the certificate has expired or is about to.
 pub(crate) fn certificate(
     Certificate { not_before, not_after }: Certificate,
     time_ms: u64,

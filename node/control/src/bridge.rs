@@ -16,7 +16,7 @@ use cairn_types::status::Status;
 
 use crate::blockers;
 use crate::command::plan::NO_CONTROLLER_KEY;
-use crate::command::{Change, Goal, State, Strategy, breaking, line, lockout};
+use crate::command::{Change, Goal, Planner, State, breaking, line, lockout};
 use crate::report::names;
 
 pub use self::attempt::Attempt;
@@ -33,9 +33,8 @@ const KEEP_VERSION: [&str; 5] =
 /// One generation of a `RulesetRelease`.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The version that it asks for.
     pub version: String,
-    /// The reason of its directive, unique to this generation of the object.
+    /// The reason to record in the directive, unique to this generation of the object.
     pub reason: String,
     /// The object and its generation.
     pub origin: Origin,
@@ -43,8 +42,8 @@ pub struct Request {
     pub is_override: bool,
     /// `spec.version`, if the override names another version.
     pub held_back: Option<String>,
-    /// The steps of `spec.rollout`, or why they are invalid.
-    pub pace: Option<Result<RolloutStrategy, Report>>,
+    /// The strategy from `spec.rollout`, or its validation error.
+    pub strategy: Option<Result<RolloutStrategy, Report>>,
 }
 
 /// The condition of a request.
@@ -52,11 +51,11 @@ pub struct Request {
 pub struct Report {
     /// The status of the condition `Ready`: `True` or `False`.
     pub ready: &'static str,
-    /// Whether only a person can help.
+    /// Whether manual intervention is required.
     pub is_stalled: bool,
     /// Whether the rollout waits for `cairn rollout promote` or `resume`.
     pub is_paused: bool,
-    /// Whether it describes a problem of this bridge, which another bridge may not have.
+    /// Whether the problem is local to this bridge, so that another bridge may not have it.
     pub is_tentative: bool,
     /// The condition's reason.
     pub reason: &'static str,
@@ -66,20 +65,20 @@ pub struct Report {
     pub nodes: Option<Nodes>,
 }
 
-/// The nodes of a channel.
+/// The node counts of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Nodes {
-    /// Those that count.
+    /// Nodes that are expected to serve the version.
     pub all: usize,
-    /// Those that serve the version.
+    /// Nodes that serve the version.
     pub active: usize,
-    /// Those that rejected it.
+    /// Nodes that rejected the version.
     pub rejected: usize,
 }
 
 impl Report {
-    /// Not ready, and retried.
-    pub fn waits(reason: &'static str, message: impl Into<String>) -> Report {
+    /// Creates a not-ready condition that is retried.
+    pub fn waiting(reason: &'static str, message: impl Into<String>) -> Report {
         Report {
             ready: "False",
             is_stalled: false,
@@ -91,23 +90,23 @@ impl Report {
         }
     }
 
-    /// Not ready as far as this bridge can tell, and retried.
+    /// Like [`Report::waiting`], for a problem that may be local to this bridge.
     pub fn tentative(reason: &'static str, message: impl Into<String>) -> Report {
-        Report { is_tentative: true, ..Report::waits(reason, message) }
+        Report { is_tentative: true, ..Report::waiting(reason, message) }
     }
 
-    /// The report for an object that this bridge cannot parse. A newer bridge may.
-    pub fn unreadable(why: &str) -> Report {
-        let message = format!("this version of the bridge cannot parse the object: {why}");
+    /// Returns the report for an object that this bridge cannot parse. A newer bridge may succeed.
+    pub fn unreadable(cause: &str) -> Report {
+        let message = format!("this version of the bridge cannot parse the object: {cause}");
         Report { is_stalled: true, ..Report::tentative("Unreadable", message) }
     }
 
-    /// Not ready until a person acts.
-    pub fn stalls(reason: &'static str, message: impl Into<String>) -> Report {
-        Report { is_stalled: true, ..Report::waits(reason, message) }
+    /// Creates a not-ready condition that requires manual intervention.
+    pub fn stalled(reason: &'static str, message: impl Into<String>) -> Report {
+        Report { is_stalled: true, ..Report::waiting(reason, message) }
     }
 
-    /// Whether nothing is expected to change.
+    /// Returns whether nothing is expected to change.
     pub fn is_settled(&self) -> bool {
         self.ready == "True" || self.is_stalled
     }
@@ -122,39 +121,43 @@ impl From<Failure> for Report {
         match failure.exit {
             Exit::Unreachable | Exit::Timeout => Report::tentative("Unreachable", message),
             Exit::Conflict => Report::tentative("Conflict", message),
-            // A key or a channel that the agent does not have yet: it is tried again.
-            _ => Report::waits("Refused", message),
+            // The agent may not have the key or the channel yet, so retry.
+            _ => Report::waiting("Refused", message),
         }
     }
 }
 
 impl Request {
-    /// A request without steps for `spec.version`, or for the version and reason of `spec.override`.
+    /// Returns a request without steps for `spec.version`, or for the version and reason of `spec.override`.
     pub fn new(origin: Origin, version: &str, overriding: Option<(&str, &str)>) -> Request {
-        let asked = format!("{version} is asked for");
-        let (wanted, why) = overriding.unwrap_or((version, asked.as_str()));
+        let default_reason = format!("{version} is asked for");
+        let (requested, cause) = overriding.unwrap_or((version, default_reason.as_str()));
         Request {
-            version: wanted.to_owned(),
+            version: requested.to_owned(),
             // Directives store this text, and bridges of every release compare it.
-            reason: format!("{why} {origin}"),
+            reason: format!("{cause} {origin}"),
             origin,
             is_override: overriding.is_some(),
-            held_back: (wanted != version).then(|| version.to_owned()),
-            pace: None,
+            held_back: (requested != version).then(|| version.to_owned()),
+            strategy: None,
         }
     }
 
-    /// Whether nothing is left to write. `is_handled` says that a bridge has acted on this request before.
-    pub fn is_recorded(&self, site: &Site, now: &Channel, is_handled: bool) -> bool {
-        (is_handled && !self.is_overtaken(site, now))
-            || now.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
+    /// Returns whether nothing is left to write. `is_handled` means that a bridge has acted on this request
+    /// before.
+    pub fn is_recorded(&self, site: &Site, current: &Channel, is_handled: bool) -> bool {
+        (is_handled && !self.is_overtaken(site, current))
+            || current.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
     }
 
-    /// Whether an older request of the object was recorded after this one was handled. It was in flight while
-    /// this one's version was still live.
-    fn is_overtaken(&self, site: &Site, now: &Channel) -> bool {
+    /// Returns whether an older request of the object was recorded after this one was handled. It was in
+    /// flight while this one's version was still live.
+    fn is_overtaken(&self, site: &Site, current: &Channel) -> bool {
         // The leader's confirmation repeats the reason. A restored record is old, not late.
-        let newest = now.chain.first().filter(|newest| is_program(&newest.writer) && !now.restored);
+        let newest = current
+            .chain
+            .first()
+            .filter(|newest| is_automated(&newest.writer) && !current.restored);
         newest.is_some_and(|newest| {
             site.origin(newest).is_some_and(|origin| origin.name == self.origin.name)
                 && newest.reason != self.reason
@@ -162,73 +165,70 @@ impl Request {
         })
     }
 
-    /// The change that makes `target` live, or `None` if it is on record. A rollback happens at once; any other
-    /// version follows the steps of the bridge's `policy`, or else those of the object.
-    ///
-    /// # Errors
-    /// Why the bridge may not release it.
+    /// Returns the change that makes `target` live, or `None` if it is already recorded. A rollback is
+    /// immediate; any other version follows the steps of the bridge's `policy`, or else those of the object.
     pub fn change(
         &self,
-        now: &Channel,
+        current: &Channel,
         status: &Status,
         target: BundleRef,
         policy: Option<RolloutStrategy>,
         seed: u32,
     ) -> Result<Option<Change>, Report> {
-        let ends_steps = now.rollout.is_some() && self.pace.is_none();
+        let ends_steps = current.rollout.is_some() && self.strategy.is_none();
         // After a restore, only a new generation keeps a returning host from replacing the version.
-        let must_sign = now.needs_signing() || (now.restored && now.rollout.is_none());
-        if now.digest == Some(target.digest) && !ends_steps && !must_sign {
+        let must_sign = current.needs_signing() || (current.restored && current.rollout.is_none());
+        if current.digest == Some(target.digest) && !ends_steps && !must_sign {
             return Ok(None);
         }
-        if let Some(report) = quarantined(now, &target.version).filter(|_| !self.is_override) {
+        if let Some(report) = quarantined(current, &target.version).filter(|_| !self.is_override) {
             return Err(report);
         }
-        let is_signed_again = now.digest == Some(target.digest) && now.rollout.is_none();
-        let is_back = rolls_back(now, &target, policy.is_some());
-        let at_once = Change::to(target, WRITER);
-        if is_back || is_signed_again {
+        let is_signed_again = current.digest == Some(target.digest) && current.rollout.is_none();
+        let is_rollback = rolls_back(current, &target, policy.is_some());
+        let immediate = Change::to(target, WRITER);
+        if is_rollback || is_signed_again {
             // An explicit state of the freeze lets the change pass a frozen channel.
-            return Ok(Some(Change { freeze: Some(now.frozen), ..at_once }));
+            return Ok(Some(Change { freeze: Some(current.frozen), ..immediate }));
         }
-        if now.frozen {
+        if current.frozen {
             let message = format!(
                 "{} is frozen: `cairn history` shows who froze it, and `cairn rollout unfreeze` releases {}",
-                now.channel, self.version
+                current.channel, self.version
             );
-            return Err(Report::stalls("Frozen", message));
+            return Err(Report::stalled("Frozen", message));
         }
-        if breaking::must_wait(now, &at_once.target, status) {
+        if breaking::must_wait(current, &immediate.target, status) {
             return Err(Report::tentative("Converging", breaking::AWAITS_MEMBERS));
         }
         if self.is_override && policy.is_none() {
-            return Ok(Some(at_once));
+            return Ok(Some(immediate));
         }
-        let pace = match (policy, self.pace.clone().transpose()?) {
+        let strategy = match (policy, self.strategy.clone().transpose()?) {
             // The first version has no baseline.
-            _ if now.versions.is_empty() => return Ok(Some(at_once)),
-            (None, None) => return Ok(Some(at_once)),
-            (Some(policy), Some(asked))
-                if (&policy.steps, policy.bake_ms) != (&asked.steps, asked.bake_ms) =>
+            _ if current.versions.is_empty() => return Ok(Some(immediate)),
+            (None, None) => return Ok(Some(immediate)),
+            (Some(policy), Some(spec))
+                if (&policy.steps, policy.bake_ms) != (&spec.steps, spec.bake_ms) =>
             {
                 let message =
                     format!("spec.rollout: the bridge's policy requires {}", policy.format_steps());
-                return Err(Report::stalls("Refused", message));
+                return Err(Report::stalled("Refused", message));
             }
-            (Some(policy), Some(asked)) if policy != asked => {
+            (Some(policy), Some(spec)) if policy != spec => {
                 let message = "spec.rollout: a gate differs from the bridge's policy; omit it";
-                return Err(Report::stalls("Refused", message));
+                return Err(Report::stalled("Refused", message));
             }
-            (Some(pace), _) | (None, Some(pace)) => pace,
+            (Some(strategy), _) | (None, Some(strategy)) => strategy,
         };
-        let rollout = Some(Strategy { pace, status, seed }.plan(now, &at_once.target)?);
-        Ok(Some(Change { rollout, ..at_once }))
+        let rollout = Some(Planner { strategy, status, seed }.plan(current, &immediate.target)?);
+        Ok(Some(Change { rollout, ..immediate }))
     }
 
     /// Adds to a report what the channel serves instead of this request, and the effect of an override.
-    pub fn explain(&self, mut report: Report, now: &Channel) -> Report {
+    pub fn explain(&self, mut report: Report, current: &Channel) -> Report {
         let is_refused = report.is_stalled || ["NotPublished", "Refused"].contains(&report.reason);
-        let instead = self.live_instead(now).filter(|_| is_refused);
+        let instead = self.describe_live(current).filter(|_| is_refused);
         let Origin { namespace, name, .. } = &self.origin;
         let held_back = self.held_back.as_ref().map(|version| {
             format!(
@@ -242,11 +242,11 @@ impl Request {
         report
     }
 
-    /// Names the live version and the one before it: only a person knows which of them is the last good one.
-    fn live_instead(&self, now: &Channel) -> Option<String> {
-        let newest = now.version.as_ref().filter(|newest| **newest != self.version)?;
-        let (channel, Origin { namespace, name, .. }) = (&now.channel, &self.origin);
-        let live = now.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
+    /// Describes the live version and its predecessor: only an operator knows which is the last good one.
+    fn describe_live(&self, current: &Channel) -> Option<String> {
+        let newest = current.version.as_ref().filter(|newest| **newest != self.version)?;
+        let (channel, Origin { namespace, name, .. }) = (&current.channel, &self.origin);
+        let live = current.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
         let mut parts = vec![format!("{live} is live")];
         if !self.is_override {
             parts.push(format!(
@@ -254,8 +254,8 @@ impl Request {
                  --reset-values --set channel={channel}`"
             ));
         }
-        parts.extend(now.rollout.as_ref().map(|_| format!("{newest} is rolling out")));
-        parts.extend(now.previous().map(|before| {
+        parts.extend(current.rollout.as_ref().map(|_| format!("{newest} is rolling out")));
+        parts.extend(current.previous().map(|before| {
             format!(
                 "if {newest} is bad, `cairn rollback --from {newest} --channel {channel} --reason TEXT` \
                  returns to {}",
@@ -266,78 +266,81 @@ impl Request {
     }
 }
 
-/// Whether a change to `target` is a rollback that every agent accepts from a bridge. Agents before 0.6 let only a
-/// recently live version skip a freeze or the steps of a policy.
-fn rolls_back(now: &Channel, target: &BundleRef, has_steps: bool) -> bool {
-    let must_be_recent = now.has_old_agents && (has_steps || now.frozen);
-    line::is_back(now, &target.digest)
-        && (!must_be_recent || now.stable_versions().contains(target))
+/// Returns whether a change to `target` is a rollback that every agent accepts from a bridge. Agents before
+/// 0.6 let only a recently live version skip a freeze or the steps of a policy.
+fn rolls_back(current: &Channel, target: &BundleRef, has_steps: bool) -> bool {
+    let must_be_recent = current.has_old_agents && (has_steps || current.frozen);
+    line::is_earlier(current, &target.digest)
+        && (!must_be_recent || current.stable_versions().contains(target))
 }
 
-fn is_program(writer: &str) -> bool {
+fn is_automated(writer: &str) -> bool {
     [WRITER, CONTROLLER].contains(&writer)
 }
 
-fn quarantined(now: &Channel, wanted: &str) -> Option<Report> {
-    let one = now.quarantined.iter().find(|one| one.version == wanted)?;
+fn quarantined(current: &Channel, requested: &str) -> Option<Report> {
+    let one = current.quarantined.iter().find(|one| one.version == requested)?;
     let message = format!(
-        "{wanted} was rolled back: {}; publish a fixed version, or release this one with \
+        "{requested} was rolled back: {}; publish a fixed version, or release this one with \
          `cairn rollout --override` and an operator's key",
         one.reason
     );
-    Some(Report::stalls("WentBack", message))
+    Some(Report::stalled("WentBack", message))
 }
 
-/// How far the nodes are with the version `wanted`.
-pub fn report(now: &Channel, status: &Status, wanted: &str) -> Report {
-    let (Some(goal), Some(newest)) = (Goal::current(now), now.chain.first()) else {
+/// Returns the condition for the nodes' progress toward the requested version.
+pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
+    let (Some(goal), Some(newest)) = (Goal::current(current), current.chain.first()) else {
         let message = format!(
-            "{} has no version yet; if the fleet has lost its state, publish {wanted} again, then delete \
+            "{} has no version yet; if the fleet has lost its state, publish {requested} again, then delete \
              and recreate this object",
-            now.channel
+            current.channel
         );
-        return Report { nodes: Some(Nodes::default()), ..Report::waits("Converging", message) };
+        return Report { nodes: Some(Nodes::default()), ..Report::waiting("Converging", message) };
     };
     let mut tally = goal.tally(status);
     // Each agent lists itself first, but all bridges must name the same node.
     tally.nodes.sort_by(|one, other| one.name.cmp(&other.name));
     tally.down.sort();
     let all = tally.nodes.len();
-    if goal.version != wanted {
+    if goal.version != requested {
         let message = format!(
-            "generation {} changed the channel to {}: {} ({}, {}); to release {wanted} again, delete \
+            "generation {} changed the channel to {}: {} ({}, {}); to release {requested} again, delete \
              and recreate this object",
             goal.generation, goal.version, newest.reason, newest.actor, newest.writer
         );
-        let report =
-            quarantined(now, wanted).unwrap_or_else(|| Report::stalls("Superseded", message));
+        let report = quarantined(current, requested)
+            .unwrap_or_else(|| Report::stalled("Superseded", message));
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
-    let blocker = status.blockers.iter().find(|one| blockers::stops(one, &now.channel, wanted));
-    let report = match (tally.rejected(), tally.pending().into_iter().next(), &now.rollout) {
-        (Some((name, fault)), ..) => Report::stalls(
+    let blocker = status
+        .blockers
+        .iter()
+        .find(|one| blockers::blocks_version(one, &current.channel, requested));
+    let report = match (tally.rejected(), tally.pending().into_iter().next(), &current.rollout) {
+        (Some((name, fault)), ..) => Report::stalled(
             "Rejected",
-            format!("{name} rejected {wanted}: {} ({})", fault.reason, fault.code),
+            format!("{name} rejected {requested}: {} ({})", fault.reason, fault.code),
         ),
         _ if let Some(blocker) = blocker => {
-            Report::stalls("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
+            Report::stalled("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
         }
-        (None, Some(behind), _) => Report::waits("Converging", behind),
+        (None, Some(behind), _) => Report::waiting("Converging", behind),
         (None, None, Some(rollout)) if rollout.paused => {
             let message =
                 format!("{}, paused; `cairn rollout promote` advances it", rollout.step_label());
-            Report { is_paused: true, ..Report::waits("InSteps", message) }
+            Report { is_paused: true, ..Report::waiting("InSteps", message) }
         }
         (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
-            Report::waits("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
+            Report::waiting("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
         }
-        (None, None, Some(rollout)) => Report::waits("InSteps", rollout.step_label()),
+        (None, None, Some(rollout)) => Report::waiting("InSteps", rollout.step_label()),
         (None, None, None) => {
-            let mut parts = vec![format!("{wanted} is live, generation {}", goal.generation)];
+            let mut parts = vec![format!("{requested} is live, generation {}", goal.generation)];
             let down = (!tally.down.is_empty()).then(|| names(&tally.down));
             parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
-            parts.extend(lockout::warning(status, &now.channel));
-            Report { ready: "True", ..Report::waits("Live", parts.join("; ")) }
+            parts.extend(lockout::warning(status, &current.channel));
+            Report { ready: "True", ..Report::waiting("Live", parts.join("; ")) }
         }
     };
     let rejected =
@@ -352,7 +355,7 @@ mod tests {
 
     use super::*;
 
-    /// A channel at generation 2 with 1.1.0 live, before it 1.0.0, and 0.9.0 in quarantine.
+    /// Returns a channel at generation 2 with 1.1.0 live, before it 1.0.0, and 0.9.0 in quarantine.
     pub(super) fn channel(writer: &str, reason: &str) -> Channel {
         let digest = |byte: u8| cairn_merkle::Digest([byte; 32]).to_string();
         let (one, two, none) = (digest(1), digest(2), digest(0));
@@ -387,16 +390,16 @@ mod tests {
         Request::new(Origin::new("games", "rules", generation.into(), "01234567"), version, None)
     }
 
-    /// The site that has the object of [`request`].
+    /// Returns the site that has the object of [`request`].
     pub(super) fn site() -> Site {
         let mut site = Site::new("east", "games");
-        site.saw(&request("1.0.0", 1).origin);
+        site.observe(&request("1.0.0", 1).origin);
         site
     }
 
     #[test]
-    fn an_object_is_ready_when_every_node_serves_what_it_asks_for() {
-        let now = channel(WRITER, "x");
+    fn object_is_ready_when_every_node_serves_requested_version() {
+        let current = channel(WRITER, "x");
         let theirs = |active: u8, rejected: &str| {
             let digest = cairn_merkle::Digest([active; 32]);
             format!(
@@ -404,8 +407,8 @@ mod tests {
             )
         };
         let check =
-            |theirs: &str, wanted: &str, ready: &str, reason: &str, active: Option<usize>| {
-                let report = report(&now, &status(theirs), wanted);
+            |theirs: &str, requested: &str, ready: &str, reason: &str, active: Option<usize>| {
+                let report = report(&current, &status(theirs), requested);
                 assert_eq!((report.ready, report.reason), (ready, reason), "{report:?}");
                 assert_eq!(report.nodes.map(|nodes| nodes.active), active);
             };
@@ -434,20 +437,20 @@ mod tests {
     }
 
     #[test]
-    fn only_a_version_that_was_fully_live_skips_the_steps_of_the_policy() {
-        let mut now = channel(WRITER, "x");
-        let [newest, before] = [0, 1].map(|at| now.versions[at].clone());
-        let policy = crate::command::plan::pace(Vec::new(), std::time::Duration::ZERO).unwrap();
-        let strategy = Strategy { pace: policy.clone(), status: &status(""), seed: 0 };
+    fn only_previously_live_version_skips_policy_steps() {
+        let mut current = channel(WRITER, "x");
+        let [newest, before] = [0, 1].map(|at| current.versions[at].clone());
+        let policy = crate::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
+        let strategy = Planner { strategy: policy.clone(), status: &status(""), seed: 0 };
         let unknown = BundleRef { digest: Digest([9; 32]), ..before.clone() };
         let running = cairn_gossip::Rollout {
             baseline: before.clone(),
-            ..strategy.plan(&now, &unknown).unwrap()
+            ..strategy.plan(&current, &unknown).unwrap()
         };
-        now.rollout = Some((&running).into());
+        current.rollout = Some((&running).into());
         let is_staged = |target: BundleRef| {
             let change = request(&target.version, 1).change(
-                &now,
+                &current,
                 &status(""),
                 target,
                 Some(policy.clone()),
@@ -460,12 +463,12 @@ mod tests {
 
     #[test]
     fn a_gate_that_differs_from_the_policy_is_refused() {
-        let now = channel(WRITER, "x");
-        let policy = crate::command::plan::pace(Vec::new(), std::time::Duration::ZERO).unwrap();
-        let target = BundleRef { digest: Digest([9; 32]), ..now.versions[0].clone() };
-        let change = |asked: RolloutStrategy| {
-            let request = Request { pace: Some(Ok(asked)), ..request("2.0.0", 1) };
-            request.change(&now, &status(""), target.clone(), Some(policy.clone()), 0)
+        let current = channel(WRITER, "x");
+        let policy = crate::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
+        let target = BundleRef { digest: Digest([9; 32]), ..current.versions[0].clone() };
+        let change = |spec: RolloutStrategy| {
+            let request = Request { strategy: Some(Ok(spec)), ..request("2.0.0", 1) };
+            request.change(&current, &status(""), target.clone(), Some(policy.clone()), 0)
         };
         assert!(change(policy.clone()).is_ok());
         assert_eq!(
@@ -483,7 +486,7 @@ mod tests {
             "confirmed meanwhile"
         );
         assert!(old.is_recorded(&site(), &channel(WRITER, &old.reason), false));
-        // The decision of a person or of another object stays.
+        // A change by an operator or by another object is kept.
         assert!(new.is_recorded(&site(), &channel("cli rollout", "because"), true));
         assert!(new.is_recorded(
             &site(),

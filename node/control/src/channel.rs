@@ -1,4 +1,4 @@
-//! One channel on this node: how far its desired version has progressed.
+//! The progress of a channel's desired version on this node.
 
 use cairn_core::Agent;
 use cairn_gossip::{Directive, Replica};
@@ -7,12 +7,12 @@ use cairn_types::status::{ChannelStatus, FETCH_CODE, Progress, Rejection, is_hos
 
 use crate::host::Host;
 
-/// The current directive of a channel, unless the channel is deleted.
+/// Returns the current directive of a channel, unless the channel is deleted.
 pub(crate) fn directive<'a>(replica: &'a Replica, channel: &str) -> Option<&'a Directive> {
     replica.directive(channel).filter(|directive| !directive.deleted)
 }
 
-/// The name of a version that a node serves on a channel.
+/// Returns the name of a version that a node serves on a channel.
 pub(crate) fn version_name(replica: &Replica, channel: &str, digest: &Digest) -> Option<String> {
     let named = replica
         .directive(channel)
@@ -22,7 +22,7 @@ pub(crate) fn version_name(replica: &Replica, channel: &str, digest: &Digest) ->
     known.find(|version| version.digest == *digest).map(|version| version.version.clone())
 }
 
-/// The status of each of `names`, without its staleness.
+/// Returns the status of each of `names`, without its staleness.
 pub(crate) fn statuses(core: &Agent, host: &dyn Host, names: &[String]) -> Vec<ChannelStatus> {
     let activations = core.channels();
     let activation = |name: &str| activations.iter().find(|one| one.channel == name);
@@ -42,7 +42,7 @@ fn status(
         .and_then(|activation| activation.rejected.as_ref())
         .filter(|rejected| rejected.generation >= desired)
         .map(|rejected| rejected.fault.clone());
-    // A local fault is retried, and rejects nothing.
+    // A host-local fault is retried and is not a rejection.
     let rejected = fault.clone().filter(|fault| !is_host_fault(&fault.code));
     // Beside a rejection, a version whose reload failed cannot be mistaken for a success.
     let since = if rejected.is_some() { 0 } else { desired };
@@ -51,8 +51,8 @@ fn status(
         None => (host.serving(name), None),
     };
     let active_generation = serving.as_ref().map_or(0, |serving| serving.generation);
-    // During a rollout this is the baseline, until the node's step has come.
-    let wanted = directive.map(|directive| core.desired_version(directive));
+    // During a rollout this is the baseline, until a step includes this node.
+    let target = directive.map(|directive| core.desired_version(directive));
     let progress = match activation.map(|activation| activation.pointers) {
         _ if desired == 0 => Progress::None,
         _ if rejected.is_some() => Progress::Rejected,
@@ -65,7 +65,7 @@ fn status(
     };
     let unfetched = || {
         let reason =
-            replica.bundle(&wanted?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
+            replica.bundle(&target?.digest)?.rejected.filter(|_| progress < Progress::Stored)?;
         Some(Rejection { code: FETCH_CODE.to_owned(), reason })
     };
     let fault = rejected.or(files_fault).or_else(|| host.fault(name, desired)).or(fault);
@@ -73,8 +73,8 @@ fn status(
     ChannelStatus {
         channel: name.to_owned(),
         generation: desired,
-        desired: wanted.map(|wanted| wanted.version.clone()),
-        desired_digest: wanted.map(|wanted| wanted.digest),
+        desired: target.map(|target| target.version.clone()),
+        desired_digest: target.map(|target| target.digest),
         progress,
         rejected: fault
             .map(|fault| Rejection { code: fault.code, reason: fault.detail })

@@ -3,13 +3,13 @@
 /// Never set outside tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Defects {
-    /// A node reports only its first channels, and does not say that there are more.
+    /// A node reports only its first channels, without marking the report as truncated.
     pub truncate_reports: bool,
     /// A step bakes from its start, whether or not a canary serves.
     pub bake_without_canary: bool,
     /// A step passes without the traffic that its plan requires.
     pub pass_without_traffic: bool,
-    /// A canary's failure is forgotten when the canary stops reporting it.
+    /// A canary's failure is dropped when the canary stops reporting it.
     pub forget_failures: bool,
     /// Canaries are not replaced, and steps have no deadline.
     pub wait_forever: bool,

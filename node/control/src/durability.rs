@@ -1,7 +1,7 @@
-//! Whether the coordinator has the decisions that are in effect on this node.
+//! Tracks whether the coordinator has stored the state that is in effect on this node.
 //!
-//! A controller that watches the coordinator reports a [`Marks`] digest for each kind of decisions that it has
-//! found stored. Every node compares those with the digests of its own state.
+//! A controller that watches the coordinator reports a digest of each kind of stored state ([`StateDigests`]). Every
+//! node compares these with the digests of its own state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,38 +11,38 @@ use cairn_gossip::{Notice, Replica, Time};
 use cairn_types::durability::{ContentUsage, Decisions, Durability, Skipped};
 
 use crate::admission::Order;
-pub use crate::archive::marks::Marks;
-use crate::archive::marks::mark;
+pub use crate::archive::digests::StateDigests;
+use crate::archive::digests::combine;
 use crate::fleet::Fleet;
 use crate::report::Stored;
 
-/// How long a decision may take to become durable before that is a problem.
+/// Time for a change to become durable before it is reported as a problem.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// Most skipped records in a report, and most characters of each text there.
+/// Maximum number of skipped records in a report, and maximum length of each text in them.
 const SKIPPED_MAX: usize = 3;
 const CHARS_MAX: usize = 200;
 
-/// Most parts of the archive whose skipped records or errors are remembered.
+/// Maximum number of parts of the archive whose skipped records or errors are remembered.
 const PARTS_MAX: usize = 1_024;
 
-/// Something that a watcher has learned about the coordinator's state.
+/// A watcher's observation of the coordinator's state.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A channel's record was written or deleted.
     Record {
         /// `<ruleset>/<name>`.
         channel: String,
-        /// Its order, or why nodes do not accept it. `None` if there is no record.
+        /// The record's order, or its verification error. `None` if there is no record.
         stored: Option<Result<Order, String>>,
     },
     /// The archive has these notices, or later ones.
-    Notices(Marks),
+    Notices(StateDigests),
     /// The archive's content is up to date.
     Content(ContentUsage),
     /// A part of the coordinator was read. This replaces the previous result for that part.
     Checked {
-        /// Any name for it.
+        /// An arbitrary name for the part.
         part: String,
         /// The records that were skipped, or why etcd refused a request.
         result: Result<Vec<Skipped>, String>,
@@ -53,80 +53,83 @@ pub enum Event {
 #[derive(Debug, Default)]
 struct Watched {
     records: BTreeMap<String, Result<Order, String>>,
-    marks: Marks,
+    digests: StateDigests,
     content: Option<ContentUsage>,
     findings: BTreeMap<String, Result<Vec<Skipped>, String>>,
 }
 
-/// This node's relation to the coordinator, as far as it matters here.
+/// The facts about this node that durability tracking depends on.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Position {
-    pub(crate) answers: bool,
-    pub(crate) is_archivist: bool,
+pub(crate) struct Context {
+    pub(crate) is_synced: bool,
+    pub(crate) is_archiver: bool,
     /// The coordinator is this node's disk, which has every notice that is in effect here.
     pub(crate) is_embedded: bool,
-    /// The replica omits a kill switch that is in effect, because its successor is on its way to the disk.
+    /// The replica omits a kill switch that is in effect, because its successor is still being persisted.
     pub(crate) is_replacing_kill: bool,
 }
 
-/// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     watched: Watched,
     /// This node's own report.
     own: Option<Stored>,
     /// The last state that a watcher confirmed. It stays while no watcher reaches the coordinator.
-    confirmed: Marks,
+    confirmed: StateDigests,
     pending: Vec<Decisions>,
     pending_since: Option<Time>,
 }
 
-/// The notices of this node that belong in the archive. The replica has a new `key_list` only after an fsync.
+/// Returns the notices of this node that belong in the archive. The replica has a new `key_list` only after
+/// an fsync.
 pub(crate) fn archived(replica: &Replica, key_list: Notice) -> Vec<Notice> {
     let kinds = [Notice::EPOCH, Notice::KILL, Notice::RECEIPT];
     let others = kinds.into_iter().flat_map(|kind| replica.notices(kind));
     std::iter::once(key_list).chain(others.cloned()).collect()
 }
 
-/// The order of each record that the key list authorises.
+/// Returns the order of each record that the key list authorizes.
 fn records(replica: &Replica) -> impl Iterator<Item = (&str, Order)> {
     let valid = replica.channels().filter(|name| replica.revoked(name).is_none());
     valid.map(|name| (name, replica.order(name)))
 }
 
 impl Watched {
-    fn report(&self, is_archivist: bool) -> Stored {
-        let cut = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
+    fn report(&self, is_archiver: bool) -> Stored {
+        let truncate = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
         let invalid = self.records.iter().filter_map(|(channel, stored)| {
             Some(Skipped {
                 key: format!("v1/channel/{channel}"),
-                reason: cut(stored.as_ref().err()?),
+                reason: truncate(stored.as_ref().err()?),
             })
         });
         let skipped = self.findings.values().flatten().flatten();
-        let skipped = skipped.map(|one| Skipped { key: cut(&one.key), reason: cut(&one.reason) });
+        let skipped =
+            skipped.map(|one| Skipped { key: truncate(&one.key), reason: truncate(&one.reason) });
         Stored {
-            marks: self.marks,
-            content: self.content.filter(|_| is_archivist),
+            digests: self.digests,
+            content: self.content.filter(|_| is_archiver),
             skipped: invalid.chain(skipped).take(SKIPPED_MAX).collect(),
             error: self
                 .findings
                 .values()
                 .find_map(|result| result.as_ref().err())
-                .map(|error| cut(error)),
+                .map(|error| truncate(error)),
         }
     }
 }
 
 impl Tracker {
     pub(crate) fn handle(&mut self, event: Event) {
-        let Watched { records, marks, content, findings } = &mut self.watched;
+        let Watched { records, digests, content, findings } = &mut self.watched;
         match event {
             Event::Record { channel, stored: Some(stored) } => {
                 drop(records.insert(channel, stored))
             }
             Event::Record { channel, stored: None } => drop(records.remove(&channel)),
-            Event::Notices(stored) => *marks = Marks { channels: marks.channels, ..stored },
+            Event::Notices(stored) => {
+                *digests = StateDigests { channels: digests.channels, ..stored }
+            }
             Event::Content(usage) => *content = Some(usage),
             Event::Checked { part, result } => {
                 findings.remove(&part);
@@ -137,7 +140,7 @@ impl Tracker {
         }
     }
 
-    /// Discards what a watch that has ended had found.
+    /// Discards the observations of a watch that has ended.
     pub(crate) fn end_watch(&mut self) {
         self.watched = Watched::default();
     }
@@ -148,37 +151,40 @@ impl Tracker {
         replica: &Replica,
         key_list: Notice,
         fleet: &Fleet,
-        at: Position,
+        context: Context,
         now: Time,
     ) {
-        let channels = mark(records(replica).map(|(_, (.., digest))| digest));
-        let mut own = Marks { channels, ..Marks::of(&archived(replica, key_list), &[]) };
-        let Watched { records: stored, marks, .. } = &mut self.watched;
-        if at.is_embedded {
-            *marks = own;
+        let channels = combine(records(replica).map(|(_, (.., digest))| digest));
+        let mut own =
+            StateDigests { channels, ..StateDigests::of(&archived(replica, key_list), &[]) };
+        let Watched { records: stored, digests, .. } = &mut self.watched;
+        if context.is_embedded {
+            *digests = own;
         } else if records(replica)
             .all(|(name, own)| matches!(stored.get(name), Some(Ok(stored)) if *stored >= own))
         {
-            marks.channels = channels;
-        } else if marks.channels == channels {
-            // The coordinator has lost what it had.
-            marks.channels = 0;
+            digests.channels = channels;
+        } else if digests.channels == channels {
+            // The coordinator has lost records.
+            digests.channels = 0;
         }
-        self.own = at.answers.then(|| self.watched.report(at.is_archivist));
+        self.own = context.is_synced.then(|| self.watched.report(context.is_archiver));
 
-        let reported: Vec<Marks> = self.reports(fleet).map(|stored| stored.marks).collect();
+        let reported: Vec<StateDigests> =
+            self.reports(fleet).map(|stored| stored.digests).collect();
         self.pending.clear();
         for kind in [Decisions::Channels, Decisions::Kills, Decisions::Keys] {
             let (own, confirmed) = (*own.of_kind(kind), self.confirmed.of_kind(kind));
             if !reported.is_empty() {
                 let is_stored =
-                    reported.iter().copied().any(|mut marks| *marks.of_kind(kind) == own);
+                    reported.iter().copied().any(|mut digests| *digests.of_kind(kind) == own);
                 *confirmed = if is_stored { own } else { 0 };
             }
-            let is_unknown = kind == Decisions::Kills && at.is_replacing_kill && !at.is_embedded;
+            let is_unknown =
+                kind == Decisions::Kills && context.is_replacing_kill && !context.is_embedded;
             self.pending.extend((is_unknown || (own != 0 && own != *confirmed)).then_some(kind));
         }
-        // A budget of 0 says that content is to stay on disks.
+        // A budget of 0 means that content is to stay on disks.
         let is_unstored =
             |content: ContentUsage| content.desired_unstored > 0 && content.budget_bytes > 0;
         if self.reports(fleet).find_map(|stored| stored.content).is_some_and(is_unstored) {
@@ -196,19 +202,19 @@ impl Tracker {
         self.own.clone()
     }
 
-    /// Whether this node's watch has found any channel record, valid or not.
+    /// Returns whether this node's watch has found any channel record, valid or not.
     pub(crate) fn has_records(&self) -> bool {
         !self.watched.records.is_empty()
     }
 
-    /// Whether this node knows every version that the coordinator's channel records name.
+    /// Returns whether this node knows every version that the coordinator's channel records name.
     pub(crate) fn knows_all_records(&self, replica: &Replica) -> bool {
         if self.own.is_none() {
             return self.confirmed.channels != 0 && !self.pending.contains(&Decisions::Channels);
         }
         let is_known = |(name, stored): (&String, &Result<Order, String>)| match stored {
             Ok(stored) => replica.order(name) >= *stored,
-            // Nobody can apply it, so it needs no content.
+            // No node can apply an invalid record, so it needs no content.
             Err(_) => true,
         };
         self.watched.records.iter().all(is_known)
@@ -224,7 +230,7 @@ impl Tracker {
         }
     }
 
-    /// The problems to show in `status`, one sentence each.
+    /// Returns the problems to show in `status`, one sentence each.
     pub(crate) fn problems(&self, status: &Durability, now: Time) -> Vec<String> {
         let is_overdue = self.pending_since.is_some_and(|since| now.since(since) >= GRACE);
         let pending = is_overdue.then(|| {
@@ -244,3 +250,7 @@ impl Tracker {
         pending.into_iter().chain(error).chain(skipped).collect()
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::StateDigests as Marks;

@@ -9,14 +9,14 @@ use cairn_gossip::Epoch;
 
 /// Epochs that are kept beside the current one: events stay for at least that many days.
 pub const EPOCHS_KEPT: u32 = 4;
-/// How long an epoch lasts, by the leader's monotonic clock.
-const LASTS: Duration = Duration::from_secs(24 * 3_600);
-/// When the first one starts: soon, so that there is a time to count from.
-const FIRST_AFTER: Duration = Duration::from_secs(600);
+/// Length of an epoch, by the leader's monotonic clock.
+const EPOCH_LENGTH: Duration = Duration::from_secs(24 * 3_600);
+/// Delay before the first epoch. It is short, so that later epochs have a start time to count from.
+const FIRST_DELAY: Duration = Duration::from_secs(600);
 
 const BITS_PER_LIST: u32 = 16;
 
-/// The highest epoch number that the key list with this serial allows.
+/// Returns the highest epoch number that the key list with this serial allows.
 pub fn epoch_max(serial: u64) -> u32 {
     first_of_list(serial) | ((1 << BITS_PER_LIST) - 1)
 }
@@ -25,13 +25,13 @@ fn first_of_list(serial: u64) -> u32 {
     u32::from(u16::try_from(serial).unwrap_or(u16::MAX)) << BITS_PER_LIST
 }
 
-/// The next epoch, if it is due. `age` is how long this node has known the current one.
+/// Returns the next epoch, if it is due. `age` is how long this node has known the current one.
 ///
-/// Where hosts are replaced daily, no node knows an epoch for its whole length. Then `wall_age` decides,
-/// once it leaves no doubt.
+/// If hosts are replaced daily, no node sees an epoch for its full length. The next epoch is then due when
+/// `wall_age` reaches twice that length.
 pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> Option<Epoch> {
-    let lasts = if current.number == 0 { FIRST_AFTER } else { LASTS };
-    let is_due = age >= lasts || wall_age.is_some_and(|age| age >= 2 * LASTS);
+    let length = if current.number == 0 { FIRST_DELAY } else { EPOCH_LENGTH };
+    let is_due = age >= length || wall_age.is_some_and(|age| age >= 2 * EPOCH_LENGTH);
     // After a jump, the epochs before it expire together, when the last of them would have.
     let since_jump = current.number % (1 << BITS_PER_LIST);
     let expired = if since_jump < EPOCHS_KEPT - 1 { 0 } else { current.number - (EPOCHS_KEPT - 1) };
@@ -41,7 +41,7 @@ pub(crate) fn due(current: Epoch, age: Duration, wall_age: Option<Duration>) -> 
     })
 }
 
-/// The epoch after a `controller.key` was revoked by the key list `serial`. Nothing expires with it.
+/// Returns the epoch after a `controller.key` was revoked by the key list `serial`. Nothing expires with it.
 pub(crate) fn replacement(current: Epoch, serial: u64) -> Epoch {
     Epoch {
         number: current.number.saturating_add(1).max(first_of_list(serial)),
@@ -56,10 +56,10 @@ mod tests {
     #[test]
     fn an_epoch_is_due_by_either_clock_and_expires_the_oldest() {
         let (current, next) = (Epoch { number: 9, horizon: 5 }, Epoch { number: 10, horizon: 6 });
-        assert_eq!(due(current, LASTS / 2, Some(LASTS)), None);
-        assert_eq!(due(current, LASTS, None), Some(next));
-        assert_eq!(due(current, Duration::ZERO, Some(2 * LASTS)), Some(next));
-        assert_eq!(due(Epoch::default(), FIRST_AFTER, None), Some(Epoch { number: 1, horizon: 0 }));
+        assert_eq!(due(current, EPOCH_LENGTH / 2, Some(EPOCH_LENGTH)), None);
+        assert_eq!(due(current, EPOCH_LENGTH, None), Some(next));
+        assert_eq!(due(current, Duration::ZERO, Some(2 * EPOCH_LENGTH)), Some(next));
+        assert_eq!(due(Epoch::default(), FIRST_DELAY, None), Some(Epoch { number: 1, horizon: 0 }));
     }
 
     #[test]
@@ -68,9 +68,9 @@ mod tests {
         assert!(epoch.number > epoch_max(2) && epoch.number < epoch_max(3));
         let first = epoch.number;
         for _ in 1..EPOCHS_KEPT {
-            epoch = due(epoch, LASTS, None).unwrap();
+            epoch = due(epoch, EPOCH_LENGTH, None).unwrap();
             assert_eq!(epoch.horizon, 5);
         }
-        assert_eq!(due(epoch, LASTS, None).unwrap().horizon, first);
+        assert_eq!(due(epoch, EPOCH_LENGTH, None).unwrap().horizon, first);
     }
 }

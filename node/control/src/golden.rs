@@ -9,20 +9,20 @@ use cairn_types::kills::Seen;
 use cairn_types::status::Rejection;
 use cairn_types::traffic::{Games, Usage};
 
-use crate::archive::marks::{Marks, mark};
+use crate::archive::digests::{StateDigests, combine};
 use crate::games::{Adoption, GameHealth, GameState, History, Measurements, Tally};
 use crate::kill::{Kill, Record, Register};
-use crate::report::{Floor, Participation, Report, Served, Sight, Stored, Witnessed};
+use crate::report::{Floor, Participation, Reachability, RelayedFailure, Report, Served, Stored};
 
-/// Reads a golden file, which must equal `written`.
+/// Reads a golden file, which must equal `encoded`.
 #[track_caller]
-pub(crate) fn golden(name: &str, written: &[u8]) -> Vec<u8> {
+pub(crate) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
     let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    assert_eq!(written, bytes, "{name}");
+    assert_eq!(encoded, bytes, "{name}");
     bytes
 }
 
-/// A report of release 0.5.1 with every field set. Its booleans are the bits of `flags`.
+/// Returns a report of release 0.5.1 with every field set. Its booleans are the bits of `flags`.
 fn report(flags: u16) -> Report {
     let flag = |bit: u8| flags & (1 << bit) != 0;
     let rejection = |code: &str| Some(Rejection { code: code.into(), reason: "too slow".into() });
@@ -35,7 +35,12 @@ fn report(flags: u16) -> Report {
             active_digest: Some(Digest([1; 32])),
             rejected: rejection("stage"),
         }],
-        sight: Some(Sight { reaches: flag(0), leads: flag(1), failures: 302, keyless: false }),
+        reachability: Some(Reachability {
+            reaches: flag(0),
+            is_leader: flag(1),
+            failures: 302,
+            keyless: false,
+        }),
         rollouts: vec![Participation {
             channel: "hunt/beta".into(),
             generation: 303,
@@ -49,12 +54,12 @@ fn report(flags: u16) -> Report {
         games: Vec::new(),
         challenges: Vec::new(),
         floor: Floor::Unknown,
-        is_informed: false,
+        knows_members: false,
         kills: 305,
         addr: "game-1:7601".into(),
         root: "root-id".into(),
         keyless: flag(3),
-        leaves: flag(4),
+        is_leaving: flag(4),
         follows_crash: flag(5),
         disk_full: flag(6),
         zone: "eu-west".into(),
@@ -63,7 +68,7 @@ fn report(flags: u16) -> Report {
         no_games: flag(8),
         labels: Some(vec!["canary".into()]),
         read_only: Some("no space".into()),
-        witnessed: vec![Witnessed {
+        relayed: vec![RelayedFailure {
             channel: "hunt/beta".into(),
             generation: 306,
             salt: 307,
@@ -73,7 +78,11 @@ fn report(flags: u16) -> Report {
         }],
         api: Some("https://game-1:7600".into()),
         stored: Some(Stored {
-            marks: Marks { channels: mark([Digest([3; 32])].into_iter()), kills: 308, keys: 309 },
+            digests: StateDigests {
+                channels: combine([Digest([3; 32])].into_iter()),
+                kills: 308,
+                keys: 309,
+            },
             content: Some(ContentUsage {
                 bytes: 310,
                 budget_bytes: 311,
@@ -118,7 +127,7 @@ fn status_report_with_game_health() {
     let tally = |game_ms| Tally { game_ms, silent_ms: 402, exits: 403, stalls: 404 };
     let mut report = Report { level: 4, challenges: vec![("hunt/beta".into(), 405)], ..report(0) };
     report.floor = Floor::Settled(300);
-    report.is_informed = true;
+    report.knows_members = true;
     report.games = vec![GameHealth {
         channel: "hunt/prod".into(),
         history: History(vec![(Digest([4; 32]), tally(406))]),
@@ -149,9 +158,9 @@ fn expiry_merged_with_a_concurrent_kill() {
         let body = kill.encode().unwrap();
         Record::new(Signed { body, key: [1; 32], signature: Signature([2; 64]) }).unwrap()
     };
-    let [expired, concurrent] = [Some(60_000), None].map(|lasts_ms| {
+    let [expired, concurrent] = [Some(60_000), None].map(|duration_ms| {
         let (channel, rule, seen) = ("hunt/prod".into(), "drop".into(), Some(Seen::default()));
-        sign(Kill { channel, rule, counter: 1, off: true, lasts_ms, seen, ..Kill::default() })
+        sign(Kill { channel, rule, counter: 1, off: true, duration_ms, seen, ..Kill::default() })
     });
     let expiry = sign(expired.expiry("leader", 300));
     let merged = Register::merge_notices(&expiry.notice(), &concurrent.notice()).unwrap();

@@ -8,7 +8,7 @@
 //! | node | [`archive`], [`durability`] | the controller's tasks that reconcile etcd |
 //! | node | [`recovery`] | the agent's startup |
 //! | node | [`probe`] | the agent's health probes |
-//! | node | [`survey`] | the agent's questions to other nodes about their games |
+//! | node | [`survey`] | the agent's queries to other nodes about their games |
 //! | node | [`timers`] | the leader's timer loop |
 //! | client | [`command`], [`bridge`] | the command line and the Kubernetes controller |
 //!

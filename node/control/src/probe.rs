@@ -10,7 +10,7 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::Liveness;
 
 /// A server that was healthy on a version for less than this, and is down when its agent stops, has crashed.
-/// After that time, a crash cannot be told from the end of a match.
+/// After that time, a crash cannot be distinguished from the end of a match.
 const EARLY_EXIT: Duration = Duration::from_secs(10);
 
 /// The failures that a probe tolerates.
@@ -47,7 +47,7 @@ enum State {
 }
 
 impl Probe {
-    /// A probe that has not run yet. `may_restart` gives every new version a start-up grace.
+    /// Returns a probe that has not run yet. `may_restart` gives every new version a start-up grace.
     pub fn new(tolerance: Tolerance, may_restart: bool) -> Probe {
         Probe {
             tolerance,
@@ -85,7 +85,7 @@ impl Probe {
         }
     }
 
-    /// The agent stops, so a server that is down will not reach the threshold.
+    /// Records the agent's shutdown, after which a server that is down cannot reach the threshold.
     pub fn stop(&mut self) {
         let is_early = |(_, since)| self.progressed.since(since) < EARLY_EXIT;
         if self.state != State::Healthy && self.version.is_some_and(is_early) {
@@ -93,7 +93,7 @@ impl Probe {
         }
     }
 
-    /// The last error, if the probe is at its threshold.
+    /// Returns the last error, if the probe is at its threshold.
     pub fn error(&self) -> Option<&str> {
         match &self.state {
             State::Failing { count, error } if *count >= self.tolerance.threshold => Some(error),
@@ -101,7 +101,7 @@ impl Probe {
         }
     }
 
-    /// Adds the server to the games that use an SDK. Results for another version than `live` say nothing about it.
+    /// Adds the server to the games that use an SDK. Results for versions other than `live` are ignored.
     pub fn add_to(&self, games: &mut Liveness, live: Digest, now: Time) {
         games.running = games.running.saturating_add(1);
         games.vanished += self.vanished;

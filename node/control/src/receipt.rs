@@ -1,8 +1,8 @@
 //! Receipts: the fleet's record of which rollbacks were reported as done.
 //!
-//! A retry and a second rollback can be the same command line. They differ only in whether the first command reported
-//! success, so it sends a receipt when it has. If the receipt is lost, the next identical command counts as a retry
-//! and changes nothing, which is the safe mistake.
+//! A retry and a second rollback can be the same command line. They differ only in whether the first command
+//! reported success, so it sends a receipt when it has. If the receipt is lost, the next identical command
+//! counts as a retry and changes nothing, which fails safe.
 //!
 //! A receipt is a notice, not a directive, so it takes no generation and needs no coordinator. Each key has its own
 //! register for each channel, and so cannot affect the rollbacks of another key.
@@ -16,10 +16,11 @@ use cairn_types::channels::{Channel, Rollback};
 use serde::{Deserialize, Serialize};
 
 const FORMAT: u8 = 1;
-const WHAT: &str = "receipt";
-/// Most bytes of a receipt's notice.
+const DOCUMENT: &str = "receipt";
+/// Maximum size of a receipt's notice.
 pub const BYTES_MAX: usize = 1_024;
-/// Most unreported rollbacks that a directive carries forward. A receipt for those of a whole chain fits [`BYTES_MAX`].
+/// Maximum number of unreported rollbacks that a directive carries forward. A receipt for those of a whole
+/// chain fits [`BYTES_MAX`].
 const UNREPORTED_MAX: usize = 4;
 
 /// One key's reported rollbacks on one channel.
@@ -27,14 +28,14 @@ const UNREPORTED_MAX: usize = 4;
 pub struct Receipt {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The higher one replaces the lower.
+    /// A receipt with a higher order replaces this one.
     pub order: u64,
-    /// The digests of their directives, as far as the channel's record still has them.
+    /// The digests of the rollbacks' directives that are still in the channel's record.
     pub directives: Vec<Digest>,
 }
 
 impl Receipt {
-    /// Its notice, with the signature that `sign` makes of the body.
+    /// Encodes the receipt as a notice, signed with `sign`.
     pub fn notice(&self, sign: impl FnOnce(Bytes) -> Signed) -> Notice {
         // Serialising these types into memory cannot fail.
         let signed = sign(postcard::to_extend(self, vec![FORMAT]).unwrap_or_default().into());
@@ -48,19 +49,19 @@ impl Receipt {
             let (actual, max) = (notice.body.len() as u64, BYTES_MAX as u64);
             return Err(Fault::OverLimit { subject: "receipt bytes", actual, max });
         }
-        let malformed = |error| Fault::malformed(WHAT, &error);
+        let malformed = |error| Fault::malformed(DOCUMENT, &error);
         let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
         match postcard::take_from_bytes::<(u8, Receipt)>(&signed.body).map_err(malformed)?.0 {
             (FORMAT, receipt) => Ok((receipt, signed)),
             (other, _) => Err(Fault::UnknownFormat {
-                subject: WHAT,
+                subject: DOCUMENT,
                 actual: other.into(),
                 supported: FORMAT.into(),
             }),
         }
     }
 
-    pub(crate) fn noted(&self, key: &[u8; 32]) -> NoticeInfo {
+    pub(crate) fn meta(&self, key: &[u8; 32]) -> NoticeInfo {
         NoticeInfo { name: register(&self.channel, key), order: self.order, epoch: None }
     }
 }
@@ -69,15 +70,15 @@ fn register(channel: &str, key: &[u8; 32]) -> String {
     Digest::derive("cairn 2026 receipt register v1", &[key, channel.as_bytes()]).to_string()
 }
 
-/// The rollbacks in a channel's record that expect a receipt, newest first.
+/// Returns the rollbacks in a channel's record that expect a receipt, newest first.
 pub(crate) fn rollbacks(replica: &Replica, channel: &str) -> Vec<Rollback> {
-    listed(replica.channel(channel), |key| {
+    rollbacks_with(replica.channel(channel), |key| {
         Some(Receipt::decode(replica.notice(Notice::RECEIPT, &register(channel, key))?).ok()?.0)
     })
 }
 
-/// The same with the receipts that `receipt_of` finds for a key.
-pub(crate) fn listed(
+/// Like [`rollbacks`], with the receipts that `receipt_of` finds for a key.
+pub(crate) fn rollbacks_with(
     record: Option<&ChannelRecord>,
     receipt_of: impl Fn(&[u8; 32]) -> Option<Receipt>,
 ) -> Vec<Rollback> {
@@ -118,9 +119,9 @@ pub(crate) fn listed(
     rollbacks
 }
 
-/// The rollbacks that the channel's next directive carries forward, unless it is a release.
-pub(crate) fn unreported(now: &Channel) -> Vec<Unreported> {
-    let open = now.rollbacks.iter().filter(|one| one.in_effect && !one.reported).cloned();
+/// Returns the rollbacks that the channel's next directive carries forward, unless it is a release.
+pub(crate) fn unreported(current: &Channel) -> Vec<Unreported> {
+    let open = current.rollbacks.iter().filter(|one| one.in_effect && !one.reported).cloned();
     open.take(UNREPORTED_MAX)
         .map(|Rollback { directive, key, actor, reason, .. }| Unreported {
             directive,
@@ -141,11 +142,11 @@ mod tests {
     fn format_1_is_stable() {
         let directives = vec![Digest([3; 32])];
         let receipt = Receipt { channel: "hunt/prod".into(), order: 300, directives };
-        let written =
+        let encoded =
             receipt.notice(|body| Signed { body, key: [1; 32], signature: Signature([2; 64]) });
-        let body = crate::golden::golden("receipt.bin", &written.body).into();
+        let body = crate::golden::golden("receipt.bin", &encoded.body).into();
         assert_eq!(
-            (written.kind, Receipt::decode(&Notice { kind: 5, body }).unwrap().0),
+            (encoded.kind, Receipt::decode(&Notice { kind: 5, body }).unwrap().0),
             (5, receipt)
         );
     }

@@ -1,8 +1,9 @@
 //! The recovery floor: after a restore, decisions get generations above those of any lost history.
 //!
-//! A backup does not say how far the fleet went after it, and an absent host may still have those generations. The
-//! floor therefore comes from the wall clock, which also orders two restores of one backup. It applies to all
-//! channels and changes no record: until a channel's next decision, a returning host restores the lost ones.
+//! A backup does not record which generations followed it, and an absent host may still have those
+//! generations. The floor therefore comes from the wall clock, which also orders two restores of one backup.
+//! It applies to all channels and changes no record: until a channel's next decision, a returning host
+//! restores the lost ones.
 //!
 //! A controller with an empty disk cannot tell a restored etcd from a current one. It presumes a restore, and
 //! withdraws that if it meets a *survivor*: a node whose floor is settled. Only controllers store the floor, so
@@ -14,7 +15,7 @@ use cairn_gossip::Time;
 
 use crate::report::{Floor, LEVEL_GAMES, Report};
 
-/// How long a controller waits for a survivor: twice the longest pause between an agent's dials.
+/// Time that a controller waits for a survivor: twice an agent's maximum dial backoff.
 const SURVIVOR_WAIT: Duration = Duration::from_secs(15);
 
 /// The floor counts ticks since 2025. No channel sustains one generation per tick.
@@ -24,13 +25,14 @@ const TICK_MS: u64 = 100;
 /// The floor at the origin, and with a clock that is not set.
 const FLOOR_MIN: u64 = 1 << 20;
 
-/// Reached in 2051. It leaves room below the first key list's limit, whatever a clock or an unsigned report says.
+/// Reached in 2051. Leaves headroom below the first key list's limit, despite a wrong clock or a forged
+/// report.
 const FLOOR_MAX: u64 = (1 << 33) - (1 << 28);
 
 /// The origin of a node's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// It has no stored floor: an agent, or a controller with an empty disk.
+    /// No stored floor: an agent, or a controller with an empty disk.
     Blank,
     /// A controller with an empty disk that is given its fleet's id, so an empty coordinator does not mean a new fleet.
     Rebuilt,
@@ -46,18 +48,18 @@ pub enum Start {
 /// A controller's knowledge of the fleet's channel records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Records {
-    /// It has none, and the coordinator has not answered. Also for every agent.
+    /// No local records, and no response from the coordinator yet. Also used for every agent.
     Unknown,
-    /// The coordinator has none either: the fleet is new.
+    /// No records locally or in the coordinator: the fleet is new.
     Absent,
     Present,
 }
 
-/// See the [module](self).
+/// Determines this node's recovery floor.
 #[derive(Debug)]
 pub(crate) struct Recovery {
     start: Start,
-    /// The floor for the wall clock at which this run began.
+    /// The floor derived from the wall clock at process start.
     by_clock: Option<u64>,
     presumed: u64,
     presumed_since: Option<Time>,
@@ -95,7 +97,7 @@ impl Recovery {
                 Floor::Settled(floor) => self.settle(floor),
                 Floor::Presumed(floor) => self.presumed = self.presumed.max(floor.min(FLOOR_MAX)),
                 // An upgrade adds controllers beside older ones, which report no floor.
-                Floor::Unknown if report.level < LEVEL_GAMES && report.sight.is_some() => {
+                Floor::Unknown if report.level < LEVEL_GAMES && report.reachability.is_some() => {
                     self.settle(0)
                 }
                 Floor::Unknown => {}
@@ -123,12 +125,12 @@ impl Recovery {
         self.settled.is_some()
     }
 
-    /// The generation that every decision must exceed; 0 in a fleet that was never restored.
+    /// Returns the generation that every decision must exceed; 0 in a fleet that was never restored.
     pub(crate) fn floor(&self) -> u64 {
         self.settled.unwrap_or(self.presumed)
     }
 
-    /// The highest floor that a controller has presumed, even if it was withdrawn.
+    /// Returns the highest floor that a controller has presumed, even if it was withdrawn.
     pub(crate) fn presumed(&self) -> u64 {
         self.presumed
     }
@@ -141,7 +143,7 @@ impl Recovery {
         }
     }
 
-    /// The settled floor, once after each change.
+    /// Returns the settled floor, once after each change.
     pub(crate) fn take_unsaved(&mut self) -> Option<u64> {
         let saved = std::mem::replace(&mut self.saved, self.settled);
         self.settled.filter(|_| saved != self.settled)
@@ -151,7 +153,7 @@ impl Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{LEVEL, Sight};
+    use crate::report::{LEVEL, Reachability};
 
     fn started(start: Start, seconds: u64) -> Recovery {
         let mut recovery = Recovery::new(start);
@@ -159,7 +161,7 @@ mod tests {
         recovery
     }
 
-    fn meet(node: &mut Recovery, others: &[&Recovery], records: Records, after: Duration) {
+    fn exchange(node: &mut Recovery, others: &[&Recovery], records: Records, after: Duration) {
         let report =
             |other: &&Recovery| Report { level: LEVEL, floor: other.report(), ..Report::default() };
         let reports: Vec<Report> = others.iter().map(report).collect();
@@ -169,19 +171,19 @@ mod tests {
     #[test]
     fn a_new_fleet_and_a_restarted_controller_have_no_floor() {
         let mut new = started(Start::Blank, 1);
-        meet(&mut new, &[], Records::Absent, Duration::ZERO);
+        exchange(&mut new, &[], Records::Absent, Duration::ZERO);
         assert_eq!([new.take_unsaved(), new.take_unsaved()], [Some(0), None]);
         for mut node in [new, started(Start::Resumed { floor: 0 }, 2)] {
-            meet(&mut node, &[], Records::Present, SURVIVOR_WAIT);
+            exchange(&mut node, &[], Records::Present, SURVIVOR_WAIT);
             assert_eq!((node.floor(), node.take_unsaved()), (0, None));
         }
     }
 
     #[test]
-    fn a_controller_that_is_given_its_fleet_does_not_take_it_for_new() {
+    fn controller_with_pinned_fleet_presumes_restore() {
         let mut node = started(Start::Rebuilt, 1);
-        meet(&mut node, &[], Records::Absent, Duration::ZERO);
-        meet(&mut node, &[], Records::Absent, SURVIVOR_WAIT);
+        exchange(&mut node, &[], Records::Absent, Duration::ZERO);
+        exchange(&mut node, &[], Records::Absent, SURVIVOR_WAIT);
         assert_eq!(node.take_unsaved(), Some(FLOOR_MIN + 10));
     }
 
@@ -190,34 +192,34 @@ mod tests {
         for floor in [0, FLOOR_MIN] {
             let (mut agent, mut new) = (started(Start::Blank, 1), started(Start::Blank, 9));
             let old = started(Start::Resumed { floor }, 1);
-            meet(&mut agent, &[&old], Records::Unknown, Duration::ZERO);
-            meet(&mut new, &[], Records::Present, Duration::ZERO);
+            exchange(&mut agent, &[&old], Records::Unknown, Duration::ZERO);
+            exchange(&mut new, &[], Records::Present, Duration::ZERO);
             assert_eq!((new.floor(), new.take_unsaved()), (FLOOR_MIN + 90, None));
-            meet(&mut agent, &[&new], Records::Unknown, Duration::ZERO);
-            meet(&mut new, &[&agent], Records::Present, SURVIVOR_WAIT);
+            exchange(&mut agent, &[&new], Records::Unknown, Duration::ZERO);
+            exchange(&mut new, &[&agent], Records::Present, SURVIVOR_WAIT);
             assert_eq!((agent.floor(), new.take_unsaved()), (floor, Some(floor)));
         }
     }
 
     #[test]
-    fn rebuilt_nodes_are_no_survivors_and_a_late_one_lowers_nothing() {
+    fn rebuilt_nodes_are_not_survivors_and_late_survivor_keeps_floor() {
         let [mut first, mut second, mut agent] = [1, 2, 3].map(|at| started(Start::Blank, at));
         for after in [Duration::ZERO, SURVIVOR_WAIT] {
-            meet(&mut second, &[&first, &agent], Records::Present, after);
-            meet(&mut first, &[&second, &agent], Records::Present, after);
-            meet(&mut agent, &[&first], Records::Unknown, after);
+            exchange(&mut second, &[&first, &agent], Records::Present, after);
+            exchange(&mut first, &[&second, &agent], Records::Present, after);
+            exchange(&mut agent, &[&first], Records::Unknown, after);
             assert_eq!([&first, &second, &agent].map(Recovery::floor), [FLOOR_MIN + 20; 3]);
         }
         let late = started(Start::Resumed { floor: 0 }, 4);
-        meet(&mut first, &[&late], Records::Present, SURVIVOR_WAIT);
+        exchange(&mut first, &[&late], Records::Present, SURVIVOR_WAIT);
         assert_eq!(first.take_unsaved(), Some(FLOOR_MIN + 20));
     }
 
     #[test]
     fn an_older_controller_is_a_survivor_and_an_older_agent_is_not() {
-        for (sight, floor) in [(Some(Sight::default()), 0), (None, FLOOR_MIN)] {
+        for (reachability, floor) in [(Some(Reachability::default()), 0), (None, FLOOR_MIN)] {
             let mut node = started(Start::Blank, 0);
-            let older = Report { level: LEVEL_GAMES - 1, sight, ..Report::default() };
+            let older = Report { level: LEVEL_GAMES - 1, reachability, ..Report::default() };
             node.observe([&older].into_iter(), Records::Present, Time::ZERO);
             assert_eq!(node.floor(), floor);
         }

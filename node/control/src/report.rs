@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-use crate::archive::marks::Marks;
+use crate::archive::digests::StateDigests;
 use crate::games::{GameHealth, Measurements};
 
 const FORMAT: u8 = 1;
@@ -32,75 +32,76 @@ pub(crate) const LEVEL_GAMES: u8 = 4;
 /// The feature level of this release.
 pub(crate) const LEVEL: u8 = LEVEL_GAMES;
 
-/// The pause between two reports of a count that changes often. A fleet of any size sends at most 50 a second.
-pub(crate) fn count_pause(replica: &Replica) -> Duration {
+/// Returns the interval between two reports of a count that changes often. A fleet of any size sends at most
+/// 50 a second.
+pub(crate) fn report_interval(replica: &Replica) -> Duration {
     (Duration::from_millis(20) * replica.others_count() as u32).max(Duration::from_millis(500))
 }
-/// Most characters of a reason in a report. A longer one ends with an ellipsis.
+/// Maximum length of a reason in a report. A longer one ends with an ellipsis.
 const REASON_CHARS_MAX: usize = 160;
-/// The same for a reason that ends with a command's output, whose last words matter most.
+/// Maximum length of a reason that ends with a command's output, whose tail matters most.
 const OUTPUT_CHARS_MAX: usize = 400;
-/// An older agent's report with less room than this may have omitted channels. It does not say.
-const LEGACY_ROOM_BYTES: usize = 128;
-/// Most nodes that a message names; the others are counted.
+/// An older agent's report this close to the size limit may have omitted channels without flagging it.
+const LEGACY_MARGIN_BYTES: usize = 128;
+/// Maximum number of nodes that a message names; the others are counted.
 const NAMED_MAX: usize = 5;
 
-/// What a node reports about itself.
+/// The status that a node gossips about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) name: String,
     pub(crate) channels: Vec<Served>,
-    /// `None` if it has no coordinator.
-    pub(crate) sight: Option<Sight>,
+    /// `None` if the node has no coordinator.
+    pub(crate) reachability: Option<Reachability>,
     pub(crate) rollouts: Vec<Participation>,
-    /// The digest of the kill switches in effect there.
+    /// The digest of the kill switches in effect.
     pub(crate) kills: u64,
-    /// Its gossip address.
+    /// The gossip address.
     pub(crate) addr: String,
-    /// The id of the root key that it trusts.
+    /// The id of the trusted root key.
     pub(crate) root: String,
-    /// It has no usable `controller.key`.
+    /// The node has no usable `controller.key`.
     pub(crate) keyless: bool,
-    /// It is shutting down.
-    pub(crate) leaves: bool,
-    /// Its previous run ended without a graceful stop. Releases before 0.5.1 do not report that.
+    /// The node is shutting down.
+    pub(crate) is_leaving: bool,
+    /// The previous process ended without a graceful stop. Not reported before 0.5.1.
     pub(crate) follows_crash: bool,
     pub(crate) disk_full: bool,
-    /// Empty without one.
+    /// Empty if the node has no zone.
     pub(crate) zone: String,
     /// 0 before release 0.2; see [`LEVEL`].
     pub(crate) level: u8,
-    /// Some of its channels may be missing from this report.
+    /// Some channels may be missing from this report.
     pub(crate) truncated: bool,
     pub(crate) no_games: bool,
-    /// `None` if they are not reported.
+    /// `None` if labels are not reported.
     pub(crate) labels: Option<Vec<String>>,
-    /// Why the coordinator refuses this node's writes.
+    /// The error with which the coordinator rejects this node's writes.
     pub(crate) read_only: Option<String>,
-    /// The failures in running rollouts that it repeats.
-    pub(crate) witnessed: Vec<Witnessed>,
-    /// The URL of its API, if it is a controller.
+    /// The canary failures that the node relays for running rollouts.
+    pub(crate) relayed: Vec<RelayedFailure>,
+    /// The API's URL, if the node is a controller.
     pub(crate) api: Option<String>,
-    /// Its view of the coordinator's state, while its watch is connected.
+    /// The node's view of the coordinator's state, while its watch is connected.
     pub(crate) stored: Option<Stored>,
-    /// Its games.
+    /// The connected games and used triggers of each channel.
     pub(crate) usage: Vec<Usage>,
-    /// Their health.
+    /// The health of each channel's games.
     pub(crate) games: Vec<GameHealth>,
-    /// While it leads: the nonce that the canaries of each channel are to confirm.
+    /// Set by the leader: the nonce that each channel's canaries must confirm.
     pub(crate) challenges: Vec<(String, u64)>,
     pub(crate) floor: Floor,
-    /// It has the fleet's membership, so a controller that has just started may rely on it.
-    pub(crate) is_informed: bool,
+    /// The node knows the fleet's membership, so a controller that has just started may rely on it.
+    pub(crate) knows_members: bool,
 }
 
 /// A node's [recovery floor](crate::recovery).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Floor {
-    /// It has none yet, or runs a release before 0.6.
+    /// The node has no floor yet, or runs a release before 0.6.
     #[default]
     Unknown,
-    /// It is a controller that waits for a survivor.
+    /// A controller presumes a restore, and waits for a node with a settled floor.
     Presumed(u64),
     Settled(u64),
 }
@@ -108,15 +109,15 @@ pub(crate) enum Floor {
 /// A watcher's view of the coordinator's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stored {
-    pub(crate) marks: Marks,
+    pub(crate) digests: StateDigests,
     pub(crate) content: Option<ContentUsage>,
     pub(crate) skipped: Vec<Skipped>,
     pub(crate) error: Option<String>,
 }
 
-/// A canary's failure, repeated for a leader that started after the canary had restarted or left.
+/// A canary's failure, relayed for a leader that started after the canary had restarted or left.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Witnessed {
+pub(crate) struct RelayedFailure {
     pub(crate) channel: String,
     /// A generation of the rollout, and its salt.
     pub(crate) generation: u64,
@@ -130,7 +131,7 @@ pub(crate) struct Witnessed {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Served {
     pub(crate) channel: String,
-    /// The newest generation that it has received; `rejected` refers to it.
+    /// The newest generation received; `rejected` refers to it.
     pub(crate) generation: u64,
     pub(crate) active_generation: u64,
     pub(crate) active_digest: Option<Digest>,
@@ -142,17 +143,17 @@ pub(crate) struct Served {
 pub(crate) struct Participation {
     pub(crate) channel: String,
     pub(crate) generation: u64,
-    /// Whether it is to serve the new version.
+    /// Whether the node is a canary, and so should serve the new version.
     pub(crate) included: bool,
     /// The first gate that failed during this rollout.
     pub(crate) failed: Option<Rejection>,
-    /// The step that added it. Encoded separately, like `step`.
+    /// The step that added the node. Encoded separately, like `step`.
     #[serde(skip)]
     pub(crate) added_by: Option<u8>,
     /// The step of `generation`.
     #[serde(skip)]
     pub(crate) step: Option<u8>,
-    /// Its successful evaluations in that step, up to the minimum that the plan requires.
+    /// Successful evaluations in `step`, up to the minimum that the plan requires.
     #[serde(skip)]
     pub(crate) evaluations: u32,
     /// Empty before release 0.6.
@@ -162,12 +163,12 @@ pub(crate) struct Participation {
 
 /// A node's view of the coordinator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sight {
-    /// It watches the coordinator, which answered within the last seconds.
+pub(crate) struct Reachability {
+    /// The node watches the coordinator, which responded within the last seconds.
     pub(crate) reaches: bool,
-    /// It is the elected leader.
-    pub(crate) leads: bool,
-    /// Failed attempts since it last succeeded or rested. Nodes with fewer try first.
+    /// The node is the elected leader.
+    pub(crate) is_leader: bool,
+    /// Failed attempts since the last success or backoff. Nodes with fewer try first.
     pub(crate) failures: u32,
     /// A copy of [`Report::keyless`].
     #[serde(skip)]
@@ -175,7 +176,7 @@ pub(crate) struct Sight {
 }
 
 impl Served {
-    /// A channel without a version.
+    /// Returns a channel without a version.
     pub(crate) fn idle(channel: &str) -> Served {
         let channel = channel.to_owned();
         Served { channel, generation: 0, active_generation: 0, active_digest: None, rejected: None }
@@ -214,32 +215,33 @@ impl From<&Participation> for NodeRollout {
 }
 
 impl Report {
-    /// Its entry for a channel.
+    /// Returns the entry for a channel.
     pub(crate) fn served(&self, channel: &str) -> Option<&Served> {
         self.channels.iter().find(|served| served.channel == channel)
     }
 
-    /// Its part in the rollout on a channel.
+    /// Returns the node's participation in the rollout on a channel.
     pub(crate) fn rollout(&self, channel: &str) -> Option<&Participation> {
         self.rollouts.iter().find(|rollout| rollout.channel == channel)
     }
 
-    /// Whether the node serves a channel, or the report cannot rule that out.
+    /// Returns whether the node serves a channel, or the report cannot rule that out.
     pub(crate) fn may_serve(&self, channel: &str) -> bool {
         self.truncated || self.served(channel).is_some()
     }
 
-    /// Encodes it, within 1 KiB if `is_legacy`. Labels, the text of reasons, games and witnessed failures
-    /// go first, then channels; those with a failure or a rollout go last. The regular limit fits all 64 channels that a node may have.
+    /// Encodes the report, within 1 KiB if `is_legacy`. To fit, it drops labels, reason texts, games and
+    /// relayed failures first, then channels; those with a failure or a rollout last. The regular limit fits
+    /// all 64 channels that a node may have.
     pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
         let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
         self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
         if self.channels.is_empty() {
             self.channels.push(Served::idle(NO_CHANNEL));
         }
-        let whole = self.bytes();
-        if whole.len() <= bytes_max {
-            return whole;
+        let full = self.bytes();
+        if full.len() <= bytes_max {
+            return full;
         }
         (self.labels, self.api) = (None, None);
         for usage in &mut self.usage {
@@ -267,7 +269,7 @@ impl Report {
             if bytes.len() > bytes_max
                 && (self.usage.pop().is_some()
                     || self.games.pop().is_some()
-                    || self.witnessed.pop().is_some())
+                    || self.relayed.pop().is_some())
             {
                 continue;
             }
@@ -282,7 +284,7 @@ impl Report {
     /// Cuts every reason to `chars_max`, or to `output_chars_max` if it has a command's output.
     fn shorten_reasons(&mut self, chars_max: usize, output_chars_max: usize) {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
-        let mut others: Vec<_> = self.witnessed.iter_mut().map(|one| &mut one.reason).collect();
+        let mut others: Vec<_> = self.relayed.iter_mut().map(|one| &mut one.reason).collect();
         others.extend(&mut self.read_only);
         others.extend(
             self.games.iter_mut().flat_map(|one| one.problem.iter_mut().chain(&mut one.warning)),
@@ -310,17 +312,10 @@ impl Report {
         let steps: Vec<_> = self.rollouts.iter().map(|rollout| rollout.step).collect();
         let evaluations: Vec<_> = self.rollouts.iter().map(|rollout| rollout.evaluations).collect();
         let fields = (
-            (&self.name, &self.channels, self.sight, &self.rollouts, self.kills, &self.addr),
-            (&self.root, self.keyless, self.leaves, added_by, self.disk_full, &self.zone),
+            (&self.name, &self.channels, self.reachability, &self.rollouts, self.kills, &self.addr),
+            (&self.root, self.keyless, self.is_leaving, added_by, self.disk_full, &self.zone),
             (self.level, self.truncated, self.no_games, &self.labels, steps, &self.read_only),
-            (
-                &self.witnessed,
-                &self.api,
-                &self.stored,
-                &self.usage,
-                evaluations,
-                self.follows_crash,
-            ),
+            (&self.relayed, &self.api, &self.stored, &self.usage, evaluations, self.follows_crash),
         );
         // Serialising these types into memory cannot fail.
         let bytes = postcard::to_extend(&fields, vec![FORMAT]).unwrap_or_default();
@@ -329,7 +324,7 @@ impl Report {
         }
         let measured: Vec<_> = self.rollouts.iter().map(|rollout| &rollout.measured).collect();
         postcard::to_extend(
-            &(measured, &self.games, &self.challenges, self.floor, self.is_informed),
+            &(measured, &self.games, &self.challenges, self.floor, self.knows_members),
             bytes,
         )
         .unwrap_or_default()
@@ -340,12 +335,12 @@ impl Report {
         let (&FORMAT, body) = bytes.split_first()? else { return None };
         let ((name, channels), mut rest) = postcard::take_from_bytes(body).ok()?;
         let rest = &mut rest;
-        let (sight, rollouts, kills) = (appended(rest), appended(rest), appended(rest));
+        let (reachability, rollouts, kills) = (appended(rest), appended(rest), appended(rest));
         let (addr, root, keyless) = (appended(rest), appended(rest), appended(rest));
-        let (leaves, added_by, disk_full) = (appended(rest), appended(rest), appended(rest));
+        let (is_leaving, added_by, disk_full) = (appended(rest), appended(rest), appended(rest));
         let (zone, level, truncated) = (appended(rest), appended(rest), appended(rest));
         let (no_games, labels, steps) = (appended(rest), appended(rest), appended(rest));
-        let (read_only, witnessed) = (appended(rest), appended(rest));
+        let (read_only, relayed) = (appended(rest), appended(rest));
         let (api, stored, usage) = (appended(rest), appended(rest), appended(rest));
         let (evaluations, follows_crash): (Vec<u32>, bool) = (appended(rest), appended(rest));
         let measured: Vec<Measurements> = appended(rest);
@@ -353,13 +348,13 @@ impl Report {
         let mut report = Report {
             name,
             channels,
-            sight,
+            reachability,
             rollouts,
             kills,
             addr,
             root,
             keyless,
-            leaves,
+            is_leaving,
             follows_crash,
             disk_full,
             zone,
@@ -368,14 +363,14 @@ impl Report {
             no_games,
             labels,
             read_only,
-            witnessed,
+            relayed,
             api,
             stored,
             usage,
             games,
             challenges,
             floor,
-            is_informed: appended(rest),
+            knows_members: appended(rest),
         };
         report.channels.retain(|served| served.channel != NO_CHANNEL);
         report.rollouts.iter_mut().zip(measured).for_each(|(part, one)| part.measured = one);
@@ -385,24 +380,25 @@ impl Report {
             rollout.step = steps.get(index).copied().flatten();
             rollout.evaluations = evaluations.get(index).copied().unwrap_or(0);
         }
-        report.truncated |= level == 0 && bytes.len() + LEGACY_ROOM_BYTES > LEGACY_STATUS_BYTES_MAX;
+        report.truncated |=
+            level == 0 && bytes.len() + LEGACY_MARGIN_BYTES > LEGACY_STATUS_BYTES_MAX;
         Some(report)
     }
 }
 
-/// The next field, or its default if the sender's release does not have it.
+/// Returns the next field, or its default if the sender's release does not have it.
 fn appended<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
     let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
     *rest = after;
     field
 }
 
-/// The first few of some nodes' names, and how many more there are.
+/// Formats the first few node names, followed by the number of the rest.
 pub(crate) fn names(nodes: &[impl AsRef<str>]) -> String {
-    let shown: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
+    let listed: Vec<&str> = nodes.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
     match nodes.len().saturating_sub(NAMED_MAX) {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
     }
 }
 
@@ -410,7 +406,7 @@ pub(crate) fn names(nodes: &[impl AsRef<str>]) -> String {
 mod tests {
     use super::*;
 
-    /// Every channel is in a rollout, and the last one fails.
+    /// Builds a report in which every channel is in a rollout, and the last one fails.
     fn report(channels_count: usize, name_bytes: usize) -> Report {
         let names = (0..channels_count).map(|index| format!("h/{index:0>name_bytes$}"));
         let served = |channel| Served {
@@ -440,20 +436,25 @@ mod tests {
             games: Vec::new(),
             challenges: Vec::new(),
             floor: Floor::Unknown,
-            is_informed: true,
+            knows_members: true,
             usage: vec![Usage {
                 channel: "h/p".to_owned(),
                 games: Vec::new(),
                 triggers: vec!["kill".to_owned()],
             }],
             channels: names.map(served).collect(),
-            sight: Some(Sight { reaches: true, leads: true, failures: 3, keyless: false }),
+            reachability: Some(Reachability {
+                reaches: true,
+                is_leader: true,
+                failures: 3,
+                keyless: false,
+            }),
             rollouts,
             kills: 7,
             addr: "game-1:7601".to_owned(),
             root: "r".repeat(32),
             keyless: true,
-            leaves: true,
+            is_leaving: true,
             follows_crash: true,
             disk_full: true,
             zone: "eu-west".to_owned(),
@@ -462,7 +463,7 @@ mod tests {
             no_games: true,
             labels: Some(vec!["canary".to_owned()]),
             read_only: Some("no space".to_owned()),
-            witnessed: vec![Witnessed {
+            relayed: vec![RelayedFailure {
                 channel: "h/p".to_owned(),
                 generation: 7,
                 salt: 3,
@@ -507,7 +508,7 @@ mod tests {
     }
 
     #[test]
-    fn a_legacy_report_keeps_failures_and_admits_that_it_is_truncated() {
+    fn legacy_report_keeps_failures_and_is_marked_truncated() {
         let bytes = report(64, 8).encode(true);
         assert!(bytes.len() <= LEGACY_STATUS_BYTES_MAX);
         let decoded = Report::decode(&bytes).unwrap();

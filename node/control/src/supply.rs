@@ -1,8 +1,8 @@
 //! Finding the content that a node's neighbours do not supply.
 //!
-//! Agents hold only the versions of their own channels, so a node's neighbours may not have what it needs. It
-//! then asks the controllers and the nodes of the same channels. If none has the version either, a watcher reads
-//! it from etcd. What is still unavailable after [`MISSING_AFTER`] is reported as missing.
+//! Agents hold only the versions of their own channels, so a node's neighbors may not have what it needs. It
+//! then queries the controllers and the nodes of the same channels. If none has the version either, a watcher
+//! reads it from etcd. Content that is still unavailable after [`MISSING_AFTER`] is reported as missing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,29 +13,29 @@ use cairn_merkle::Digest;
 use crate::fleet::{Fleet, Member};
 use crate::report::Served;
 
-/// How long peers get to supply a version before it is read from etcd.
+/// Time for peers to supply a version before it is read from etcd.
 const RESTORE_AFTER: Duration = Duration::from_secs(1);
 
-/// How long nobody must have supplied a version for it to count as missing.
+/// Time without a supplier after which a version counts as missing.
 const MISSING_AFTER: Duration = Duration::from_secs(5);
 
-/// How many members are asked at a time.
-const ASKED_MAX: usize = 2;
+/// Number of members queried per round.
+const FANOUT: usize = 2;
 
-/// The bounds of the pause between two rounds of asking, which is a quarter of the search so far.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// Bounds of the backoff between rounds, which is a quarter of the search's age.
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The node's next step towards getting a version.
 #[derive(Debug)]
 pub(crate) enum Step {
-    Ask(Box<Input>),
+    Query(Box<Input>),
     Restore(Digest),
 }
 
 #[derive(Debug)]
 struct Search {
-    /// How much of the version the node had when the search began.
+    /// Whether the node had the envelope when the search began, and its number of fragments then.
     progress: (bool, usize),
     since: Time,
     next_round: Time,
@@ -47,9 +47,10 @@ struct Search {
 #[derive(Debug, Default)]
 pub(crate) struct Supply {
     searches: BTreeMap<Digest, Search>,
-    /// Whether a version is on its way, so that a search may have to begin at any moment.
+    /// Whether a version is being fetched, so that a search may have to begin at any moment.
     is_fetching: bool,
-    /// When a search last succeeded. Versions are restored one at a time, so the others may be waiting.
+    /// The time of the last successful search. Versions are restored one at a time, so the others may be
+    /// waiting.
     found_at: Time,
 }
 
@@ -89,17 +90,20 @@ impl Supply {
             if search.next_round <= now {
                 let (age, suppliers) = (now.since(search.since), suppliers(replica, fleet, digest));
                 // Each node starts with another supplier.
-                let first = usize::from(replica.own().node.0[0]) + search.rounds * ASKED_MAX;
-                let asked = suppliers.iter().cycle().skip(first % suppliers.len().max(1));
-                let asked = asked.take(ASKED_MAX.min(suppliers.len()));
+                let first = usize::from(replica.own().node.0[0]) + search.rounds * FANOUT;
+                let targets = suppliers.iter().cycle().skip(first % suppliers.len().max(1));
+                let targets = targets.take(FANOUT.min(suppliers.len()));
                 steps.extend(
-                    asked.filter_map(|member| member.locate(*digest)).map(Box::new).map(Step::Ask),
+                    targets
+                        .filter_map(|member| member.locate(*digest))
+                        .map(Box::new)
+                        .map(Step::Query),
                 );
                 if may_restore && (suppliers.is_empty() || age >= RESTORE_AFTER) {
                     steps.push(Step::Restore(*digest));
                 }
                 search.rounds += 1;
-                search.next_round = now.plus((age / 4).clamp(PAUSE_MIN, PAUSE_MAX));
+                search.next_round = now.plus((age / 4).clamp(BACKOFF_MIN, BACKOFF_MAX));
             }
             search.is_missing |= now.since(search.since.max(self.found_at)) >= MISSING_AFTER;
             self.searches.insert(*digest, search);
@@ -107,44 +111,45 @@ impl Supply {
         steps
     }
 
-    /// Whether a version is on its way.
+    /// Returns whether a version is being fetched.
     pub(crate) fn is_fetching(&self) -> bool {
         self.is_fetching
     }
 
-    /// Whether a search has outlasted its first rounds.
+    /// Returns whether a search has outlasted its first rounds.
     pub(crate) fn needs_more_suppliers(&self) -> bool {
         self.searches.values().any(|search| search.rounds > 2)
     }
 
-    /// When the next round of asking is due.
+    /// Returns the time of the next round of queries.
     pub(crate) fn next_round(&self) -> Option<Time> {
         self.searches.values().map(|search| search.next_round).min()
     }
 
-    /// Whether nobody has supplied a version that this node needs.
+    /// Returns whether the search for a needed version has timed out.
     pub(crate) fn is_missing(&self, replica: &Replica, digest: &Digest) -> bool {
         self.searches.get(digest).is_some_and(|search| search.is_missing)
             && replica.bundle(digest).is_some_and(|bundle| bundle.starved)
     }
 }
 
-/// The members that should hold a version: the controllers, and the nodes of the channels that name it.
+/// Returns the members that should hold a version: the controllers, and the nodes of the channels that name
+/// it.
 fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'a Member> {
-    let names_it = |channel: &&str| {
+    let references = |channel: &&str| {
         replica
             .channel(channel)
             .is_some_and(|record| record.versions().iter().any(|one| one.digest == *digest))
     };
-    let channels: Vec<&str> = replica.channels().filter(names_it).collect();
+    let channels: Vec<&str> = replica.channels().filter(references).collect();
     let mut suppliers: Vec<&Member> = fleet
-        .staying()
+        .active()
         .filter(|member| {
             member.is_controller()
                 || channels.iter().any(|channel| member.active(channel).is_some())
         })
         .collect();
-    // Those that serve it certainly have it.
+    // Members that serve the version certainly have it.
     let serves =
         |member: &&Member| channels.iter().any(|channel| member.active(channel) == Some(*digest));
     if suppliers.iter().any(serves) {
@@ -153,9 +158,9 @@ fn suppliers<'a>(replica: &Replica, fleet: &'a Fleet, digest: &Digest) -> Vec<&'
     suppliers
 }
 
-/// The version that a member serves, if a record makes it keep the content: this node's, which is at `generation` and
-/// has the versions `named`, or a later one. A member drops any other version as soon as it receives the record, which
-/// may be before its report arrives.
+/// Returns the version that a member serves, if a record makes it keep the content: this node's, which is at
+/// `generation` and has the versions `named`, or a later one. A member drops any other version as soon as it
+/// receives the record, which may be before its report arrives.
 pub(crate) fn offered(served: &Served, generation: u64, named: &[BundleRef]) -> Option<Digest> {
     let is_current = served.active_generation >= generation.max(served.generation);
     served

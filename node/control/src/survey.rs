@@ -1,7 +1,8 @@
-//! Surveys: one node asks others about their games, and adds up the replies.
+//! Surveys: scatter-gather queries about the games on other nodes.
 //!
-//! The asking node dials each member of a [`Panel`] directly, so a survey costs the same in a fleet of any size.
-//! Questions and replies are postcard, and their variants are append-only. Replies hold totals, never inputs.
+//! The requesting node dials each member of a [`Panel`] directly, so a survey costs the same in a fleet of
+//! any size. Requests and replies are postcard, and their variants are append-only. Replies hold totals,
+//! never inputs.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +15,22 @@ use serde::{Deserialize, Serialize};
 use crate::fleet::Fleet;
 use crate::report::{LEVEL_CONTENT, Report};
 
-/// Most nodes that a survey asks.
+/// Maximum number of nodes that a survey queries.
 pub const PANEL_MAX: usize = 64;
 /// The longest reply, which must fit a gossip frame.
 const REPLY_BYTES_MAX: usize = 60 << 10;
 
-/// What a node is asked.
+/// The request that a survey sends to each node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct SurveyRequest {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// How long the asking node waits.
+    /// The requester's timeout.
     pub timeout_ms: u32,
-    /// What it wants to know.
     pub topic: Topic,
 }
 
-/// The subject of a [`Question`].
+/// The subject of a [`SurveyRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Topic {
     /// The counts of the live generation.
@@ -39,10 +39,10 @@ pub enum Topic {
     Preview(Digest),
 }
 
-/// A node's answer.
+/// A node's response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// Why it cannot answer.
+    /// The reason why the node has no result.
     Failed(String),
     /// To [`Topic::Traffic`].
     Traffic(Box<VersionTraffic>),
@@ -50,24 +50,21 @@ pub enum Reply {
     Preview(Totals),
 }
 
-impl Question {
-    /// Its bytes.
+impl SurveyRequest {
     pub fn encode(&self) -> Vec<u8> {
         // Serialising these types into memory cannot fail.
         postcard::to_stdvec(self).unwrap_or_default()
     }
 
-    /// Decodes it.
-    ///
-    /// # Errors
-    /// The reply to a question that this release does not know.
-    pub fn decode(bytes: &[u8]) -> Result<Question, Reply> {
+    /// Decodes a request. For one that this release does not support, the error is the reply to send.
+    pub fn decode(bytes: &[u8]) -> Result<SurveyRequest, Reply> {
         postcard::from_bytes(bytes).map_err(|_| Reply::Failed("its release is too old".to_owned()))
     }
 }
 
 impl Reply {
-    /// Its bytes. A reply that is too long loses its least telling half, until it fits.
+    /// Encodes the reply. An oversized one repeatedly drops the less significant half of its entries until it
+    /// fits.
     pub fn encode(mut self) -> Vec<u8> {
         loop {
             let bytes = postcard::to_stdvec(&self).unwrap_or_default();
@@ -81,7 +78,6 @@ impl Reply {
         }
     }
 
-    /// Decodes it.
     pub fn decode(bytes: &[u8]) -> Reply {
         postcard::from_bytes(bytes)
             .unwrap_or_else(|_| Reply::Failed("its answer is unreadable".to_owned()))
@@ -108,26 +104,25 @@ impl Reply {
     }
 }
 
-/// Keeps the half with the highest `worth`.
-fn halve<T>(map: &mut BTreeMap<String, T>, worth: impl Fn(&T) -> u64) {
+/// Keeps the half with the highest `weight`.
+fn halve<T>(map: &mut BTreeMap<String, T>, weight: impl Fn(&T) -> u64) {
     let mut all: Vec<_> = std::mem::take(map).into_iter().collect();
-    all.sort_by_key(|(_, value)| worth(value));
+    all.sort_by_key(|(_, value)| weight(value));
     *map = all.split_off(all.len().div_ceil(2)).into_iter().collect();
 }
 
-/// A node that is asked.
+/// A queried node.
 #[derive(Clone, Debug)]
 pub struct Respondent {
-    /// Its name.
     pub name: String,
-    /// How to reach it; `None` for the asking node itself.
+    /// The peer and its address; `None` for the requesting node itself.
     pub route: Option<(Peer, Address)>,
 }
 
 /// The nodes of one survey, and which of them have answered.
 #[derive(Clone, Debug, Default)]
 pub struct Panel {
-    /// Those that have yet to answer.
+    /// The nodes that have not responded yet.
     pub waiting: BTreeMap<NodeId, Respondent>,
     coverage: Coverage,
 }
@@ -142,7 +137,7 @@ impl Panel {
         excluded: Option<Digest>,
     ) -> Panel {
         let others = fleet
-            .staying()
+            .active()
             .filter_map(|one| Some((one.node, one.report.as_deref()?, one.live.clone())));
         let (mut turns, mut nodes) = (BTreeMap::new(), Vec::new());
         for (node, report, route) in others.chain([(own.0, own.1, None)]) {
@@ -171,7 +166,8 @@ impl Panel {
         panel
     }
 
-    /// Records a node's reply. Returns it if it counts: it is the first from a node that was asked, and no failure.
+    /// Records a node's reply. Returns it if it counts: it is the first from a queried node, and not a
+    /// failure.
     pub fn replied(&mut self, node: &NodeId, reply: Reply) -> Option<Reply> {
         let Respondent { name, .. } = self.waiting.remove(node)?;
         if let Reply::Failed(reason) = &reply {
@@ -195,6 +191,10 @@ impl Panel {
     }
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::SurveyRequest as Question;
+
 #[cfg(test)]
 mod tests {
     use cairn_types::preview::TriggerTotals;
@@ -216,15 +216,15 @@ mod tests {
 
     /// The bytes of release 0.5.0.
     #[test]
-    fn the_wire_format_is_frozen() {
-        let question = Question {
+    fn wire_format_is_stable() {
+        let request = SurveyRequest {
             channel: "a/b".into(),
             timeout_ms: 9,
             topic: Topic::Preview(Digest([7; 32])),
         };
         let bytes = [&b"\x03a/b\x09\x01"[..], &[7; 32]].concat();
-        assert_eq!((question.encode(), Question::decode(&bytes)), (bytes, Ok(question)));
-        assert!(Question::decode(b"\x03a/b\x09\x02").is_err());
+        assert_eq!((request.encode(), SurveyRequest::decode(&bytes)), (bytes, Ok(request)));
+        assert!(SurveyRequest::decode(b"\x03a/b\x09\x02").is_err());
 
         let mut traffic = VersionTraffic { version: "1".into(), nodes: 1, ..Default::default() };
         traffic.counts.errors.insert("t".into(), 4);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_reply_keeps_its_largest_differences_and_says_that_it_is_cut() {
+    fn oversized_reply_keeps_largest_differences_and_is_marked_truncated() {
         let items = (0..5_000).map(|n| (format!("{n:0>40}"), Pair { live: 0, candidate: n }));
         let bytes = preview(items).encode();
         let Reply::Preview(totals) = Reply::decode(&bytes) else { panic!("not a preview") };
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_that_was_asked_counts_once() {
+    fn each_queried_node_counts_once() {
         let respondent = |n: u8| (NodeId([n; 16]), Respondent { name: n.to_string(), route: None });
         let mut panel = Panel { waiting: [1, 2, 3].map(respondent).into(), ..Panel::default() };
         let counted = [1, 1, 9].map(|n| panel.replied(&NodeId([n; 16]), preview([])).is_some());

@@ -112,15 +112,17 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let author = author(actor(args.actor.as_deref()), reason);
-    let lasts_ms = args.lasts.map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
+    let duration_ms = args.lasts.map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
     let mut attempts = 1;
     loop {
         let known = read(&client, Some(&name)).await?;
         if let Some(seen) = &args.seen {
             seen.check(&channel::read(&client, &name).await?)?;
         }
-        let kill =
-            Kill { lasts_ms, ..command::disable(&known, &name, rule, &author, !args.unchecked)? };
+        let kill = Kill {
+            duration_ms,
+            ..command::disable(&known, &name, rule, &author, !args.unchecked)?
+        };
         let started = Instant::now();
         match submit(&client, &args.keys, &kill).await {
             // A kill means the same whatever was recorded meanwhile.
@@ -132,7 +134,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 let is_permanent =
                     |one: &&KillStatus| one.rule == *rule && one.off && one.lasts_ms.is_none();
                 if let Some(before) =
-                    known.kills.iter().find(is_permanent).filter(|_| lasts_ms.is_some())
+                    known.kills.iter().find(is_permanent).filter(|_| duration_ms.is_some())
                 {
                     output::note(&format!(
                         "warning: {} had killed `{rule}` without a time limit; kill it again \
@@ -253,7 +255,7 @@ async fn wait(
                 Format::Table => output::line(&format!(
                     "{channel}: {rule} is {word} on {confirmed}/{nodes} nodes in {}{}",
                     duration::show(took),
-                    match kill.lasts_ms {
+                    match kill.duration_ms {
                         Some(lasts_ms) => format!(", for {}", lasting_text(lasts_ms)),
                         None => String::new(),
                     }

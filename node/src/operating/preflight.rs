@@ -46,7 +46,7 @@ pub(super) async fn informed_status(
     loop {
         let status: Status = client.read("/v1/status").await?;
         if !breaking::must_wait(now, target, &status) {
-            if !line::is_back(now, &target.digest) {
+            if !line::is_earlier(now, &target.digest) {
                 lockout::check(&status, &now.channel)?;
             }
             let later = channel::read(client, &now.channel).await?;
@@ -124,8 +124,8 @@ pub(super) async fn check(
         let hint = format!("nothing was changed; {history} shows the changes; {ALLOW}");
         return Err(Failure::new(Exit::Findings, why).hint(hint));
     }
-    for Break { what, .. } in breaks.iter().take(SHOWN_MAX) {
-        output::note(&format!("warning: breaking change in {}", sanitize(what)));
+    for Break { description, .. } in breaks.iter().take(SHOWN_MAX) {
+        output::note(&format!("warning: breaking change in {}", sanitize(description)));
     }
     if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));

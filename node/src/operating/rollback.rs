@@ -3,7 +3,7 @@
 use cairn_client::signer::Signer;
 use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Author, Caller, Change, ROLLBACK, Strategy, line};
+use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK, line};
 use cairn_gossip::{BundleRef, RolloutStrategy};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
@@ -93,7 +93,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
              `--from {version}` goes back further"
         ));
     }
-    if now.digest.is_some_and(|live| live != target.digest) && !line::is_back(now, &target.digest) {
+    if now.digest.is_some_and(|live| live != target.digest)
+        && !line::is_earlier(now, &target.digest)
+    {
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward",
             now.channel
@@ -159,7 +161,8 @@ async fn apply(
     break_glass: bool,
 ) -> Result<Exit, Failure> {
     let status: Status = operation.client.read("/v1/status").await?;
-    let strategy = pace.map(|pace| Strategy { pace, status: &status, seed: channel::seed() });
+    let strategy =
+        pace.map(|pace| Planner { strategy: pace, status: &status, seed: channel::seed() });
     let wait = operation.wait();
     let mut quarantines = from.and_then(|from| command::abandoned(&operation.now, from));
     let may_quarantine =

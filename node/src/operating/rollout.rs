@@ -2,7 +2,7 @@
 
 use cairn_client::channel;
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Change, Goal, Strategy};
+use cairn_control::command::{self, Change, Goal, Planner};
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -187,7 +187,8 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let target = channel::published(&client, &operation.now.channel, wanted).await?;
     let status =
         preflight::informed_status(&client, &mut operation.now, &target, args.node.timeout).await?;
-    let strategy = pace.map(|pace| Strategy { pace, status: &status, seed: channel::seed() });
+    let strategy =
+        pace.map(|pace| Planner { strategy: pace, status: &status, seed: channel::seed() });
     let decide = |now: &Channel| {
         guard::check_release(now, args.from.as_deref(), &target, strategy.is_some())?;
         command::release(now, target.clone(), strategy.clone(), args.overrides)

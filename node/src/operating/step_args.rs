@@ -61,7 +61,7 @@ impl StepArgs {
                 .hint("add --steps 1%,10%,100% (or --staged for a rollback)")),
             };
         }
-        Ok(Some(self.gates().apply(plan::pace(self.steps.clone(), self.bake())?)))
+        Ok(Some(self.gates().apply(plan::strategy(self.steps.clone(), self.bake())?)))
     }
 
     /// The steps as they were given.

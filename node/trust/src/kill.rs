@@ -38,7 +38,7 @@ mod tests {
             reason: "drops twice".to_owned(),
             actor: "alice".to_owned(),
             time_ms: 1_700_000_000_000,
-            lasts_ms: off.then_some(7_200_000),
+            duration_ms: off.then_some(7_200_000),
             ..Kill::default()
         }
     }
@@ -86,7 +86,7 @@ mod tests {
         other(|end| end.rule = "dragon_night".to_owned());
         other(|end| end.channel = "hunt/test".to_owned());
         // For good is for good.
-        let lasting = Kill { lasts_ms: None, ..kill(3, true) };
+        let lasting = Kill { duration_ms: None, ..kill(3, true) };
         let signed = sign(&lasting, &key(2)).unwrap();
         denied(
             &sign(&verifier.kill(&signed).unwrap().latest().expiry("node-1", 9), &key(3)).unwrap(),

@@ -4,7 +4,7 @@
 //! the fleet's etcd prefix if it is a controller. It never meets a node without an id, which would join its
 //! fleet.
 
-use cairn_control::admission::Known;
+use cairn_control::admission::ChannelView;
 use cairn_control::command::{self, Author, kill};
 use cairn_control::kill::Record;
 use cairn_gossip::{ChannelRecord, FleetId, Notice, Write};
@@ -62,7 +62,11 @@ impl Cluster {
         let version = self.versions.build(channel, None, &mut self.chance);
         let bundle = self.versions.remove(&version.digest)?;
         self.world.nodes[slot].disk.add_bundle(&bundle);
-        let known = Known { channel: channel.to_owned(), floor: GENERATION, ..Known::default() };
+        let known = ChannelView {
+            channel: channel.to_owned(),
+            floor: GENERATION,
+            ..ChannelView::default()
+        };
         let now = known.view().ok()?;
         let change = command::release(&now, version, None, false).ok()??;
         let signed = key.sign_directive(&change.directive(&now, &author, None).ok()?).ok()?;

@@ -138,7 +138,7 @@ impl Cluster {
         };
         let started = node.clock(now);
         let mut control = Control::new(profile, kills, started);
-        machine.census.iter().for_each(|census| control.recall_census(census, started));
+        machine.census.iter().for_each(|census| control.load_census(census, started));
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, self.chance.next()));

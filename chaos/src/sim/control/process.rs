@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_control::admission::Known;
+use cairn_control::admission::ChannelView;
 use cairn_control::kill::Barrier;
 use cairn_control::{Control, Facts, Host};
 use cairn_core::{ActivationRecord, Agent, StageFault};
@@ -150,7 +150,7 @@ pub(super) struct Process {
     /// The bridge in its pod.
     pub(super) bridge: Option<Bridge>,
     /// The last view of each channel, and its source. Clients poll far more often than records change.
-    pub(super) views: BTreeMap<String, (Known, Channel)>,
+    pub(super) views: BTreeMap<String, (ChannelView, Channel)>,
     /// Its clock at its start.
     pub(super) started: Time,
     /// The channels on which a decision of its own is in flight.
@@ -190,8 +190,12 @@ impl Node<'_> {
 
     /// `GET /v1/channels/{channel}`.
     pub(super) fn channel(&mut self, channel: &str) -> Result<Channel, Failure> {
-        let known =
-            self.process.control.known(self.core, [channel], self.now).pop().unwrap_or_default();
+        let known = self
+            .process
+            .control
+            .channel_views(self.core, [channel], self.now)
+            .pop()
+            .unwrap_or_default();
         if let Some((_, view)) = self.process.views.get(channel).filter(|(last, _)| *last == known)
         {
             return Ok(view.clone());

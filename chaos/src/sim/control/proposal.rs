@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cairn_control::admission::{Known, Proposal, Refusal};
+use cairn_control::admission::{ChannelView, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_control::rollout::Action;
 use cairn_gossip::{ChannelRecord, Directive, Input, SignedDirective, Time};
@@ -42,7 +42,7 @@ enum Step {
     Prepare(Proposal),
     /// The same, after the version was missing.
     AwaitContent(Proposal),
-    Admit(Box<Known>, Proposal),
+    Admit(Box<ChannelView>, Proposal),
     Swap {
         admitted: Admitted,
         revision: Option<u64>,
@@ -138,8 +138,8 @@ impl Cluster {
             }
             Step::Admit(known, signed) => {
                 // A publish may have evicted the version while etcd was read.
-                let supplied = self.known(slot, &proposal.directive)?.supplied;
-                let known = Known { supplied, ..Known::clone(known) };
+                let available = self.known(slot, &proposal.directive)?.available;
+                let known = ChannelView { available, ..ChannelView::clone(known) };
                 self.admit(slot, proposal, &known, signed, break_glass).map(Some)
             }
             Step::Swap { .. } if self.etcd.health == EtcdHealth::OutOfSpace => {
@@ -157,16 +157,16 @@ impl Cluster {
         }
     }
 
-    fn known(&mut self, slot: usize, directive: &Directive) -> Result<Known, Failure> {
+    fn known(&mut self, slot: usize, directive: &Directive) -> Result<ChannelView, Failure> {
         let gone = || Failure::new(Exit::Unreachable, "the agent is gone");
         let Node { process, core, now } = self.node(slot).ok_or_else(gone)?;
         let mut known = process
             .control
-            .known(core, [directive.channel.as_str()], now)
+            .channel_views(core, [directive.channel.as_str()], now)
             .pop()
             .unwrap_or_default();
         if self.has(Bug::AdmitWithoutContent) {
-            known.supplied.insert(directive.target.digest);
+            known.available.insert(directive.target.digest);
         }
         Ok(known)
     }
@@ -175,7 +175,7 @@ impl Cluster {
         &mut self,
         slot: usize,
         proposal: &InFlight,
-        known: &Known,
+        known: &ChannelView,
         signed: &Proposal,
         break_glass: bool,
     ) -> Result<Step, Failure> {
@@ -184,8 +184,8 @@ impl Cluster {
         let entry = self.etcd.entry(channel).filter(|_| !break_glass);
         let (stored, revision) = entry.map(|entry| (&entry.record, entry.revision)).unzip();
         let record = match known.admit(signed, stored, &process.verifier) {
-            Err(refusal @ Refusal::NoContent { is_coming, .. }) => {
-                let timeout = if is_coming { CONTENT_WITHIN } else { HEAD_WITHIN };
+            Err(refusal @ Refusal::NoContent { is_fetching, .. }) => {
+                let timeout = if is_fetching { CONTENT_WITHIN } else { HEAD_WITHIN };
                 if self.world.now.since(proposal.decided) < timeout {
                     return Ok(Step::AwaitContent(signed.clone()));
                 }

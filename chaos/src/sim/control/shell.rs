@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::election::Standing;
+use cairn_control::election::Candidacy;
 use cairn_control::kill::{Kill, Record, Register};
 use cairn_control::rollout::{Action, Agenda};
 use cairn_control::{Effect, authority};
@@ -201,8 +201,8 @@ impl Cluster {
                     self.etcd.resign(process.id());
                     self.after_at(CONNECT, slot, Local::Watch);
                 }
-                Effect::Stand(standing) => {
-                    let is_candidate = standing == Standing::Candidate;
+                Effect::Candidacy(standing) => {
+                    let is_candidate = standing == Candidacy::Candidate;
                     process.watch.iter_mut().for_each(|watch| watch.stand(is_candidate));
                     if !is_candidate {
                         self.etcd.resign(process.id());
@@ -225,7 +225,7 @@ impl Cluster {
                 Effect::SaveFloor(floor) => {
                     self.machines[slot].iter_mut().for_each(|one| one.floor = Some(floor));
                 }
-                Effect::FoundFleet => {
+                Effect::CreateFleetId => {
                     self.world.violate("C7", "a node founds a fleet without etcd".to_owned())
                 }
                 Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),

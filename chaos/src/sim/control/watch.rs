@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_control::admission::{Order, checked, order};
+use cairn_control::admission::{Order, order, verified_order};
 use cairn_control::durability;
 use cairn_control::election::Event;
 use cairn_gossip::{Input, NodeId, Time};
@@ -106,7 +106,8 @@ impl Cluster {
     fn received(&mut self, slot: usize, channel: &'static str, entry: Option<Entry>) {
         let Some(process) = self.processes[slot].as_mut() else { return };
         let Some(watch) = process.watch.as_mut() else { return };
-        let stored = entry.as_ref().map(|one| checked(&process.verifier, channel, &one.record));
+        let stored =
+            entry.as_ref().map(|one| verified_order(&process.verifier, channel, &one.record));
         watch.records.remove(channel);
         if let Some((entry, stored)) = entry.zip(stored.clone()) {
             if stored.is_ok() {

@@ -250,7 +250,7 @@ impl Cluster {
             _ => Step::Part(100),
         }];
         steps.extend(self.chance.percent(40).then_some(Step::Part(5_000)));
-        let mut pace = plan::pace(steps, self.millis(2_000, 12_000)).ok()?;
+        let mut pace = plan::strategy(steps, self.millis(2_000, 12_000)).ok()?;
         pace.paused = self.chance.percent(5);
         pace.limits.progress_deadline_ms =
             self.chance.percent(75).then(|| self.chance.between(4_000, 15_000) as u32);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cairn_control::Control;
-use cairn_control::admission::{Order, checked, order};
+use cairn_control::admission::{Order, order, verified_order};
 use cairn_control::durability;
 use cairn_control::election::{self, Election};
 use cairn_coordinator::{
@@ -188,7 +188,7 @@ impl Coordination {
         control: &mut Control,
         fx: &mut Fx,
     ) {
-        let stored = checked(&*self.verifier, &channel, &record);
+        let stored = verified_order(&*self.verifier, &channel, &record);
         // An invalid record must not keep ours from being written back.
         self.stored.insert(channel.clone(), (revision, stored.clone().unwrap_or_default()));
         if stored.is_ok() {
@@ -265,7 +265,7 @@ impl Coordination {
                 // Only a head that matches its record is worth verifying.
                 let head = postcard::from_bytes::<BundleHead>(&record.head).ok();
                 self.versions.extend(head.filter(|head| VersionRecord::from(head) == record));
-                if control.election().answers() || self.versions.len() >= VERSIONS_GROUP_MAX {
+                if control.election().is_synced() || self.versions.len() >= VERSIONS_GROUP_MAX {
                     self.store_versions(fx);
                 }
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_bundle::content::chunk;
 use cairn_bundle::manifest::FragmentKind;
 use cairn_bundle::meta::EXTENDED_LOOT_FORMAT;
-use cairn_control::admission::{Known, Proposal, Refusal};
+use cairn_control::admission::{ChannelView, Proposal, Refusal};
 use cairn_control::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{Directive, SignedDirective, Verify as _};
@@ -56,7 +56,7 @@ impl AgentHandle {
         }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
-        let admit = |known: &Known, stored| {
+        let admit = |known: &ChannelView, stored| {
             known.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
@@ -72,7 +72,7 @@ impl AgentHandle {
                 stored => stored?.unzip(),
             };
             // A publish may have evicted the version meanwhile.
-            known.supplied = self.known(&channel).await?.supplied;
+            known.available = self.known(&channel).await?.available;
             let record = admit(&known, stored.as_ref())?;
             self.found_fleet(coordinator).await?;
             match coordinator.propose(&channel, revision, record.clone()).await {
@@ -97,12 +97,12 @@ impl AgentHandle {
         &self,
         channel: &str,
         proposal: &Proposal,
-    ) -> Result<Known, ProposeError> {
+    ) -> Result<ChannelView, ProposeError> {
         let started = Instant::now();
         loop {
             let known = self.known(channel).await?;
             let timeout = match known.admit(proposal, None, self.verifier()) {
-                Err(Refusal::NoContent { is_coming: true, .. }) => CONTENT_WITHIN,
+                Err(Refusal::NoContent { is_fetching: true, .. }) => CONTENT_WITHIN,
                 Err(Refusal::NoContent { .. }) => HEAD_WITHIN,
                 _ => return Ok(known),
             };
@@ -142,7 +142,7 @@ impl AgentHandle {
             return Ok(());
         }
         let pin = &self.shared.fleet_pin;
-        let fleet = pin.founding(coordinator.new_fleet_id());
+        let fleet = pin.initial_id(coordinator.new_fleet_id());
         if fleet.is_none() {
             return Err(NoCoordinator::Unidentified(pin.clone()).into());
         }

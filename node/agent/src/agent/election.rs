@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cairn_control::election::Standing;
+use cairn_control::election::Candidacy;
 use cairn_coordinator::{Coordinator, Leadership};
 use cairn_gossip::NodeId;
 use futures::StreamExt;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 struct Campaign {
     coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
-    standing: watch::Receiver<Standing>,
+    standing: watch::Receiver<Candidacy>,
     /// While it stands. Dropping it resigns.
     running: Option<BoxStream<'static, Leadership>>,
 }
@@ -23,7 +23,7 @@ struct Campaign {
 pub(super) fn campaign(
     coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
-    mut standing: watch::Receiver<Standing>,
+    mut standing: watch::Receiver<Candidacy>,
 ) -> BoxStream<'static, Leadership> {
     // What stands now is news, too.
     standing.mark_changed();
@@ -48,12 +48,12 @@ impl Campaign {
             changed.ok()?;
             let standing = *self.standing.borrow_and_update();
             match standing {
-                Standing::Candidate if self.running.is_some() => {}
-                Standing::Candidate => {
+                Candidacy::Candidate if self.running.is_some() => {}
+                Candidacy::Candidate => {
                     self.running =
                         self.coordinator.as_ref().map(|one| one.campaign(self.node.to_string()));
                 }
-                Standing::Follower(leader) => {
+                Candidacy::Follower(leader) => {
                     self.running = None;
                     return Some(match leader {
                         Some(leader) => Leadership::Follower { leader: leader.to_string() },
@@ -77,19 +77,19 @@ mod tests {
     async fn a_node_stands_only_while_it_watches() {
         let (own, other) = (NodeId([1; 16]), NodeId([2; 16]));
         let coordinator = Embedded::in_memory();
-        let (tell, standing) = watch::channel(Standing::Follower(None));
+        let (tell, standing) = watch::channel(Candidacy::Follower(None));
         let mut told = campaign(Some(coordinator.clone()), own, standing);
         assert!(matches!(told.next().await, Some(Leadership::Lost { .. })));
-        tell.send_replace(Standing::Follower(Some(other)));
+        tell.send_replace(Candidacy::Follower(Some(other)));
         let follows = Leadership::Follower { leader: other.to_string() };
         assert_eq!(told.next().await, Some(follows.clone()));
-        tell.send_replace(Standing::Candidate);
+        tell.send_replace(Candidacy::Candidate);
         assert!(matches!(told.next().await, Some(Leadership::Leader { .. })));
 
         // Told to leave it to others, it resigns.
         let mut next = coordinator.campaign(other.to_string());
         assert!(matches!(next.next().await, Some(Leadership::Follower { .. })));
-        tell.send_replace(Standing::Follower(Some(other)));
+        tell.send_replace(Candidacy::Follower(Some(other)));
         assert_eq!(told.next().await, Some(follows));
         assert!(matches!(next.next().await, Some(Leadership::Leader { .. })));
         drop(tell);

@@ -32,7 +32,7 @@ pub enum StartError {
     },
     /// The state directory conflicts with `--fleet`.
     #[error("the state directory {0}")]
-    Fleet(identity::Foreign),
+    Fleet(identity::FleetMismatch),
     /// Without a secret of the cluster a node speaks on its own machine only.
     #[error("--gossip {addr} is not a loopback address, and {} is missing", secret.display())]
     NoSecret {
@@ -143,7 +143,7 @@ pub enum NoCoordinator {
     },
     /// Its etcd prefix is another fleet's.
     #[error("this controller's etcd prefix {0}")]
-    Foreign(identity::Foreign),
+    Foreign(identity::FleetMismatch),
     /// It would have to found a fleet, but its settings name an existing one.
     #[error("no member of fleet {0} has connected to this controller yet")]
     Unidentified(identity::Pin),

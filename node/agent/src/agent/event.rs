@@ -1,16 +1,16 @@
 //! Events that callers and the coordinator send to the event loop.
 
-use cairn_control::survey::{Panel, Question, Reply};
+use cairn_control::survey::{Panel, Reply, SurveyRequest};
 use cairn_types::events::Consumers;
 
-use cairn_control::archive::identity::Foreign;
+use cairn_control::archive::identity::FleetMismatch;
 use cairn_control::{Snapshot, durability};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
-use cairn_control::admission::Known;
+use cairn_control::admission::ChannelView;
 use cairn_control::kill::Record;
 use cairn_control::rollout::{Agenda, Evidence};
 use cairn_coordinator::WatchEvent;
@@ -101,7 +101,7 @@ pub(crate) enum Request {
     /// One channel, or all that have a record.
     Known {
         channel: Option<String>,
-        reply: oneshot::Sender<Vec<Known>>,
+        reply: oneshot::Sender<Vec<ChannelView>>,
     },
     Progress {
         channel: String,
@@ -115,7 +115,7 @@ pub(crate) enum Request {
     /// Adopts a fleet's id, unless this node has one. Answers with this node's id.
     JoinFleet {
         fleet: Option<FleetId>,
-        reply: oneshot::Sender<Result<Option<FleetId>, Foreign>>,
+        reply: oneshot::Sender<Result<Option<FleetId>, FleetMismatch>>,
     },
     /// Why the coordinator is another fleet's, or that it is not.
     Foreign(Option<String>),
@@ -183,7 +183,7 @@ pub(crate) enum Request {
     },
     /// `None` if too many surveys are open.
     Survey {
-        question: Question,
+        question: SurveyRequest,
         reply: oneshot::Sender<Option<Opened>>,
     },
     Status {

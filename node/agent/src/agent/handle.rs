@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
-use cairn_control::admission::Known;
+use cairn_control::admission::ChannelView;
 use cairn_control::authority::Keys as _;
-use cairn_control::election::Standing;
+use cairn_control::election::Candidacy;
 use cairn_control::kill::Kill;
 use cairn_control::rollout::{Agenda, Evidence};
 use cairn_coordinator::{Coordinator, Leadership};
@@ -71,7 +71,7 @@ pub(crate) struct Shared {
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
     pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
-    pub(crate) standing: watch::Receiver<Standing>,
+    pub(crate) standing: watch::Receiver<Candidacy>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
@@ -261,13 +261,13 @@ impl AgentHandle {
     }
 
     /// What this node knows about a channel, whether or not it serves it.
-    pub async fn known(&self, channel: &str) -> Result<Known, Stopped> {
+    pub async fn known(&self, channel: &str) -> Result<ChannelView, Stopped> {
         let channel = Some(channel.to_owned());
         Ok(self.ask(|reply| Request::Known { channel, reply }).await?.pop().unwrap_or_default())
     }
 
     /// The same for every channel of the cluster that has a record.
-    pub async fn all_known(&self) -> Result<Vec<Known>, Stopped> {
+    pub async fn all_known(&self) -> Result<Vec<ChannelView>, Stopped> {
         self.ask(|reply| Request::Known { channel: None, reply }).await
     }
 

@@ -18,7 +18,7 @@ use super::clock_skew::Clocks;
 use super::fleet_file::FleetFile;
 use super::fx::Fx;
 use crate::link::{LinkEvent, Links};
-use cairn_control::archive::identity::Foreign;
+use cairn_control::archive::identity::FleetMismatch;
 
 /// How often the credential files are checked for changes.
 const RELOAD_PERIOD: Duration = Duration::from_secs(30);
@@ -83,7 +83,7 @@ impl Peers {
         &mut self,
         fleet: Option<FleetId>,
         fx: &mut Fx,
-    ) -> Result<Option<FleetId>, Foreign> {
+    ) -> Result<Option<FleetId>, FleetMismatch> {
         let mut inputs = Vec::new();
         self.links.join(fleet, &mut inputs)?;
         self.fleet.save(self.links.fleet());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_control::survey::{Question, Reply, Topic};
+use cairn_control::survey::{Reply, SurveyRequest, Topic};
 use cairn_merkle::Digest;
 use cairn_types::preview::Preview;
 use cairn_types::traffic::{Coverage, Traffic};
@@ -72,8 +72,11 @@ impl AgentHandle {
     ) -> Result<Coverage, SurveyError> {
         let timeout = timeout.min(TIMEOUT_MAX);
         let deadline = tokio::time::Instant::now() + timeout;
-        let question =
-            Question { channel: channel.to_owned(), timeout_ms: timeout.as_millis() as u32, topic };
+        let question = SurveyRequest {
+            channel: channel.to_owned(),
+            timeout_ms: timeout.as_millis() as u32,
+            topic,
+        };
         let opened = self.ask(|reply| Request::Survey { question, reply }).await?;
         let Opened { mut panel, mut replies } = opened.ok_or(SurveyError::Busy)?;
         while !panel.waiting.is_empty() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairn_control::survey::{Panel, Question, Reply, Topic};
+use cairn_control::survey::{Panel, Reply, SurveyRequest, Topic};
 use cairn_gossip::{Body, Class, Frame, Input, NodeId, Peer, Replica, Time};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{Live, LiveTable};
@@ -63,7 +63,7 @@ impl Surveys {
     /// Sends a question to a panel; `None` if too many surveys are open.
     pub(super) fn open(
         &mut self,
-        question: &Question,
+        question: &SurveyRequest,
         panel: Panel,
         replica: &Replica,
         peers: &mut Peers,
@@ -105,7 +105,7 @@ impl Surveys {
     pub(super) fn asked(
         &mut self,
         asker: Asker,
-        question: Result<Question, Reply>,
+        question: Result<SurveyRequest, Reply>,
         replica: &Replica,
         peers: &mut Peers,
         fx: &mut Fx,
@@ -117,8 +117,8 @@ impl Surveys {
     }
 
     /// Queues a preview, or returns the reply to a question that needs no waiting.
-    fn enqueue(&mut self, asker: Asker, question: Question, now: Time) -> Result<(), Reply> {
-        let Question { channel, timeout_ms, topic } = question;
+    fn enqueue(&mut self, asker: Asker, question: SurveyRequest, now: Time) -> Result<(), Reply> {
+        let SurveyRequest { channel, timeout_ms, topic } = question;
         let live = self.live.load(&channel).ok_or_else(|| failed("it has no live version"))?;
         let Topic::Preview(candidate) = topic else {
             return Err(Reply::Traffic(live.traffic().into()));

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::archive::identity::{self, Foreign};
+use cairn_control::archive::identity::{self, FleetMismatch};
 use cairn_coordinator::{Coordinator, CoordinatorError, NodeRecord, WatchEvent};
 use futures::StreamExt;
 use tokio::sync::{Notify, mpsc};
@@ -63,7 +63,7 @@ impl Watcher {
     }
 
     /// Forwards the watch to the loop. `None` once the agent stops.
-    async fn forward(&self, identified: &Notify) -> Option<Foreign> {
+    async fn forward(&self, identified: &Notify) -> Option<FleetMismatch> {
         let mut batches = self.coordinator.watch().ready_chunks(BATCH_MAX);
         let mut is_restored = false;
         loop {
@@ -94,7 +94,7 @@ impl Watcher {
 
     /// Runs before every record from the watch: the prefix is this fleet's, and after a reconnection the key
     /// list and the kill switches are restored. Otherwise a version could go live without them.
-    async fn check(&self, is_restored: bool) -> Option<Result<(), Foreign>> {
+    async fn check(&self, is_restored: bool) -> Option<Result<(), FleetMismatch>> {
         let Some(archiver) = &self.archiver else { return Some(Ok(())) };
         let mut was_unreachable = false;
         loop {
@@ -117,7 +117,7 @@ impl Watcher {
     }
 
     /// Keeps this node in the registry, probes the coordinator, and maintains the archive.
-    async fn maintain(&self, identified: &Notify) -> Foreign {
+    async fn maintain(&self, identified: &Notify) -> FleetMismatch {
         identified.notified().await;
         let probed = async {
             // Held until this future is dropped. Registration is retried while the coordinator is away or refuses.

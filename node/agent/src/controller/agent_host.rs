@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_bundle::ir::Audience;
 use cairn_control::timers::events::{key, seed};
 use cairn_control::timers::ledger::Progress;
-use cairn_control::timers::{Epoch, Instant, Skipped, View};
+use cairn_control::timers::{Instant, LiveVersion, Skipped, View};
 use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, Dot, EventKey, Level, Replication};
 use cairn_merkle::Digest;
@@ -48,7 +48,7 @@ impl AgentHost {
     /// it looked at.
     async fn view(&self, timed: Timed, looked_at: &mut BTreeSet<Digest>) -> Option<View> {
         let Timed { channel, record, handled_ms, .. } = timed;
-        let (mut epochs, mut held_from_ms) = (Vec::new(), None);
+        let (mut versions, mut held_from_ms) = (Vec::new(), None);
         for directive in record.chain.iter().filter_map(|one| Directive::decode(&one.body).ok()) {
             let since_ms = i64::try_from(directive.time_ms).unwrap_or(i64::MAX);
             let digest = served(&directive).digest;
@@ -56,18 +56,18 @@ impl AgentHost {
             match self.versions.get(&channel, &digest).await {
                 Version::Here { timers, .. } => {
                     let generation = directive.generation;
-                    epochs.push(Epoch { generation, digest, since_ms, timers });
+                    versions.push(LiveVersion { generation, digest, since_ms, timers });
                 }
-                Version::Coming if epochs.is_empty() => held_from_ms = Some(since_ms),
+                Version::Coming if versions.is_empty() => held_from_ms = Some(since_ms),
                 // No node ever served it, or what it left undone is nobody's business any more.
                 Version::Coming | Version::Refused => {}
             }
             // Older versions matter while something of their time may be left to do.
-            if !epochs.is_empty() && handled_ms.is_none_or(|handled_ms| since_ms <= handled_ms) {
+            if !versions.is_empty() && handled_ms.is_none_or(|handled_ms| since_ms <= handled_ms) {
                 break;
             }
         }
-        (!epochs.is_empty()).then_some(View { channel, epochs, held_from_ms, handled_ms })
+        (!versions.is_empty()).then_some(View { channel, versions, held_from_ms, handled_ms })
     }
 
     fn kills(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Kills>> {
@@ -303,7 +303,7 @@ impl Host for AgentHost {
     }
 
     fn skipped(&self, skipped: &Skipped) {
-        let Skipped { channel, timer, first_ms, last_ms, count, more, why } = skipped;
+        let Skipped { channel, timer, first_ms, last_ms, count, more, reason } = skipped;
         tracing::warn!(
             channel,
             timer,
@@ -311,7 +311,7 @@ impl Host for AgentHost {
             last_ms,
             count,
             more,
-            ?why,
+            why = ?reason,
             "missed timer instants skipped"
         );
         self.agent.metrics().timers_skipped(u64::try_from(*count).unwrap_or(u64::MAX));

@@ -50,7 +50,7 @@ impl Checkpoints {
 
     /// Adds etcd's checkpoint to the first view of a channel. Returns false if the channel has to wait.
     pub(super) async fn restore(&mut self, host: &impl Host, view: &mut View, now_ms: i64) -> bool {
-        let has_timers = view.epochs.iter().any(|epoch| !epoch.timers.is_empty());
+        let has_timers = view.versions.iter().any(|epoch| !epoch.timers.is_empty());
         if !has_timers || self.ledgers.contains_key(&view.channel) {
             return true;
         }

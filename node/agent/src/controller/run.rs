@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::timers::events::{Known, handled_up_to};
+use cairn_control::timers::events::{Presence, handled_up_to};
 use cairn_control::timers::{Instant, Limits, Timers};
 use cairn_coordinator::Leadership;
 use cairn_gossip::EventKey;
@@ -174,7 +174,7 @@ impl<H: Host> Run<H> {
         checkpoints.is_elected = self.leading.is_elected();
         for mut view in views {
             let channel = view.channel.clone();
-            if checkpoints.restore(host, &mut view, now_ms).await && timers.live(view) {
+            if checkpoints.restore(host, &mut view, now_ms).await && timers.update(view) {
                 survey(host, timers, checkpoints, &channel).await;
             }
         }
@@ -265,7 +265,7 @@ async fn survey<H: Host>(
         for part in instants.chunks(SURVEY_CHUNK) {
             states.extend(known(host, checkpoints, part).await);
             // What is complete stands for everything older.
-            if states.iter().any(|(_, known)| *known == Known::All) {
+            if states.iter().any(|(_, known)| *known == Presence::All) {
                 break;
             }
         }
@@ -279,7 +279,7 @@ async fn known<H: Host>(
     host: &H,
     checkpoints: &mut Checkpoints,
     instants: &[Instant],
-) -> Vec<(i64, Known)> {
+) -> Vec<(i64, Presence)> {
     let mut evaluated = Vec::with_capacity(instants.len());
     for instant in instants {
         // An instant that cannot be evaluated is not known to be handled.
@@ -289,12 +289,12 @@ async fn known<H: Host>(
         evaluated.iter().flatten().flatten().map(|one| one.key.clone()).collect();
     let arrived = host.known(&keys).await;
     let states = evaluated.iter().zip(instants).map(|(broadcasts, instant)| match broadcasts {
-        None => Known::NotAll,
-        Some(broadcasts) if broadcasts.is_empty() => Known::Nothing,
+        None => Presence::NotAll,
+        Some(broadcasts) if broadcasts.is_empty() => Presence::NoEvents,
         Some(broadcasts) => {
             let here = broadcasts.iter().filter_map(|one| arrived.get(&one.key));
             here.clone().flatten().for_each(|dot| checkpoints.fired(instant, *dot));
-            if here.count() == broadcasts.len() { Known::All } else { Known::NotAll }
+            if here.count() == broadcasts.len() { Presence::All } else { Presence::NotAll }
         }
     });
     instants.iter().map(|instant| instant.at_ms).zip(states).collect()

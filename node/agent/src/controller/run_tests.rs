@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_bundle::ir::{Except, Missed, Schedule, TimerDef};
 use cairn_control::timers::events::key;
 use cairn_control::timers::ledger::{Fired, Progress};
-use cairn_control::timers::{Epoch, Skipped, Timer, View};
+use cairn_control::timers::{LiveVersion, Skipped, Timer, View};
 use cairn_gossip::{Dot, Incarnation, NodeId, Replication, Stream};
 use cairn_merkle::Digest;
 use futures::future::BoxFuture;
@@ -44,7 +44,7 @@ struct Fake {
     arrived: Mutex<BTreeSet<EventKey>>,
     /// Answers to the next publications, before they succeed.
     troubles: Mutex<Vec<NotPublished>>,
-    epoch: Epoch,
+    epoch: LiveVersion,
     /// What an earlier leader put on record.
     handled_ms: Mutex<Option<i64>>,
     etcd: Mutex<Progress>,
@@ -66,9 +66,9 @@ impl Host for Fake {
     }
 
     fn look(&self) -> BoxFuture<'_, Option<Sight>> {
-        let (channel, epochs) = (CHANNEL.to_owned(), vec![self.epoch.clone()]);
+        let (channel, versions) = (CHANNEL.to_owned(), vec![self.epoch.clone()]);
         let handled_ms = *self.handled_ms.lock().unwrap();
-        let views = vec![View { channel, epochs, held_from_ms: None, handled_ms }];
+        let views = vec![View { channel, versions, held_from_ms: None, handled_ms }];
         let is_right = !self.is_wrong.load(Ordering::SeqCst);
         let now_ms = is_right.then(|| self.now_ms.load(Ordering::SeqCst));
         async move { Some(Sight { now_ms, views }) }.boxed()
@@ -199,7 +199,7 @@ impl Bench {
         };
         let timers = [Timer::new("hunt", &def).unwrap()].into();
         let digest = Digest::of(b"bundle");
-        let epoch = Epoch { generation: 1, digest, since_ms: START + 1, timers };
+        let epoch = LiveVersion { generation: 1, digest, since_ms: START + 1, timers };
         let (lead, campaign) = mpsc::unbounded_channel();
         let (change, changes) = mpsc::unbounded_channel();
         let (tell, did) = mpsc::unbounded_channel();

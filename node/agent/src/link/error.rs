@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cairn_control::archive::identity::{self, Foreign};
+use cairn_control::archive::identity::{self, FleetMismatch};
 use cairn_gossip::{Address, FrameError, NodeId};
 use cairn_merkle::Digest;
 use cairn_trust::tls::HandshakeError;
@@ -35,7 +35,7 @@ pub enum LinkError {
     },
     /// It belongs to another fleet.
     #[error("the peer {0}")]
-    OtherFleet(#[from] Foreign),
+    OtherFleet(#[from] FleetMismatch),
     /// This controller does not know its fleet yet.
     #[error("this controller has not read its fleet's id from etcd yet")]
     Unidentified,

@@ -3,7 +3,7 @@
 //! The handshake refuses a peer of another fleet. A node that joins a fleet while it has links repeats its
 //! hello on each of them, ahead of anything of that fleet, so a node without a fleet cannot bridge two.
 
-use cairn_control::archive::identity::{self, Foreign};
+use cairn_control::archive::identity::{self, FleetMismatch};
 use cairn_gossip::{Body, Class, FleetId, Frame, Input, Peer};
 use cairn_types::status::LockedOut;
 
@@ -19,7 +19,11 @@ impl Links {
     ///
     /// # Errors
     /// If it has another.
-    pub fn join(&mut self, fleet: Option<FleetId>, inputs: &mut Vec<Input>) -> Result<(), Foreign> {
+    pub fn join(
+        &mut self,
+        fleet: Option<FleetId>,
+        inputs: &mut Vec<Input>,
+    ) -> Result<(), FleetMismatch> {
         let fleet = self.greeter.meet(fleet)?;
         if self.greeter.fleet.send_replace(fleet) != fleet {
             for peer in self.links.keys().copied().collect::<Vec<_>>() {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_control::archive::identity::{self, Foreign, Pin};
+use cairn_control::archive::identity::{self, FleetMismatch, Pin};
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Body, FleetId, Frame, Hello, Peer};
 use cairn_trust::identity::{Identity, LinkSide, proves_link};
@@ -62,9 +62,9 @@ impl Greeter {
     }
 
     /// The fleet of this node once it has met a member of `other`.
-    pub(super) fn meet(&self, other: Option<FleetId>) -> Result<Option<FleetId>, Foreign> {
+    pub(super) fn meet(&self, other: Option<FleetId>) -> Result<Option<FleetId>, FleetMismatch> {
         self.pin.check(other)?;
-        identity::meet(*self.fleet.borrow(), other)
+        identity::reconcile(*self.fleet.borrow(), other)
     }
 
     /// Whether this node has no fleet, and may still learn it from etcd.

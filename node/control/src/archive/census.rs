@@ -1,4 +1,4 @@
-//! The census: the members that a controller expects to hear from after it starts.
+//! The census: a persisted member list. A controller waits for these members after it starts.
 //!
 //! Controllers keep it on their disks and in the archive. It has no identities of ephemeral members, so their churn
 //! does not change it. Like status reports it is unsigned: a false one can only delay commands and misreport nodes.
@@ -9,27 +9,28 @@ use bytes::Bytes;
 use cairn_gossip::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Its key. Releases before 0.6 do not read it.
+/// The census's key in the archive. Releases before 0.6 do not read it.
 pub const KEY: &str = "census";
 
-/// Most bytes of named members, which is about a hundred. Of the others, only the channels are recorded.
+/// Maximum total size of named members (about a hundred). For further members, only the channels are
+/// recorded.
 const NAMED_BYTES_MAX: usize = 8 * 1024;
-/// Most channels of unnamed members. Further ones are omitted.
+/// Maximum number of channels of unnamed members. Further ones are omitted.
 const UNNAMED_MAX: usize = 64;
 const VALUE_BYTES_MAX: usize = 64 * 1024;
 
-/// See the [module](self).
+/// A persisted summary of the fleet's membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Census {
     /// Long-lived members, in order of ids.
-    pub(crate) named: Vec<Resident>,
+    pub(crate) named: Vec<CensusEntry>,
     /// The channels of all other members.
     pub(crate) unnamed: BTreeSet<String>,
 }
 
 /// A long-lived member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Resident {
+pub(crate) struct CensusEntry {
     pub(crate) node: NodeId,
     pub(crate) name: String,
     pub(crate) addr: String,
@@ -39,8 +40,8 @@ pub(crate) struct Resident {
 }
 
 impl Census {
-    /// A census within the size limits.
-    pub(crate) fn new(mut named: Vec<Resident>, mut unnamed: BTreeSet<String>) -> Census {
+    /// Returns a census within the size limits.
+    pub(crate) fn new(mut named: Vec<CensusEntry>, mut unnamed: BTreeSet<String>) -> Census {
         named.sort_by_key(|one| one.node);
         let mut bytes = 0;
         let fitting = named.iter().take_while(|one| {
@@ -60,7 +61,7 @@ impl Census {
         super::encode(self)
     }
 
-    /// An invalid record counts as empty, and the next census replaces it.
+    /// Decodes a census. An invalid record counts as empty, and the next census replaces it.
     pub(crate) fn decode(value: &[u8]) -> Census {
         super::decode(value, VALUE_BYTES_MAX).unwrap_or_default()
     }
@@ -70,8 +71,8 @@ impl Census {
 mod tests {
     use super::*;
 
-    fn resident(number: u8) -> Resident {
-        Resident {
+    fn entry(number: u8) -> CensusEntry {
+        CensusEntry {
             node: NodeId([number; 16]),
             name: "game-1".into(),
             addr: "game-1:7601".into(),
@@ -83,14 +84,14 @@ mod tests {
 
     #[test]
     fn the_format_is_stable() {
-        let census = Census::new(vec![resident(1)], ["hunt/beta".into()].into());
+        let census = Census::new(vec![entry(1)], ["hunt/beta".into()].into());
         assert_eq!(Census::decode(&crate::golden::golden("census.bin", &census.encode())), census);
         assert!(Census::decode(b"junk").is_empty());
     }
 
     #[test]
     fn a_large_fleet_has_a_small_census() {
-        let census = Census::new((0..=255).map(resident).collect(), BTreeSet::new());
+        let census = Census::new((0..=255).map(entry).collect(), BTreeSet::new());
         assert!(census.encode().len() <= NAMED_BYTES_MAX && census.unnamed.contains("hunt/prod"));
     }
 }

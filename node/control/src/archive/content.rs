@@ -22,19 +22,19 @@ pub const BUNDLES: &str = "bundle/";
 /// The common prefix of the chunks.
 pub const CHUNKS: &str = "chunk/";
 
-/// Most bytes of a version's entry.
+/// Maximum size of a version's entry.
 pub const ENTRY_BYTES_MAX: usize = ENVELOPE_BYTES_MAX as usize + 1_024;
 
 /// The default budget.
 pub const BUDGET_BYTES: u64 = 64 << 20;
 
-/// Most bytes of a chunk: a third of etcd's default limit for a request.
+/// Maximum size of a chunk: a third of etcd's default limit for a request.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// How many versions of each channel come first in the budget: the desired one and the one before.
+/// Number of versions per channel with priority in the budget: the desired one and the one before.
 const PINNED_PER_CHANNEL: usize = 2;
 
-/// The multiple of the budget up to which [`spare_recent`] keeps versions. Beyond it they are evicted.
+/// The multiple of the budget up to which [`keep_recent`] keeps versions. Beyond it they are evicted.
 const OVERDRAFT_FACTOR: u64 = 2;
 
 /// Reads an envelope without verifying it. Returns its digest and its fragments.
@@ -43,31 +43,29 @@ pub type ReadEnvelope<'a> = &'a dyn Fn(&[u8]) -> Result<(Digest, Vec<BlobRef>), 
 /// A version's entry.
 #[derive(Clone, Debug)]
 pub struct Bundle {
-    /// Its signed head.
     pub head: BundleHead,
-    /// Its envelope, whose signatures are not verified yet.
+    /// The envelope, whose signatures are not verified yet.
     pub envelope: Bytes,
-    /// Its fragments.
     pub blobs: Vec<BlobRef>,
 }
 
-/// The key of a version's entry.
+/// Returns the key of a version's entry.
 pub fn key(digest: &Digest) -> String {
     format!("{BUNDLES}{digest}")
 }
 
-/// A version's entry, to be written before its [`chunks`].
+/// Returns a version's entry, to be written before its [`chunks`].
 pub fn entry(head: &BundleHead, envelope: &Bytes) -> Write {
     (key(&head.bundle.digest), Some(encode(&(head, envelope))))
 }
 
-/// The keys of a fragment's chunks, in order.
+/// Returns the keys of a fragment's chunks, in order.
 pub fn chunk_keys(blob: BlobRef) -> impl Iterator<Item = String> {
     let count = (blob.length_bytes as usize).div_ceil(CHUNK_BYTES);
     (0..count).map(move |index| format!("{CHUNKS}{}/{index}", blob.digest))
 }
 
-/// A fragment's chunks.
+/// Returns a fragment's chunks.
 pub fn chunks(blob: BlobRef, mut bytes: Bytes) -> impl Iterator<Item = Write> {
     chunk_keys(blob).map(move |key| (key, Some(bytes.split_to(CHUNK_BYTES.min(bytes.len())))))
 }
@@ -75,7 +73,7 @@ pub fn chunks(blob: BlobRef, mut bytes: Bytes) -> impl Iterator<Item = Write> {
 /// Joins the values of a fragment's [`chunk_keys`].
 ///
 /// # Errors
-/// If they are not that fragment.
+/// The joined bytes do not match the fragment's digest.
 pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, Skipped> {
     let bytes = chunks.concat();
     if Digest::of(&bytes) == blob.digest {
@@ -87,9 +85,6 @@ pub fn assemble(blob: BlobRef, chunks: &[Bytes]) -> Result<Bytes, Skipped> {
 
 impl Bundle {
     /// Decodes an entry, if a publisher of this cluster signed its head.
-    ///
-    /// # Errors
-    /// Why it is skipped.
     pub fn read(
         (stored_key, value): &Entry,
         historic: &dyn Verify,
@@ -146,7 +141,8 @@ impl Inventory {
         chunk_keys(*blob).all(|key| self.chunks.contains(&key))
     }
 
-    /// The heads of the complete versions. They must be announced to the replica before [`retained`] is called.
+    /// Returns the heads of the complete versions. They must be announced to the replica before [`retained`]
+    /// is called.
     pub fn heads(&self) -> Vec<BundleHead> {
         let restorable = self.bundles.keys().filter_map(|digest| self.restorable(digest));
         restorable.map(|bundle| bundle.head.clone()).collect()
@@ -161,22 +157,20 @@ impl Inventory {
 /// A version that the fleet retains.
 #[derive(Clone, Debug)]
 pub struct Retained {
-    /// Which.
     pub version: BundleRef,
-    /// Its rule set.
     pub ruleset: String,
-    /// Its head, if the replica has it.
+    /// The signed head, if the replica has it.
     pub head: Option<BundleHead>,
-    /// Its fragments, if this node has them all.
+    /// The fragments, if this node has them all.
     pub blobs: Option<Vec<BlobRef>>,
-    /// Whether it is the desired version of a channel.
+    /// Whether this is the desired version of a channel.
     pub is_desired: bool,
-    /// Whether a channel has it or has just left it, and so may switch back to it.
+    /// Whether a channel serves this version or just did, and so may switch back to it.
     pub is_recent: bool,
 }
 
-/// The retained versions in the order in which they get a share of the budget: the desired version of each
-/// channel, then the one before it, then all others, newest first.
+/// Returns the retained versions in the order in which they get a share of the budget: the desired version of
+/// each channel, then the one before it, then all others, newest first.
 pub fn retained(replica: &Replica) -> Vec<Retained> {
     let mut named: BTreeMap<Digest, (usize, &str)> = BTreeMap::new();
     for channel in replica.channels() {
@@ -230,24 +224,22 @@ pub enum Eviction<'a> {
 /// A version to add to the archive, or to complete.
 #[derive(Debug)]
 pub struct Upload<'a> {
-    /// Which.
     pub retained: &'a Retained,
-    /// Whether its [`entry`] must be written.
+    /// Whether the version's [`entry`] must be written.
     pub is_new: bool,
     /// The fragments whose [`chunks`] are missing.
     pub blobs: Vec<BlobRef>,
 }
 
-/// How to bring the archive's content up to date.
+/// The writes that bring the archive's content up to date.
 #[derive(Debug, Default)]
 pub struct Plan<'a> {
-    /// To apply first.
+    /// Applied before `uploads`.
     pub deletes: Vec<Write>,
-    /// To apply afterwards.
     pub uploads: Vec<Upload<'a>>,
-    /// The versions that are complete in the end.
+    /// The versions that are complete once the plan is applied.
     pub stored: BTreeSet<Digest>,
-    /// The usage in the end.
+    /// The usage once the plan is applied.
     pub usage: ContentUsage,
 }
 
@@ -276,9 +268,10 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// Keeps the stored versions that a channel has just left, unless a newer release needs their room. Deleting frees no
-/// quota until etcd compacts, so two versions that evicted each other would cost their size at every switch.
-fn spare_recent<'a>(
+/// Keeps the stored versions that a channel has just left, unless a newer release needs the space. Deleting
+/// frees no quota until etcd compacts, so two versions that evicted each other would cost their size at every
+/// switch.
+fn keep_recent<'a>(
     over_budget: &mut Vec<&Retained>,
     uploads: &[Upload<'_>],
     inventory: &'a Inventory,
@@ -310,7 +303,7 @@ pub fn plan<'a>(
             selection.add(&bundle.head.bundle, &bundle.blobs, u64::MAX);
         }
     }
-    // A smaller budget must not cost a desired version its copy, nor any version that is not restored yet.
+    // A reduced budget must evict neither a desired version nor one that is not restored yet.
     for one in retained.iter().filter(|one| one.is_desired || one.blobs.is_none()) {
         if let Some(stored) = inventory.restorable(&one.version.digest) {
             selection.add(&one.version, &stored.blobs, u64::MAX);
@@ -342,7 +335,7 @@ pub fn plan<'a>(
             selection.add(&bundle.head.bundle, &bundle.blobs, budget_bytes);
         }
     }
-    spare_recent(&mut over_budget, &plan.uploads, inventory, &mut selection, budget_bytes);
+    keep_recent(&mut over_budget, &plan.uploads, inventory, &mut selection, budget_bytes);
     let evicted =
         inventory.bundles.iter().filter(|(digest, _)| !selection.bundles.contains_key(digest));
     let unused = evicted
@@ -386,7 +379,7 @@ pub fn plan<'a>(
 mod tests {
     use super::*;
 
-    /// A version with an envelope of 10 bytes, and fragments of 100 bytes each.
+    /// Returns a version with an envelope of 10 bytes, and fragments of 100 bytes each.
     fn version(number: u8, fragments: &[u8]) -> Retained {
         let blob = |id: &u8| BlobRef { digest: Digest::of(&[*id; 100]), length_bytes: 100 };
         let version = BundleRef {
@@ -412,7 +405,7 @@ mod tests {
         }
     }
 
-    fn storing(versions: &[&Retained]) -> Inventory {
+    fn inventory_of(versions: &[&Retained]) -> Inventory {
         let mut inventory = Inventory::default();
         for one in versions {
             let (head, blobs) = (one.head.clone().unwrap(), one.blobs.clone().unwrap());
@@ -444,22 +437,22 @@ mod tests {
     #[test]
     fn eviction_spares_shared_chunks_and_deletes_the_entry_last() {
         let (old, new) = (version(1, &[1, 2]), [version(2, &[2, 3])]);
-        let plan = plan(&new, &storing(&[&old]), 250, Eviction::Expired(&BTreeSet::new()));
+        let plan = plan(&new, &inventory_of(&[&old]), 250, Eviction::Expired(&BTreeSet::new()));
         let only_old = chunk_keys(old.blobs.unwrap()[0]).chain([key(&old.version.digest)]);
         assert_eq!(plan.deletes, only_old.map(|key| (key, None)).collect::<Vec<_>>());
         assert_eq!(plan.stored, BTreeSet::from([new[0].version.digest]));
     }
 
     #[test]
-    fn switching_between_two_versions_that_do_not_fit_together_rewrites_one_of_them_once() {
+    fn alternating_between_versions_over_budget_uploads_each_once() {
         let all = [1, 2, 3].map(|id| Retained { is_recent: true, ..version(id, &[id]) });
-        let mut inventory = storing(&[&all[0]]);
+        let mut inventory = inventory_of(&[&all[0]]);
         let mut switch = |from: usize, to: usize| {
             let retained = [Retained { is_desired: true, ..all[to].clone() }, all[from].clone()];
             let plan = plan(&retained, &inventory, 150, Eviction::Expired(&BTreeSet::new()));
             assert_eq!(plan.usage.desired_unstored, 0);
             let stored = all.iter().filter(|one| plan.stored.contains(&one.version.digest));
-            inventory = storing(&stored.collect::<Vec<_>>());
+            inventory = inventory_of(&stored.collect::<Vec<_>>());
             (plan.uploads.len(), plan.usage.bytes)
         };
         assert_eq!([switch(0, 1), switch(1, 0)], [(1, 110), (1, 220)]);
@@ -470,7 +463,7 @@ mod tests {
     #[test]
     fn a_node_that_may_be_behind_evicts_nothing() {
         let (old, new) = (version(1, &[1, 2]), [version(2, &[3])]);
-        let plan = plan(&new, &storing(&[&old]), 250, Eviction::Nothing);
+        let plan = plan(&new, &inventory_of(&[&old]), 250, Eviction::Nothing);
         assert!(plan.deletes.is_empty() && plan.uploads.is_empty());
         assert_eq!(plan.usage.over_budget, 1);
     }
@@ -478,7 +471,7 @@ mod tests {
     #[test]
     fn a_smaller_budget_evicts_neither_a_desired_version_nor_the_only_copy() {
         let all = [version(1, &[1]), version(2, &[2]), version(3, &[3])];
-        let inventory = storing(&all.each_ref());
+        let inventory = inventory_of(&all.each_ref());
         let [desired, lost, other] = all;
         let retained =
             [Retained { is_desired: true, ..desired }, Retained { blobs: None, ..lost }, other];
@@ -489,8 +482,10 @@ mod tests {
     #[test]
     fn an_entry_of_a_revoked_publisher_counts_only_once_it_is_replaced() {
         let held = [Retained { is_desired: true, ..version(1, &[1]) }];
-        let inventory =
-            Inventory { revoked: BTreeSet::from([held[0].version.digest]), ..storing(&[&held[0]]) };
+        let inventory = Inventory {
+            revoked: BTreeSet::from([held[0].version.digest]),
+            ..inventory_of(&[&held[0]])
+        };
         let unsigned = [Retained { blobs: None, ..held[0].clone() }];
         assert_eq!(plan(&unsigned, &inventory, 250, Eviction::Nothing).usage.desired_unstored, 1);
         let plan = plan(&held, &inventory, 250, Eviction::Nothing);
@@ -500,7 +495,7 @@ mod tests {
     #[test]
     fn an_unretained_version_stays_until_it_expires() {
         let old = version(1, &[1]);
-        let (inventory, expired) = (storing(&[&old]), BTreeSet::from([old.version.digest]));
+        let (inventory, expired) = (inventory_of(&[&old]), BTreeSet::from([old.version.digest]));
         assert!(plan(&[], &inventory, 250, Eviction::Expired(&BTreeSet::new())).deletes.is_empty());
         assert_eq!(plan(&[], &inventory, 250, Eviction::Expired(&expired)).deletes.len(), 2);
     }
@@ -508,7 +503,7 @@ mod tests {
     #[test]
     fn an_interrupted_upload_is_completed() {
         let retained = [version(1, &[1, 2])];
-        let mut inventory = storing(&[&retained[0]]);
+        let mut inventory = inventory_of(&[&retained[0]]);
         inventory.chunks.pop_first();
         assert!(inventory.heads().is_empty());
         let plan = plan(&retained, &inventory, 250, Eviction::Nothing);

@@ -10,7 +10,7 @@ use cairn_gossip::{Directive, SignedDirective, Verify};
 
 use super::{Entry, Plan, check_key, decode, encode, skipped};
 
-/// The common prefix of a channel's keys.
+/// Returns the common prefix of a channel's keys.
 pub fn prefix(channel: &str) -> String {
     format!("history/{channel}/")
 }
@@ -20,7 +20,7 @@ fn key(signed: &SignedDirective) -> String {
     format!("{}{generation:020}-{}", prefix(channel), signed.digest())
 }
 
-/// Those of a channel's stored keys whose values [`plan`] needs.
+/// Returns the stored keys that are not in `own`, whose values [`plan`] needs.
 pub fn unknown(own: &[SignedDirective], keys: &[String]) -> Vec<String> {
     let own: BTreeSet<String> = own.iter().map(key).collect();
     keys.iter().filter(|key| !own.contains(*key)).cloned().collect()

@@ -15,55 +15,40 @@ use cairn_types::durability::Skipped;
 
 use super::{Entry, skipped};
 
-/// The common prefix of its keys.
+/// The common prefix of [`KEYS`].
 pub const PREFIX: &str = "identity/";
 
-/// Its keys.
+/// The keys of the cluster id and the fleet id.
 pub const KEYS: [&str; 2] = [CLUSTER, FLEET];
 
 const CLUSTER: &str = "identity/cluster";
 const FLEET: &str = "identity/fleet";
 
-/// How to resolve a conflict between two fleets.
+/// The hint for resolving a conflict between two fleets.
 pub const FIX: &str = "give each fleet its own --etcd-prefix and --seed; to move a host, stop its agent and delete its \
                        state directory, but only on the side whose releases and kill switches may be lost";
 
-/// A peer or an etcd prefix belongs to another fleet. Nothing of it may be applied.
+/// A peer or an etcd prefix belongs to another fleet. None of its state may be applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Foreign {
-    /// It has other keys.
+pub enum FleetMismatch {
+    /// The root keys differ.
     #[error(
         "belongs to cluster {}, but this node's root key belongs to cluster {}",
         theirs.short(),
         ours.short()
     )]
-    Cluster {
-        /// This node's.
-        ours: Digest,
-        /// The other.
-        theirs: Digest,
-    },
-    /// It has the same keys, but another coordinator has ordered its state.
+    Cluster { ours: Digest, theirs: Digest },
+    /// The root key is the same, but the fleet ids differ.
     #[error("belongs to fleet {theirs}, but this node's state directory belongs to fleet {ours}")]
-    Fleet {
-        /// This node's.
-        ours: FleetId,
-        /// The other.
-        theirs: FleetId,
-    },
-    /// It is not the fleet that this node's settings name.
+    Fleet { ours: FleetId, theirs: FleetId },
+    /// The fleet id does not match `--fleet`.
     #[error("belongs to fleet {theirs}, but --fleet (CAIRN_FLEET) is {ours}")]
-    Setting {
-        /// The setting.
-        ours: Pin,
-        /// The other.
-        theirs: FleetId,
-    },
+    Setting { ours: Pin, theirs: FleetId },
 }
 
 /// The setting `--fleet`: a fleet's id, or its first digits. The default is empty, and admits any fleet.
 ///
-/// It is not stored, so a typing error can be corrected until a release has founded that fleet.
+/// The pin is not stored, so a typo can be corrected until the first release creates the fleet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pin(String);
 
@@ -71,21 +56,22 @@ impl Pin {
     /// Checks the fleet of a peer, a coordinator or a state directory.
     ///
     /// # Errors
-    /// If it is another one.
-    pub fn check(&self, fleet: Option<FleetId>) -> Result<(), Foreign> {
+    /// The fleet id does not match the pin.
+    pub fn check(&self, fleet: Option<FleetId>) -> Result<(), FleetMismatch> {
         match fleet.filter(|id| !id.to_string().starts_with(&self.0)) {
-            Some(theirs) => Err(Foreign::Setting { ours: self.clone(), theirs }),
+            Some(theirs) => Err(FleetMismatch::Setting { ours: self.clone(), theirs }),
             None => Ok(()),
         }
     }
 
-    /// Whether it is a whole id.
+    /// Returns whether the pin is a full id rather than a prefix.
     pub fn is_complete(&self) -> bool {
         self.0.parse::<FleetId>().is_ok()
     }
 
-    /// The id for a fleet that has none. `None` if the setting is abbreviated: only a member can complete it.
-    pub fn founding(&self, random: FleetId) -> Option<FleetId> {
+    /// Returns the id for a fleet that has none. `None` if the setting is abbreviated: only a member can
+    /// complete it.
+    pub fn initial_id(&self, random: FleetId) -> Option<FleetId> {
         if self.0.is_empty() { Some(random) } else { self.0.parse().ok() }
     }
 }
@@ -108,13 +94,16 @@ impl fmt::Display for Pin {
     }
 }
 
-/// The fleet of a node after it has met a peer or read its coordinator.
+/// Returns a node's fleet id after a handshake with a peer or a read from its coordinator.
 ///
 /// # Errors
 /// If the two belong to different fleets.
-pub fn meet(own: Option<FleetId>, other: Option<FleetId>) -> Result<Option<FleetId>, Foreign> {
+pub fn reconcile(
+    own: Option<FleetId>,
+    other: Option<FleetId>,
+) -> Result<Option<FleetId>, FleetMismatch> {
     match own.zip(other) {
-        Some((ours, theirs)) if ours != theirs => Err(Foreign::Fleet { ours, theirs }),
+        Some((ours, theirs)) if ours != theirs => Err(FleetMismatch::Fleet { ours, theirs }),
         _ => Ok(own.or(other)),
     }
 }
@@ -122,7 +111,7 @@ pub fn meet(own: Option<FleetId>, other: Option<FleetId>) -> Result<Option<Fleet
 /// The result of [`claim`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Claim {
-    /// The fleet that the prefix belongs to. This node must [`meet`] it.
+    /// The fleet that owns the prefix. The caller must pass it to [`reconcile`].
     pub fleet: Option<FleetId>,
     /// The next entry to create, unless its key exists by then. The prefix must be read again afterwards.
     pub create: Option<Entry>,
@@ -130,33 +119,33 @@ pub struct Claim {
     pub skipped: Vec<Skipped>,
 }
 
-/// Checks whose prefix this is, from the entries under [`PREFIX`]. `founding` is a random id if the fleet has a
-/// release, or is about to record one.
+/// Checks which fleet owns the etcd prefix, from the entries under [`PREFIX`]. `initial_id` is a random id if
+/// the fleet has a release, or is about to record one.
 ///
 /// # Errors
-/// If it belongs to another fleet.
+/// The prefix belongs to another fleet.
 pub fn claim(
     cluster: Digest,
     own: Option<FleetId>,
-    founding: Option<FleetId>,
+    new_id: Option<FleetId>,
     stored: &[Entry],
-) -> Result<Claim, Foreign> {
+) -> Result<Claim, FleetMismatch> {
     let mut skipped = Vec::new();
     if let Some(theirs) = read(stored, CLUSTER, &mut skipped).filter(|theirs| *theirs != cluster) {
-        return Err(Foreign::Cluster { ours: cluster, theirs });
+        return Err(FleetMismatch::Cluster { ours: cluster, theirs });
     }
     let fleet = read(stored, FLEET, &mut skipped);
-    meet(own, fleet)?;
-    let wanted =
-        [(CLUSTER, Some(cluster.to_string())), (FLEET, own.or(founding).map(|id| id.to_string()))];
+    reconcile(own, fleet)?;
+    let expected =
+        [(CLUSTER, Some(cluster.to_string())), (FLEET, own.or(new_id).map(|id| id.to_string()))];
     let mut absent =
-        wanted.into_iter().filter(|(wanted, _)| stored.iter().all(|(key, _)| key != wanted));
+        expected.into_iter().filter(|(expected, _)| stored.iter().all(|(key, _)| key != expected));
     let create = absent.find_map(|(key, value)| Some((key.to_owned(), value?.into())));
     Ok(Claim { fleet, create, skipped })
 }
 
-fn read<T: FromStr>(stored: &[Entry], wanted: &str, malformed: &mut Vec<Skipped>) -> Option<T> {
-    let (key, value) = stored.iter().find(|(key, _)| key == wanted)?;
+fn read<T: FromStr>(stored: &[Entry], expected: &str, malformed: &mut Vec<Skipped>) -> Option<T> {
+    let (key, value) = stored.iter().find(|(key, _)| key == expected)?;
     let id = str::from_utf8(value).ok().and_then(|text| text.trim().parse().ok());
     if id.is_none() {
         malformed.push(skipped(
@@ -167,6 +156,10 @@ fn read<T: FromStr>(stored: &[Entry], wanted: &str, malformed: &mut Vec<Skipped>
     id
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::FleetMismatch as Foreign;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -176,11 +169,11 @@ mod tests {
 
     fn settle(
         own: Option<FleetId>,
-        founding: Option<FleetId>,
+        new_id: Option<FleetId>,
         etcd: &mut Vec<Entry>,
-    ) -> Result<Claim, Foreign> {
+    ) -> Result<Claim, FleetMismatch> {
         loop {
-            match claim(Digest::of(b"root"), own, founding, etcd)? {
+            match claim(Digest::of(b"root"), own, new_id, etcd)? {
                 Claim { create: Some(entry), .. } => etcd.push(entry),
                 settled => return Ok(settled),
             }
@@ -188,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_on_an_emptied_etcd_leaves_it_to_its_fleet() {
+    fn new_node_does_not_claim_emptied_etcd() {
         let mut etcd = Vec::new();
         assert_eq!(settle(None, None, &mut etcd).unwrap().fleet, None);
         assert_eq!(settle(Some(OURS), Some(THEIRS), &mut etcd).unwrap().fleet, Some(OURS));
@@ -201,19 +194,19 @@ mod tests {
         settle(None, Some(THEIRS), &mut etcd).unwrap();
         assert_eq!(
             settle(Some(OURS), None, &mut etcd),
-            Err(Foreign::Fleet { ours: OURS, theirs: THEIRS })
+            Err(FleetMismatch::Fleet { ours: OURS, theirs: THEIRS })
         );
         assert!(matches!(
             claim(Digest::of(b"other"), None, None, &etcd),
-            Err(Foreign::Cluster { .. })
+            Err(FleetMismatch::Cluster { .. })
         ));
     }
 
     #[test]
-    fn the_setting_admits_one_fleet_and_founds_it_only_with_the_whole_id() {
+    fn pin_admits_one_fleet_and_creates_it_only_with_full_id() {
         for (digits, founded) in [(0, Some(THEIRS)), (12, None), (32, Some(OURS))] {
             let pin: Pin = OURS.to_string()[..digits].parse().unwrap();
-            assert_eq!(pin.founding(THEIRS), founded);
+            assert_eq!(pin.initial_id(THEIRS), founded);
             assert!(pin.check(None).is_ok() && pin.check(Some(OURS)).is_ok());
             assert_eq!(pin.check(Some(THEIRS)).is_ok(), digits == 0);
         }

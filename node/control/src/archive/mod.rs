@@ -19,9 +19,9 @@
 
 pub mod census;
 pub mod content;
+pub(crate) mod digests;
 pub mod history;
 pub mod identity;
-pub(crate) mod marks;
 pub mod notices;
 
 use bytes::Bytes;
@@ -39,12 +39,12 @@ pub type Entry = (String, Bytes);
 /// A key and its new value; `None` deletes it. Writes must be applied in order.
 pub type Write = (String, Option<Bytes>);
 
-/// The two views of the key list.
+/// Signature verifiers for the current and the historic keys.
 #[derive(Clone, Copy)]
 pub struct Verifiers<'a> {
-    /// Accepts what may be applied now.
+    /// Accepts only keys that are currently valid.
     pub current: &'a dyn Verify,
-    /// Also accepts revoked keys: it tells this cluster's records from foreign ones.
+    /// Also accepts revoked keys, to distinguish this cluster's records from foreign ones.
     pub historic: &'a dyn Verify,
 }
 

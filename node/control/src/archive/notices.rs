@@ -10,16 +10,17 @@ use cairn_gossip::{Notice, Verify};
 
 use super::{Entry, Plan, Verifiers, check_key, decode, encode, skipped};
 
-/// The common prefix of its keys. Receipts are outside `notice/`, where controllers before 0.6 would report them as invalid.
+/// The common prefix of all notice keys. Receipts are outside `notice/`, where controllers before 0.6 would
+/// report them as invalid.
 pub const PREFIX: &str = "notice";
 
 /// The common prefix of the key lists.
 pub const KEYS_PREFIX: &str = "notice/keys/";
 
-/// Most bytes of an entry.
+/// Maximum size of an entry.
 pub const VALUE_BYTES_MAX: usize = NOTICE_BYTES_MAX + 16;
 
-/// The key of a notice.
+/// Returns the key of a notice.
 pub fn key(notice: &Notice) -> String {
     let kind = match notice.kind {
         Notice::KEYS => "/keys",
@@ -38,7 +39,8 @@ fn read((stored_key, value): &Entry) -> Result<Notice, String> {
     check_key(stored_key, &key(&notice)).map(|()| notice)
 }
 
-/// This cluster's stored key lists, other than `own`. They must be applied before anything else is verified.
+/// Returns this cluster's stored key lists, other than `own`. They must be applied before anything else is
+/// verified.
 pub fn key_lists(stored: &[Entry], own: &Notice, historic: &dyn Verify) -> Vec<Notice> {
     let lists = stored.iter().filter(|(key, _)| key.starts_with(KEYS_PREFIX));
     let lists = lists.filter_map(|entry| read(entry).ok());
@@ -46,9 +48,9 @@ pub fn key_lists(stored: &[Entry], own: &Notice, historic: &dyn Verify) -> Vec<N
 }
 
 /// A stored notice of this cluster that this node does not have.
-struct Other<'a> {
+struct StoredNotice<'a> {
     key: &'a str,
-    /// The part of it that the key list still authorises, with its order.
+    /// The part of the notice that the key list still authorizes, with its order.
     valid: Option<(u64, Notice)>,
 }
 
@@ -57,7 +59,7 @@ pub fn plan(own: &[Notice], stored: &[Entry], verify: Verifiers<'_>) -> Plan<Not
     let mut plan = Plan { restore: Vec::new(), writes: Vec::new(), skipped: Vec::new() };
     let own: BTreeMap<String, &Notice> = own.iter().map(|notice| (key(notice), notice)).collect();
     let (mut present, mut others) =
-        (BTreeSet::new(), BTreeMap::<(u8, String), Vec<Other<'_>>>::new());
+        (BTreeSet::new(), BTreeMap::<(u8, String), Vec<StoredNotice<'_>>>::new());
     for entry @ (key, _) in stored {
         let verified = read(entry).and_then(|notice| match own.contains_key(key) {
             true => Ok(None),
@@ -68,11 +70,11 @@ pub fn plan(own: &[Notice], stored: &[Entry], verify: Verifiers<'_>) -> Plan<Not
         });
         match verified {
             Ok(None) => drop(present.insert(key)),
-            Ok(Some((noted, notice))) => {
-                let register = others.entry((notice.kind, noted.name)).or_default();
+            Ok(Some((meta, notice))) => {
+                let register = others.entry((notice.kind, meta.name)).or_default();
                 let notice = verify.current.valid_part(&notice).unwrap_or(notice);
-                let valid = verify.current.notice(&notice).ok().map(|noted| (noted.order, notice));
-                register.push(Other { key, valid });
+                let valid = verify.current.notice(&notice).ok().map(|meta| (meta.order, notice));
+                register.push(StoredNotice { key, valid });
             }
             Err(reason) => plan.skipped.push(skipped(key, reason)),
         }
@@ -81,17 +83,17 @@ pub fn plan(own: &[Notice], stored: &[Entry], verify: Verifiers<'_>) -> Plan<Not
     // Usually everything is stored already, and then no signature is checked.
     let has_others = !others.is_empty();
     for (key, notice) in own.iter().filter(|(key, _)| has_others || !present.contains(key)) {
-        let Ok(noted) = verify.current.notice(notice) else { continue };
-        let Some(register) = others.get_mut(&(notice.kind, noted.name)) else {
+        let Ok(meta) = verify.current.notice(notice) else { continue };
+        let Some(register) = others.get_mut(&(notice.kind, meta.name)) else {
             plan.writes
                 .extend((!present.contains(key)).then(|| (key.clone(), Some(encode(notice)))));
             continue;
         };
-        let ours = (noted.order, (*notice).clone());
-        let is_behind = |other: &Other<'_>| {
+        let ours = (meta.order, (*notice).clone());
+        let is_behind = |other: &StoredNotice<'_>| {
             other.valid.as_ref().is_none_or(|theirs| covers(&ours, theirs, verify))
         };
-        let is_ahead = |other: &Other<'_>| {
+        let is_ahead = |other: &StoredNotice<'_>| {
             !is_behind(other)
                 && other.valid.as_ref().is_some_and(|theirs| covers(theirs, &ours, verify))
         };
@@ -109,7 +111,7 @@ pub fn plan(own: &[Notice], stored: &[Entry], verify: Verifiers<'_>) -> Plan<Not
     plan
 }
 
-/// Whether merging `other` into `one` changes nothing.
+/// Returns whether merging `other` into `one` changes nothing.
 fn covers(
     (order, one): &(u64, Notice),
     (other_order, other): &(u64, Notice),

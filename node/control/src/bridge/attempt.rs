@@ -1,10 +1,10 @@
-//! Whether one generation of a `RulesetRelease` still has to be released.
+//! Tracks whether one generation of a `RulesetRelease` still has to be released.
 
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{KEEP_VERSION, Report, Request, Site, is_program};
+use super::{KEEP_VERSION, Report, Request, Site, is_automated};
 
 /// The uptime from which an agent is assumed to have caught up with the fleet. It is a guess, several times the
 /// join timeout. Until then, [`Attempt`] compares clocks instead of generations.
@@ -12,9 +12,9 @@ const CAUGHT_UP_MS: u64 = 10_000;
 
 /// One bridge's attempt to apply a request.
 ///
-/// A request is *queued* until it is *handled*: recorded in the channel, or dropped for good. It is dropped if its
-/// version is quarantined, or if a person changed the channel's version while it was queued. Any other obstacle,
-/// such as a freeze, only delays it.
+/// A request is *queued* until it is *handled*: recorded in the channel, or dropped permanently. It is
+/// dropped if its version is quarantined, or if an operator changed the channel's version while it was
+/// queued. Any other obstacle, such as a freeze, only delays it.
 #[derive(Clone, Debug)]
 pub struct Attempt {
     queued_ms: u64,
@@ -22,16 +22,16 @@ pub struct Attempt {
     baseline: Option<(u64, Option<Digest>)>,
     is_handled: bool,
     /// The generation that this bridge wrote, until its agent reports it; else 0.
-    written: u64,
+    written_generation: u64,
 }
 
 impl Attempt {
     /// Starts with a request that some bridge first saw at `queued_ms`, in milliseconds since the Unix epoch.
     pub fn new(queued_ms: u64) -> Attempt {
-        Attempt { queued_ms, baseline: None, is_handled: false, written: 0 }
+        Attempt { queued_ms, baseline: None, is_handled: false, written_generation: 0 }
     }
 
-    /// The time since which the request is queued, or `None` once it is handled.
+    /// Returns the time since which the request is queued, or `None` once it is handled.
     pub fn queued_ms(&self) -> Option<u64> {
         (!self.is_handled).then_some(self.queued_ms)
     }
@@ -43,7 +43,7 @@ impl Attempt {
 
     /// Records that this bridge wrote the request as `generation`.
     pub fn released(&mut self, generation: u64) {
-        (self.is_handled, self.written) = (true, generation);
+        (self.is_handled, self.written_generation) = (true, generation);
     }
 
     /// Records the result of a [`Request::change`] that led to no directive: no change was needed, or it was
@@ -53,58 +53,66 @@ impl Attempt {
         self.is_handled |= is_final && status.coordinator.is_usable();
     }
 
-    /// Whether the request should be released now. `time_ms` must be read after `now`.
+    /// Returns whether the request should be released now. `time_ms` must be read after `current`.
     ///
     /// # Errors
-    /// A tentative report, if the agent knows too little to decide or to report anything.
+    /// A tentative report, if the agent's state may be too stale for a decision.
     pub fn is_due(
         &mut self,
         request: &Request,
         site: &Site,
-        now: &Channel,
+        current: &Channel,
         status: &Status,
         time_ms: u64,
     ) -> Result<bool, Report> {
-        self.check_informed(now, status)?;
-        self.written = 0;
-        if request.is_recorded(site, now, self.is_handled) || self.is_superseded(now, time_ms) {
+        self.check_synced(current, status)?;
+        self.written_generation = 0;
+        if request.is_recorded(site, current, self.is_handled)
+            || self.is_superseded(current, time_ms)
+        {
             self.is_handled = true;
             return Ok(false);
         }
-        if status.uptime_ms >= CAUGHT_UP_MS && now.generation > 0 && !now.needs_signing() {
-            self.baseline.get_or_insert((now.generation, now.digest));
+        if status.uptime_ms >= CAUGHT_UP_MS && current.generation > 0 && !current.needs_signing() {
+            self.baseline.get_or_insert((current.generation, current.digest));
         }
         Ok(true)
     }
 
-    fn check_informed(&self, now: &Channel, status: &Status) -> Result<(), Report> {
+    fn check_synced(&self, current: &Channel, status: &Status) -> Result<(), Report> {
         let has_peers = status.members.iter().any(|member| member.alive);
         if status.is_starting() || status.is_loading() {
             Err(Report::tentative("Converging", "the bridge's agent is starting"))
-        } else if now.generation < self.written {
-            Err(Report::tentative("Converging", format!("wrote generation {}", self.written)))
-        } else if status.coordinator.is_usable() || (has_peers && now.generation > 0) {
+        } else if current.generation < self.written_generation {
+            Err(Report::tentative(
+                "Converging",
+                format!("wrote generation {}", self.written_generation),
+            ))
+        } else if status.coordinator.is_usable() || (has_peers && current.generation > 0) {
             Ok(())
         } else {
-            let why = status.coordinator.detail.as_deref().unwrap_or("no response");
-            Err(Report::tentative("Unreachable", format!("the coordinator is unavailable: {why}")))
+            let reason = status.coordinator.detail.as_deref().unwrap_or("no response");
+            Err(Report::tentative(
+                "Unreachable",
+                format!("the coordinator is unavailable: {reason}"),
+            ))
         }
     }
 
-    /// Whether a person has chosen a version since the request was queued.
+    /// Returns whether an operator has chosen a version since the request was queued.
     ///
     /// A new agent learns of old directives late, so their arrival proves nothing: without a baseline, their
     /// time decides. One that is dated in the future comes from a fast clock, and is taken to be older.
-    fn is_superseded(&self, now: &Channel, time_ms: u64) -> bool {
+    fn is_superseded(&self, current: &Channel, time_ms: u64) -> bool {
         let is_later = |step: &Step| match self.baseline {
-            Some((generation, digest)) => step.generation > generation && now.digest != digest,
+            Some((generation, digest)) => step.generation > generation && current.digest != digest,
             None => self.queued_ms < step.time_ms && step.time_ms <= time_ms,
         };
-        let is_choice = |step: &Step| {
+        let is_manual = |step: &Step| {
             step.break_glass
-                || !(is_program(&step.writer) || KEEP_VERSION.contains(&step.writer.as_str()))
+                || !(is_automated(&step.writer) || KEEP_VERSION.contains(&step.writer.as_str()))
         };
-        now.chain.iter().any(|step| is_later(step) && is_choice(step))
+        current.chain.iter().any(|step| is_later(step) && is_manual(step))
     }
 }
 
@@ -123,16 +131,17 @@ mod tests {
         Status { uptime_ms: CAUGHT_UP_MS, ..status("") }
     }
 
-    /// `before` after a directive that changes its version.
+    /// Returns `before` with a further directive that changes its version.
     fn after(before: &Channel, writer: &str, time_ms: u64) -> Channel {
-        let (mut now, generation) = (before.clone(), before.generation + 1);
-        let step = Step { generation, writer: writer.to_owned(), time_ms, ..now.chain[0].clone() };
-        now.chain.insert(0, step);
-        Channel { generation, digest: Some(Digest([generation as u8; 32])), ..now }
+        let (mut current, generation) = (before.clone(), before.generation + 1);
+        let step =
+            Step { generation, writer: writer.to_owned(), time_ms, ..current.chain[0].clone() };
+        current.chain.insert(0, step);
+        Channel { generation, digest: Some(Digest([generation as u8; 32])), ..current }
     }
 
-    fn is_due(attempt: &mut Attempt, now: &Channel, status: &Status) -> bool {
-        attempt.is_due(&request("2.0.0", 1), &site(), now, status, 2 * QUEUED_MS).unwrap()
+    fn is_due(attempt: &mut Attempt, current: &Channel, status: &Status) -> bool {
+        attempt.is_due(&request("2.0.0", 1), &site(), current, status, 2 * QUEUED_MS).unwrap()
     }
 
     #[test]
@@ -142,42 +151,42 @@ mod tests {
             for (time_ms, expected) in [(999, true), (1_001, false), (9_000, true)] {
                 let mut attempt = Attempt::new(QUEUED_MS);
                 assert!(is_due(&mut attempt, first, &status));
-                let now = after(&stale, ROLLOUT, time_ms);
-                assert_eq!(is_due(&mut attempt, &now, &status), expected, "{time_ms}");
+                let current = after(&stale, ROLLOUT, time_ms);
+                assert_eq!(is_due(&mut attempt, &current, &status), expected, "{time_ms}");
                 assert_eq!(attempt.queued_ms().is_some(), expected);
             }
         }
     }
 
     #[test]
-    fn a_persons_rollback_supersedes_a_queued_request_whatever_their_clock_shows() {
+    fn manual_rollback_supersedes_queued_request_despite_clock_skew() {
         let first = channel(ROLLOUT, "x");
         let rolled_back = after(&first, ROLLBACK, 0);
-        for (now, expected) in [
+        for (current, expected) in [
             (after(&rolled_back, "cli unfreeze", 0), false),
             (after(&first, CONTROLLER, 0), true),
             (rolled_back, false),
         ] {
             let mut attempt = Attempt::new(QUEUED_MS);
             assert!(is_due(&mut attempt, &first, &running()));
-            assert_eq!(is_due(&mut attempt, &now, &running()), expected);
+            assert_eq!(is_due(&mut attempt, &current, &running()), expected);
         }
     }
 
     #[test]
-    fn a_request_outlasts_a_freeze_but_not_a_quarantine() {
+    fn request_survives_freeze_but_not_quarantine() {
         let frozen = Channel { frozen: true, ..channel(ROLLOUT, "x") };
         let mut attempt = Attempt::new(QUEUED_MS);
-        attempt.not_released(Some(&Report::stalls("Frozen", "")), &running());
+        attempt.not_released(Some(&Report::stalled("Frozen", "")), &running());
         let unfrozen = after(&frozen, command::freeze(&frozen, false).unwrap().writer, 1_500);
         assert!(is_due(&mut attempt, &unfrozen, &running()));
-        attempt.not_released(Some(&Report::stalls("WentBack", "")), &running());
+        attempt.not_released(Some(&Report::stalled("WentBack", "")), &running());
         assert!(!is_due(&mut attempt, &unfrozen, &running()));
     }
 
     #[test]
-    fn an_agent_that_may_be_behind_decides_nothing() {
-        let now = channel(ROLLOUT, "x");
+    fn stale_agent_defers_decision() {
+        let current = channel(ROLLOUT, "x");
         let unavailable = |detail: &str| {
             let mut status = running();
             (status.coordinator.reachable, status.coordinator.detail) =
@@ -186,7 +195,7 @@ mod tests {
         };
         let mut attempt = Attempt::new(QUEUED_MS);
         let mut check =
-            |status: &Status| attempt.is_due(&request("2.0.0", 1), &site(), &now, status, 0);
+            |status: &Status| attempt.is_due(&request("2.0.0", 1), &site(), &current, status, 0);
         let alone = Status { members: Vec::new(), ..unavailable("refused") };
         for status in [Status { joining: true, ..running() }, unavailable(NO_ANSWER_YET), alone] {
             assert!(check(&status).unwrap_err().is_tentative);
@@ -194,7 +203,7 @@ mod tests {
         assert_eq!(check(&unavailable("refused")), Ok(true));
         attempt.not_released(None, &unavailable("refused"));
         assert_eq!(attempt.queued_ms(), Some(QUEUED_MS));
-        attempt.released(now.generation + 1);
-        assert!(attempt.is_due(&request("2.0.0", 1), &site(), &now, &running(), 0).is_err());
+        attempt.released(current.generation + 1);
+        assert!(attempt.is_due(&request("2.0.0", 1), &site(), &current, &running(), 0).is_err());
     }
 }

@@ -14,12 +14,12 @@ fn version(major: u8) -> BundleRef {
     BundleRef { digest: Digest([major; 32]), version: format!("{major}.0.0"), envelope_bytes: 1 }
 }
 
-fn pace() -> RolloutStrategy {
-    plan::pace(Vec::new(), Duration::ZERO).unwrap()
+fn strategy() -> RolloutStrategy {
+    plan::strategy(Vec::new(), Duration::ZERO).unwrap()
 }
 
 fn staged(major: u8) -> Request {
-    Request { pace: Some(Ok(pace())), ..request(&version(major).version, major.into()) }
+    Request { strategy: Some(Ok(strategy())), ..request(&version(major).version, major.into()) }
 }
 
 #[derive(Default)]
@@ -37,128 +37,140 @@ impl Incident {
         incident
     }
 
-    fn now(&self) -> Channel {
-        Channel { channel: "h/p".to_owned(), ..self.channel.now() }
+    fn current(&self) -> Channel {
+        Channel { channel: "h/p".to_owned(), ..self.channel.current() }
     }
 
     fn write(&mut self, change: &Change, author: &Author) {
-        self.channel.push(&change.directive(&self.now(), author, None).unwrap());
-        self.history.insert(0, self.now().chain.remove(0));
+        self.channel.push(&change.directive(&self.current(), author, None).unwrap());
+        self.history.insert(0, self.current().chain.remove(0));
     }
 
     fn apply(&mut self, request: &Request, major: u8) {
-        let change = request.change(&self.now(), &status(""), version(major), None, 0);
+        let change = request.change(&self.current(), &status(""), version(major), None, 0);
         let change = change.unwrap().unwrap();
         self.write(&change, &site().author(&change, "helm", request, 0));
     }
 
-    fn operate(&mut self, command: impl Fn(&Channel) -> Result<Change, Failure>) {
-        // A person may quote the reason of an object.
+    fn run_command(&mut self, command: impl Fn(&Channel) -> Result<Change, Failure>) {
+        // An operator may quote the reason of an object.
         let author = Author { actor: "ana".to_owned(), reason: staged(2).reason, time_ms: 0 };
-        self.write(&command(&self.now()).unwrap(), &author);
+        self.write(&command(&self.current()).unwrap(), &author);
     }
 
-    fn lead(&mut self, way: RolloutAction) {
-        self.channel.lead(way);
-        self.history.insert(0, self.now().chain.remove(0));
+    fn leader_step(&mut self, action: RolloutAction) {
+        self.channel.leader_step(action);
+        self.history.insert(0, self.current().chain.remove(0));
     }
 
-    fn withdrawal(&self, site: &Site, asked: Option<(&str, &str)>) -> Option<(Change, Author)> {
-        site.withdrawal(&self.now(), &site.starter(&self.now(), &self.history)?, asked, 0)
+    fn withdrawal(&self, site: &Site, requested: Option<(&str, &str)>) -> Option<(Change, Author)> {
+        site.withdrawal(
+            &self.current(),
+            &site.initiator(&self.current(), &self.history)?,
+            requested,
+            0,
+        )
     }
 }
 
 #[test]
-fn an_unrequested_rollout_returns_to_its_baseline_whoever_has_moved_it() {
+fn unrequested_rollout_is_withdrawn_at_any_step() {
     let mut incident = Incident::after([1]);
     incident.apply(&staged(2), 2);
     let restarted = Site::new("east", "games");
     let moves: [fn(&mut Incident); 6] = [
         |_| (),
-        |incident| incident.lead(RolloutAction::Advance),
-        |incident| incident.operate(|now| command::promote(now, false)),
-        |incident| incident.lead(RolloutAction::Advance),
-        |incident| incident.operate(|now| command::pause(now, true)),
-        |incident| incident.operate(|now| command::freeze(now, true)),
+        |incident| incident.leader_step(RolloutAction::Advance),
+        |incident| incident.run_command(|current| command::promote(current, false)),
+        |incident| incident.leader_step(RolloutAction::Advance),
+        |incident| incident.run_command(|current| command::pause(current, true)),
+        |incident| incident.run_command(|current| command::freeze(current, true)),
     ];
     for next in moves {
         next(&mut incident);
         assert!(incident.withdrawal(&restarted, Some(("h/p", "2.0.0"))).is_none());
-        for asked in [None, Some(("h/p", "9.0.0")), Some(("h/staging", "2.0.0"))] {
-            assert_eq!(incident.withdrawal(&restarted, asked).unwrap().0.target, version(1));
+        for requested in [None, Some(("h/p", "9.0.0")), Some(("h/staging", "2.0.0"))] {
+            assert_eq!(incident.withdrawal(&restarted, requested).unwrap().0.target, version(1));
         }
     }
     let (change, author) = incident.withdrawal(&restarted, None).unwrap();
     assert_eq!(author.reason, "2.0.0 is no longer requested [games/rules 2 of 01234567]");
     incident.write(&change, &author);
-    let now = incident.now();
-    assert!(now.frozen && now.rollout.is_none() && now.quarantined.is_empty(), "{now:?}");
+    let current = incident.current();
+    assert!(
+        current.frozen && current.rollout.is_none() && current.quarantined.is_empty(),
+        "{current:?}"
+    );
     assert!(incident.withdrawal(&restarted, None).is_none());
-    assert!(!request("2.0.0", 4).is_recorded(&restarted, &now, true), "requested again meanwhile");
+    assert!(
+        !request("2.0.0", 4).is_recorded(&restarted, &current, true),
+        "requested again meanwhile"
+    );
 }
 
 #[test]
-fn only_the_unfinished_rollouts_of_its_own_site_concern_a_bridge() {
+fn bridge_withdraws_only_running_rollouts_of_its_site() {
     let mut incident = Incident::after([1]);
     incident.apply(&staged(2), 2);
     assert_eq!(incident.history[0].actor, "helm (cluster east)");
     for other in [Site::new("west", "games"), Site::new("east", "tests")] {
         assert!(incident.withdrawal(&other, None).is_none());
-        assert!(request("1.0.0", 1).is_recorded(&other, &incident.now(), true));
+        assert!(request("1.0.0", 1).is_recorded(&other, &incident.current(), true));
     }
     incident.history[0].actor = "helm".to_owned();
-    let (change, author) = incident.withdrawal(&site(), None).expect("an older bridge's, by uid");
+    let (change, author) = incident.withdrawal(&site(), None).expect("matched by uid");
     incident.write(&change, &author);
 
-    incident.operate(|now| {
-        let rollout = plan::rollout(now, &status(""), &version(2), pace(), 0)?;
+    incident.run_command(|current| {
+        let rollout = plan::rollout(current, &status(""), &version(2), strategy(), 0)?;
         Ok(Change { rollout: Some(rollout), ..Change::to(version(2), ROLLOUT) })
     });
-    incident.lead(RolloutAction::Advance);
-    assert!(incident.withdrawal(&site(), None).is_none(), "a person's");
+    incident.leader_step(RolloutAction::Advance);
+    assert!(incident.withdrawal(&site(), None).is_none(), "started by an operator");
     incident.history.drain(1..3);
     assert!(incident.withdrawal(&site(), None).is_none(), "a gap in the history");
 
     incident.apply(&staged(3), 3);
-    incident.operate(|now| command::promote(now, true));
+    incident.run_command(|current| command::promote(current, true));
     assert!(incident.withdrawal(&site(), None).is_none(), "finished");
 }
 
 #[test]
 fn an_abandoned_version_is_a_release_and_does_not_pass_a_freeze() {
     let mut incident = Incident::after([1, 2, 3, 2]);
-    let again = staged(3).change(&incident.now(), &status(""), version(3), None, 0);
+    let again = staged(3).change(&incident.current(), &status(""), version(3), None, 0);
     assert!(again.unwrap().unwrap().rollout.is_some());
-    incident.operate(|now| command::freeze(now, true));
+    incident.run_command(|current| command::freeze(current, true));
     for (major, is_override) in [(3, false), (3, true), (4, true)] {
         let request = Request { is_override, ..staged(major) };
-        let refused = request.change(&incident.now(), &status(""), version(major), None, 0);
+        let refused = request.change(&incident.current(), &status(""), version(major), None, 0);
         assert_eq!(refused.unwrap_err().reason, "Frozen");
     }
     incident.apply(&staged(1), 1);
-    assert!(incident.now().frozen && incident.now().rollout.is_none());
+    assert!(incident.current().frozen && incident.current().rollout.is_none());
 }
 
 #[test]
 fn a_distant_rollback_is_immediate_unless_old_agents_would_reject_that() {
-    let now = Incident::after(1..=12).now();
+    let current = Incident::after(1..=12).current();
     for (has_old_agents, policy, is_staged) in
-        [(false, Some(pace()), false), (true, None, false), (true, Some(pace()), true)]
+        [(false, Some(strategy()), false), (true, None, false), (true, Some(strategy()), true)]
     {
-        let now = Channel { has_old_agents, ..now.clone() };
-        let change = staged(1).change(&now, &status(""), version(1), policy, 0);
+        let current = Channel { has_old_agents, ..current.clone() };
+        let change = staged(1).change(&current, &status(""), version(1), policy, 0);
         assert_eq!(change.unwrap().unwrap().rollout.is_some(), is_staged);
     }
 }
 
 #[test]
-fn the_status_names_the_live_version_the_way_back_and_an_override() {
+fn status_names_live_version_rollback_command_and_override() {
     let mut incident = Incident::after([1]);
     incident.apply(&staged(2), 2);
-    incident.lead(RolloutAction::RollBack);
+    incident.leader_step(RolloutAction::RollBack);
     incident.apply(&request("3.0.0", 3), 3);
-    let now = incident.now();
-    let explained = |one: Request| one.explain(report(&now, &status(""), &one.version), &now);
+    let current = incident.current();
+    let explained =
+        |one: Request| one.explain(report(&current, &status(""), &one.version), &current);
     let message = explained(staged(2)).message;
     for part in [
         "3.0.0 is live",
@@ -176,8 +188,9 @@ fn the_status_names_the_live_version_the_way_back_and_an_override() {
 #[test]
 fn a_request_for_the_live_version_is_recorded_only_after_a_restore() {
     for restored in [false, true] {
-        let now = Channel { restored, frozen: true, ..Incident::after([1, 2]).now() };
-        let change = staged(2).change(&now, &status(""), version(2), Some(pace()), 0).unwrap();
+        let current = Channel { restored, frozen: true, ..Incident::after([1, 2]).current() };
+        let change =
+            staged(2).change(&current, &status(""), version(2), Some(strategy()), 0).unwrap();
         assert_eq!(change.map(|change| change.rollout), restored.then_some(None));
     }
 }

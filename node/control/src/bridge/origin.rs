@@ -7,18 +7,17 @@ const UID_CHARS: usize = 8;
 /// One generation of an object. Directives store its text, and bridges of every release compare that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The object's namespace.
     pub namespace: String,
     /// The object's name, which is also that of its Helm release.
     pub name: String,
-    /// Its `metadata.generation`.
+    /// The object's `metadata.generation`.
     pub generation: i64,
-    /// The start of its `metadata.uid`.
+    /// A prefix of `metadata.uid`.
     pub uid: String,
 }
 
 impl Origin {
-    /// Takes the fields of an object's metadata.
+    /// Creates an origin from an object's metadata.
     pub fn new(namespace: &str, name: &str, generation: i64, uid: &str) -> Origin {
         let uid = uid.chars().take(UID_CHARS).collect();
         Origin { namespace: namespace.to_owned(), name: name.to_owned(), generation, uid }

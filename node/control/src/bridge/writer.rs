@@ -1,4 +1,4 @@
-//! Which of several bridges writes an object's status, and when.
+//! Arbitrates between several bridges that write an object's status.
 //!
 //! Each bridge sees the fleet through its own agent, so their reports differ for moments, and during a partition
 //! for longer. The bridge that wrote the status last keeps it up to date. Another one takes over only when that
@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use super::Report;
 
-/// The time for which a bridge that cannot see the fleet leaves the first status to the others.
+/// Delay before a bridge that cannot reach the fleet writes the first status, so that others can go first.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
-/// The time for which a bridge leaves an update to the last writer.
+/// Delay before a bridge takes over from the last writer.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
 /// The time that a restart or a new node may take before the status shows it. Failure detection takes about 10 s.
 const SETBACK_DELAY: Duration = Duration::from_secs(15);
@@ -20,7 +20,7 @@ const DISPUTE_DELAY: Duration = Duration::from_secs(300);
 /// The part of an object's status that decides who may replace it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stored {
-    /// It describes an earlier generation.
+    /// The status describes an earlier generation.
     Outdated,
     /// The request is queued.
     Queued,
@@ -40,19 +40,20 @@ pub struct Update<'a> {
     /// Whether the new status marks the request as handled.
     pub is_handled: bool,
     /// Whether this bridge's agent is the leader.
-    pub leads: bool,
+    pub is_leader: bool,
 }
 
 /// One bridge's writes for one generation of an object. `S` is the status, which is only compared.
 #[derive(Clone, Debug, Default)]
 pub struct Writer<S> {
-    written: Option<(S, Report)>,
+    last_write: Option<(S, Report)>,
     /// The status that this bridge disagrees with, the delay that applies, and the start of that delay.
     disputed: Option<(S, Duration, Duration)>,
 }
 
 impl<S: Clone + PartialEq> Writer<S> {
-    /// Whether to replace `status` now. `update` is `None` if the bridge agrees with it; `now` is monotonic.
+    /// Returns whether to replace `status` now. `update` is `None` if the bridge agrees with it; `now` is
+    /// monotonic.
     pub fn is_due(&mut self, status: &S, update: Option<Update<'_>>, now: Duration) -> bool {
         let disputed = self.disputed.take();
         let Some(delay) = update.and_then(|update| self.delay(status, update)) else {
@@ -64,27 +65,27 @@ impl<S: Clone + PartialEq> Writer<S> {
         now.saturating_sub(since) >= delay
     }
 
-    /// Whether an update is waiting for its delay.
+    /// Returns whether an update is waiting for its delay.
     pub fn is_waiting(&self) -> bool {
         self.disputed.is_some()
     }
 
     /// Records that the API server stored `status` for `report`.
-    pub fn wrote(&mut self, status: S, report: Report) {
-        (self.written, self.disputed) = (Some((status, report)), None);
+    pub fn record_write(&mut self, status: S, report: Report) {
+        (self.last_write, self.disputed) = (Some((status, report)), None);
     }
 
     fn delay(&self, status: &S, update: Update<'_>) -> Option<Duration> {
-        let Update { stored, report, is_handled, leads } = update;
-        let is_own = self.written.as_ref().is_some_and(|(written, _)| written == status);
-        let is_repeated = self.written.as_ref().is_some_and(|(_, written)| written == report);
+        let Update { stored, report, is_handled, is_leader } = update;
+        let is_own = self.last_write.as_ref().is_some_and(|(written, _)| written == status);
+        let is_repeated = self.last_write.as_ref().is_some_and(|(_, written)| written == report);
         match stored {
             Stored::Outdated if report.is_tentative => Some(FIRST_DELAY),
             Stored::Queued if report.is_tentative && is_own => Some(SETBACK_DELAY),
             _ if report.is_tentative => None,
             Stored::Outdated => Some(Duration::ZERO),
             Stored::Queued if is_handled => Some(Duration::ZERO),
-            _ if is_repeated && !is_own && !leads => Some(DISPUTE_DELAY),
+            _ if is_repeated && !is_own && !is_leader => Some(DISPUTE_DELAY),
             Stored::Ready if !report.is_settled() => Some(SETBACK_DELAY),
             _ if is_own => Some(Duration::ZERO),
             _ => Some(TAKEOVER_DELAY),
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     fn live() -> Report {
-        Report { ready: "True", ..Report::waits("Live", "") }
+        Report { ready: "True", ..Report::waiting("Live", "") }
     }
 
     /// Runs three bridges for four minutes, once a second each, and returns the time and reason of every write.
@@ -109,7 +110,7 @@ mod tests {
             for (index, writer) in writers.iter_mut().enumerate() {
                 let Some(report) = view(index, second) else { continue };
                 let is_handled = !report.is_tentative;
-                let update = Update { stored, report: &report, is_handled, leads: index == 0 };
+                let update = Update { stored, report: &report, is_handled, is_leader: index == 0 };
                 let update = (status != report.reason).then_some(update);
                 if writer.is_due(&status, update, Duration::from_secs(second)) {
                     status = report.reason;
@@ -118,7 +119,7 @@ mod tests {
                         _ if is_handled => Stored::Handled,
                         _ => Stored::Queued,
                     };
-                    writer.wrote(status, report);
+                    writer.record_write(status, report);
                     writes.push((second, status));
                 }
             }
@@ -130,8 +131,8 @@ mod tests {
     fn a_lagging_bridge_does_not_undo_progress() {
         let view = |index, second| {
             Some(match second + 2 * u64::from(index == 0) {
-                0..2 => Report::stalls("Superseded", ""),
-                2..9 => Report::waits("Converging", ""),
+                0..2 => Report::stalled("Superseded", ""),
+                2..9 => Report::waiting("Converging", ""),
                 _ => live(),
             })
         };
@@ -143,7 +144,7 @@ mod tests {
         let view = |_, second| {
             Some(match second {
                 10..100 => Report::tentative("Unreachable", ""),
-                100..110 => Report::waits("Converging", ""),
+                100..110 => Report::waiting("Converging", ""),
                 _ => live(),
             })
         };
@@ -153,7 +154,7 @@ mod tests {
     #[test]
     fn another_bridge_takes_over_from_one_that_is_gone() {
         let view = |index, second| match second {
-            0..10 => Some(Report::waits("InSteps", "")),
+            0..10 => Some(Report::waiting("InSteps", "")),
             _ => (index > 0).then(live),
         };
         assert_eq!(writes(view), [(0, "InSteps"), (13, "Live")]);
@@ -162,7 +163,7 @@ mod tests {
     #[test]
     fn a_lasting_disagreement_ends_with_the_leaders_view() {
         let view =
-            |index, _| Some(if index == 2 { Report::waits("Converging", "") } else { live() });
+            |index, _| Some(if index == 2 { Report::waiting("Converging", "") } else { live() });
         assert_eq!(writes(view), [(0, "Live"), (15, "Converging"), (19, "Live")]);
     }
 

@@ -1,4 +1,4 @@
-//! Whether a version may be released although it breaks something. The command line and the bridge share this.
+//! The guard against releasing breaking changes, shared by the command line and the bridge.
 
 use cairn_gossip::BundleRef;
 use cairn_types::channels::Channel;
@@ -6,7 +6,7 @@ use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use cairn_types::traffic::Usage;
 
-use super::line::is_back;
+use super::line::is_earlier;
 use super::release::is_rolling_back;
 use crate::report::names;
 
@@ -16,51 +16,54 @@ pub const AWAITS_MEMBERS: &str = "this controller has not heard from its fleet y
 /// One finding of `cairn breaking`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Break {
-    /// What changed, with the kind and name of its subject.
-    pub what: String,
+    /// A description of the change, with the kind and name of its subject.
+    pub description: String,
     /// The triggers that games could not evaluate as before, or whose outcomes they would misread.
     pub triggers: Vec<String>,
     /// Whether a parameter's raw value changes its meaning. Any game with an SDK may read it.
     pub reinterprets_param: bool,
 }
 
-/// The version to compare `target` with: the one that the whole channel has. `None` if there is none, or if
-/// the release repeats the one on record. A release without steps of a canary's version is no repetition: it
-/// skips the remaining gates.
-pub fn baseline(now: &Channel, target: &BundleRef, is_staged: bool) -> Option<BundleRef> {
-    let skips_gates = now.rollout.is_some() && !is_staged && !is_rolling_back(now);
-    let is_repeated = now.digest == Some(target.digest) && !skips_gates;
-    let live = now.stable_versions().into_iter().next().filter(|_| !is_repeated)?;
+/// Returns the version to compare `target` with: the last fully rolled-out one. `None` if there is none, or
+/// if the release repeats the recorded one. Releasing a canary's version without steps is not a repeat,
+/// because it skips the remaining gates.
+pub fn baseline(current: &Channel, target: &BundleRef, is_staged: bool) -> Option<BundleRef> {
+    let skips_gates = current.rollout.is_some() && !is_staged && !is_rolling_back(current);
+    let is_repeated = current.digest == Some(target.digest) && !skips_gates;
+    let live = current.stable_versions().into_iter().next().filter(|_| !is_repeated)?;
     (live.digest != target.digest).then_some(live)
 }
 
-/// Whether a release of `target` must wait, because the agent may not know all games and canaries yet.
-pub fn must_wait(now: &Channel, target: &BundleRef, status: &Status) -> bool {
-    status.joining && !is_back(now, &target.digest)
+/// Returns whether a release of `target` must wait, because the agent may not know all games and canaries
+/// yet.
+pub fn must_wait(current: &Channel, target: &BundleRef, status: &Status) -> bool {
+    status.joining && !is_earlier(current, &target.digest)
 }
 
-/// Whether the record may come from a backup that running agents are about to correct. A change on top of it would
-/// outrank theirs, so only an operator's rollback goes ahead.
-pub fn is_unconfirmed(now: &Channel, status: &Status) -> bool {
-    now.restored && status.joining
+/// Returns whether the record may come from a backup that running agents are about to correct. A change on
+/// top of it would outrank theirs, so only an operator's rollback goes ahead.
+pub fn is_unconfirmed(current: &Channel, status: &Status) -> bool {
+    current.restored && status.joining
 }
 
-/// Whether `target` is an earlier version that was not rolled back itself.
-fn is_rollback(now: &Channel, target: &BundleRef) -> bool {
-    is_back(now, &target.digest) && now.quarantined.iter().all(|one| one.digest != target.digest)
+/// Returns whether `target` is an earlier version that was not rolled back itself.
+fn is_rollback(current: &Channel, target: &BundleRef) -> bool {
+    is_earlier(current, &target.digest)
+        && current.quarantined.iter().all(|one| one.digest != target.digest)
 }
 
-/// Whether a break can be a reason to refuse `target`: games use the channel, and it is not a rollback.
-pub fn is_guarded(now: &Channel, target: &BundleRef, status: &Status) -> bool {
-    !is_rollback(now, target)
-        && users(status, &now.channel)
+/// Returns whether a break can be a reason to refuse `target`: games use the channel, and it is not a
+/// rollback.
+pub fn is_guarded(current: &Channel, target: &BundleRef, status: &Status) -> bool {
+    !is_rollback(current, target)
+        && users(status, &current.channel)
             .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
 }
 
-/// Why `target` is refused, if it breaks triggers that games have recently evaluated, or if running games
-/// would misread a parameter.
+/// Returns the reason to refuse `target`, if it breaks triggers that games have recently evaluated, or if
+/// running games would misread a parameter.
 pub fn refusal(
-    now: &Channel,
+    current: &Channel,
     target: &BundleRef,
     breaks: &[Break],
     status: &Status,
@@ -70,26 +73,26 @@ pub fn refusal(
             (one.reinterprets_param && !usage.games.is_empty())
                 || one.triggers.iter().any(|trigger| usage.has_used(trigger))
         };
-        let hit = users(status, &now.channel).filter(|(_, usage)| is_hit(usage));
+        let hit = users(status, &current.channel).filter(|(_, usage)| is_hit(usage));
         let mut nodes: Vec<String> = hit.map(|(name, _)| name).collect();
         // Each agent lists itself first, but all bridges must give the same message.
         nodes.sort();
         nodes.dedup();
-        (!nodes.is_empty()).then_some((&one.what, nodes))
+        (!nodes.is_empty()).then_some((&one.description, nodes))
     });
     let harmful: Vec<_> = harmful.collect();
-    let ((what, nodes), more) =
-        harmful.split_first().filter(|_| is_guarded(now, target, status))?;
+    let ((description, nodes), more) =
+        harmful.split_first().filter(|_| is_guarded(current, target, status))?;
     let more = if more.is_empty() { String::new() } else { format!(", and {} more", more.len()) };
     let (version, nodes) = (&target.version, names(nodes));
     let text = format!(
-        "{version} would break running games: {what} (used in the last hour on {nodes}){more}"
+        "{version} would break running games: {description} (used in the last hour on {nodes}){more}"
     );
     Some(sanitize(&text).into_owned())
 }
 
-/// The name and the games of each node that has any on a channel. A node that has just gone down counts, because
-/// its games keep running.
+/// Returns the name and the games of each node that has any on a channel. A node that has just gone down
+/// counts, because its games keep running.
 fn users<'a>(status: &'a Status, channel: &'a str) -> impl Iterator<Item = (String, &'a Usage)> {
     let own = status.usage.iter().map(|usage| (status.name.clone(), usage));
     let others =
@@ -114,7 +117,7 @@ mod tests {
         }
     }
 
-    /// Version 2 is live after version 1.
+    /// Returns a channel on which version 2 has replaced version 1.
     fn channel() -> Channel {
         let empty = Channel::of("hunt/prod", None).unwrap();
         Channel {
@@ -125,25 +128,25 @@ mod tests {
         }
     }
 
-    fn refused(now: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {
+    fn refused(current: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {
         let usage =
             Usage { channel: channel.into(), triggers: vec![used.into()], games: Vec::new() };
         let member =
             MemberStatus { name: Some("n1".into()), usage: vec![usage], ..Default::default() };
         let breaks = [
             Break {
-                what: "a parameter is gone".into(),
+                description: "a parameter is gone".into(),
                 triggers: Vec::new(),
                 reinterprets_param: false,
             },
             Break {
-                what: "a field is new".into(),
+                description: "a field is new".into(),
                 triggers: vec!["kill".into()],
                 reinterprets_param: false,
             },
         ];
         refusal(
-            now,
+            current,
             &version(target),
             &breaks,
             &Status { members: vec![member], ..Status::default() },
@@ -165,7 +168,7 @@ mod tests {
         let is_refused = |games, triggers, reinterprets_param| {
             let usage = vec![Usage { channel: "hunt/prod".into(), triggers, games }];
             let breaks =
-                [Break { what: "retyped".into(), triggers: Vec::new(), reinterprets_param }];
+                [Break { description: "retyped".into(), triggers: Vec::new(), reinterprets_param }];
             refusal(&channel(), &version(3), &breaks, &Status { usage, ..Status::default() })
                 .is_some()
         };
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn going_back_is_never_refused_unless_that_version_was_rolled_back_itself() {
+    fn rollback_is_refused_only_for_quarantined_target() {
         assert_eq!(refused(&channel(), 1, "hunt/prod", "kill"), None);
         let BundleRef { digest, version, envelope_bytes } = version(1);
         let quarantined =
@@ -186,8 +189,8 @@ mod tests {
 
     #[test]
     fn an_abandoned_version_is_guarded() {
-        let now = Channel { line: Some(Vec::new()), ..channel() };
-        assert!(refused(&now, 1, "hunt/prod", "kill").is_some());
+        let current = Channel { line: Some(Vec::new()), ..channel() };
+        assert!(refused(&current, 1, "hunt/prod", "kill").is_some());
     }
 
     #[test]

@@ -34,18 +34,16 @@ pub struct Change {
     pub rollout: Option<Rollout>,
     /// Whether the channel is frozen afterwards. `None` keeps the state.
     pub freeze: Option<bool>,
-    /// Whether it bypasses the coordinator.
+    /// Whether the change bypasses the coordinator.
     pub break_glass: bool,
     /// A version to quarantine that the channel has already left.
     pub quarantines: Option<BundleRef>,
 }
 
-/// Who makes a change, why and when.
+/// The audit metadata of a change. `actor` and `reason` are free text.
 #[derive(Clone, Debug)]
 pub struct Author {
-    /// Free text.
     pub actor: String,
-    /// Free text.
     pub reason: String,
     /// Milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -64,33 +62,37 @@ impl Change {
         }
     }
 
-    /// The directive that follows `now`, in the lowest format that can express it. A bridge passes its
-    /// `mandate`.
+    /// Builds the channel's next directive, in the lowest format that can express it. A bridge passes its
+    /// delegation proof.
     ///
     /// # Errors
-    /// Exit code 7 if the channel is frozen, and this is no rollback.
+    /// Exit code 7 if the channel is frozen and this is not a rollback.
     pub fn directive(
         &self,
-        now: &Channel,
+        current: &Channel,
         author: &Author,
-        mandate: Option<DelegationProof>,
+        delegation: Option<DelegationProof>,
     ) -> Result<Directive, Failure> {
-        let is_rollback =
-            [ROLLBACK, BRIDGE].contains(&self.writer) && line::is_back(now, &self.target.digest);
+        let is_rollback = [ROLLBACK, BRIDGE].contains(&self.writer)
+            && line::is_earlier(current, &self.target.digest);
         if !is_rollback {
-            self.check_freeze(now)?;
+            self.check_freeze(current)?;
         }
         let deleted = self.writer == DELETE;
-        let restarts = now.revoked || now.deleted || deleted;
-        let skipped = if mandate.is_none() && self.outranks_others(now) { PLAN_SPAN } else { 0 };
+        let restarts = current.revoked || current.deleted || deleted;
+        let skipped =
+            if delegation.is_none() && self.outranks_others(current) { PLAN_SPAN } else { 0 };
         let mut directive = Directive {
             format: 0,
-            channel: now.channel.clone(),
-            generation: now.generation.max(now.generation_floor).saturating_add(skipped + 1),
+            channel: current.channel.clone(),
+            generation: current
+                .generation
+                .max(current.generation_floor)
+                .saturating_add(skipped + 1),
             target: self.target.clone(),
             rollout: self.rollout.clone(),
-            freeze: self.freeze.unwrap_or(now.frozen),
-            previous: now.chain.first().filter(|_| !restarts).map(|step| step.directive),
+            freeze: self.freeze.unwrap_or(current.frozen),
+            previous: current.chain.first().filter(|_| !restarts).map(|step| step.directive),
             break_glass: self.break_glass,
             actor: author.actor.clone(),
             writer: self.writer.to_owned(),
@@ -99,41 +101,42 @@ impl Change {
             prior: if deleted {
                 Vec::new()
             } else {
-                prior_versions(now.stable_versions(), &self.target.digest)
+                prior_versions(current.stable_versions(), &self.target.digest)
             },
-            quarantined: self.quarantined(now, &author.reason),
+            quarantined: self.quarantined(current, &author.reason),
             plan: None,
-            delegation: mandate.map(Box::new),
+            delegation: delegation.map(Box::new),
             deleted,
             lineage: Lineage::default(),
         };
         if !deleted {
-            let line = line::after(now, &self.target.digest, is_rollback);
+            let line = line::after(current, &self.target.digest, is_rollback);
             // Readers that do not know the line then find the same previous version.
             directive.prior.sort_by_key(|version| !line.contains(version));
-            if now.line.is_some() {
+            if current.line.is_some() {
                 let line = (line != directive.line()).then_some(line);
-                let is_release = !is_rollback && now.digest != Some(self.target.digest);
+                let is_release = !is_rollback && current.digest != Some(self.target.digest);
                 directive.lineage = Lineage {
                     line,
                     expects_receipt: self.writer == ROLLBACK,
-                    unreported: if is_release { Vec::new() } else { receipt::unreported(now) },
+                    unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
                 };
             }
         }
-        let is_extended = directive.delegation.is_some() && !fits_mandated_format(&directive, now);
+        let is_extended =
+            directive.delegation.is_some() && !fits_delegated_format(&directive, current);
         directive.format = if is_extended { EXTENDED_FORMAT } else { directive.format_min() };
         // The size limit must not block a change.
         while directive.encode().is_err() && drop_oldest(&mut directive) {}
         Ok(directive)
     }
 
-    /// Checks a change that is no rollback.
-    fn check_freeze(&self, now: &Channel) -> Result<(), Failure> {
-        let (channel, version) = (&now.channel, &self.target.version);
+    /// Checks a change other than a rollback against the channel's freeze.
+    fn check_freeze(&self, current: &Channel) -> Result<(), Failure> {
+        let (channel, version) = (&current.channel, &self.target.version);
         let message = match self.writer {
-            _ if !now.frozen => return Ok(()),
-            ROLLBACK | BRIDGE if now.digest != Some(self.target.digest) => {
+            _ if !current.frozen => return Ok(()),
+            ROLLBACK | BRIDGE if current.digest != Some(self.target.digest) => {
                 format!("{channel} is frozen, and {version} is not an earlier version of its line")
             }
             writer if writer == ROLLBACK || self.freeze.is_some() => return Ok(()),
@@ -145,24 +148,28 @@ impl Change {
         ))
     }
 
-    /// Whether it must skip the generations that others may write without having seen it: the leader's,
-    /// under the current plan, and for break-glass a bridge's.
-    fn outranks_others(&self, now: &Channel) -> bool {
-        let has_plan = now.chain.first().is_some_and(|step| step.plan.is_some());
-        now.rollout.is_some() || has_plan || (self.break_glass && now.has_bridge)
+    /// Returns whether the change must skip the generations that others may write without having seen it: the
+    /// leader's, under the current plan, and for break-glass a bridge's.
+    fn outranks_others(&self, current: &Channel) -> bool {
+        let has_plan = current.chain.first().is_some_and(|step| step.plan.is_some());
+        current.rollout.is_some() || has_plan || (self.break_glass && current.has_bridge)
     }
 
-    fn quarantined(&self, now: &Channel, reason: &str) -> Vec<Quarantined> {
+    fn quarantined(&self, current: &Channel, reason: &str) -> Vec<Quarantined> {
         let target = self.target.digest;
-        let known = now.quarantined.iter().map(|one| {
+        let known = current.quarantined.iter().map(|one| {
             let (digest, version) = (one.digest, one.version.clone());
             let version = BundleRef { digest, version, envelope_bytes: one.envelope_bytes };
             Quarantined::new(&version, &one.reason)
         });
-        let left =
-            now.versions.first().filter(|left| self.writer == ROLLBACK && left.digest != target);
-        match left.or(self.quarantines.as_ref()) {
-            Some(left) => Quarantined::new(left, reason).prepend_to(known.collect(), &target),
+        let replaced = current
+            .versions
+            .first()
+            .filter(|replaced| self.writer == ROLLBACK && replaced.digest != target);
+        match replaced.or(self.quarantines.as_ref()) {
+            Some(replaced) => {
+                Quarantined::new(replaced, reason).prepend_to(known.collect(), &target)
+            }
             None => unquarantine(known.collect(), &target),
         }
     }
@@ -180,13 +187,13 @@ fn drop_oldest(directive: &mut Directive) -> bool {
     long.and_then(Vec::pop).is_some() || directive.quarantined.pop().is_some()
 }
 
-/// Whether nodes accept a bridge's directive in format 3, which agents before 0.2 can read too.
-fn fits_mandated_format(directive: &Directive, now: &Channel) -> bool {
+/// Returns whether nodes accept a bridge's directive in format 3, which agents before 0.2 can read too.
+fn fits_delegated_format(directive: &Directive, current: &Channel) -> bool {
     let by_bridges =
-        now.chain.iter().take_while(|step| step.policy.is_some() && step.plan.is_none());
-    let continues = directive.previous.is_some() || now.generation == 0;
+        current.chain.iter().take_while(|step| step.policy.is_some() && step.plan.is_none());
+    let continues = directive.previous.is_some() || current.generation == 0;
     continues
-        && directive.generation == now.generation + 1
+        && directive.generation == current.generation + 1
         && by_bridges.count() < BRIDGED_MAX
         && !directive.break_glass
 }
@@ -196,24 +203,24 @@ mod tests {
     use super::super::fixture::{History, version};
     use super::*;
 
-    /// A channel after these changes, each a version and its writer.
+    /// Returns a channel after these changes, each a version and its writer.
     fn after(steps: &[(&str, &'static str)]) -> Channel {
         let mut history = History::default();
         for &(target, writer) in steps {
-            let change = if writer == "in steps" { History::stage } else { History::set };
+            let change = if writer == "staged" { History::stage } else { History::set };
             change(&mut history, target.parse().unwrap(), writer);
         }
-        history.now()
+        history.current()
     }
 
     #[test]
-    fn the_command_line_of_the_first_release_finds_its_way_back_after_steps() {
-        // It looks for the newest other version in the chain, and knows of no steps.
-        let before = |now: &Channel| {
-            let live = now.chain.first()?.digest;
-            Some(now.chain.iter().find(|step| step.digest != live)?.version.clone())
+    fn initial_cli_finds_rollback_target_after_staged_rollout() {
+        // The initial 0.1.0 CLI picks the newest other version in the chain, and ignores steps.
+        let before = |current: &Channel| {
+            let live = current.chain.first()?.digest;
+            Some(current.chain.iter().find(|step| step.digest != live)?.version.clone())
         };
-        let (out, steps) = (ROLLOUT, "in steps");
+        let (out, steps) = (ROLLOUT, "staged");
         let check = |changes: &[(&str, &'static str)], expected: &str| {
             assert_eq!(before(&after(changes)).as_deref(), Some(expected), "{changes:?}");
         };
@@ -224,11 +231,11 @@ mod tests {
     }
 
     #[test]
-    fn going_back_leads_to_what_was_live_before_and_never_to_what_was_left() {
-        let (out, back, steps) = (ROLLOUT, ROLLBACK, "in steps");
+    fn rollback_targets_previous_version_and_skips_quarantined_ones() {
+        let (out, back, steps) = (ROLLOUT, ROLLBACK, "staged");
         let check = |changes: &[(&str, &'static str)], expected: Option<&str>| {
-            let now = after(changes);
-            let before = now.previous().map(|version| version.version.as_str());
+            let current = after(changes);
+            let before = current.previous().map(|version| version.version.as_str());
             assert_eq!(before, expected, "{changes:?}");
         };
         check(&[("1", out)], None);
@@ -241,11 +248,11 @@ mod tests {
             Some("1"),
         );
         check(&[("1", out), ("2", out), ("2", out)], Some("1"));
-        // Longer ago than the chain.
+        // The target is older than the chain.
         let many = ["1", "2", "3", "4", "5", "6"].map(|version| (version, out));
         let twice = [("5", back), ("4", back), ("3", back), ("2", back)];
         check(&[&many[..], &twice].concat(), Some("1"));
-        // From the middle of a release in steps to what most nodes are still on.
+        // During a staged rollout, the target is the baseline.
         check(&[("1", out), ("2", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", out)], Some("1"));
@@ -253,18 +260,18 @@ mod tests {
 
     #[test]
     fn a_rollback_never_completes_a_rollout_that_began_during_a_staged_rollback() {
-        let (out, steps) = (ROLLOUT, "in steps");
-        let mut now = after(&[("1", out), ("2", out), ("1", steps)]);
-        let left = after(&[("1", out), ("2", out), ("1", ROLLBACK)]).quarantined;
-        now.quarantined.clone_from(&left);
-        assert_eq!(crate::command::previous(&now).unwrap_err().exit, Exit::Usage);
-        now.chain[0].writer = ROLLBACK.to_owned();
-        assert_eq!(crate::command::previous(&now).unwrap(), version(1));
+        let (out, steps) = (ROLLOUT, "staged");
+        let mut current = after(&[("1", out), ("2", out), ("1", steps)]);
+        let replaced = after(&[("1", out), ("2", out), ("1", ROLLBACK)]).quarantined;
+        current.quarantined.clone_from(&replaced);
+        assert_eq!(crate::command::previous(&current).unwrap_err().exit, Exit::Usage);
+        current.chain[0].writer = ROLLBACK.to_owned();
+        assert_eq!(crate::command::previous(&current).unwrap(), version(1));
 
-        let mut now = after(&[("1", out), ("2", out), ("1", steps), ("3", steps)]);
-        now.quarantined = left;
-        now.chain[0].writer = ROLLOUT.to_owned();
-        assert!(crate::command::previous(&now).unwrap_err().hint.unwrap().contains("--to"));
+        let mut current = after(&[("1", out), ("2", out), ("1", steps), ("3", steps)]);
+        current.quarantined = replaced;
+        current.chain[0].writer = ROLLOUT.to_owned();
+        assert!(crate::command::previous(&current).unwrap_err().hint.unwrap().contains("--to"));
     }
 
     #[test]

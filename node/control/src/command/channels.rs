@@ -3,7 +3,7 @@
 use cairn_types::channels::Channel;
 use cairn_types::status::Status;
 
-/// The channels that a member serves or that have a version, sorted by name.
+/// Returns the channels that a member serves or that have a version, sorted by name.
 ///
 /// A channel counts while its hosts are down, so that an outage never makes another one the default.
 pub fn fleet_channels(status: &Status, recorded: &[Channel]) -> Vec<String> {

@@ -31,19 +31,19 @@ impl History {
         history
     }
 
-    pub(crate) fn now(&self) -> Channel {
-        let rollbacks = receipt::listed(self.record.as_ref(), |_| self.receipt.clone());
+    pub(crate) fn current(&self) -> Channel {
+        let rollbacks = receipt::rollbacks_with(self.record.as_ref(), |_| self.receipt.clone());
         Channel { rollbacks, ..Channel::of("hunt/prod", self.record.as_ref()).unwrap() }
     }
 
     pub(crate) fn line(&self) -> Vec<u8> {
-        self.now().line().iter().map(|version| version.digest.0[0]).collect()
+        self.current().line().iter().map(|version| version.digest.0[0]).collect()
     }
 
     pub(crate) fn apply(&mut self, change: &Change) -> Result<(), Failure> {
         let author =
             Author { actor: CALLER.actor.into(), reason: CALLER.reason.into(), time_ms: 0 };
-        change.directive(&self.now(), &author, None).map(|next| self.push(&next))
+        change.directive(&self.current(), &author, None).map(|next| self.push(&next))
     }
 
     pub(crate) fn set(&mut self, number: u8, writer: &'static str) {
@@ -53,7 +53,7 @@ impl History {
     /// Starts a rollout with two steps.
     pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
         let rollout = Some(Rollout {
-            baseline: self.now().stable_versions().remove(0),
+            baseline: self.current().stable_versions().remove(0),
             steps: vec![Step::Part(1), Step::Part(10_000)],
             step: 0,
             salt: 0,
@@ -66,10 +66,10 @@ impl History {
         self.apply(&Change { rollout, ..Change::to(version(number), writer) }).unwrap();
     }
 
-    pub(crate) fn lead(&mut self, way: RolloutAction) {
+    pub(crate) fn leader_step(&mut self, action: RolloutAction) {
         let signed = self.record.as_ref().unwrap().newest().unwrap();
         let next =
-            Directive::decode(&signed.body).unwrap().successor(signed, way, String::new(), 0);
+            Directive::decode(&signed.body).unwrap().successor(signed, action, String::new(), 0);
         self.push(&next.unwrap());
     }
 

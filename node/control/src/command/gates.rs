@@ -28,9 +28,9 @@ pub struct GateOptions {
 }
 
 impl GateOptions {
-    /// Returns `pace` with these gates.
-    pub fn apply(&self, mut pace: RolloutStrategy) -> RolloutStrategy {
-        let RolloutStrategy { gates, limits, paused, .. } = &mut pace;
+    /// Applies these gates to a strategy.
+    pub fn apply(&self, mut strategy: RolloutStrategy) -> RolloutStrategy {
+        let RolloutStrategy { gates, limits, paused, .. } = &mut strategy;
         *paused = self.manual.unwrap_or(*paused);
         if let Some(failing) = self.max_failing {
             (gates.failing_max, limits.failing_share) = match failing {
@@ -47,7 +47,7 @@ impl GateOptions {
         limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
         limits.ignores_games = self.no_game_gates.unwrap_or(limits.ignores_games);
         limits.progress_deadline_ms = self.progress_deadline_ms.or(limits.progress_deadline_ms);
-        pace
+        strategy
     }
 }
 

@@ -38,43 +38,42 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Captures `now`.
-    pub fn of(now: &Channel, scope: Scope) -> Snapshot {
-        let (version, rollout) = (now.version.clone(), now.rollout.clone());
+    pub fn of(current: &Channel, scope: Scope) -> Snapshot {
+        let (version, rollout) = (current.version.clone(), current.rollout.clone());
         Snapshot { scope, version, rollout, kills: Vec::new() }
     }
 
     /// Also captures the channel's kill switches.
     #[must_use]
-    pub fn with_kills(self, known: &Kills) -> Snapshot {
-        let kills = known.kills.iter().map(|kill| (kill.rule.clone(), kill.counter)).collect();
+    pub fn with_kills(self, switches: &Kills) -> Snapshot {
+        let kills = switches.kills.iter().map(|kill| (kill.rule.clone(), kill.counter)).collect();
         Snapshot { kills, ..self }
     }
 
-    /// The live version, which during a rollout is the new one.
+    /// Returns the live version, which during a rollout is the new one.
     pub fn version(&self) -> Option<&str> {
         self.version.as_deref()
     }
 
-    /// The step of the running rollout, from 1.
+    /// Returns the step of the running rollout, from 1.
     pub fn step(&self) -> Option<u8> {
         self.rollout.as_ref().map(|rollout| rollout.step)
     }
 
-    /// Checks that the action still means what it did.
+    /// Checks that the state within the action's scope is unchanged.
     ///
     /// # Errors
     /// Exit code 7, with the difference.
-    pub fn check(&self, now: &Channel) -> Result<(), Failure> {
-        if self.scope == Scope::Rollback && self.was_rolled_back_by_leader(now) {
+    pub fn check(&self, current: &Channel) -> Result<(), Failure> {
+        if self.scope == Scope::Rollback && self.was_rolled_back_by_leader(current) {
             return Ok(());
         }
         let version = self.version().unwrap_or("no version");
-        if self.version != now.version {
-            return Err(other_version(now, version));
+        if self.version != current.version {
+            return Err(other_version(current, version));
         }
         let identity = |rollout: &Rollout| (rollout.from.digest, rollout.salt);
-        let difference = match (&self.rollout, &now.rollout) {
+        let difference = match (&self.rollout, &current.rollout) {
             (seen, Some(running)) if seen.as_ref().map(identity) != Some(identity(running)) => {
                 "was started again".to_owned()
             }
@@ -88,15 +87,18 @@ impl Snapshot {
             }
             _ => return Ok(()),
         };
-        Err(conflict(now, format!("the rollout of {version} on {} {difference}", now.channel)))
+        Err(conflict(
+            current,
+            format!("the rollout of {version} on {} {difference}", current.channel),
+        ))
     }
 
-    /// Checks that nobody has disabled `rule` since the snapshot.
+    /// Checks that `rule` has not been disabled again since the snapshot.
     ///
     /// # Errors
     /// Exit code 7, with the later kill.
-    pub fn check_kill(&self, known: &Kills, rule: &str) -> Result<(), Failure> {
-        let kill = known.kills.iter().find(|kill| kill.rule == rule && kill.off);
+    pub fn check_kill(&self, switches: &Kills, rule: &str) -> Result<(), Failure> {
+        let kill = switches.kills.iter().find(|kill| kill.rule == rule && kill.off);
         let Some(later) =
             kill.filter(|kill| !self.kills.contains(&(rule.to_owned(), kill.counter)))
         else {
@@ -110,10 +112,10 @@ impl Snapshot {
         .hint("nothing was changed"))
     }
 
-    fn was_rolled_back_by_leader(&self, now: &Channel) -> bool {
-        now.rollout.is_none()
-            && self.rollout.as_ref().is_some_and(|seen| Some(seen.from.digest) == now.digest)
-            && now.chain.first().is_some_and(|step| step.writer == CONTROLLER)
+    fn was_rolled_back_by_leader(&self, current: &Channel) -> bool {
+        current.rollout.is_none()
+            && self.rollout.as_ref().is_some_and(|seen| Some(seen.from.digest) == current.digest)
+            && current.chain.first().is_some_and(|step| step.writer == CONTROLLER)
     }
 }
 
@@ -122,14 +124,15 @@ impl Snapshot {
 /// # Errors
 /// Exit code 7 if another version is live or is being rolled out.
 pub fn check_release(
-    now: &Channel,
+    current: &Channel,
     from: Option<&str>,
     target: &BundleRef,
     is_staged: bool,
 ) -> Result<(), Failure> {
-    // Without steps, the command would complete a canary that somebody else started.
-    let is_repeated = now.digest == Some(target.digest) && (is_staged || now.rollout.is_none());
-    if is_repeated { Ok(()) } else { check_live(now, from) }
+    // Without steps, the command would complete a canary that another operator started.
+    let is_repeated =
+        current.digest == Some(target.digest) && (is_staged || current.rollout.is_none());
+    if is_repeated { Ok(()) } else { check_live(current, from) }
 }
 
 /// `cairn rollout promote`. With `from`, there is no change once the rollout is past `step` or has completed.
@@ -137,20 +140,23 @@ pub fn check_release(
 /// # Errors
 /// Exit code 7 for another version or an earlier step, and as [`release::promote`].
 pub fn promote(
-    now: &Channel,
+    current: &Channel,
     from: Option<&str>,
     step: Option<u8>,
     all: bool,
 ) -> Result<Option<Change>, Failure> {
-    check_live(now, from)?;
-    match (&now.rollout, step) {
+    check_live(current, from)?;
+    match (&current.rollout, step) {
         (None, _) if from.is_some() => Ok(None),
         (Some(running), Some(step)) if running.step > step => Ok(None),
         (Some(running), Some(step)) if running.step < step => {
-            let (channel, at) = (&now.channel, running.step_label());
-            Err(conflict(now, format!("the rollout on {channel} is at {at}, not at step {step}")))
+            let (channel, at) = (&current.channel, running.step_label());
+            Err(conflict(
+                current,
+                format!("the rollout on {channel} is at {at}, not at step {step}"),
+            ))
         }
-        _ => release::promote(now, all).map(Some),
+        _ => release::promote(current, all).map(Some),
     }
 }
 
@@ -159,12 +165,16 @@ pub fn promote(
 ///
 /// # Errors
 /// Exit code 7 for another version, and as [`release::pause`].
-pub fn pause(now: &Channel, from: Option<&str>, paused: bool) -> Result<Option<Change>, Failure> {
-    check_live(now, from)?;
-    if from.is_some() && now.rollout.as_ref().is_some_and(|running| running.paused) == paused {
+pub fn pause(
+    current: &Channel,
+    from: Option<&str>,
+    paused: bool,
+) -> Result<Option<Change>, Failure> {
+    check_live(current, from)?;
+    if from.is_some() && current.rollout.as_ref().is_some_and(|running| running.paused) == paused {
         return Ok(None);
     }
-    release::pause(now, paused).map(Some)
+    release::pause(current, paused).map(Some)
 }
 
 /// `cairn rollout abort --from VERSION`: whether that rollout is still running. If none is, the command is
@@ -173,40 +183,40 @@ pub fn pause(now: &Channel, from: Option<&str>, paused: bool) -> Result<Option<C
 /// # Errors
 /// Exit code 7 if another version is being rolled out. Exit code 2 if `from` is live for any other reason than the
 /// leader's last step: it may be the good version that a rollback restored.
-pub fn is_running(now: &Channel, from: &str) -> Result<bool, Failure> {
-    if now.rollout.is_some() {
-        return check_live(now, Some(from)).map(|()| true);
+pub fn is_running(current: &Channel, from: &str) -> Result<bool, Failure> {
+    if current.rollout.is_some() {
+        return check_live(current, Some(from)).map(|()| true);
     }
     // In the chain, the entry of an ended rollout names its baseline.
-    let was_completed = matches!(&now.chain[..], [newest, ended, ..]
+    let was_completed = matches!(&current.chain[..], [newest, ended, ..]
         if newest.writer == CONTROLLER
             && ended.step.is_some()
-            && now.previous().is_some_and(|before| before.digest == ended.digest));
-    if now.version.as_deref() == Some(from) && !was_completed {
-        return Err(Failure::usage(format!("no staged rollout is running on {}", now.channel))
+            && current.previous().is_some_and(|before| before.digest == ended.digest));
+    if current.version.as_deref() == Some(from) && !was_completed {
+        return Err(Failure::usage(format!("no staged rollout is running on {}", current.channel))
             .hint(format!("`cairn rollback --from {from}` leaves the live version")));
     }
     Ok(false)
 }
 
-fn check_live(now: &Channel, from: Option<&str>) -> Result<(), Failure> {
+fn check_live(current: &Channel, from: Option<&str>) -> Result<(), Failure> {
     match from {
-        Some(from) if now.version.as_deref() != Some(from) => Err(other_version(now, from)),
+        Some(from) if current.version.as_deref() != Some(from) => Err(other_version(current, from)),
         _ => Ok(()),
     }
 }
 
-fn other_version(now: &Channel, expected: &str) -> Failure {
-    let actual = now.version.as_deref().unwrap_or("nothing");
-    let state = if now.rollout.is_some() { "being rolled out" } else { "live" };
+fn other_version(current: &Channel, expected: &str) -> Failure {
+    let actual = current.version.as_deref().unwrap_or("nothing");
+    let state = if current.rollout.is_some() { "being rolled out" } else { "live" };
     conflict(
-        now,
-        format!("expected {} on {}, but {actual} is {state}", sanitize(expected), now.channel),
+        current,
+        format!("expected {} on {}, but {actual} is {state}", sanitize(expected), current.channel),
     )
 }
 
-fn conflict(now: &Channel, message: String) -> Failure {
-    let last = now.chain.first().map(|step| {
+fn conflict(current: &Channel, message: String) -> Failure {
+    let last = current.chain.first().map(|step| {
         let author = if step.writer == CONTROLLER { "the leader" } else { step.actor.as_str() };
         format!("; the last change was by {}: {}", sanitize(author), sanitize(&step.reason))
     });
@@ -239,7 +249,7 @@ mod tests {
         Channel::of("hunt/prod", Some(&ChannelRecord::following(None, signed))).unwrap()
     }
 
-    /// A rollout from version 1, in three steps.
+    /// Returns a rollout from version 1, in three steps.
     fn rolling(name: &str, salt: u64, step: u8) -> Channel {
         let rollout = cairn_gossip::Rollout {
             baseline: version("1"),
@@ -256,12 +266,12 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_outlives_only_the_changes_that_its_scope_allows() {
+    fn snapshot_tolerates_only_changes_outside_its_scope() {
         const SCOPES: [Scope; 4] = [Scope::Step, Scope::Rollout, Scope::Version, Scope::Rollback];
         let check =
-            |seen: &Channel, now: &Channel, stale_count: usize, reason: &str| {
+            |seen: &Channel, current: &Channel, stale_count: usize, reason: &str| {
                 for (index, scope) in SCOPES.into_iter().enumerate() {
-                    let failure = Snapshot::of(seen, scope).check(now).err();
+                    let failure = Snapshot::of(seen, scope).check(current).err();
                     assert_eq!(failure.is_some(), index < stale_count, "{scope:?}: {reason}");
                     assert!(failure.is_none_or(
                         |one| one.exit == Exit::Conflict && one.message.contains(reason)
@@ -285,8 +295,8 @@ mod tests {
 
     #[test]
     fn a_release_needs_the_named_version_or_is_a_repetition() {
-        let passes = |now: Channel, is_staged| {
-            check_release(&now, Some("1"), &version("2"), is_staged).is_ok()
+        let passes = |current: Channel, is_staged| {
+            check_release(&current, Some("1"), &version("2"), is_staged).is_ok()
         };
         for is_staged in [false, true] {
             assert!(passes(live("1"), is_staged) && passes(live("2"), is_staged));
@@ -302,24 +312,24 @@ mod tests {
         let changes = |result: Result<Option<Change>, Failure>| {
             result.map(|change| change.is_some()).map_err(|failure| failure.exit)
         };
-        let (now, done, from) = (rolling("2", 7, 2), live("2"), Some("2"));
-        assert_eq!(changes(promote(&now, from, Some(1), false)), Ok(false));
-        assert_eq!(changes(promote(&now, from, Some(2), false)), Ok(true));
-        assert_eq!(changes(promote(&now, from, Some(3), false)), Err(Exit::Conflict));
-        assert_eq!(changes(promote(&now, Some("1"), None, true)), Err(Exit::Conflict));
+        let (current, done, from) = (rolling("2", 7, 2), live("2"), Some("2"));
+        assert_eq!(changes(promote(&current, from, Some(1), false)), Ok(false));
+        assert_eq!(changes(promote(&current, from, Some(2), false)), Ok(true));
+        assert_eq!(changes(promote(&current, from, Some(3), false)), Err(Exit::Conflict));
+        assert_eq!(changes(promote(&current, Some("1"), None, true)), Err(Exit::Conflict));
         assert_eq!(changes(promote(&done, from, None, true)), Ok(false));
         assert_eq!(changes(promote(&done, None, None, true)), Err(Exit::Usage));
-        assert_eq!(changes(pause(&now, from, true)), Ok(true));
-        assert_eq!(changes(pause(&now, from, false)), Ok(false));
-        assert_eq!(changes(pause(&now, None, false)), Err(Exit::Usage));
-        assert_eq!(changes(pause(&now, Some("3"), true)), Err(Exit::Conflict));
+        assert_eq!(changes(pause(&current, from, true)), Ok(true));
+        assert_eq!(changes(pause(&current, from, false)), Ok(false));
+        assert_eq!(changes(pause(&current, None, false)), Err(Exit::Usage));
+        assert_eq!(changes(pause(&current, Some("3"), true)), Err(Exit::Conflict));
         assert_eq!(changes(pause(&done, from, true)), Err(Exit::Usage));
     }
 
     #[test]
-    fn an_abort_outlives_the_leaders_last_step_but_never_leaves_a_restored_version() {
-        let now = rolling("2", 7, 2);
-        assert!(is_running(&now, "2").unwrap());
+    fn abort_applies_after_completion_but_not_to_restored_version() {
+        let current = rolling("2", 7, 2);
+        assert!(is_running(&current, "2").unwrap());
         let ended_with = |versions: &[&str]| {
             let mut ended = Channel { line: None, ..live(versions[0]) };
             ended.versions = versions.iter().copied().map(version).collect();
@@ -331,6 +341,6 @@ mod tests {
         assert!(!is_running(&ended_with(&["2", "1"]), "2").unwrap());
         assert!(!is_running(&ended_with(&["1", "0"]), "2").unwrap());
         assert_eq!(is_running(&ended_with(&["1", "0"]), "1").unwrap_err().exit, Exit::Usage);
-        assert_eq!(is_running(&now, "3").unwrap_err().exit, Exit::Conflict);
+        assert_eq!(is_running(&current, "3").unwrap_err().exit, Exit::Conflict);
     }
 }

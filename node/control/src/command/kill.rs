@@ -9,7 +9,7 @@ use cairn_types::text::sanitize;
 use super::change::Author;
 use crate::kill::Kill;
 
-/// The record that disables a rule or fragment. `known` are the channel's kill switches.
+/// Returns the record that disables a rule or fragment. `known` are the channel's kill switches.
 ///
 /// # Errors
 /// Exit code 2 for a name that the live version does not have, if `is_checked`.
@@ -41,24 +41,28 @@ pub fn disable(
         known.fragments.get(rule).into_iter().flatten().chain(earlier).cloned().collect();
     rules.sort_unstable();
     rules.dedup();
-    // The names only protect against a rename; the size limit must not block the kill itself. The longest
-    // `--for` leaves room for the caller's.
-    let mut kill =
-        Kill { off: true, rules, lasts_ms: Some(u64::MAX), ..after(before, channel, rule, author) };
+    // The names only protect against a rename; the size limit must not block the kill itself. Encoding the
+    // longest `--for` reserves space for the caller's value.
+    let mut kill = Kill {
+        off: true,
+        rules,
+        duration_ms: Some(u64::MAX),
+        ..next_record(before, channel, rule, author)
+    };
     while !kill.rules.is_empty() && kill.encode().is_err() {
         kill.rules.truncate(kill.rules.len() * 7 / 8);
     }
-    Ok(Kill { lasts_ms: None, ..kill })
+    Ok(Kill { duration_ms: None, ..kill })
 }
 
-/// The record that enables a rule or fragment again.
+/// Returns the record that enables a rule or fragment again.
 ///
 /// # Errors
-/// Exit code 2 if it is not disabled.
+/// Exit code 2 if the rule is not disabled.
 pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Result<Kill, Failure> {
     let off = || known.kills.iter().filter(|kill| kill.off);
     if let Some(before) = off().find(|kill| kill.rule == rule) {
-        return Ok(after(Some(before), channel, rule, author));
+        return Ok(next_record(Some(before), channel, rule, author));
     }
     let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
         Some(fragment) => {
@@ -73,7 +77,7 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
     Err(Failure::usage(format!("`{rule}` is not disabled on {channel}")).hint(hint))
 }
 
-fn after(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
+fn next_record(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author) -> Kill {
     Kill {
         channel: channel.to_owned(),
         rule: rule.to_owned(),
@@ -86,36 +90,39 @@ fn after(before: Option<&KillStatus>, channel: &str, rule: &str, author: &Author
     }
 }
 
-/// The progress of a submitted record. It has succeeded when all counted nodes have confirmed it.
+/// Returns the progress of a submitted record. It has succeeded when all counted nodes have confirmed it.
 ///
 /// # Errors
 /// Exit code 7 if another record has the opposite effect.
 pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus, Failure> {
     let rule = &submitted.rule;
-    let now =
+    let current =
         known.kills.iter().find(|kill| kill.rule == *rule && kill.counter >= submitted.counter);
-    let Some(now) = now else {
+    let Some(current) = current else {
         return Err(Failure::new(
             Exit::Conflict,
             format!("the record for `{rule}` is no longer in effect"),
         )
         .hint("its key may have been revoked; `cairn kill` lists the disabled rules"));
     };
-    if now.off != submitted.off {
-        let state = if now.off {
+    if current.off != submitted.off {
+        let state = if current.off {
             "stays disabled: a concurrent kill takes precedence"
         } else {
             "was enabled again"
         };
-        let message =
-            format!("`{rule}` {state} ({}: {})", sanitize(&now.actor), sanitize(&now.reason));
+        let message = format!(
+            "`{rule}` {state} ({}: {})",
+            sanitize(&current.actor),
+            sanitize(&current.reason)
+        );
         return Err(Failure::new(Exit::Conflict, message)
             .hint("check the disabled rules with `cairn kill`, then retry if necessary"));
     }
-    Ok(now)
+    Ok(current)
 }
 
-/// The kills that disable nothing in the live version, because it has none of their names.
+/// Returns the kills that disable nothing in the live version, because it has none of their names.
 pub fn unmatched(known: &Kills) -> impl Iterator<Item = &KillStatus> {
     let matches = |kill: &KillStatus| {
         kill.rules.iter().chain([&kill.rule]).any(|name| known.names.contains(name))

@@ -1,31 +1,32 @@
-//! The one definition of "back", for the command line, the console and the bridge.
+//! Classifies a version change as a rollback or a release, for the command line, the console and the bridge.
 //!
-//! A channel has a line of versions. A rollback moves to an earlier one and abandons those after it. Any other change
-//! of version is a release, and extends the line. A canary's version joins the line when its rollout completes.
+//! A channel has a *line*: the sequence of versions that it can roll back through. A rollback moves to an
+//! earlier one and abandons those after it. Any other change of version is a release, and extends the line. A
+//! canary's version joins the line when its rollout completes.
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::directive::LINE_MAX;
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 
-/// Whether `target` is an earlier version of the line, or the baseline of the running rollout.
-pub fn is_back(now: &Channel, target: &Digest) -> bool {
-    now.digest != Some(*target) && whole(now).any(|version| version.digest == *target)
+/// Returns whether `target` is an earlier version of the line, or the baseline of the running rollout.
+pub fn is_earlier(current: &Channel, target: &Digest) -> bool {
+    current.digest != Some(*target) && full_line(current).any(|version| version.digest == *target)
 }
 
-/// The line from the version that the whole channel last had.
-fn whole(now: &Channel) -> impl Iterator<Item = &BundleRef> {
-    let head = now.rollout.as_ref().map(|rollout| &rollout.from).or(now.versions.first());
+/// Returns the line, starting with the last fully rolled-out version.
+fn full_line(current: &Channel) -> impl Iterator<Item = &BundleRef> {
+    let head = current.rollout.as_ref().map(|rollout| &rollout.from).or(current.versions.first());
     let digest = head.map(|head| head.digest);
-    head.into_iter().chain(now.line().into_iter().filter(move |one| Some(one.digest) != digest))
+    head.into_iter().chain(current.line().into_iter().filter(move |one| Some(one.digest) != digest))
 }
 
-/// The earlier versions after a change to `target`.
-pub(super) fn after(now: &Channel, target: &Digest, is_rollback: bool) -> Vec<BundleRef> {
-    if now.digest == Some(*target) {
-        return now.line().into_iter().cloned().collect();
+/// Returns the earlier versions after a change to `target`.
+pub(super) fn after(current: &Channel, target: &Digest, is_rollback: bool) -> Vec<BundleRef> {
+    if current.digest == Some(*target) {
+        return current.line().into_iter().cloned().collect();
     }
-    let kept = whole(now).skip_while(|version| is_rollback && version.digest != *target);
+    let kept = full_line(current).skip_while(|version| is_rollback && version.digest != *target);
     kept.filter(|version| version.digest != *target).take(LINE_MAX).cloned().collect()
 }
 
@@ -43,7 +44,7 @@ mod tests {
         for writer in [ROLLBACK, BRIDGE] {
             let mut history = History::released(4);
             history.set(2, writer);
-            assert_eq!((history.line(), history.now().versions.len()), (vec![1], 4));
+            assert_eq!((history.line(), history.current().versions.len()), (vec![1], 4));
             history.set(5, ROLLOUT);
             assert_eq!(history.line(), [2, 1]);
             history.set(3, writer);
@@ -74,8 +75,8 @@ mod tests {
             let mut history = History::released(4);
             history.set(2, BRIDGE);
             history.stage(5, ROLLOUT);
-            history.lead(RolloutAction::Advance);
-            history.lead(last);
+            history.leader_step(RolloutAction::Advance);
+            history.leader_step(last);
             assert_eq!(history.line(), expected);
         }
     }
@@ -84,22 +85,22 @@ mod tests {
     fn a_staged_rollback_abandons_its_baseline() {
         let mut history = History::released(4);
         history.stage(2, ROLLBACK);
-        assert!(is_back(&history.now(), &version(4).digest), "an abort always works");
-        history.apply(&promote(&history.now(), true).unwrap()).unwrap();
+        assert!(is_earlier(&history.current(), &version(4).digest), "an abort always works");
+        history.apply(&promote(&history.current(), true).unwrap()).unwrap();
         assert_eq!(history.line(), [1]);
     }
 
     #[test]
-    fn a_frozen_channel_only_moves_back() {
+    fn frozen_channel_allows_only_rollback() {
         let mut history = History::released(4);
         history.set(2, BRIDGE);
-        history.apply(&freeze(&history.now(), true).unwrap()).unwrap();
-        let emergency = rollback(&history.now(), version(3), None, true).unwrap().unwrap();
+        history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
+        let emergency = rollback(&history.current(), version(3), None, true).unwrap().unwrap();
         let plain = [ROLLBACK, BRIDGE, ROLLOUT].map(|writer| Change::to(version(3), writer));
         for forward in plain.iter().chain([&emergency]) {
             assert_eq!(history.apply(forward).unwrap_err().exit, Exit::Conflict);
         }
         history.set(1, BRIDGE);
-        assert!(history.now().frozen);
+        assert!(history.current().frozen);
     }
 }

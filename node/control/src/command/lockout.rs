@@ -21,19 +21,19 @@ pub fn check(status: &Status, channel: &str) -> Result<(), Failure> {
     }
 }
 
-/// The warning for a change to `channel`, if some of its game hosts are locked out.
+/// Returns the warning for a change to `channel`, if some of its game hosts are locked out.
 pub fn warning(status: &Status, channel: &str) -> Option<String> {
     let hosts = hosts(&status.locked_out, channel)?;
     Some(format!("the change does not reach hosts that are locked out as another fleet: {hosts}"))
 }
 
-/// The names and fleets of those that have games on `channel`, or may.
+/// Lists the names and fleets of the locked-out hosts that may have games on `channel`.
 pub(crate) fn hosts(all: &[LockedOut], channel: &str) -> Option<String> {
     let serving = all.iter().filter(|one| {
         one.game_channels.as_ref().is_none_or(|served| served.iter().any(|name| name == channel))
     });
-    let shown: Vec<_> = serving.map(|one| format!("{} (fleet {})", one.name, one.fleet)).collect();
-    (!shown.is_empty()).then(|| sanitize(&names(&shown)).into_owned())
+    let labels: Vec<_> = serving.map(|one| format!("{} (fleet {})", one.name, one.fleet)).collect();
+    (!labels.is_empty()).then(|| sanitize(&names(&labels)).into_owned())
 }
 
 #[cfg(test)]

@@ -25,5 +25,9 @@ mod rollback;
 pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
 pub use channels::fleet_channels;
 pub use outcome::{Goal, NodeProgress, State, Tally};
-pub use release::{Strategy, delete, freeze, pause, promote, release, rollback};
+pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
 pub use rollback::{Caller, abandoned, abort, previous, receipt, rollback_target};
+
+// Former names.
+#[doc(hidden)]
+pub use self::Planner as Strategy;

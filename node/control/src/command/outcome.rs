@@ -1,4 +1,4 @@
-//! Whether a change has succeeded, checked by digest on every live node of its channel.
+//! Checks the success of a change by digest, on every live node of its channel.
 
 use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::rollout::CONTROLLER;
@@ -15,49 +15,45 @@ use cairn_types::text::sanitize;
 use super::change::Change;
 use super::lockout;
 
-/// What a command waits for.
+/// The state that a command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Goal {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The generation from which nodes count.
+    /// The lowest generation that nodes must have activated.
     pub generation: u64,
-    /// The digest that they must serve.
+    /// The digest that nodes must serve.
     pub digest: Digest,
-    /// Its version.
     pub version: String,
-    /// Whether it is a staged rollout, so that only the nodes of its current step count.
+    /// Whether this is a staged rollout, so that only the nodes of its current step count.
     pub is_staged: bool,
 }
 
-/// How far one node is.
+/// One node's progress toward a [`Goal`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It does not serve the version yet; the text says how far it is.
+    /// The node does not serve the version yet; the text describes its progress.
     Waiting(String),
-    /// It serves the version.
+    /// The node serves the version.
     Active,
-    /// It rejected the version, or failed to reload its files.
+    /// The node rejected the version, or failed to reload its files.
     Rejected(Rejection),
 }
 
-/// A node that counts.
+/// A node that must reach the goal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeProgress {
-    /// Its id.
     pub node: String,
-    /// Its name.
     pub name: String,
-    /// How far it is.
     pub state: State,
 }
 
-/// How far the fleet is.
+/// The fleet's progress toward a [`Goal`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The nodes that count.
+    /// The nodes that must reach the goal.
     pub nodes: Vec<NodeProgress>,
-    /// Whether other nodes stay on the baseline, because their step has not come.
+    /// Whether other nodes stay on the baseline until a later step.
     pub is_partial: bool,
     /// The nodes of the channel that are down.
     pub down: Vec<String>,
@@ -68,12 +64,12 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// The number of nodes that serve the version.
+    /// Returns the number of nodes that serve the version.
     pub fn active_count(&self) -> usize {
         self.nodes.iter().filter(|node| node.state == State::Active).count()
     }
 
-    /// Everything that success still waits for. Empty once the goal is reached.
+    /// Describes each unmet condition. Empty once the goal is reached.
     pub fn pending(&self) -> Vec<String> {
         let nodes = self.nodes.iter().filter_map(|node| match &node.state {
             State::Active => None,
@@ -86,7 +82,7 @@ impl Tally {
         nodes.chain(empty).chain(joining).collect()
     }
 
-    /// The first node that rejected the version.
+    /// Returns the first node that rejected the version.
     pub fn rejected(&self) -> Option<(&str, &Rejection)> {
         self.nodes.iter().find_map(|node| match &node.state {
             State::Rejected(rejection) => Some((node.name.as_str(), rejection)),
@@ -96,7 +92,7 @@ impl Tally {
 }
 
 impl Goal {
-    /// The goal of a change that was recorded as `generation`.
+    /// Returns the goal of a change that was recorded as `generation`.
     pub fn of(channel: &str, change: &Change, generation: u64) -> Goal {
         let (digest, version) = (change.target.digest, change.target.version.clone());
         Goal {
@@ -108,15 +104,15 @@ impl Goal {
         }
     }
 
-    /// The goal of what is on record; `None` for a channel without a version.
-    pub fn current(now: &Channel) -> Option<Goal> {
-        let (digest, version) = now.digest.zip(now.version.clone())?;
+    /// Returns the goal of the current directive; `None` for a channel without a version.
+    pub fn current(current: &Channel) -> Option<Goal> {
+        let (digest, version) = current.digest.zip(current.version.clone())?;
         Some(Goal {
-            channel: now.channel.clone(),
-            generation: now.generation,
+            channel: current.channel.clone(),
+            generation: current.generation,
             digest,
             version,
-            is_staged: now.rollout.is_some(),
+            is_staged: current.rollout.is_some(),
         })
     }
 
@@ -139,12 +135,13 @@ impl Goal {
     /// Checks that the channel's record still names this version.
     ///
     /// # Errors
-    /// Exit code 4 if its rollout was rolled back, 7 if somebody else's change replaced it.
-    pub fn check_record(&self, now: &Channel) -> Result<(), Failure> {
-        let is_replaced = now.generation >= self.generation && now.digest != Some(self.digest);
-        let Some(newest) = now.chain.first().filter(|_| is_replaced) else { return Ok(()) };
+    /// Exit code 4 if the rollout was rolled back, 7 if another change superseded it.
+    pub fn check_record(&self, current: &Channel) -> Result<(), Failure> {
+        let is_replaced =
+            current.generation >= self.generation && current.digest != Some(self.digest);
+        let Some(newest) = current.chain.first().filter(|_| is_replaced) else { return Ok(()) };
         let (version, to, reason) = (&self.version, &newest.version, sanitize(&newest.reason));
-        let is_quarantined = now.quarantined.iter().any(|one| one.digest == self.digest);
+        let is_quarantined = current.quarantined.iter().any(|one| one.digest == self.digest);
         if self.is_staged
             && is_quarantined
             && [CONTROLLER, ROLLBACK].contains(&newest.writer.as_str())
@@ -167,7 +164,7 @@ impl Goal {
     /// rollback, on a frozen channel or without a leader.
     ///
     /// # Errors
-    /// Exit code 4 if it has.
+    /// Exit code 4 if the rollout has failed.
     pub fn check_progress(&self, progress: &Progress) -> Result<(), Failure> {
         if progress.state != "fails" {
             return Ok(());
@@ -181,17 +178,18 @@ impl Goal {
     ///
     /// # Errors
     /// As [`Goal::check_record`].
-    pub fn completed(&self, now: &Channel) -> Result<Option<Goal>, Failure> {
-        self.check_record(now)?;
-        Ok(Goal::current(now).filter(|goal| !goal.is_staged && goal.generation >= self.generation))
+    pub fn completed(&self, current: &Channel) -> Result<Option<Goal>, Failure> {
+        self.check_record(current)?;
+        Ok(Goal::current(current)
+            .filter(|goal| !goal.is_staged && goal.generation >= self.generation))
     }
 
-    /// How far the fleet is. `now` must be at least as recent as `status`.
+    /// Returns the fleet's progress. `current` must be at least as recent as `status`.
     ///
     /// # Errors
     /// As [`Goal::check_record`] and [`lockout::check`], and exit code 4 if a node rejected the version.
-    pub fn check(&self, status: &Status, now: &Channel) -> Result<Tally, Failure> {
-        self.check_record(now)?;
+    pub fn check(&self, status: &Status, current: &Channel) -> Result<Tally, Failure> {
+        self.check_record(current)?;
         lockout::check(status, &self.channel)?;
         let tally = self.tally(status);
         let Some((name, Rejection { code, reason })) = tally.rejected() else { return Ok(tally) };
@@ -206,12 +204,12 @@ impl Goal {
             .hint("its last good version stays live; `cairn rollback --reason TEXT` rolls back everywhere"))
     }
 
-    /// The state of the agent and of each live member that serves the channel, or may.
+    /// Returns the state of the agent and of each live member that serves the channel, or may.
     pub fn tally(&self, status: &Status) -> Tally {
         let may_be_empty = !self.is_staged && status.controller && status.channels.is_empty();
         let mut tally = Tally { is_joining: status.joining, may_be_empty, ..Tally::default() };
-        let mut count = |node: &str, name: String, trials: &[NodeRollout], state: State| {
-            if trials.iter().any(|trial| self.is_outside(trial)) {
+        let mut count = |node: &str, name: String, rollouts: &[NodeRollout], state: State| {
+            if rollouts.iter().any(|rollout| self.is_outside(rollout)) {
                 tally.is_partial = true;
             } else {
                 tally.nodes.push(NodeProgress { node: node.to_owned(), name, state });
@@ -247,11 +245,11 @@ impl Goal {
         Tally { down: down.map(name).collect(), ..tally }
     }
 
-    fn is_outside(&self, trial: &NodeRollout) -> bool {
+    fn is_outside(&self, rollout: &NodeRollout) -> bool {
         self.is_staged
-            && trial.channel == self.channel
-            && trial.generation >= self.generation
-            && !trial.included
+            && rollout.channel == self.channel
+            && rollout.generation >= self.generation
+            && !rollout.included
     }
 
     fn state(&self, served: &MemberChannel) -> State {
@@ -260,7 +258,7 @@ impl Goal {
             let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
             return failed.map_or(State::Active, State::Rejected);
         }
-        // A fault at an earlier generation says nothing about this one.
+        // A fault at an earlier generation is irrelevant.
         match served.rejected.as_ref().filter(|_| served.generation >= self.generation) {
             Some(fault) if fault.code == FETCH_CODE => {
                 State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
@@ -277,7 +275,7 @@ impl Goal {
     }
 }
 
-/// A member's name, or the start of its id.
+/// Returns a member's name, or the start of its id.
 fn name(member: &MemberStatus) -> String {
     let name = member.name.as_deref().map(|name| sanitize(name).into_owned());
     name.unwrap_or_else(|| member.node.chars().take(8).collect())
@@ -310,7 +308,7 @@ mod tests {
         }
     }
 
-    /// The tally of a fleet with one member.
+    /// Returns the tally of a fleet with one member.
     fn tally(is_staged: bool, member: MemberStatus) -> Tally {
         goal(is_staged).tally(&Status {
             members: vec![MemberStatus { alive: true, ..member }],
@@ -326,12 +324,12 @@ mod tests {
     fn a_node_counts_as_active_only_with_the_digest() {
         let is_done = |served| tally(false, member(served)).pending().is_empty();
         assert!(is_done(served(3, 3, NEW)) && is_done(served(9, 9, NEW)));
-        assert!(!is_done(served(3, 2, NEW)), "it has yet to follow this generation");
-        assert!(!is_done(served(9, 9, Digest([1; 32]))), "a higher generation is no success");
+        assert!(!is_done(served(3, 2, NEW)), "the generation is not active yet");
+        assert!(!is_done(served(9, 9, Digest([1; 32]))), "the digest must match");
     }
 
     #[test]
-    fn a_failed_reload_is_no_success_but_the_rejection_of_a_later_version_is() {
+    fn failed_reload_fails_goal_but_later_rejection_does_not() {
         let state = |code: &str| {
             let rejected = Some(Rejection { code: code.to_owned(), reason: "r".to_owned() });
             goal(false).state(&MemberChannel { rejected, ..served(4, 3, NEW) })
@@ -368,14 +366,14 @@ mod tests {
     }
 
     #[test]
-    fn nodes_outside_a_step_do_not_count_and_an_empty_step_is_no_success() {
-        let trials = vec![NodeRollout {
+    fn excluded_nodes_are_ignored_and_empty_step_is_pending() {
+        let rollouts = vec![NodeRollout {
             channel: "h/p".to_owned(),
             generation: 3,
             included: false,
             failed: None,
         }];
-        let outside = MemberStatus { trials, ..member(served(3, 3, Digest([1; 32]))) };
+        let outside = MemberStatus { trials: rollouts, ..member(served(3, 3, Digest([1; 32]))) };
         let staged = tally(true, outside.clone());
         assert!(staged.is_partial && staged.nodes.is_empty() && !staged.pending().is_empty());
         assert_eq!(tally(false, outside).nodes.len(), 1);

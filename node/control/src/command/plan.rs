@@ -23,14 +23,15 @@ pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, s
 /// The warning for a rollout in a fleet with older controllers.
 pub const NO_GAME_GATES: &str = "warning: a controller runs a release before 0.6; while it is the \
     leader, crashed games, hung games and health probes do not stop this rollout";
-/// Hashes that may be spent on the choice of canaries: a tenth of a second.
+/// Maximum number of hashes computed to choose the canaries: about 0.1 s.
 const HASHES_MAX: usize = 1_000_000;
 
-/// A rollout strategy with the default gates. It ends at 100 %; without steps it has the default ones.
+/// Returns a rollout strategy with the default gates. It ends at 100 %; without steps it has the default
+/// ones.
 ///
 /// # Errors
 /// Exit code 2 for a bake time that is too long.
-pub fn pace(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy, Failure> {
+pub fn strategy(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy, Failure> {
     if steps.is_empty() {
         steps.extend(STEPS);
     }
@@ -57,33 +58,35 @@ struct Candidate<'a> {
 /// # Errors
 /// Exit code 2 without a baseline or for a step that matches no node, 7 for a frozen channel.
 pub fn rollout(
-    now: &Channel,
+    current: &Channel,
     status: &Status,
     target: &BundleRef,
-    pace: RolloutStrategy,
+    strategy: RolloutStrategy,
     seed: u32,
 ) -> Result<Rollout, Failure> {
-    if now.frozen {
-        let message =
-            format!("{} is frozen: the rollout would not advance past its first step", now.channel);
+    if current.frozen {
+        let message = format!(
+            "{} is frozen: the rollout would not advance past its first step",
+            current.channel
+        );
         return Err(Failure::new(Exit::Conflict, message)
             .hint("run `cairn rollout unfreeze` first, or roll back immediately, without steps"));
     }
-    let Some(baseline) = now.stable_versions().into_iter().next() else {
-        return Err(Failure::usage(format!("nothing is live on {} yet", now.channel))
+    let Some(baseline) = current.stable_versions().into_iter().next() else {
+        return Err(Failure::usage(format!("nothing is live on {} yet", current.channel))
             .hint("the first version has no baseline: roll it out without steps"));
     };
     if baseline.digest == target.digest {
-        let message = format!("the nodes of {} are already on {}", now.channel, target.version);
+        let message = format!("the nodes of {} are already on {}", current.channel, target.version);
         return Err(Failure::usage(message).hint("`cairn rollout abort` ends a staged rollout"));
     }
-    let candidates = candidates(status, &now.channel);
-    let RolloutStrategy { steps, bake_ms, gates, paused, limits } = pace;
-    steps.iter().try_for_each(|step| check_step(step, &candidates, &now.channel))?;
+    let candidates = candidates(status, &current.channel);
+    let RolloutStrategy { steps, bake_ms, gates, paused, limits } = strategy;
+    steps.iter().try_for_each(|step| check_step(step, &candidates, &current.channel))?;
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
-    let draws = (u64::from(seed)..).take(HASHES_MAX / nodes.len().max(1));
-    let salt = salt(&nodes, &steps, draws);
+    let salts = (u64::from(seed)..).take(HASHES_MAX / nodes.len().max(1));
+    let salt = salt(&nodes, &steps, salts);
     Ok(Rollout { baseline, steps, step: 0, salt, bake_ms, gates, paused, limits, widened: 0 })
 }
 
@@ -115,7 +118,7 @@ fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Resul
     if candidates.iter().any(matches) {
         return Ok(());
     }
-    let (wanted, mut known): (&str, Vec<&str>) = match step {
+    let (name, mut known): (&str, Vec<&str>) = match step {
         Step::Part(_) => ("", Vec::new()),
         Step::Zone(zone) => (zone, candidates.iter().filter_map(|one| one.zone).collect()),
         Step::Label(label) => {
@@ -131,29 +134,29 @@ fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Resul
         }
         Step::Zone(_) if known.is_empty() => "none was started with --zone".to_owned(),
         _ if known.is_empty() => "none was started with --label".to_owned(),
-        _ => suggest::hint(wanted, known),
+        _ => suggest::hint(name, known),
     };
     Err(Failure::usage(format!("step {step} matches no live node of {channel} with games"))
         .hint(hint))
 }
 
-/// Of `draws` the one that gives every step by share what it should have, rounded up: so the first is
-/// never empty. Where none does, the one that comes nearest, the first step before all.
-fn salt(nodes: &[NodeId], steps: &[Step], draws: impl Iterator<Item = u64>) -> u64 {
+/// Returns the salt that gives every percentage step its share of the nodes, rounded up so that the first
+/// step is never empty. If none does, returns the closest one, with priority for earlier steps.
+fn salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64>) -> u64 {
     let part = |step: &Step| match step {
         Step::Part(part) => Some(*part),
         Step::Zone(_) | Step::Label(_) => None,
     };
     let parts: Vec<u16> = steps.iter().filter_map(part).collect();
-    let wanted = |part: u16| (nodes.len() * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
-    let misses = |salt: u64| -> Vec<usize> {
+    let expected = |part: u16| (nodes.len() * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
+    let deviations = |salt: u64| -> Vec<usize> {
         let ranks: Vec<u16> = nodes.iter().map(|node| rank(salt, node)).collect();
-        let has = |part: u16| ranks.iter().filter(|rank| **rank < part).count();
-        parts.iter().map(|part| has(*part).abs_diff(wanted(*part))).collect()
+        let actual = |part: u16| ranks.iter().filter(|rank| **rank < part).count();
+        parts.iter().map(|part| actual(*part).abs_diff(expected(*part))).collect()
     };
     let mut best: Option<(Vec<usize>, u64)> = None;
-    for salt in draws {
-        let found = (misses(salt), salt);
+    for salt in salts {
+        let found = (deviations(salt), salt);
         let is_exact = found.0.iter().all(|missed| *missed == 0);
         if best.as_ref().is_none_or(|best| found.0 < best.0) {
             best = Some(found);
@@ -171,12 +174,12 @@ mod tests {
 
     #[test]
     fn the_first_step_has_its_share_and_is_never_empty() {
-        for (count, part, wanted) in [(1, 100, 1), (5, 100, 1), (50, 100, 1), (50, 1_000, 5)] {
+        for (count, part, expected) in [(1, 100, 1), (5, 100, 1), (50, 100, 1), (50, 1_000, 5)] {
             let nodes: Vec<_> = (0..count).map(|n| NodeId([n; 16])).collect();
             let steps = [Step::Zone("test".to_owned()), Step::Part(part), Step::Part(FULL_SHARE)];
             let salt = salt(&nodes, &steps, 0..20_000);
             let first = nodes.iter().filter(|node| rank(salt, node) < part).count();
-            assert_eq!(first, wanted, "{part} of {count}");
+            assert_eq!(first, expected, "{part} of {count}");
         }
         assert_eq!(salt(&[], &[Step::Part(FULL_SHARE)], 7..9), 7);
     }

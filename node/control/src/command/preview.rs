@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use cairn_gossip::rollout::{FULL_SHARE, Share};
 use cairn_types::preview::{DROPS_MIN, Factor, Preview, percent};
 
-/// The limits on a candidate. If any threshold is set, at least half of the asked nodes must answer.
+/// The limits on a candidate. If any threshold is set, at least half of the queried nodes must respond.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Thresholds {
-    /// The fewest inputs on which a verdict may rest; by default 1.
+    /// Minimum number of inputs; by default 1.
     pub min_inputs: Option<u64>,
     /// The largest share of inputs with another decision.
     pub max_differing: Option<Share>,
@@ -19,7 +19,7 @@ pub struct Thresholds {
 }
 
 impl Thresholds {
-    /// One sentence for each threshold that is crossed. The `exempt` items exist in only one version.
+    /// Returns one sentence for each threshold that is crossed. The `exempt` items exist in only one version.
     pub fn findings(&self, preview: &Preview, exempt: &BTreeSet<String>) -> Vec<String> {
         let Preview { totals, coverage, .. } = preview;
         let (inputs, min) = (totals.sum(|one| one.inputs), self.min_inputs.unwrap_or(1));
@@ -29,7 +29,7 @@ impl Thresholds {
             found.push(format!("too few nodes answered: {answered} of {}", answered + missing));
         }
         found.extend((inputs < min).then(|| format!("too few inputs: {inputs}, minimum {min}")));
-        for (count, max, what) in [
+        for (count, max, label) in [
             (
                 totals.sum(|one| one.refused),
                 self.max_refused.or(Some(Share(0))),
@@ -42,7 +42,7 @@ impl Thresholds {
             };
             let over = max.filter(is_over);
             found.extend(
-                over.map(|max| format!("{} of {what}, limit {max} %", percent(count, inputs))),
+                over.map(|max| format!("{} of {label}, limit {max} %", percent(count, inputs))),
             );
         }
         let Some(max) = self.max_odds_change else { return found };
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_threshold_is_crossed_only_above_it_and_rare_items_say_nothing() {
+    fn thresholds_are_exclusive_and_ignore_rare_items() {
         let items = [("crown", 2, 95), ("coin", 30, 10), ("relic", 0, 9), ("new", 0, 99)]
             .map(|(name, live, candidate)| (name.to_owned(), Pair { live, candidate }));
         let chest = TriggerTotals {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_threshold_needs_answers_from_half_of_the_asked_nodes() {
+    fn thresholds_require_responses_from_half_of_queried_nodes() {
         let findings = |missing, max_refused| {
             let mut preview = Preview::default();
             preview.totals.triggers.entry("chest".to_owned()).or_default().inputs = 100;

@@ -16,18 +16,18 @@ pub fn warnings(
     published: &[Version],
 ) -> Vec<String> {
     let content = |digest: Digest| published.iter().find(|one| one.digest == digest)?.content;
-    let wanted = content(target.digest);
+    let target_content = content(target.digest);
     let mut warnings = Vec::new();
     for other in channels {
-        for left in &other.quarantined {
-            let subject = match left.digest == target.digest {
+        for entry in &other.quarantined {
+            let subject = match entry.digest == target.digest {
                 true if other.channel != channel => target.version.clone(),
-                false if wanted.is_some() && content(left.digest) == wanted => {
-                    format!("{} has the same content as {}, which", target.version, left.version)
+                false if target_content.is_some() && content(entry.digest) == target_content => {
+                    format!("{} has the same content as {}, which", target.version, entry.version)
                 }
                 _ => continue,
             };
-            let reason = sanitize(&left.reason);
+            let reason = sanitize(&entry.reason);
             warnings.push(format!("{subject} was rolled back on {}: {reason}", other.channel));
         }
     }
@@ -52,14 +52,14 @@ mod tests {
             published_ms: 0,
             content: content.map(digest),
         });
-        let left = ["1", "4"].map(|name| Quarantined {
+        let entries = ["1", "4"].map(|name| Quarantined {
             version: name.to_owned(),
             digest: digest(name),
             envelope_bytes: 1,
             reason: "crashes".to_owned(),
         });
         let channels =
-            [Channel { quarantined: left.to_vec(), ..Channel::of("hunt/test", None).unwrap() }];
+            [Channel { quarantined: entries.to_vec(), ..Channel::of("hunt/test", None).unwrap() }];
         let check = |channel: &str, name: &str, expected: &[&str]| {
             let target =
                 BundleRef { digest: digest(name), version: name.to_owned(), envelope_bytes: 1 };

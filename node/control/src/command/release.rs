@@ -11,24 +11,23 @@ use cairn_types::text::sanitize;
 use super::change::{BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT};
 use super::plan;
 
-/// The steps that a command asks for, and what is needed to choose their nodes.
+/// A requested rollout strategy, with the inputs for choosing its canaries.
 #[derive(Clone, Debug)]
-pub struct Strategy<'a> {
+pub struct Planner<'a> {
     /// The steps and gates.
-    pub pace: RolloutStrategy,
-    /// The agent's status.
+    pub strategy: RolloutStrategy,
     pub status: &'a Status,
-    /// A random number.
+    /// Random seed for the choice of canaries.
     pub seed: u32,
 }
 
-impl Strategy<'_> {
+impl Planner<'_> {
     /// Plans the rollout of `target`.
     ///
     /// # Errors
     /// As [`plan::rollout`].
-    pub fn plan(self, now: &Channel, target: &BundleRef) -> Result<Rollout, Failure> {
-        plan::rollout(now, self.status, target, self.pace, self.seed)
+    pub fn plan(self, current: &Channel, target: &BundleRef) -> Result<Rollout, Failure> {
+        plan::rollout(current, self.status, target, self.strategy, self.seed)
     }
 }
 
@@ -37,12 +36,12 @@ impl Strategy<'_> {
 /// # Errors
 /// Exit code 2 for a quarantined version without `overrides`, 7 if it is rolling out with other settings.
 pub fn release(
-    now: &Channel,
+    current: &Channel,
     target: BundleRef,
-    strategy: Option<Strategy<'_>>,
+    planner: Option<Planner<'_>>,
     overrides: bool,
 ) -> Result<Option<Change>, Failure> {
-    let quarantined = now.quarantined.iter().find(|one| one.digest == target.digest);
+    let quarantined = current.quarantined.iter().find(|one| one.digest == target.digest);
     if let Some(one) = quarantined.filter(|_| !overrides) {
         return Err(Failure::usage(format!(
             "{} was rolled back: {}",
@@ -51,7 +50,7 @@ pub fn release(
         ))
         .hint("to deploy it anyway, add --override"));
     }
-    change(now, Change::to(target, ROLLOUT), strategy)
+    change(current, Change::to(target, ROLLOUT), planner)
 }
 
 /// `cairn rollback`. A rollback to the baseline of a running rollout aborts it.
@@ -59,33 +58,38 @@ pub fn release(
 /// # Errors
 /// Exit code 2 for the version that a rollout is releasing, and as [`release`].
 pub fn rollback(
-    now: &Channel,
+    current: &Channel,
     target: BundleRef,
-    strategy: Option<Strategy<'_>>,
+    planner: Option<Planner<'_>>,
     break_glass: bool,
 ) -> Result<Option<Change>, Failure> {
-    if now.rollout.is_some() && now.digest == Some(target.digest) && !is_rolling_back(now) {
-        return Err(Failure::usage(format!("{} is being rolled out on {}", target.version, now.channel))
+    if current.rollout.is_some()
+        && current.digest == Some(target.digest)
+        && !is_rolling_back(current)
+    {
+        return Err(Failure::usage(format!("{} is being rolled out on {}", target.version, current.channel))
             .hint("`cairn rollout abort` returns to its baseline, `cairn rollout promote --all` completes it"));
     }
-    // Whatever released the bad version does not know of this rollback, and must not release it again.
-    let freeze = (break_glass && strategy.is_none()).then_some(true);
-    change(now, Change { freeze, break_glass, ..Change::to(target, ROLLBACK) }, strategy)
+    // The pipeline that released the bad version is unaware of this rollback, and must not release it again.
+    let freeze = (break_glass && planner.is_none()).then_some(true);
+    change(current, Change { freeze, break_glass, ..Change::to(target, ROLLBACK) }, planner)
 }
 
 fn change(
-    now: &Channel,
+    current: &Channel,
     change: Change,
-    strategy: Option<Strategy<'_>>,
+    planner: Option<Planner<'_>>,
 ) -> Result<Option<Change>, Failure> {
-    if now.digest != Some(change.target.digest) {
-        let rollout = strategy.map(|strategy| strategy.plan(now, &change.target)).transpose()?;
+    if current.digest != Some(change.target.digest) {
+        let rollout = planner.map(|planner| planner.plan(current, &change.target)).transpose()?;
         return Ok(Some(Change { rollout, ..change }));
     }
-    let rollout = match (planned(now)?, strategy) {
+    let rollout = match (planned(current)?, planner) {
         (None, _) => None,
         (Some(_), None) => return Ok(Some(change)),
-        (Some(running), Some(Strategy { pace, .. })) if is_same(&running, &pace) => Some(running),
+        (Some(running), Some(Planner { strategy, .. })) if is_same(&running, &strategy) => {
+            Some(running)
+        }
         (Some(running), Some(_)) => {
             let step = cairn_types::channels::Rollout::from(&running).step_label();
             let message = format!(
@@ -96,42 +100,44 @@ fn change(
                 .hint("`cairn rollout status --watch` follows it, `promote` advances it, `abort` rolls it back"));
         }
     };
-    let freeze = change.freeze.or(Some(now.frozen));
+    let freeze = change.freeze.or(Some(current.frozen));
     // Break-glass cannot know that the record is current, and must freeze the channel.
     // After a restore, only a new generation keeps a returning host from replacing the version.
-    let is_needed = now.needs_signing() || change.break_glass || now.restored;
+    let is_needed = current.needs_signing() || change.break_glass || current.restored;
     Ok(is_needed.then_some(Change { rollout, freeze, ..change }))
 }
 
-/// Whether a running rollout is the one that `pace` asks for. It may have been paused or resumed since.
-fn is_same(running: &Rollout, pace: &RolloutStrategy) -> bool {
+/// Returns whether a running rollout has the requested strategy. It may have been paused or resumed since.
+fn is_same(running: &Rollout, strategy: &RolloutStrategy) -> bool {
     (&running.steps, running.bake_ms, running.gates, running.limits)
-        == (&pace.steps, pace.bake_ms, pace.gates, pace.limits)
+        == (&strategy.steps, strategy.bake_ms, strategy.gates, strategy.limits)
 }
 
-/// The writer that started the running rollout, while the chain still shows it.
-pub(super) fn started_by(now: &Channel) -> Option<&str> {
-    now.rollout.as_ref()?;
-    let steps = now.chain.iter().take_while(|step| Some(step.digest) == now.digest);
+/// Returns the writer that started the running rollout, while the chain still shows it.
+pub(super) fn started_by(current: &Channel) -> Option<&str> {
+    current.rollout.as_ref()?;
+    let steps = current.chain.iter().take_while(|step| Some(step.digest) == current.digest);
     steps
         .map(|step| step.writer.as_str())
         .find(|writer| [ROLLBACK, ROLLOUT, BRIDGE].contains(writer))
 }
 
-/// Whether the running rollout is known to be a staged rollback.
-pub(super) fn is_rolling_back(now: &Channel) -> bool {
-    let plan = now.chain.first().and_then(|step| step.plan).filter(|_| now.rollout.is_some());
-    started_by(now) == Some(ROLLBACK) || now.rollbacks.iter().any(|one| Some(one.directive) == plan)
+/// Returns whether the running rollout is known to be a staged rollback.
+pub(super) fn is_rolling_back(current: &Channel) -> bool {
+    let plan =
+        current.chain.first().and_then(|step| step.plan).filter(|_| current.rollout.is_some());
+    started_by(current) == Some(ROLLBACK)
+        || current.rollbacks.iter().any(|one| Some(one.directive) == plan)
 }
 
-fn planned(now: &Channel) -> Result<Option<Rollout>, Failure> {
-    now.rollout.as_ref().map(|rollout| rollout.planned()).transpose().map_err(Failure::internal)
+fn planned(current: &Channel) -> Result<Option<Rollout>, Failure> {
+    current.rollout.as_ref().map(|rollout| rollout.planned()).transpose().map_err(Failure::internal)
 }
 
-/// The running rollout and its version.
-pub(super) fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
-    planned(now)?.zip(now.versions.first().cloned()).ok_or_else(|| {
-        Failure::usage(format!("no staged rollout is running on {}", now.channel))
+/// Returns the running rollout and its version.
+pub(super) fn running(current: &Channel) -> Result<(Rollout, BundleRef), Failure> {
+    planned(current)?.zip(current.versions.first().cloned()).ok_or_else(|| {
+        Failure::usage(format!("no staged rollout is running on {}", current.channel))
             .hint("start one with `cairn rollout VERSION --steps 1%,10%,100% --reason TEXT`")
     })
 }
@@ -140,8 +146,8 @@ pub(super) fn running(now: &Channel) -> Result<(Rollout, BundleRef), Failure> {
 ///
 /// # Errors
 /// Exit code 2 without a running rollout.
-pub fn promote(now: &Channel, all: bool) -> Result<Change, Failure> {
-    let (rollout, target) = running(now)?;
+pub fn promote(current: &Channel, all: bool) -> Result<Change, Failure> {
+    let (rollout, target) = running(current)?;
     let rollout = (!all && rollout.remaining_steps() > 0)
         .then(|| Rollout { step: rollout.step + 1, ..rollout });
     Ok(Change { rollout, ..Change::to(target, "cli promote") })
@@ -150,42 +156,43 @@ pub fn promote(now: &Channel, all: bool) -> Result<Change, Failure> {
 /// `cairn rollout pause` and `resume`.
 ///
 /// # Errors
-/// Exit code 2 without a running rollout, or if it is in that state.
-pub fn pause(now: &Channel, paused: bool) -> Result<Change, Failure> {
-    let (rollout, target) = running(now)?;
+/// Exit code 2 without a running rollout, or if it is already in the requested state.
+pub fn pause(current: &Channel, paused: bool) -> Result<Change, Failure> {
+    let (rollout, target) = running(current)?;
     if rollout.paused == paused {
         let state = if paused { "paused" } else { "not paused" };
-        return Err(Failure::usage(format!("the rollout on {} is {state}", now.channel)));
+        return Err(Failure::usage(format!("the rollout on {} is {state}", current.channel)));
     }
     let writer = if paused { "cli pause" } else { "cli resume" };
     Ok(Change { rollout: Some(Rollout { paused, ..rollout }), ..Change::to(target, writer) })
 }
 
-pub(super) fn live(now: &Channel) -> Result<BundleRef, Failure> {
-    now.versions
+pub(super) fn live(current: &Channel) -> Result<BundleRef, Failure> {
+    current
+        .versions
         .first()
         .cloned()
-        .ok_or_else(|| Failure::usage(format!("{} has no version yet", now.channel)))
+        .ok_or_else(|| Failure::usage(format!("{} has no version yet", current.channel)))
 }
 
 /// `cairn rollout freeze` and `unfreeze`.
 ///
 /// # Errors
-/// Exit code 2 for a channel without a version, or if it is in that state.
-pub fn freeze(now: &Channel, frozen: bool) -> Result<Change, Failure> {
-    let target = live(now)?;
-    if now.frozen == frozen {
+/// Exit code 2 for a channel without a version, or if it is already in the requested state.
+pub fn freeze(current: &Channel, frozen: bool) -> Result<Change, Failure> {
+    let target = live(current)?;
+    if current.frozen == frozen {
         let state = if frozen { "already frozen" } else { "not frozen" };
-        return Err(Failure::usage(format!("{} is {state}", now.channel)));
+        return Err(Failure::usage(format!("{} is {state}", current.channel)));
     }
     let writer = if frozen { "cli freeze" } else { "cli unfreeze" };
-    Ok(Change { rollout: planned(now)?, freeze: Some(frozen), ..Change::to(target, writer) })
+    Ok(Change { rollout: planned(current)?, freeze: Some(frozen), ..Change::to(target, writer) })
 }
 
 /// `cairn channels delete`.
 ///
 /// # Errors
 /// Exit code 2 for a channel that never had a version.
-pub fn delete(now: &Channel) -> Result<Option<Change>, Failure> {
-    (!now.deleted).then(|| Ok(Change::to(live(now)?, DELETE))).transpose()
+pub fn delete(current: &Channel) -> Result<Option<Change>, Failure> {
+    (!current.deleted).then(|| Ok(Change::to(live(current)?, DELETE))).transpose()
 }

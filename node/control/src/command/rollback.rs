@@ -1,4 +1,4 @@
-//! The target of a rollback, chosen so that a repeated command moves no further.
+//! Chooses the target of a rollback, so that a retried command does not roll back further.
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
@@ -17,58 +17,65 @@ use crate::receipt::Receipt;
 pub struct Caller<'a> {
     /// The public key that signs.
     pub key: [u8; 32],
-    /// The actor.
     pub actor: &'a str,
-    /// The reason.
     pub reason: &'a str,
 }
 
 impl Caller<'_> {
-    /// Whether its earlier rollback is in effect, and was never reported as done.
-    pub fn is_retry(&self, now: &Channel) -> bool {
-        !is_releasing(now)
-            && now.rollbacks.iter().any(|one| self.made(one) && one.in_effect && !one.reported)
+    /// Returns whether this caller's earlier rollback is in effect, and was never reported as done.
+    pub fn is_retry(&self, current: &Channel) -> bool {
+        !is_releasing(current)
+            && current
+                .rollbacks
+                .iter()
+                .any(|one| self.authored(one) && one.in_effect && !one.reported)
     }
 
-    fn made(&self, rollback: &Rollback) -> bool {
+    fn authored(&self, rollback: &Rollback) -> bool {
         (rollback.key.0, &*rollback.actor, &*rollback.reason) == (self.key, self.actor, self.reason)
     }
 }
 
-fn is_quarantined(now: &Channel, version: &str) -> bool {
-    now.quarantined.iter().any(|one| one.version == version)
+fn is_quarantined(current: &Channel, version: &str) -> bool {
+    current.quarantined.iter().any(|one| one.version == version)
 }
 
-/// The version named `from`, if a rollback has left it without quarantine, as Helm's does. `cairn rollback --from`
-/// then only quarantines it.
-pub fn abandoned(now: &Channel, from: &str) -> Option<BundleRef> {
-    let named =
-        now.versions.iter().skip(1).chain(&now.withdrawn).find(|one| one.version == from)?;
-    (!line::is_back(now, &named.digest) && !is_quarantined(now, from)).then(|| named.clone())
+/// Returns the version named `from`, if a rollback has left it without quarantine, as Helm's does. `cairn
+/// rollback --from` then only quarantines it.
+pub fn abandoned(current: &Channel, from: &str) -> Option<BundleRef> {
+    let named = current
+        .versions
+        .iter()
+        .skip(1)
+        .chain(&current.withdrawn)
+        .find(|one| one.version == from)?;
+    (!line::is_earlier(current, &named.digest) && !is_quarantined(current, from))
+        .then(|| named.clone())
 }
 
-/// The directive with which the leader or a bridge has just returned a rollout to its baseline.
-fn automatic(now: &Channel) -> Option<&Step> {
+/// Returns the directive with which the leader or a bridge has just returned a rollout to its baseline.
+fn automatic_rollback(current: &Channel) -> Option<&Step> {
     let is_withdrawal = |step: &&Step| step.writer == BRIDGE && step.reason.contains(WITHDRAWN);
-    if now.withdrawn.is_some() {
-        return now.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
+    if current.withdrawn.is_some() {
+        return current.chain.iter().take_while(|step| step.step.is_none()).find(is_withdrawal);
     }
     // In the chain, the entry of an ended rollout names its baseline.
-    let [newest, ended, ..] = &now.chain[..] else { return None };
-    let is_back = now.rollout.is_none() && ended.step.is_some() && ended.digest == newest.digest;
-    (is_back && newest.writer == CONTROLLER && !now.frozen).then_some(newest)
+    let [newest, ended, ..] = &current.chain[..] else { return None };
+    let is_rollback =
+        current.rollout.is_none() && ended.step.is_some() && ended.digest == newest.digest;
+    (is_rollback && newest.writer == CONTROLLER && !current.frozen).then_some(newest)
 }
 
-fn is_releasing(now: &Channel) -> bool {
-    now.rollout.is_some() && !is_rolling_back(now)
+fn is_releasing(current: &Channel) -> bool {
+    current.rollout.is_some() && !is_rolling_back(current)
 }
 
-/// The target of `cairn rollback`. It is the live version if the rollback has already happened.
+/// Returns the target of `cairn rollback`. It is the live version if the rollback has already happened.
 ///
 /// # Errors
 /// Exit code 7 if `from` is neither live nor rolled back, and as [`previous`].
 pub fn rollback_target(
-    now: &Channel,
+    current: &Channel,
     caller: &Caller<'_>,
     from: Option<&str>,
     to: Option<BundleRef>,
@@ -76,12 +83,12 @@ pub fn rollback_target(
     let Some(from) = from else {
         return match to {
             Some(target) => Ok(target),
-            None if caller.is_retry(now) => live(now),
-            None => previous(now),
+            None if caller.is_retry(current) => live(current),
+            None => previous(current),
         };
     };
-    let live = live(now)?;
-    if live.version == from && is_quarantined(now, from) {
+    let live = live(current)?;
+    if live.version == from && is_quarantined(current, from) {
         let message =
             format!("{from} was already rolled back, to other content with the same number");
         return Err(
@@ -89,63 +96,67 @@ pub fn rollback_target(
         );
     }
     if live.version == from {
-        return to.map_or_else(|| earlier(now, &live), Ok);
+        return to.map_or_else(|| earlier(current, &live), Ok);
     }
-    let is_gone = is_quarantined(now, from) || abandoned(now, from).is_some();
-    if is_gone && !is_releasing(now) && to.is_none_or(|target| target.digest == live.digest) {
+    let is_gone = is_quarantined(current, from) || abandoned(current, from).is_some();
+    if is_gone && !is_releasing(current) && to.is_none_or(|target| target.digest == live.digest) {
         return Ok(live);
     }
-    let state = if now.rollout.is_some() { "is rolling out" } else { "is at" };
+    let state = if current.rollout.is_some() { "is rolling out" } else { "is at" };
     let gone = if is_gone { ", which was already rolled back" } else { "" };
-    let message = format!("{} {state} {}, not {}{gone}", now.channel, live.version, sanitize(from));
+    let message =
+        format!("{} {state} {}, not {}{gone}", current.channel, live.version, sanitize(from));
     Err(Failure::new(Exit::Conflict, message).hint(format!(
         "nothing was changed; check `cairn history`, then use --from {} if necessary",
         live.version
     )))
 }
 
-/// The target of `cairn rollout abort`: the baseline.
+/// Returns the target of `cairn rollout abort`: the baseline.
 ///
 /// # Errors
 /// Exit code 2 without a running rollout, unless it is a retry.
-pub fn abort(now: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failure> {
-    match now.rollout.is_none() && caller.is_retry(now) {
-        true => live(now),
-        false => Ok(running(now)?.0.baseline),
+pub fn abort(current: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failure> {
+    match current.rollout.is_none() && caller.is_retry(current) {
+        true => live(current),
+        false => Ok(running(current)?.0.baseline),
     }
 }
 
-/// The receipt that a command sends after it has reported success, if one is due. `now` must include its rollback.
-pub fn receipt(now: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<Receipt> {
-    let due = now.rollbacks.iter().find(|one| caller.made(one) && !one.reported)?;
-    let own = now.rollbacks.iter().filter(|one| one.key.0 == caller.key);
-    let reported = own.filter(|one| one.reported || caller.made(one));
+/// Returns the receipt that a command sends after it has reported success, if one is due. `current` must include
+/// its rollback.
+pub fn receipt(current: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<Receipt> {
+    let due = current.rollbacks.iter().find(|one| caller.authored(one) && !one.reported)?;
+    let own = current.rollbacks.iter().filter(|one| one.key.0 == caller.key);
+    let reported = own.filter(|one| one.reported || caller.authored(one));
     Some(Receipt {
-        channel: now.channel.clone(),
+        channel: current.channel.clone(),
         // The time also outranks an older receipt that this agent has not received.
         order: due.receipt_order.saturating_add(1).max(time_ms),
         directives: reported.map(|one| one.directive).collect(),
     })
 }
 
-/// The target of `cairn rollback` without `--to` and `--from`, if it is no retry.
+/// Returns the target of `cairn rollback` without `--to` and `--from`, if it is not a retry.
 ///
 /// # Errors
 /// Exit code 2 if there is none. Exit code 7 after an automatic rollback: the caller most likely means the
 /// version that has just been rolled back, and would leave the good one.
-pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
-    let Some(live) = now.versions.first() else {
+pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
+    let Some(live) = current.versions.first() else {
         return Err(Failure::usage(format!(
             "this agent knows no version of {} to roll back from",
-            now.channel
+            current.channel
         ))
         .hint("specify one with --to"));
     };
-    if is_rolling_back(now) {
+    if is_rolling_back(current) {
         return Ok(live.clone());
     }
-    let baseline = now.rollout.as_ref().map(|rollout| rollout.from.digest);
-    if started_by(now).is_none() && now.quarantined.iter().any(|one| Some(one.digest) == baseline) {
+    let baseline = current.rollout.as_ref().map(|rollout| rollout.from.digest);
+    if started_by(current).is_none()
+        && current.quarantined.iter().any(|one| Some(one.digest) == baseline)
+    {
         let message = format!(
             "{} may be the target of a staged rollback that is still running",
             live.version
@@ -154,12 +165,12 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
             "`cairn rollout promote --all` completes it; specify any other version with --to",
         ));
     }
-    if let Some(newest) = automatic(now) {
+    if let Some(newest) = automatic_rollback(current) {
         let further =
-            now.previous().map(|older| format!("; --to {} rolls back further", older.version));
+            current.previous().map(|older| format!("; --to {} rolls back further", older.version));
         let message = format!(
             "{} was already rolled back to {} automatically: {}",
-            now.channel,
+            current.channel,
             live.version,
             sanitize(&newest.reason)
         );
@@ -169,11 +180,11 @@ pub fn previous(now: &Channel) -> Result<BundleRef, Failure> {
             further.unwrap_or_default()
         )));
     }
-    earlier(now, live)
+    earlier(current, live)
 }
 
-fn earlier(now: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
-    now.previous().cloned().ok_or_else(|| match now.quarantined.first() {
+fn earlier(current: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
+    current.previous().cloned().ok_or_else(|| match current.quarantined.first() {
         Some(one) => Failure::usage(format!(
             "every version before {} was rolled back itself; the last one was {} ({})",
             live.version,
@@ -181,13 +192,13 @@ fn earlier(now: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
             sanitize(&one.reason)
         ))
         .hint(format!("to make it live again, specify it: --to {}", one.version)),
-        None if now.versions.len() > 1 => {
-            Failure::usage(format!("{} has no version before {}", now.channel, live.version))
+        None if current.versions.len() > 1 => {
+            Failure::usage(format!("{} has no version before {}", current.channel, live.version))
                 .hint("`cairn history` lists the later ones; specify one with --to")
         }
         None => Failure::usage(format!(
             "{} has had only {}: there is no version before it",
-            now.channel, live.version
+            current.channel, live.version
         ))
         .hint("specify one with --to"),
     })
@@ -202,11 +213,11 @@ mod tests {
     use super::*;
 
     fn plain(history: &History, caller: Caller<'_>) -> u8 {
-        rollback_target(&history.now(), &caller, None, None).unwrap().digest.0[0]
+        rollback_target(&history.current(), &caller, None, None).unwrap().digest.0[0]
     }
 
     fn from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
-        let target = rollback_target(&history.now(), &CALLER, Some(from), to.map(version));
+        let target = rollback_target(&history.current(), &CALLER, Some(from), to.map(version));
         target.map(|target| target.digest.0[0]).map_err(|failure| failure.exit)
     }
 
@@ -214,16 +225,16 @@ mod tests {
     fn only_an_identical_command_after_an_unreported_rollback_is_a_retry() {
         let mut history = History::released(3);
         history.set(2, ROLLBACK);
-        history.apply(&freeze(&history.now(), true).unwrap()).unwrap();
+        history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
         assert_eq!(plain(&history, CALLER), 2);
         for other in [
             Caller { key: [2; 32], ..CALLER },
             Caller { actor: "ops", ..CALLER },
             Caller { reason: "job 42", ..CALLER },
         ] {
-            assert_eq!((plain(&history, other), receipt(&history.now(), &other, 0)), (1, None));
+            assert_eq!((plain(&history, other), receipt(&history.current(), &other, 0)), (1, None));
         }
-        history.receipt = receipt(&history.now(), &CALLER, 0);
+        history.receipt = receipt(&history.current(), &CALLER, 0);
         assert_eq!(plain(&history, CALLER), 1);
     }
 
@@ -232,10 +243,10 @@ mod tests {
         let mut history = History::released(3);
         history.set(2, ROLLBACK);
         for frozen in [true, false].repeat(4) {
-            history.apply(&freeze(&history.now(), frozen).unwrap()).unwrap();
+            history.apply(&freeze(&history.current(), frozen).unwrap()).unwrap();
         }
         assert_eq!(plain(&history, CALLER), 2);
-        history.receipt = receipt(&history.now(), &CALLER, 0);
+        history.receipt = receipt(&history.current(), &CALLER, 0);
         assert_eq!(plain(&history, CALLER), 1);
     }
 
@@ -254,13 +265,13 @@ mod tests {
         let mut history = History::released(3);
         history.stage(4, ROLLOUT);
         history.set(3, ROLLBACK);
-        assert_eq!(abort(&history.now(), &CALLER).unwrap(), version(3));
-        history.receipt = receipt(&history.now(), &CALLER, 0);
-        assert_eq!(abort(&history.now(), &CALLER).unwrap_err().exit, Exit::Usage);
+        assert_eq!(abort(&history.current(), &CALLER).unwrap(), version(3));
+        history.receipt = receipt(&history.current(), &CALLER, 0);
+        assert_eq!(abort(&history.current(), &CALLER).unwrap_err().exit, Exit::Usage);
 
         history.stage(2, ROLLBACK);
         for _ in 0..2 {
-            history.lead(RolloutAction::Advance);
+            history.leader_step(RolloutAction::Advance);
             assert_eq!((plain(&history, CALLER), from(&history, "3", None)), (2, Ok(2)));
         }
     }
@@ -268,7 +279,7 @@ mod tests {
     #[test]
     fn a_reapplied_break_glass_rollback_keeps_its_line_and_its_retry() {
         let (mut here, mut elsewhere) = (History::released(3), History::released(5));
-        here.apply(&rollback(&here.now(), version(2), None, true).unwrap().unwrap()).unwrap();
+        here.apply(&rollback(&here.current(), version(2), None, true).unwrap().unwrap()).unwrap();
         let again = elsewhere.record.as_ref().unwrap().reapply(&here.record.unwrap().chain[0]);
         elsewhere.push(&again.unwrap());
         assert_eq!((elsewhere.line(), plain(&elsewhere, CALLER)), (vec![1], 2));
@@ -281,19 +292,21 @@ mod tests {
         let author =
             Author { actor: "bridge".into(), reason: format!("3 {WITHDRAWN}"), time_ms: 0 };
         history.push(
-            &Change::to(version(2), BRIDGE).directive(&history.now(), &author, None).unwrap(),
+            &Change::to(version(2), BRIDGE).directive(&history.current(), &author, None).unwrap(),
         );
-        history.apply(&freeze(&history.now(), true).unwrap()).unwrap();
-        assert_eq!(previous(&history.now()).unwrap_err().exit, Exit::Conflict);
+        history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
+        assert_eq!(previous(&history.current()).unwrap_err().exit, Exit::Conflict);
         assert_eq!(from(&history, "3", None), Ok(2));
 
-        let quarantines = abandoned(&history.now(), "3");
+        let quarantines = abandoned(&history.current(), "3");
         history.apply(&Change { quarantines, ..Change::to(version(2), ROLLBACK) }).unwrap();
-        assert!(is_quarantined(&history.now(), "3") && abandoned(&history.now(), "3").is_none());
+        assert!(
+            is_quarantined(&history.current(), "3") && abandoned(&history.current(), "3").is_none()
+        );
     }
 
     #[test]
-    fn from_leaves_only_the_named_version() {
+    fn from_flag_rolls_back_only_named_version() {
         let mut history = History::released(4);
         assert_eq!([from(&history, "4", None), from(&history, "4", Some(1))], [Ok(3), Ok(1)]);
         assert_eq!(

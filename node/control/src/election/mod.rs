@@ -12,29 +12,29 @@ use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::report::{LEVEL_ARCHIVE, Sight};
+use crate::report::{LEVEL_ARCHIVE, Reachability};
 
-/// How long a starting node waits for the members that its seeds or the registry name, before it assumes
+/// Time that a starting node waits for the members that its seeds or the registry name, before it assumes
 /// that it is alone.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's role in the leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
-    /// It runs for leader.
+pub enum Candidacy {
+    /// The node runs for leader.
     Candidate,
-    /// It does not. Holds the leader that members report.
+    /// The node does not run for leader. Holds the leader that members report.
     Follower(Option<NodeId>),
 }
 
-/// Something that the shell learned about the coordinator.
+/// An update about the coordinator, from the I/O shell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The registry names no other node, so there is nobody to wait for.
+    /// The registry lists no other node to wait for.
     Alone,
     /// The watch has delivered the whole state.
     Synced,
-    /// The watch lost its connection, and why.
+    /// The watch lost its connection, with the reason.
     Unreachable(String),
     /// The watch has a connection again.
     Reachable,
@@ -42,7 +42,7 @@ pub enum Event {
     ReadOnly(Option<String>),
     /// The election's result: the leader's node id, if there is one.
     Leader(Option<String>),
-    /// The result of checking whose etcd prefix it is: why this node must not use it, or `None`.
+    /// The result of the etcd prefix's ownership check: the mismatch, or `None`.
     Foreign(Option<String>),
 }
 
@@ -54,28 +54,28 @@ struct Watch {
     read_only: Option<String>,
 }
 
-/// See the [module](self).
+/// This node's state in the leader election, and its view of the coordinator.
 #[derive(Debug)]
 pub struct Election {
     /// This node's id, as the coordinator names leaders.
     node: String,
     is_controller: bool,
     watchers: Watchers,
-    /// Why the coordinator belongs to another fleet.
+    /// The mismatch, if the coordinator belongs to another fleet.
     foreign: Option<String>,
-    /// Whether another member leads that maintains the archive. Agents before 0.3 do not.
-    other_archivist: bool,
-    /// Whether no live member is a controller, and this node is none either.
-    lacks_controller: bool,
-    /// Until when this node waits for other members.
+    /// Whether the leader is another member that maintains the archive. Agents before 0.3 do not.
+    other_archiver: bool,
+    /// Whether neither this node nor any live member is a controller.
+    has_no_controller: bool,
+    /// Deadline for discovering other members.
     joining: Option<Time>,
     watch: Option<Watch>,
     leader: Option<String>,
     /// Whether other members report that they reach the coordinator.
     others_reach: bool,
-    /// Whether none does, and some have tried in vain.
+    /// Whether no member reaches the coordinator, and some have tried.
     others_fail: bool,
-    /// Why it refuses the writes of the members that watch it.
+    /// The write error that watching members report.
     others_read_only: Option<String>,
     /// Whether a live member, this one included, has a usable `controller.key` or may have one.
     has_key: bool,
@@ -87,8 +87,8 @@ impl Election {
             node: node.to_string(),
             is_controller,
             foreign: None,
-            other_archivist: false,
-            lacks_controller: false,
+            other_archiver: false,
+            has_no_controller: false,
             watchers: Watchers::new(node, false),
             joining: Some(now.plus(JOIN_TIMEOUT)),
             watch: None,
@@ -119,7 +119,7 @@ impl Election {
     }
 
     /// Decides whether this node watches and runs for leader. `None` while it is still joining.
-    pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Standing> {
+    pub(crate) fn decide(&mut self, fleet: &Fleet, has_key: bool, now: Time) -> Option<Candidacy> {
         let all_reported = fleet.notable().all(|member| member.report.is_some());
         let has_joined = all_reported && fleet.live().next().is_some();
         if self.joining.is_some_and(|until| !has_joined && now < until) {
@@ -128,105 +128,107 @@ impl Election {
         self.joining = None;
         // A stopped member stays live until it is declared down, but no longer watches or leads.
         let reports = || fleet.notable_reports().map(|(member, report)| (member.node, report));
-        let sights = |level: u8| -> Vec<(NodeId, Sight)> {
+        let reachability = |level: u8| -> Vec<(NodeId, Reachability)> {
             let reports = reports().filter(|(_, report)| report.level >= level);
             reports
                 .filter_map(|(node, report)| {
-                    Some((node, Sight { keyless: report.keyless, ..report.sight? }))
+                    Some((node, Reachability { keyless: report.keyless, ..report.reachability? }))
                 })
                 .collect()
         };
-        // Older watchers do not maintain the archive, so they take nobody's place.
-        let (others, upgraded) = (sights(0), sights(LEVEL_ARCHIVE));
-        self.other_archivist = upgraded.iter().any(|(_, sight)| sight.leads);
-        self.lacks_controller = !self.is_controller && others.is_empty();
+        // Older watchers do not maintain the archive, so they do not displace an upgraded one.
+        let (others, upgraded) = (reachability(0), reachability(LEVEL_ARCHIVE));
+        self.other_archiver = upgraded.iter().any(|(_, reach)| reach.is_leader);
+        self.has_no_controller = !self.is_controller && others.is_empty();
         self.watchers.set_keyless(!has_key);
-        let watches = self.is_controller && self.watchers.decide(self.answers(), &upgraded, now);
+        let watches = self.is_controller && self.watchers.decide(self.is_synced(), &upgraded, now);
         self.watch = watches.then(|| self.watch.take().unwrap_or_default());
-        self.others_reach = others.iter().any(|(_, sight)| sight.reaches);
-        self.others_fail = !self.others_reach && others.iter().any(|(_, sight)| sight.failures > 0);
-        let staying = || reports().map(|(_, report)| report);
-        self.others_read_only = staying().find_map(|report| report.read_only.clone());
-        // A member that has not reported yet leaves the answer as it was.
+        self.others_reach = others.iter().any(|(_, reach)| reach.reaches);
+        self.others_fail = !self.others_reach && others.iter().any(|(_, reach)| reach.failures > 0);
+        let active = || reports().map(|(_, report)| report);
+        self.others_read_only = active().find_map(|report| report.read_only.clone());
+        // Keep the previous value until every member has reported.
         let may_have_key = self.has_key && !all_reported;
-        self.has_key = has_key || may_have_key || staying().any(|report| !report.keyless);
+        self.has_key = has_key || may_have_key || active().any(|report| !report.keyless);
         // A synchronised watch has checked that the coordinator is this fleet's.
-        if self.watch.as_ref().is_some_and(|watch| watch.synced) && self.watchers.stands(&others) {
-            return Some(Standing::Candidate);
+        if self.watch.as_ref().is_some_and(|watch| watch.synced)
+            && self.watchers.is_candidate(&others)
+        {
+            return Some(Candidacy::Candidate);
         }
-        let leader = others.iter().find(|(_, sight)| sight.leads).map(|(node, _)| *node);
+        let leader = others.iter().find(|(_, reach)| reach.is_leader).map(|(node, _)| *node);
         self.leader = leader.map(|leader| leader.to_string());
-        Some(Standing::Follower(leader))
+        Some(Candidacy::Follower(leader))
     }
 
-    /// Whether this node has just started and may not know all members yet.
+    /// Returns whether this node has just started and may not know all members yet.
     pub fn is_joining(&self) -> bool {
         self.joining.is_some()
     }
 
-    /// Whether this node watches the coordinator.
+    /// Returns whether this node watches the coordinator.
     pub fn watches(&self) -> bool {
         self.watch.is_some()
     }
 
-    /// Whether this node's own watch is connected and up to date.
-    pub fn answers(&self) -> bool {
+    /// Returns whether this node's own watch is connected and up to date.
+    pub fn is_synced(&self) -> bool {
         self.watch.as_ref().is_some_and(|watch| watch.synced && watch.unreachable.is_none())
     }
 
-    /// Whether other members report that they reach the coordinator.
+    /// Returns whether other members report that they reach the coordinator.
     pub(crate) fn others_reach(&self) -> bool {
         self.others_reach
     }
 
-    /// Whether this node is the elected leader.
-    pub fn leads(&self) -> bool {
+    /// Returns whether this node is the elected leader.
+    pub fn is_leader(&self) -> bool {
         self.watches() && self.leader.as_ref() == Some(&self.node)
     }
 
-    /// Whether this node writes the fleet's state back to a coordinator that is behind. The leader does, or
-    /// any watcher while there is none; compare-and-swap lets one of them win.
+    /// Returns whether this node writes the fleet's state back to a coordinator that is behind. The leader
+    /// does, or any watcher while there is none; compare-and-swap lets one of them win.
     pub fn writes_back(&self) -> bool {
-        self.answers() && (self.leader.is_none() || self.leads())
+        self.is_synced() && (self.leader.is_none() || self.is_leader())
     }
 
-    /// Whether this node keeps the archive's content up to date: the leader, or every watcher while no node of
-    /// this release leads.
-    pub fn is_archivist(&self) -> bool {
-        self.answers() && (self.leads() || !self.other_archivist)
+    /// Returns whether this node keeps the archive's content up to date: the leader, or every watcher while
+    /// no node of this release leads.
+    pub fn is_archiver(&self) -> bool {
+        self.is_synced() && (self.is_leader() || !self.other_archiver)
     }
 
-    /// Why this node's coordinator belongs to another fleet, if it does.
+    /// Returns the mismatch, if this node's coordinator belongs to another fleet.
     pub fn foreign(&self) -> Option<&String> {
         self.foreign.as_ref()
     }
 
-    /// Whether this node knows no live controller.
-    pub(crate) fn lacks_controller(&self) -> bool {
-        self.lacks_controller
+    /// Returns whether this node knows no live controller.
+    pub(crate) fn has_no_controller(&self) -> bool {
+        self.has_no_controller
     }
 
-    /// Why the coordinator refuses this node's writes.
+    /// Returns the error of this node's write probe, if it failed.
     pub(crate) fn own_read_only(&self) -> Option<&String> {
-        self.watch.as_ref().filter(|_| self.answers())?.read_only.as_ref()
+        self.watch.as_ref().filter(|_| self.is_synced())?.read_only.as_ref()
     }
 
-    /// Why the coordinator refuses writes, by this node's own probe or else by its members'.
+    /// Returns the coordinator's write error, from this node's probe or else from a member's.
     pub(crate) fn read_only(&self) -> Option<&String> {
-        if self.answers() { self.own_read_only() } else { self.others_read_only.as_ref() }
+        if self.is_synced() { self.own_read_only() } else { self.others_read_only.as_ref() }
     }
 
-    pub(crate) fn sight(&self) -> Option<Sight> {
-        self.is_controller.then(|| self.watchers.sight(self.leads()))
+    pub(crate) fn reachability(&self) -> Option<Reachability> {
+        self.is_controller.then(|| self.watchers.reachability(self.is_leader()))
     }
 
-    /// The coordinator as this node sees it.
+    /// Returns the coordinator as this node sees it.
     pub fn status(&self) -> CoordinatorStatus {
-        let is_usable = if self.watches() { self.answers() } else { self.others_reach };
+        let is_usable = if self.watches() { self.is_synced() } else { self.others_reach };
         let is_connected = self.watch.as_ref().is_some_and(|watch| watch.unreachable.is_none());
-        let why = || match &self.watch {
+        let explain = || match &self.watch {
             _ if self.foreign.is_some() => "it belongs to another fleet".to_owned(),
-            _ if self.lacks_controller => "no live member is a controller".to_owned(),
+            _ if self.has_no_controller => "no live member is a controller".to_owned(),
             Some(Watch { unreachable: Some(reason), .. }) => reason.clone(),
             // Members take turns during an outage, and a new turn must not hide it.
             watch if self.others_fail || (watch.is_none() && !self.is_joining()) => {
@@ -236,7 +238,7 @@ impl Election {
         };
         CoordinatorStatus {
             reachable: is_usable || (self.foreign.is_some() && is_connected),
-            detail: (!is_usable).then(why),
+            detail: (!is_usable).then(explain),
             leader: self.leader.clone(),
             watches: self.watches(),
             moves_releases: self.has_key,
@@ -244,3 +246,7 @@ impl Election {
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Candidacy as Standing;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-/// How long a node may take to serve a new generation before it lags. A release to distant hosts, with a
+/// Time for a node to serve a new generation before it counts as lagging. A release to distant hosts, with a
 /// download, takes a few seconds.
 const LAGS_AFTER: Duration = Duration::from_secs(10);
 
-/// The newest generation of every channel, and since when it is known.
+/// The newest generation of every channel, and the time of its arrival.
 #[derive(Debug, Default)]
 pub(crate) struct Lag(BTreeMap<String, Newest>);
 
@@ -34,7 +34,7 @@ impl Lag {
         }
     }
 
-    /// The generation that every node of a channel should serve by now.
+    /// Returns the generation that every node of a channel should serve by now.
     pub(crate) fn due(&self, channel: &str, now: Time) -> u64 {
         let due = |newest: &Newest| {
             if now.since(newest.since) >= LAGS_AFTER { newest.generation } else { newest.due }
@@ -57,7 +57,7 @@ mod tests {
         assert_eq!(lag.due("hunt/prod", at(0)), 0);
         lag.record("hunt/prod", Some(4), at(100));
         assert_eq!((lag.due("hunt/prod", at(109)), lag.due("hunt/prod", at(110))), (0, 4));
-        // One release after another hides nobody who is at none of them.
+        // Back-to-back releases do not hide a node that has activated none of them.
         lag.record("hunt/prod", Some(5), at(120));
         lag.record("hunt/prod", Some(5), at(121));
         lag.record("hunt/prod", Some(6), at(125));

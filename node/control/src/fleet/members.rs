@@ -13,10 +13,10 @@ use crate::archive::identity;
 use crate::channel::version_name;
 use crate::report::{Report, Served};
 
-/// What a node with a full disk does.
-const REFUSES: &str = "it rejects events and versions until disk space is freed";
+/// The status detail of a node with a full disk.
+const DISK_FULL: &str = "it rejects events and versions until disk space is freed";
 
-/// All other nodes: the live ones, then those that are down. `own` is this node's report.
+/// Returns all other nodes: the live ones, then those that are down. `own` is this node's report.
 pub(crate) fn statuses(
     replica: &Replica,
     fleet: &Fleet,
@@ -24,38 +24,39 @@ pub(crate) fn statuses(
     lag: &Lag,
     now: Time,
 ) -> Vec<MemberStatus> {
-    let living = Living::of(fleet, own);
+    let live_nodes = LiveNodes::of(fleet, own);
     let view = replica.view();
     let status = |member: &Member| {
         let mut status = reported(replica, member);
         if let Some((peer, addr)) = &member.live {
-            let judged = member
+            let health = member
                 .report
                 .as_ref()
-                .map(|report| judge(report, &own.root, |channel| lag.due(channel, now)));
-            (status.state, status.detail) = judged.unwrap_or_default();
+                .map(|report| node_health(report, &own.root, |channel| lag.due(channel, now)));
+            (status.state, status.detail) = health.unwrap_or_default();
             status.addr = addr.to_string();
-            status.alive = !member.leaves();
+            status.alive = !member.is_leaving();
             status.connected = view.iter().any(|(other, is_up)| other.peer == *peer && *is_up);
             status.watches = member
                 .report
                 .as_ref()
-                .and_then(|report| report.sight)
-                .is_some_and(|sight| sight.reaches);
+                .and_then(|report| report.reachability)
+                .is_some_and(|reach| reach.reaches);
         }
-        if let Some(lasts) = member.down.map(|down| down.downtime(now)) {
-            let down_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
-            status.state = if member.leaves() { MemberState::Stopped } else { MemberState::Down };
+        if let Some(downtime) = member.down.map(|down| down.downtime(now)) {
+            let down_ms = u64::try_from(downtime.as_millis()).unwrap_or(u64::MAX);
+            status.state =
+                if member.is_leaving() { MemberState::Stopped } else { MemberState::Down };
             status.detail =
                 Some(format!("for {}", show(std::time::Duration::from_millis(down_ms))));
             status.down_ms = Some(down_ms);
         }
         status
     };
-    fleet.all().filter(|member| !living.replaces(member)).map(status).collect()
+    fleet.all().filter(|member| !live_nodes.replaces(member)).map(status).collect()
 }
 
-/// The part of a member's status that comes from its report.
+/// Returns the part of a member's status that comes from its report.
 fn reported(replica: &Replica, member: &Member) -> MemberStatus {
     let unknown =
         MemberStatus { node: member.node.to_string(), has_games: true, ..MemberStatus::default() };
@@ -82,7 +83,7 @@ fn reported(replica: &Replica, member: &Member) -> MemberStatus {
     }
 }
 
-/// Everything that needs attention, one sentence each, blockers first.
+/// Returns everything that needs attention, one sentence each, blockers first.
 pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) -> Vec<String> {
     let blockers = status.blockers.iter();
     let mut all: Vec<String> = blockers.map(|one| format!("{}; {}", one.cause, one.fix)).collect();
@@ -91,122 +92,135 @@ pub(crate) fn problems(status: &Status, disk_low: bool, lag: &Lag, now: Time) ->
             .keys
             .refused
             .iter()
-            .map(|why| format!("other nodes trust a different root key: {why}")),
+            .map(|reason| format!("other nodes trust a different root key: {reason}")),
     );
-    all.extend(status.foreign_peer.iter().map(|why| format!("{why}; {}", identity::FIX)));
-    // With others there, a seed that is gone harms nobody.
+    all.extend(status.foreign_peer.iter().map(|reason| format!("{reason}; {}", identity::FIX)));
+    // An unreachable seed is harmless while other members are alive.
     if !status.members.iter().any(|member| member.alive) {
         let seeds = status.seeds.iter();
         all.extend(seeds.map(|seed| {
             format!("cannot join the cluster through seed {}: {}", seed.addr, seed.reason)
         }));
     }
-    all.extend(disk_low.then(|| format!("this node {}: {REFUSES}", MemberState::DiskFull.label())));
+    all.extend(
+        disk_low.then(|| format!("this node {}: {DISK_FULL}", MemberState::DiskFull.label())),
+    );
     all.extend(status.channels.iter().filter_map(|own| {
         let own = MemberChannel::from(own);
-        let (state, detail) = judge_channel(&own, lag.due(&own.channel, now))?;
-        Some(format!("this node {}: {detail}", word(state, &[own])))
+        let (state, detail) = channel_health(&own, lag.due(&own.channel, now))?;
+        Some(format!("this node {}: {detail}", state_label(state, &[own])))
     }));
-    let is_unwell = |member: &&MemberStatus| member.state > MemberState::Stopped;
-    let members = status.members.iter().filter(is_unwell);
+    let is_unhealthy = |member: &&MemberStatus| member.state > MemberState::Stopped;
+    let members = status.members.iter().filter(is_unhealthy);
     let names = status.members.iter().filter_map(|member| member.name.as_deref());
     let names: Vec<&str> = names.chain([status.name.as_str()]).collect();
     let is_shared = |name: &str| names.iter().filter(|other| **other == name).count() > 1;
     all.extend(members.map(|member| {
-        let name = called(member.name.as_deref(), &member.node, &member.addr, is_shared);
+        let name = display_name(member.name.as_deref(), &member.node, &member.addr, is_shared);
         let detail = member.detail.as_deref().unwrap_or_default();
-        let between = if member.state == MemberState::Down { " " } else { ": " };
-        format!("{name} {}{between}{detail}", word(member.state, &member.channels))
+        let separator = if member.state == MemberState::Down { " " } else { ": " };
+        format!("{name} {}{separator}{detail}", state_label(member.state, &member.channels))
     }));
     all.extend(status.log.problem.clone());
     all
 }
 
-/// A node's state for people. A failed reload has the state of a rejection, although the version is live.
-fn word(state: MemberState, channels: &[MemberChannel]) -> &'static str {
+/// Returns the display text of a node's state. A failed reload has the state of a rejection, although the
+/// version is live.
+fn state_label(state: MemberState, channels: &[MemberChannel]) -> &'static str {
     let mut faults = channels.iter().filter_map(|one| one.rejected.as_ref());
     let is_reload = faults.all(|fault| is_transient(&fault.code) || is_reload_fault(&fault.code));
     if state == MemberState::Rejecting && is_reload { "FAILED TO RELOAD" } else { state.label() }
 }
 
-/// What nodes that live are called, and where they are.
+/// The names and addresses of the live nodes.
 #[derive(Debug, Default)]
-pub(super) struct Living {
+pub(super) struct LiveNodes {
     names: BTreeSet<String>,
-    places: BTreeSet<String>,
+    addrs: BTreeSet<String>,
 }
 
-impl Living {
-    pub(super) fn of(fleet: &Fleet, own: &Report) -> Living {
-        let mut living = Living::default();
-        living.add(&own.name, own.addr.clone());
-        for member in fleet.staying() {
+impl LiveNodes {
+    pub(super) fn of(fleet: &Fleet, own: &Report) -> LiveNodes {
+        let mut live_nodes = LiveNodes::default();
+        live_nodes.add(&own.name, own.addr.clone());
+        for member in fleet.active() {
             let addr = member.live.as_ref().map(|(_, addr)| addr.to_string()).unwrap_or_default();
-            living.add(member.report.as_ref().map_or("", |report| &report.name), addr);
+            live_nodes.add(member.report.as_ref().map_or("", |report| &report.name), addr);
         }
-        living
+        live_nodes
     }
 
-    /// Whether a member is gone, and one of them has taken its place.
+    /// Returns whether a member is gone and a live node has replaced it.
     pub(super) fn replaces(&self, member: &Member) -> bool {
-        (member.down.is_some() || member.leaves())
-            && member.report.as_ref().is_some_and(|report| self.replace(report))
+        (member.down.is_some() || member.is_leaving())
+            && member.report.as_ref().is_some_and(|report| self.has_successor(report))
     }
 
-    fn add(&mut self, name: &str, place: String) {
+    fn add(&mut self, name: &str, addr: String) {
         self.names.insert(name.to_owned());
-        self.places.insert(place);
+        self.addrs.insert(addr);
     }
 
-    /// Whether one of them began anew in place of `gone`, with another state directory: it lives where that one
-    /// did. Hosts of one image share their name, so a name tells it only of a node that was stopped on purpose,
-    /// which nobody misses.
-    fn replace(&self, gone: &Report) -> bool {
-        self.places.contains(&gone.addr) || gone.leaves && self.names.contains(&gone.name)
+    /// Returns whether a live node with a new state directory has the address of `gone`. Hosts from one image
+    /// share their name, so a matching name counts only if `gone` was stopped gracefully.
+    fn has_successor(&self, gone: &Report) -> bool {
+        self.addrs.contains(&gone.addr) || gone.is_leaving && self.names.contains(&gone.name)
     }
 }
 
-/// How a node does by what it report; `due` is the generation that it should have reached of a channel.
-fn judge(report: &Report, root: &str, due: impl Fn(&str) -> u64) -> (MemberState, Option<String>) {
-    if report.leaves {
+/// Returns a node's health from its report. `due` gives the generation that it should have reached on a
+/// channel.
+fn node_health(
+    report: &Report,
+    root: &str,
+    due: impl Fn(&str) -> u64,
+) -> (MemberState, Option<String>) {
+    if report.is_leaving {
         return (MemberState::Stopped, None);
     }
     if !report.root.is_empty() && report.root != root {
         let detail = format!("its root key is {}, this node's is {root}", report.root);
         return (MemberState::OtherRoot, Some(detail));
     }
-    let judged =
-        report.channels.iter().filter_map(|one| judge_channel(&one.into(), due(&one.channel)));
-    match judged.max_by_key(|(state, _)| *state) {
-        // Why it lags, most likely.
+    let health =
+        report.channels.iter().filter_map(|one| channel_health(&one.into(), due(&one.channel)));
+    match health.max_by_key(|(state, _)| *state) {
+        // The full disk is the likely cause of the lag.
         Some((MemberState::Lagging, late)) if report.disk_full => {
-            (MemberState::DiskFull, Some(format!("{REFUSES}; {late}")))
+            (MemberState::DiskFull, Some(format!("{DISK_FULL}; {late}")))
         }
-        None if report.disk_full => (MemberState::DiskFull, Some(REFUSES.to_owned())),
+        None if report.disk_full => (MemberState::DiskFull, Some(DISK_FULL.to_owned())),
         Some((state, detail)) => (state, Some(detail)),
         None => (MemberState::Up, None),
     }
 }
 
-fn judge_channel(one: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
-    let channel = &one.channel;
-    match &one.rejected {
+fn channel_health(served: &MemberChannel, due: u64) -> Option<(MemberState, String)> {
+    let channel = &served.channel;
+    match &served.rejected {
         Some(rejected) if !is_transient(&rejected.code) => {
             let detail = format!("{channel}: {} ({})", rejected.reason, rejected.code);
             Some((MemberState::Rejecting, detail))
         }
-        why if one.active_generation < due => {
-            let why = why.as_ref().map(|why| format!(": {}", why.reason)).unwrap_or_default();
+        reason if served.active_generation < due => {
+            let reason =
+                reason.as_ref().map(|reason| format!(": {}", reason.reason)).unwrap_or_default();
             let detail =
-                format!("{channel} is at generation {} of {due}{why}", one.active_generation);
+                format!("{channel} is at generation {} of {due}{reason}", served.active_generation);
             Some((MemberState::Lagging, detail))
         }
         _ => None,
     }
 }
 
-/// A node for people: with its place when others have its name.
-fn called(name: Option<&str>, node: &str, addr: &str, is_shared: impl Fn(&str) -> bool) -> String {
+/// Returns a node's display name, with its address if the name is ambiguous.
+fn display_name(
+    name: Option<&str>,
+    node: &str,
+    addr: &str,
+    is_shared: impl Fn(&str) -> bool,
+) -> String {
     match name {
         Some(name) if is_shared(name) => format!("{name} ({addr})"),
         Some(name) => name.to_owned(),
@@ -225,48 +239,48 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_node_is_replaced_by_who_lives_in_its_place_and_a_stopped_one_by_its_name_too() {
-        let mut living = Living::default();
-        living.add("vm", "vm:1".to_owned());
-        living.add("vm", "vm:2".to_owned());
+    fn lost_node_is_replaced_by_address_and_stopped_node_also_by_name() {
+        let mut live_nodes = LiveNodes::default();
+        live_nodes.add("vm", "vm:1".to_owned());
+        live_nodes.add("vm", "vm:2".to_owned());
         let lost = named("vm", "vm:3");
-        assert!(!living.replace(&lost), "three agents of one host");
-        assert!(living.replace(&Report { leaves: true, ..lost }));
-        assert!(living.replace(&named("vm", "vm:2")));
-        assert!(living.replace(&named("before", "vm:2")), "renamed");
-        assert!(!living.replace(&named("vm", "")), "of a release that does not say");
-        assert!(!living.replace(&Report { leaves: true, ..named("other", "vm:3") }));
+        assert!(!live_nodes.has_successor(&lost), "three agents of one host");
+        assert!(live_nodes.has_successor(&Report { is_leaving: true, ..lost }));
+        assert!(live_nodes.has_successor(&named("vm", "vm:2")));
+        assert!(live_nodes.has_successor(&named("before", "vm:2")), "renamed");
+        assert!(!live_nodes.has_successor(&named("vm", "")), "older releases report no address");
+        assert!(!live_nodes.has_successor(&Report { is_leaving: true, ..named("other", "vm:3") }));
     }
 
     #[test]
-    fn nodes_of_one_name_are_told_apart_by_their_places() {
+    fn duplicate_names_are_shown_with_address() {
         let is_shared = |name: &str| name == "vm";
-        let shown = |name: Option<&str>| called(name, "0123456789abcdef", "vm:3", is_shared);
-        assert_eq!(shown(Some("vm")), "vm (vm:3)");
-        assert_eq!((shown(Some("game-1")), shown(None)), ("game-1".into(), "0123456789ab".into()));
+        let label = |name: Option<&str>| display_name(name, "0123456789abcdef", "vm:3", is_shared);
+        assert_eq!(label(Some("vm")), "vm (vm:3)");
+        assert_eq!((label(Some("game-1")), label(None)), ("game-1".into(), "0123456789ab".into()));
     }
 
     #[test]
-    fn a_full_disk_is_told_with_what_it_holds_up() {
-        let mut told = named("game-4", "game-4:1");
-        let judged = |told: &Report| judge(told, "root", |_| 4);
-        assert_eq!(judged(&told), (MemberState::Up, None));
-        told.disk_full = true;
-        assert_eq!(judged(&told), (MemberState::DiskFull, Some(REFUSES.to_owned())));
-        told.channels = vec![Served {
+    fn full_disk_is_reported_with_resulting_lag() {
+        let mut report = named("game-4", "game-4:1");
+        let health = |report: &Report| node_health(report, "root", |_| 4);
+        assert_eq!(health(&report), (MemberState::Up, None));
+        report.disk_full = true;
+        assert_eq!(health(&report), (MemberState::DiskFull, Some(DISK_FULL.to_owned())));
+        report.channels = vec![Served {
             channel: "hunt/prod".to_owned(),
             generation: 4,
             active_generation: 3,
             active_digest: None,
             rejected: None,
         }];
-        let late = format!("{REFUSES}; hunt/prod is at generation 3 of 4");
-        assert_eq!(judged(&told), (MemberState::DiskFull, Some(late)));
+        let late = format!("{DISK_FULL}; hunt/prod is at generation 3 of 4");
+        assert_eq!(health(&report), (MemberState::DiskFull, Some(late)));
     }
 
     #[test]
-    fn a_channel_is_rejected_or_lags_or_is_well() {
-        let judged = |active: u64, code: Option<&str>| {
+    fn channel_is_rejecting_lagging_or_healthy() {
+        let health = |active: u64, code: Option<&str>| {
             let channel = MemberChannel {
                 channel: "hunt/prod".to_owned(),
                 generation: 5,
@@ -276,14 +290,14 @@ mod tests {
                 rejected: code
                     .map(|code| Rejection { code: code.to_owned(), reason: "why".to_owned() }),
             };
-            judge_channel(&channel, 4)
+            channel_health(&channel, 4)
         };
-        assert_eq!(judged(4, None), None);
-        assert_eq!(judged(4, Some(FETCH_CODE)), None);
-        let lagging = |why: &str| format!("hunt/prod is at generation 3 of 4{why}");
-        assert_eq!(judged(3, None), Some((MemberState::Lagging, lagging(""))));
-        assert_eq!(judged(3, Some(FETCH_CODE)), Some((MemberState::Lagging, lagging(": why"))));
+        assert_eq!(health(4, None), None);
+        assert_eq!(health(4, Some(FETCH_CODE)), None);
+        let lagging = |reason: &str| format!("hunt/prod is at generation 3 of 4{reason}");
+        assert_eq!(health(3, None), Some((MemberState::Lagging, lagging(""))));
+        assert_eq!(health(3, Some(FETCH_CODE)), Some((MemberState::Lagging, lagging(": why"))));
         let rejecting = "hunt/prod: why (stage.smoke)".to_owned();
-        assert_eq!(judged(4, Some("stage.smoke")), Some((MemberState::Rejecting, rejecting)));
+        assert_eq!(health(4, Some("stage.smoke")), Some((MemberState::Rejecting, rejecting)));
     }
 }

@@ -1,6 +1,6 @@
 //! The other nodes and their decoded reports.
 
-mod attendance;
+mod discovery;
 mod lag;
 pub(crate) mod members;
 
@@ -10,74 +10,74 @@ use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica};
 use cairn_merkle::Digest;
 
-pub(crate) use self::attendance::Attendance;
-pub use self::attendance::REDIAL_PERIOD;
+pub(crate) use self::discovery::Discovery;
+pub use self::discovery::REDIAL_PERIOD;
 pub(crate) use self::lag::Lag;
 use crate::games::{History, Tally};
 use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, Report};
 
-/// How far above a valid record a member's generation still raises the floor. Reports are not signed, so
-/// one member must not be able to use up a channel's generations.
+/// Maximum lead over a valid record at which a member's generation still raises the generation floor. Reports
+/// are not signed, so one member must not be able to use up a channel's generations.
 const FLOOR_LEAD_MAX: u64 = 1 << 16;
 
 /// Another node: live, or down within the last hour.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) node: NodeId,
-    /// Its current run and address while it is live.
+    /// The member's current boot and address, while it is live.
     pub(crate) live: Option<(Peer, Address)>,
     pub(crate) down: Option<Down>,
-    /// `None` until its current run has reported.
+    /// `None` until the current boot has reported.
     pub(crate) report: Option<Box<Report>>,
-    /// Whether it is gone for good once it is down.
+    /// Whether the member never returns once it is down.
     pub(crate) is_ephemeral: bool,
-    /// The run and sequence number of `report`.
+    /// The boot and sequence number of `report`.
     version: Option<(u64, u64)>,
 }
 
 impl Member {
-    /// Its name, or the start of its id.
+    /// Returns the member's name, or a prefix of its id.
     pub(crate) fn name(&self) -> String {
         let short_id = || self.node.to_string().chars().take(8).collect();
         self.report.as_ref().map_or_else(short_id, |report| report.name.clone())
     }
 
-    /// Whether it has a coordinator in its settings. Before release 0.3 every node does.
+    /// Returns whether the member is configured with a coordinator. Before release 0.3 every node is.
     pub(crate) fn is_controller(&self) -> bool {
-        self.report.as_ref().is_some_and(|report| report.sight.is_some())
+        self.report.as_ref().is_some_and(|report| report.reachability.is_some())
     }
 
-    /// The boot number of the run that wrote its report.
+    /// Returns the boot number of the member's report.
     pub(crate) fn boot(&self) -> Option<u64> {
         self.version.map(|(boot, _)| boot)
     }
 
-    /// The boot number of the run that wrote its report, if that run follows a crash.
+    /// Returns the boot number of the member's report, if that boot follows a crash.
     pub(crate) fn boot_after_crash(&self) -> Option<u64> {
         let (boot, _) = self.version?;
         self.report.as_ref()?.follows_crash.then_some(boot)
     }
 
-    /// The version that it serves on a channel.
+    /// Returns the version that the member serves on a channel.
     pub(crate) fn active(&self, channel: &str) -> Option<Digest> {
         self.report.as_ref()?.served(channel)?.active_digest
     }
 
-    /// The input that asks it whether it holds a version, if it is live.
+    /// Returns the input that queries the member for a version, if the member is live.
     pub(crate) fn locate(&self, digest: Digest) -> Option<Input> {
         let (peer, addr) = self.live.clone()?;
         Some(Input::Locate { digest, peer, addr })
     }
 
-    /// Whether decisions at rest depend on it: see [`Fleet::notable`].
+    /// Returns whether steady-state decisions depend on the member: see [`Fleet::notable`].
     fn is_notable(&self) -> bool {
         self.live.is_some()
             && self.report.as_ref().is_none_or(|report| {
-                report.sight.is_some() || !report.keyless || report.level < LEVEL_EXTENDED
+                report.reachability.is_some() || !report.keyless || report.level < LEVEL_EXTENDED
             })
     }
 
-    /// The highest generation that it has used of each of its channels.
+    /// Returns the highest generation that the member has used on each of its channels.
     fn used(&self) -> impl Iterator<Item = (&str, u64)> {
         let channels = self.report.iter().flat_map(|report| &report.channels);
         channels.map(|served| {
@@ -85,39 +85,39 @@ impl Member {
         })
     }
 
-    /// Whether it reports that it has the fleet's membership.
-    fn is_informed(&self) -> bool {
-        self.report.as_ref().is_some_and(|report| report.is_informed)
+    /// Returns whether the member reports that it knows the fleet's membership.
+    fn knows_members(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.knows_members)
     }
 
-    /// Whether it has announced its shutdown.
-    pub(crate) fn leaves(&self) -> bool {
-        self.report.as_ref().is_some_and(|report| report.leaves)
+    /// Returns whether the member has announced its shutdown.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.is_leaving)
     }
 }
 
-/// The replica's membership. It follows the replica's changes, and indexes what is read every second, so that a node
-/// at rest does no work per member.
+/// The replica's membership. It follows the replica's changes, and indexes what is read every second, so that
+/// an idle node does no work per member.
 #[derive(Debug, Default)]
 pub(crate) struct Fleet {
     members: BTreeMap<NodeId, Member>,
     notable: BTreeSet<NodeId>,
     /// The members that run a release before 0.5.
     older: BTreeSet<NodeId>,
-    /// By channel: how many members have used each generation last.
+    /// For each channel, the number of members at each generation.
     used: BTreeMap<String, BTreeMap<u64, usize>>,
-    /// By channel: the games of the runs whose reports are gone. Where each match has its own agent, only these
-    /// show how matches end.
+    /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
+    /// agent, only these show how matches end.
     departed: BTreeMap<String, History>,
-    /// How many of the replica's changes it includes.
+    /// Number of the replica's changes that have been applied.
     changes_count: u64,
-    /// Whether it omits the ephemeral members: see [`Fleet::lazy`].
+    /// Whether ephemeral members are omitted: see [`Fleet::lazy`].
     is_partial: bool,
 }
 
 impl Fleet {
-    /// A fleet that omits the ephemeral members until the first [`Fleet::refresh`]. They are never notable, and most
-    /// sidecars are never asked about their thousands of siblings.
+    /// Returns a fleet that omits the ephemeral members until the first [`Fleet::refresh`]. Steady-state
+    /// decisions never depend on them, and most sidecars are never asked about their thousands of siblings.
     pub(crate) fn lazy() -> Fleet {
         Fleet { is_partial: true, ..Fleet::default() }
     }
@@ -138,7 +138,7 @@ impl Fleet {
         self.follow(replica);
     }
 
-    /// Takes over what has changed. Only changed reports are decoded.
+    /// Applies the replica's membership changes. Only changed reports are decoded.
     pub(crate) fn follow(&mut self, replica: &Replica) {
         let (count, changed) = replica.changes(self.changes_count);
         self.changes_count = count;
@@ -195,12 +195,12 @@ impl Fleet {
         }
     }
 
-    /// The games of earlier runs and departed members on a version.
+    /// Returns the game statistics of earlier boots and departed members on a version.
     pub(crate) fn departed(&self, channel: &str, version: Digest) -> Tally {
         self.departed.get(channel).map(|history| history.of(version)).unwrap_or_default()
     }
 
-    /// The leader's challenge to the canaries of a channel. During a failover there may be several.
+    /// Returns the leader's challenge to the canaries of a channel. During a failover there may be several.
     pub(crate) fn challenges(&self, channel: &str) -> impl Iterator<Item = u64> {
         let all = self.notable_reports().flat_map(|(_, report)| &report.challenges);
         all.filter(move |(of, _)| of == channel).map(|(_, nonce)| *nonce)
@@ -225,7 +225,7 @@ impl Fleet {
         self.members.contains_key(node)
     }
 
-    /// The live members, then those that are down; each group in order of ids.
+    /// Returns the live members, then those that are down; each group in order of ids.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Member> {
         self.live().chain(self.members.values().filter(|member| member.live.is_none()))
     }
@@ -234,31 +234,31 @@ impl Fleet {
         self.members.values().filter(|member| member.live.is_some())
     }
 
-    /// The few live members that are controllers, have not reported, or run a release before 0.2.
+    /// Returns the few live members that are controllers, have not reported, or run a release before 0.2.
     pub(crate) fn notable(&self) -> impl Iterator<Item = &Member> {
         self.notable.iter().filter_map(|node| self.members.get(node))
     }
 
-    /// The reports of those that are not shutting down.
+    /// Returns the reports of the [`Fleet::notable`] members that are not shutting down.
     pub(crate) fn notable_reports(&self) -> impl Iterator<Item = (&Member, &Report)> {
         self.notable()
-            .filter(|member| !member.leaves())
+            .filter(|member| !member.is_leaving())
             .filter_map(|member| Some((member, member.report.as_deref()?)))
     }
 
-    /// The controllers that take the events of ephemeral nodes; see [`Input::Hosts`].
+    /// Returns the controllers that accept the events of ephemeral nodes; see [`Input::Hosts`].
     pub(crate) fn hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
         let controllers = || self.notable_reports().filter(|(member, _)| member.is_controller());
         let current = || controllers().filter(|(_, report)| report.level >= LEVEL_CONTENT);
-        let able = current()
+        let available = current()
             .filter(|(_, report)| !report.disk_full)
             .filter_map(|(member, _)| member.live.clone());
         let are_all_older = controllers().next().is_some() && current().next().is_none();
         (!are_all_older)
-            .then(|| able.map(|(peer, addr)| cairn_gossip::Member { peer, addr }).collect())
+            .then(|| available.map(|(peer, addr)| cairn_gossip::Member { peer, addr }).collect())
     }
 
-    /// Whether some member has used a higher generation of a channel.
+    /// Returns whether some member has used a higher generation of a channel.
     pub(crate) fn has_used_above(&self, channel: &str, generation: u64) -> bool {
         self.used
             .get(channel)
@@ -266,45 +266,45 @@ impl Fleet {
             .is_some_and(|(highest, _)| *highest > generation)
     }
 
-    /// The live members that are not shutting down.
-    pub(crate) fn staying(&self) -> impl Iterator<Item = &Member> {
-        self.live().filter(|member| !member.leaves())
+    /// Returns the live members that are not shutting down.
+    pub(crate) fn active(&self) -> impl Iterator<Item = &Member> {
+        self.live().filter(|member| !member.is_leaving())
     }
 
-    /// The staying members that serve a channel, and those of which that cannot be ruled out.
+    /// Returns the active members that serve a channel or have not reported otherwise.
     pub(crate) fn serving(&self, channel: &str) -> impl Iterator<Item = &Member> {
-        self.staying().filter(move |member| {
+        self.active().filter(move |member| {
             member.report.as_ref().is_none_or(|report| report.may_serve(channel))
         })
     }
 
-    /// The staying members that run a release before 0.2.
+    /// Returns the active members that run a release before 0.2.
     pub(crate) fn outdated(&self) -> impl Iterator<Item = &Member> {
         self.notable_reports()
             .filter(|(_, report)| report.level < LEVEL_EXTENDED)
             .map(|(member, _)| member)
     }
 
-    /// The staying members that run a release before 0.5.
+    /// Returns the active members that run a release before 0.5.
     pub(crate) fn before_0_5(&self) -> impl Iterator<Item = &Member> {
         let older = self.older.iter().filter_map(|node| self.members.get(node));
-        older.filter(|member| member.live.is_some() && !member.leaves())
+        older.filter(|member| member.live.is_some() && !member.is_leaving())
     }
 
-    /// The staying members that run a release before 0.6.
+    /// Returns the active members that run a release before 0.6.
     pub(crate) fn before_0_6(&self) -> impl Iterator<Item = &Member> {
-        self.staying().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
+        self.active().filter(|one| one.report.as_ref().is_some_and(|one| one.level < LEVEL_GAMES))
     }
 
-    /// The members that serve a channel, or may, and run a release before 0.5.
+    /// Returns the members that serve a channel, or may, and run a release before 0.5.
     pub(crate) fn without_content(&self, channel: &str) -> impl Iterator<Item = &Member> {
         self.serving(channel).filter(|member| {
             member.report.as_ref().is_some_and(|report| report.level < LEVEL_CONTENT)
         })
     }
 
-    /// Each member with the highest generation of a channel that it has used. `valid` is the generation of
-    /// this node's record, if that is valid.
+    /// Returns each member with the highest generation of a channel that it has used. `valid` is the
+    /// generation of this node's record, if that is valid.
     pub(crate) fn generations(
         &self,
         channel: &str,

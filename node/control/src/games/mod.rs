@@ -11,13 +11,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::monitor::{Monitor, Observation};
 pub(crate) use self::tally::{Comparison, Tally};
 
-/// Most versions in a [`History`]: the live one, a baseline, and a superseded canary between them.
+/// Maximum number of versions in a [`History`]: the live one, a baseline, and a superseded canary between
+/// them.
 const VERSIONS_MAX: usize = 3;
 
 /// The current state of a channel's games on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum GameState {
-    /// No game is observed, and the last one, if any, exited in order.
+    /// No game is observed, and the last one, if any, exited cleanly.
     #[default]
     Absent,
     /// A health probe is in its start-up grace.
@@ -33,12 +34,12 @@ pub(crate) enum GameState {
 /// Whether a canary's games have run the new version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Adoption {
-    /// It has no game, or only idle ones.
+    /// The canary has no games, or only idle ones.
     #[default]
     Unknown,
-    /// Its games still run an earlier version.
+    /// The games still run an earlier version.
     Pending,
-    /// A game has loaded it. This state is final.
+    /// A game has loaded the new version. This state is final.
     Loaded,
 }
 
@@ -88,18 +89,18 @@ pub(crate) struct GameHealth {
 /// A node's measurements since a rollout or its agent started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Measurements {
-    /// Its games while it served the new version.
+    /// Game statistics while the node served the new version.
     pub(crate) canary: Tally,
-    /// Its games while it served the baseline.
+    /// Game statistics while the node served the baseline.
     pub(crate) baseline: Tally,
     pub(crate) state: GameState,
     pub(crate) adoption: Adoption,
     /// The error of a probe that reached its failure threshold on the new version.
     pub(crate) probe_error: Option<String>,
-    /// Its latest evaluations on the baseline, also from before the rollout.
+    /// The latest evaluations on the baseline, including those before the rollout.
     pub(crate) baseline_errors: ErrorSample,
     /// Errors that fail the gate unless other nodes have them on the baseline, and the reason in that case.
     pub(crate) errors: Option<(ErrorSample, String)>,
-    /// The challenges since which all its games have made progress.
+    /// The challenge nonces after which all the node's games have made progress.
     pub(crate) confirmed: Vec<u64>,
 }

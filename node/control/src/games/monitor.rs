@@ -6,14 +6,14 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::Liveness;
 
-use super::tally::{Comparison, LOOP_LIFE_MS, Tally};
+use super::tally::{Comparison, LOOP_UPTIME_MS, Tally};
 use super::{GameHealth, GameState, History};
 
 /// A game without progress for this long is silent.
 const SILENCE: Duration = Duration::from_secs(10);
 /// Exits within this time count as one: they have one cause, such as the restart of a service.
 const BURST: Duration = Duration::from_secs(1);
-/// Most time that one observation adds. A suspended agent knows nothing about the gap.
+/// Maximum time that one observation adds. A suspended agent has no data for the gap.
 const OBSERVATION_MAX: Duration = Duration::from_secs(2);
 /// A crash loop is over after this time without an exit: twice the longest restart backoff of Kubernetes.
 const LOOP_EXPIRY: Duration = Duration::from_secs(600);
@@ -32,7 +32,7 @@ pub(crate) struct Observation {
 }
 
 impl Observation {
-    /// Whether every observed game has made progress within `period`.
+    /// Returns whether every observed game has made progress within `period`.
     pub(crate) fn has_progressed(&self, period: Duration) -> bool {
         self.liveness.running == 0
             || (self.state == GameState::Running && self.liveness.quiet_for <= period)
@@ -44,8 +44,8 @@ impl Observation {
 struct Streak {
     tally: Tally,
     last_exit: Time,
-    /// The game time since then.
-    calm_ms: u64,
+    /// The game time since `last_exit`.
+    stable_ms: u64,
     is_loop: bool,
 }
 
@@ -65,8 +65,8 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// Takes a snapshot while the node serves `version`. `is_withdrawn` says whether a version is quarantined.
-    /// Games that end while the agent `is_leaving` are being stopped with their host.
+    /// Takes a snapshot while the node serves `version`. `is_withdrawn` returns whether a version is
+    /// quarantined. Games that end while the agent `is_leaving` are being stopped with their host.
     pub(crate) fn observe(
         &mut self,
         liveness: Liveness,
@@ -137,17 +137,17 @@ impl Monitor {
                 let tally = streak.as_ref().map_or(delta, |streak| streak.tally + delta);
                 let is_loop = streak.as_ref().is_some_and(|streak| streak.is_loop)
                     || tally.compare_exits(self.usual) == Comparison::CrashLoop;
-                *streak = Some(Streak { tally, last_exit: now, calm_ms: 0, is_loop });
+                *streak = Some(Streak { tally, last_exit: now, stable_ms: 0, is_loop });
             }
             Some(streak) => {
                 streak.tally = streak.tally + delta;
-                streak.calm_ms += delta.game_ms;
+                streak.stable_ms += delta.game_ms;
             }
             None => self.usual = self.usual + delta,
         }
         let ended = self.streak.take_if(|streak| {
             is_new_version
-                || streak.calm_ms >= LOOP_LIFE_MS
+                || streak.stable_ms >= LOOP_UPTIME_MS
                 || now.since(streak.last_exit) >= LOOP_EXPIRY
         });
         if let Some(streak) = ended.filter(|streak| !streak.is_loop) {
@@ -169,7 +169,7 @@ impl Monitor {
         }
     }
 
-    /// The channel's entry in this node's report, unless there is nothing to say.
+    /// Returns the channel's entry in this node's report, unless there is nothing to report.
     pub(crate) fn report(&self, channel: &str) -> Option<GameHealth> {
         let Liveness { probe_error, signal, .. } = &self.last;
         let problem = match probe_error {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     impl Node {
-        /// One game runs or hangs for some seconds.
+        /// Simulates one game that runs or hangs for `seconds`.
         fn run(&mut self, version: Digest, seconds: u64, is_hung: bool) {
             self.games.running = 1;
             for _ in 0..seconds {
@@ -218,10 +218,10 @@ mod tests {
             }
         }
 
-        fn restart(&mut self, version: Digest, times: usize, life_seconds: u64) {
+        fn restart(&mut self, version: Digest, times: usize, uptime_seconds: u64) {
             for _ in 0..times {
                 self.games.vanished += 1;
-                self.run(version, life_seconds, false);
+                self.run(version, uptime_seconds, false);
             }
         }
     }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn terminated_matches_and_simultaneous_exits_are_no_crash_loop() {
+    fn terminated_matches_and_simultaneous_exits_are_not_crash_loops() {
         let mut node = Node::default();
         node.games.vanished = 20;
         node.run(OLD, 5, false);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hang_is_no_baseline_for_the_version_that_fixes_it() {
+    fn inherited_hang_is_not_counted_against_fixed_version() {
         const FIXED: Digest = Digest([3; 32]);
         for versions in [&[NEW, OLD, FIXED][..], &[NEW, FIXED]] {
             let mut node = Node::default();

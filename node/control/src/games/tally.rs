@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 /// Fewer exits are never a crash loop.
 const LOOP_EXITS_MIN: u64 = 3;
 /// Games in a crash loop live for less than this on average.
-pub(super) const LOOP_LIFE_MS: u64 = 60_000;
+pub(super) const LOOP_UPTIME_MS: u64 = 60_000;
 /// A rate up to this multiple of the baseline's is similar, however significant the difference: hosts differ.
 const RATIO_SIMILAR: f64 = 2.0;
-/// The significance at which a step is held. It is lax, because a mistake costs only one bake time.
+/// The significance at which a step is held. It is lax, because a false positive costs only one bake time.
 const P_HOLD: f64 = 0.1;
 /// The significance at which a probe at its failure threshold fails a canary.
 const P_PROBE: f64 = 1e-3;
 /// The significance at which exits fail a canary. It is strict, because the test is repeated for every exit.
 const P_FAIL: f64 = 1e-6;
-/// The most by which the silent share of game time may exceed the baseline's.
+/// Maximum amount by which the silent share of game time may exceed the baseline's.
 const SILENCE_MARGIN: f64 = 0.25;
 
 /// The behaviour of games over some period. Times are summed over processes.
@@ -59,12 +59,13 @@ impl Tally {
         self.combine(other, u64::max)
     }
 
-    /// Whether it has incidents that `earlier` lacks.
+    /// Returns whether there are more incidents than in `earlier`.
     pub(crate) fn has_incidents_since(self, earlier: Tally) -> bool {
         self.exits > earlier.exits || self.stalls > earlier.stalls
     }
 
-    /// Whether it is worth a new report. Times must grow by a share, so a steady node reports ever more rarely.
+    /// Returns whether the change since `reported` warrants a new report. Times must grow by a share, so a
+    /// steady node reports ever more rarely.
     pub(crate) fn outdates(self, reported: Tally, is_in_rollout: bool) -> bool {
         let step = |ms: u64| if is_in_rollout { (ms / 4).max(1_000) } else { ms.max(60_000) };
         let has_grown = |now: u64, then: u64| now.saturating_sub(then) >= step(then);
@@ -78,8 +79,8 @@ impl Tally {
         let is_new = self.exits > 0 && baseline.exits == 0;
         // Against a short baseline, a few matches may happen to end soon after the switch.
         let is_clear = p < P_HOLD || self.exits >= 2 * LOOP_EXITS_MIN;
-        let life_ms = if is_clear { LOOP_LIFE_MS } else { LOOP_LIFE_MS / 10 };
-        let is_short_lived = self.game_ms < life_ms.saturating_mul(self.exits);
+        let uptime_ms = if is_clear { LOOP_UPTIME_MS } else { LOOP_UPTIME_MS / 10 };
+        let is_short_lived = self.game_ms < uptime_ms.saturating_mul(self.exits);
         if self.exits >= LOOP_EXITS_MIN && (p < P_FAIL || (is_new && is_short_lived)) {
             Comparison::CrashLoop
         } else if is_new || p < P_PROBE {
@@ -91,7 +92,7 @@ impl Tally {
         }
     }
 
-    /// Whether it is the smaller part of `total`, and has significantly more exits than the rest.
+    /// Returns whether `self` is the smaller part of `total`, and has significantly more exits than the rest.
     pub(crate) fn is_outlier_of(self, total: Tally) -> bool {
         let rest = total.without(self);
         self.exits >= LOOP_EXITS_MIN
@@ -103,24 +104,24 @@ impl Tally {
         self.combine(part, u64::saturating_sub)
     }
 
-    /// Whether its outages last for over a minute, and far longer than the baseline's.
+    /// Returns whether outages last for over a minute, and far longer than the baseline's.
     pub(crate) fn has_longer_outages(self, baseline: Tally) -> bool {
         let mean_ms = |tally: Tally| tally.silent_ms / tally.exits.max(1);
-        mean_ms(self) > mean_ms(baseline).saturating_mul(5).max(LOOP_LIFE_MS)
+        mean_ms(self) > mean_ms(baseline).saturating_mul(5).max(LOOP_UPTIME_MS)
     }
 
-    /// Whether the baseline stalls about as often.
+    /// Returns whether the baseline stalls about as often.
     pub(crate) fn stalls_like(self, baseline: Tally) -> bool {
         baseline.stalls > 0
             && p_value((self.stalls, self.game_ms), (baseline.stalls, baseline.game_ms)) >= P_HOLD
     }
 
-    /// Whether the baseline is silent for about the same share of its time.
+    /// Returns whether the baseline is silent for about the same share of its time.
     pub(crate) fn is_silent_like(self, baseline: Tally) -> bool {
         self.silent_ms > 0 && baseline.allows_silence(self.silent_share())
     }
 
-    /// Whether that silent share, of time or of nodes, resembles this baseline's.
+    /// Returns whether a silent share, of time or of nodes, resembles this baseline's.
     pub(crate) fn allows_silence(self, share: f64) -> bool {
         let usual = self.silent_share();
         share <= (usual * RATIO_SIMILAR).min(usual + SILENCE_MARGIN)

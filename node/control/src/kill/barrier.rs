@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_gossip::{Peer, Time};
 
-/// How long a staged version waits for the first peer. The node keeps serving its version meanwhile.
+/// Time that a staged version waits for the first peer. The node keeps serving its version meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Holds items of type `T`, each the result of staging a version.
@@ -38,23 +38,23 @@ impl<T> Barrier<T> {
         None
     }
 
-    /// A peer has sent its kill switches. Returns what was held.
+    /// Records that a peer has sent its kill switches, and returns the held items.
     pub fn synced(&mut self, peer: Peer) -> Vec<T> {
         self.synced.insert(peer);
         self.release()
     }
 
-    /// A connection to a peer began or ended, so what it sent earlier may be outdated.
+    /// Marks a peer as unsynchronized when it connects or disconnects: its earlier state may be outdated.
     pub fn reset(&mut self, peer: &Peer) {
         self.synced.remove(peer);
     }
 
-    /// When [`Barrier::expire`] next returns something.
+    /// Returns the time at which [`Barrier::expire`] releases the held items.
     pub fn deadline(&self) -> Option<Time> {
         self.deadline
     }
 
-    /// Returns what was held, if the timeout has passed.
+    /// Returns the held items, if the timeout has passed.
     pub fn expire(&mut self, now: Time) -> Vec<T> {
         if self.deadline.is_some_and(|deadline| deadline <= now) {
             self.release()

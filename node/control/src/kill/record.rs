@@ -10,12 +10,12 @@ use cairn_merkle::Digest;
 use cairn_types::kills::Seen;
 use serde::{Deserialize, Serialize};
 
-pub(super) const WHAT: &str = "kill";
+pub(super) const DOCUMENT: &str = "kill";
 /// The format that this release writes, and the only one it reads.
 const FORMAT: u8 = 1;
-/// Most bytes of an encoded record, without the record that it ends. A longer one is refused.
+/// Maximum size of an encoded record, without the record that it ends. A longer one is refused.
 pub const KILL_BYTES_MAX: usize = 4 * 1024;
-/// Most bytes of channel and name together.
+/// Maximum size of channel and name together.
 const NAME_BYTES_MAX: usize = 255;
 
 /// A kill or an unkill.
@@ -25,22 +25,20 @@ pub struct Kill {
     pub channel: String,
     /// The name of the rule or fragment.
     pub rule: String,
-    /// One more than that of the record which it follows, from 1.
+    /// The preceding record's counter plus one, starting at 1.
     pub counter: u32,
-    /// Whether it disables the rule.
+    /// Whether the record disables the rule.
     pub off: bool,
-    /// Why.
     pub reason: String,
-    /// Who.
     pub actor: String,
     /// The author's wall clock, in milliseconds since the Unix epoch. Informative only.
     pub time_ms: u64,
-    /// After how many milliseconds the leader enables the rule again, by a monotonic clock.
-    pub lasts_ms: Option<u64>,
+    /// Time until the leader enables the rule again, by a monotonic clock.
+    pub duration_ms: Option<u64>,
     /// The operator's signed record that the leader ends with this one.
     pub ends: Option<Bytes>,
-    /// The kills that it supersedes. Records of releases before 0.2 have none, and supersede all kills with a
-    /// lower counter. Appended to the encoding, where those releases skip it.
+    /// The kills that this record supersedes. Records of releases before 0.2 have none, and supersede all
+    /// kills with a lower counter. Appended to the encoding, where those releases skip it.
     #[serde(skip)]
     pub seen: Option<Seen>,
     /// The rules that a killed fragment had. Encoded after `seen`, and only with it.
@@ -49,16 +47,16 @@ pub struct Kill {
 }
 
 impl Kill {
-    /// A format byte, then postcard.
+    /// Encodes the record as a format byte followed by postcard.
     ///
     /// # Errors
-    /// The limit that it exceeds.
+    /// The record exceeds a size limit.
     pub fn encode(&self) -> Result<Bytes, Fault> {
         let bytes = match &self.seen {
             None => postcard::to_extend(self, vec![FORMAT]),
             Some(seen) => postcard::to_extend(&(self, seen, &self.rules), vec![FORMAT]),
         };
-        let bytes = bytes.map_err(|error| Fault::malformed(WHAT, &error))?;
+        let bytes = bytes.map_err(|error| Fault::malformed(DOCUMENT, &error))?;
         self.check(bytes.len())?;
         Ok(Bytes::from(bytes))
     }
@@ -66,17 +64,16 @@ impl Kill {
     /// Decodes a record without verifying it. Fields of later releases are skipped.
     ///
     /// # Errors
-    /// What is wrong with the bytes. Never panics.
+    /// The bytes are malformed, oversized or of an unknown format. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Kill, Fault> {
         let (mut kill, rest): (Kill, _) = match bytes.split_first() {
-            Some((&FORMAT, body)) => {
-                postcard::take_from_bytes(body).map_err(|error| Fault::malformed(WHAT, &error))?
-            }
+            Some((&FORMAT, body)) => postcard::take_from_bytes(body)
+                .map_err(|error| Fault::malformed(DOCUMENT, &error))?,
             Some((format, _)) => {
                 let (actual, supported) = (u16::from(*format), u16::from(FORMAT));
-                return Err(Fault::UnknownFormat { subject: WHAT, actual, supported });
+                return Err(Fault::UnknownFormat { subject: DOCUMENT, actual, supported });
             }
-            None => return Err(Fault::malformed(WHAT, &"it is empty")),
+            None => return Err(Fault::malformed(DOCUMENT, &"it is empty")),
         };
         kill.check(bytes.len())?;
         if let Ok(((seen, rules), _later)) = postcard::take_from_bytes(rest) {
@@ -99,22 +96,22 @@ impl Kill {
         Ok(())
     }
 
-    /// The name of its register. Channel names contain no space.
+    /// Returns the name of the record's register. Channel names contain no space.
     pub fn register(&self) -> String {
         format!("{} {}", self.channel, self.rule)
     }
 
-    /// Its position in its register: by counter, and a kill above an unkill.
+    /// Returns the record's position in its register: by counter, and a kill above an unkill.
     pub fn order(&self) -> u64 {
         u64::from(self.counter) * 2 + u64::from(self.off)
     }
 
-    /// Whether this is what [`Record::expiry`] makes of `expired`.
+    /// Returns whether this record is the [`Record::expiry`] of `expired`.
     pub(crate) fn is_expiry_of(&self, expired: &Kill) -> bool {
         let is_same = (&self.channel, &self.rule) == (&expired.channel, &expired.rule);
         let follows = expired.counter.checked_add(1) == Some(self.counter);
-        let had_duration = expired.off && expired.lasts_ms.is_some() && expired.ends.is_none();
-        is_same && follows && had_duration && !self.off && self.lasts_ms.is_none()
+        let had_duration = expired.off && expired.duration_ms.is_some() && expired.ends.is_none();
+        is_same && follows && had_duration && !self.off && self.duration_ms.is_none()
     }
 }
 
@@ -123,7 +120,6 @@ impl Kill {
 pub struct Record {
     /// The decoded body.
     pub kill: Kill,
-    /// As it was signed.
     pub signed: Signed,
 }
 
@@ -136,14 +132,14 @@ impl Record {
         Ok(Record { kill: Kill::decode(&signed.body)?, signed })
     }
 
-    /// A notice with this record alone.
+    /// Returns a notice with this record alone.
     pub fn notice(&self) -> Notice {
         // Serialising into memory cannot fail.
         let body = postcard::to_stdvec(&self.signed).unwrap_or_default();
         Notice { kind: Notice::KILL, body: body.into() }
     }
 
-    /// The record that the leader signs when this one's duration is over.
+    /// Returns the record that the leader signs when this one's duration is over.
     pub fn expiry(&self, leader: &str, time_ms: u64) -> Kill {
         Kill {
             channel: self.kill.channel.clone(),
@@ -157,12 +153,12 @@ impl Record {
         }
     }
 
-    /// The record that this one ends, if it is an expiry.
+    /// Returns the record that this one ends, if it is an expiry.
     pub(crate) fn expired(&self) -> Result<Option<Record>, Fault> {
         let decode = |bytes: &Bytes| match postcard::take_from_bytes(bytes) {
             Ok((signed, [])) => Record::new(signed),
-            Ok((_, rest)) => Err(Fault::Trailing { subject: WHAT, extra_bytes: rest.len() }),
-            Err(error) => Err(Fault::malformed(WHAT, &error)),
+            Ok((_, rest)) => Err(Fault::Trailing { subject: DOCUMENT, extra_bytes: rest.len() }),
+            Err(error) => Err(Fault::malformed(DOCUMENT, &error)),
         };
         self.kill.ends.as_ref().map(decode).transpose()
     }
@@ -171,14 +167,14 @@ impl Record {
         Digest::of(&self.signed.body)
     }
 
-    /// Its entry in a [`Seen`].
+    /// Returns the record's entry in a [`Seen`].
     pub(super) fn id(&self) -> (u32, u32) {
         let [a, b, c, d, ..] = self.digest().0;
         (self.kill.counter, u32::from_le_bytes([a, b, c, d]))
     }
 
-    /// The kills that it supersedes. For an expiry they follow from the operator's record, so the leader's
-    /// key cannot end any other kill.
+    /// Returns the kills that this record supersedes. For an expiry they follow from the operator's record,
+    /// so the leader's key cannot end any other kill.
     pub(super) fn seen(&self) -> Seen {
         let own = |kill: &Kill| {
             kill.seen.clone().unwrap_or(Seen { below: kill.counter, kills: Vec::new() })
@@ -203,15 +199,15 @@ mod tests {
             reason: "drops twice".to_owned(),
             actor: "alice".to_owned(),
             time_ms: 1_700_000_000_000,
-            lasts_ms: Some(7_200_000),
+            duration_ms: Some(7_200_000),
             ..Kill::default()
         }
     }
 
-    /// As release 0.1 wrote it.
+    /// The encoding of release 0.1.
     const GOLDEN: &[u8] = b"\x01\x09hunt/prod\x0acrypt_drop\x03\x01\x0bdrops twice\x05alice\
         \x80\xd0\x95\xff\xbc\x31\x01\x80\xba\xb7\x03\x00";
-    /// What release 0.2 appends.
+    /// The fields that release 0.2 appends.
     const GOLDEN_APPENDIX: &[u8] = b"\x01\x01\x01\xac\x02\x01\x03pay";
 
     #[test]

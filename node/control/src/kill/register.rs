@@ -7,12 +7,12 @@ use cairn_gossip::{Fault, Notice, NoticeInfo};
 use cairn_merkle::Digest;
 use cairn_types::kills::Seen;
 
-use super::record::{Kill, Record, WHAT};
+use super::record::{DOCUMENT, Kill, Record};
 
-/// Most concurrent kills beside the latest record, so that a notice fits its limit. Further ones are dropped;
-/// the rule stays disabled by the others.
+/// Maximum number of concurrent kills beside the latest record, so that a notice fits its limit. Further ones
+/// are dropped; the rule stays disabled by the others.
 const CONCURRENT_MAX: usize = 4;
-/// Most kills that a record lists one by one. Older ones count as seen.
+/// Maximum number of kills that a record lists one by one. Older ones count as seen.
 const SEEN_MAX: usize = 32;
 
 /// One kill switch. Without concurrent kills its notice is a plain [`Record`], which every release reads.
@@ -32,28 +32,28 @@ impl Register {
     /// Decodes a notice without verifying signatures; [`crate::authority::kill`] does both.
     ///
     /// # Errors
-    /// What is wrong with the bytes. Never panics.
+    /// The bytes are malformed, or the records are not concurrent. Never panics.
     pub fn decode(notice: &Notice) -> Result<Register, Fault> {
         let (latest, rest) = postcard::take_from_bytes(&notice.body)
-            .map_err(|error| Fault::malformed(WHAT, &error))?;
+            .map_err(|error| Fault::malformed(DOCUMENT, &error))?;
         let concurrent: Vec<Signed> = match postcard::take_from_bytes(rest) {
             _ if rest.is_empty() => Vec::new(),
             Ok((concurrent, [])) => concurrent,
-            _ => return Err(Fault::Trailing { subject: WHAT, extra_bytes: rest.len() }),
+            _ => return Err(Fault::Trailing { subject: DOCUMENT, extra_bytes: rest.len() }),
         };
         let concurrent = concurrent.into_iter().map(Record::new).collect::<Result<_, _>>()?;
         let register = Register { latest: Record::new(latest)?, concurrent };
-        // Anybody can assemble records, so only the result of a merge is accepted.
+        // Any peer can combine signed records, so only the result of a merge is accepted.
         let name = register.latest.kill.register();
         let is_merged = register.records().all(|record| record.kill.register() == name)
             && register.merge(&register).notice() == *notice;
         match rest.is_empty() || is_merged {
             true => Ok(register),
-            false => Err(Fault::malformed(WHAT, &"its records are not concurrent")),
+            false => Err(Fault::malformed(DOCUMENT, &"its records are not concurrent")),
         }
     }
 
-    /// Its encoding.
+    /// Encodes the register.
     pub fn notice(&self) -> Notice {
         let concurrent: Vec<&Signed> =
             self.concurrent.iter().map(|record| &record.signed).collect();
@@ -92,28 +92,28 @@ impl Register {
         Register { latest: latest.clone(), concurrent }
     }
 
-    /// All its records, the latest first.
+    /// Returns all records, the latest first.
     pub fn records(&self) -> impl Iterator<Item = &Record> {
         std::iter::once(&self.latest).chain(&self.concurrent)
     }
 
-    /// The record with the highest counter.
+    /// Returns the record with the highest counter.
     pub fn latest(&self) -> &Record {
         &self.latest
     }
 
-    /// The record that decides whether the rule is disabled: a kill, if there is one.
+    /// Returns the record that decides whether the rule is disabled: a kill, if there is one.
     pub fn effective(&self) -> &Kill {
         &self.records().find(|record| record.kill.off).unwrap_or(&self.latest).kill
     }
 
-    /// Equal on nodes with the same counter and the same effect. Without concurrent kills it is
-    /// [`Kill::order`], which agents before 0.2 compare.
+    /// Returns an order that is equal on nodes with the same counter and the same effect. Without concurrent
+    /// kills it is [`Kill::order`], which agents before 0.2 compare.
     pub fn order(&self) -> u64 {
         self.latest.kill.order() | u64::from(self.effective().off)
     }
 
-    /// The kills that the next record has seen.
+    /// Returns the kills that the next record has seen.
     pub(super) fn seen(&self) -> Seen {
         let mut seen = self.latest.seen();
         for record in self.records().filter(|record| record.kill.off) {
@@ -128,7 +128,7 @@ impl Register {
         seen
     }
 
-    /// The digests of everything that is signed in it: what `cairn keys revoke --keep-live` keeps.
+    /// Returns the digests of all signed records, which `cairn keys revoke --keep-live` keeps valid.
     pub fn signed(&self) -> Vec<Digest> {
         let expired = self.latest.expired().ok().flatten();
         self.records().chain(&expired).map(Record::digest).collect()
@@ -153,7 +153,7 @@ mod tests {
         Record::new(signed).unwrap().into()
     }
 
-    /// The record of an operator who sees `before`.
+    /// Returns the record of an operator who sees `before`.
     fn after(before: Option<&Register>, off: bool, reason: &str) -> Register {
         signed(&Kill {
             channel: "hunt/prod".to_owned(),
@@ -161,7 +161,7 @@ mod tests {
             counter: before.map_or(1, |before| before.latest.kill.counter + 1),
             off,
             reason: reason.to_owned(),
-            lasts_ms: off.then_some(1),
+            duration_ms: off.then_some(1),
             seen: Some(before.map(Register::seen).unwrap_or_default()),
             ..Kill::default()
         })
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kill_wins_over_an_unkill_that_never_saw_it() {
+    fn kill_wins_over_concurrent_unkill() {
         let first = after(None, true, "first");
         let unkill = after(Some(&first), false, "false alarm");
         assert_eq!(merged(&first, &unkill), unkill);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_kill_never_returns_however_long_the_history_is() {
+    fn superseded_kill_is_not_resurrected_by_long_history() {
         let mut history = vec![after(None, true, "first")];
         for count in 1..200 {
             history.push(after(history.last(), count % 2 == 0, "again"));

@@ -10,8 +10,8 @@ use cairn_types::kills::KillStatus;
 use super::record::{Kill, Record};
 use super::register::Register;
 
-/// How long a rule stays disabled after its kill switch was revoked. A replacement signed with a new key cannot be
-/// verified before the key list that revokes the old one, so it takes effect a moment later.
+/// Time that a rule stays disabled after its kill switch was revoked. A replacement signed with a new key
+/// cannot be verified before the key list that revokes the old one, so it takes effect a moment later.
 const REVOCATION_GRACE: Duration = Duration::from_secs(1);
 
 /// Every register by its name: at most [`cairn_gossip::notice::NOTICES_MAX`], like the replica.
@@ -25,13 +25,13 @@ pub struct Kills {
 #[derive(Debug)]
 struct Entry {
     register: Register,
-    /// When this node received it, or started.
+    /// The time at which this node received the register, or started.
     since: Time,
-    /// This node has signed its expiry.
+    /// Whether this node has signed the kill's expiry.
     is_expiring: bool,
 }
 
-/// What is disabled on one channel.
+/// The disabled rules and fragments of one channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disabled {
     /// Each killed rule or fragment, with the rules that a fragment had when it was killed.
@@ -41,8 +41,8 @@ pub struct Disabled {
 }
 
 impl Disabled {
-    /// The names to disable in a version: those that were killed, and the rules that have left a killed
-    /// fragment. `is_in` tells whether the version has a rule in a fragment.
+    /// Returns the names to disable in a version: those that were killed, and the rules that have left a
+    /// killed fragment. `is_in` returns whether the version has a rule in a fragment.
     pub fn names(&self, is_in: impl Fn(&str, &str) -> bool) -> Vec<String> {
         let names = self.kills.iter().flat_map(|(name, rules)| {
             std::iter::once(name).chain(rules.iter().filter(|rule| !is_in(rule, name)))
@@ -73,8 +73,8 @@ impl Kills {
         lapsed.map(|(_, (register, _))| register.effective().clone()).collect()
     }
 
-    /// The answer to an operator who submitted `record`: `Ok` once it is stored, the kill or unkill in effect
-    /// if another record took its place, and `None` while neither is the case.
+    /// Returns the result of submitting `record`: `Ok` once it is stored, the kill or unkill in effect if
+    /// another record superseded it, and `None` while neither is the case.
     pub fn outcome(&self, record: &Record) -> Option<Result<(), &Kill>> {
         let register = &self.entries.get(&record.kill.register())?.register;
         if register.records().any(|stored| stored == record) {
@@ -83,7 +83,7 @@ impl Kills {
         (register.latest().kill.order() >= record.kill.order()).then(|| Err(register.effective()))
     }
 
-    /// What is disabled on a channel.
+    /// Returns the disabled rules and fragments of a channel.
     pub fn disabled(&self, channel: &str) -> Disabled {
         let mut disabled = Disabled::default();
         let all = self.registers().chain(self.revoked.values().map(|(register, _)| register));
@@ -101,12 +101,12 @@ impl Kills {
         self.entries.values().map(|entry| &entry.register)
     }
 
-    /// How many rules and fragments are disabled, on all channels.
-    pub fn off_count(&self) -> usize {
+    /// Returns the number of disabled rules and fragments on all channels.
+    pub fn disabled_count(&self) -> usize {
         self.registers().filter(|register| register.effective().off).count()
     }
 
-    /// Equal on nodes that have the same in effect; 0 without any register.
+    /// Returns a digest of the kill switches in effect; 0 without any register.
     pub(crate) fn digest(&self) -> u64 {
         let position =
             |(name, entry): (&String, &Entry)| format!("{name} {}", entry.register.order());
@@ -119,7 +119,7 @@ impl Kills {
         digest.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// The kills whose duration is over, each once.
+    /// Returns the kills whose duration is over, each once.
     pub(crate) fn take_expired(&mut self, now: Time) -> Vec<Record> {
         let is_due = |entry: &&mut Entry| {
             !entry.is_expiring && entry.expires_at().is_some_and(|at| at <= now)
@@ -131,7 +131,7 @@ impl Kills {
         expired.collect()
     }
 
-    /// When the next kill expires.
+    /// Returns the time at which the next kill expires.
     pub(crate) fn next_expiry(&self, now: Time) -> Option<Time> {
         let lapses = self.revoked.values().map(|(_, until)| *until);
         self.entries
@@ -142,7 +142,7 @@ impl Kills {
             .min()
     }
 
-    /// Every register, without its progress in the fleet.
+    /// Returns every register, without its progress in the fleet.
     pub(crate) fn statuses(&self) -> impl Iterator<Item = KillStatus> {
         self.registers().map(|register| {
             let kill = register.effective();
@@ -154,7 +154,7 @@ impl Kills {
                 reason: kill.reason.clone(),
                 time_ms: kill.time_ms,
                 // Only the latest record can expire; a concurrent kill stays until an unkill.
-                lasts_ms: kill.lasts_ms.filter(|_| register.records().count() == 1),
+                lasts_ms: kill.duration_ms.filter(|_| register.records().count() == 1),
                 counter: register.latest().kill.counter,
                 confirmed: 0,
                 nodes: 0,
@@ -170,7 +170,7 @@ impl Kills {
 impl Entry {
     fn expires_at(&self) -> Option<Time> {
         let kill = &self.register.latest().kill;
-        Some(self.since.plus(Duration::from_millis(kill.lasts_ms.filter(|_| kill.off)?)))
+        Some(self.since.plus(Duration::from_millis(kill.duration_ms.filter(|_| kill.off)?)))
     }
 }
 
@@ -184,8 +184,16 @@ mod tests {
     fn record(channel: &str, rule: &str, counter: u32, off: bool) -> Record {
         let (channel, rule) = (channel.to_owned(), rule.to_owned());
         let (seen, rules) = (Some(Default::default()), vec!["pay".to_owned()]);
-        let kill =
-            Kill { channel, rule, counter, off, lasts_ms: Some(5), seen, rules, ..Kill::default() };
+        let kill = Kill {
+            channel,
+            rule,
+            counter,
+            off,
+            duration_ms: Some(5),
+            seen,
+            rules,
+            ..Kill::default()
+        };
         let signature = Signature::default();
         Record::new(Signed { body: kill.encode().unwrap(), key: [0; 32], signature }).unwrap()
     }
@@ -195,13 +203,13 @@ mod tests {
     }
 
     #[test]
-    fn channels_are_separate_and_every_change_shows() {
+    fn channels_are_independent_and_changes_alter_digest() {
         let mut kills = Kills::default();
         assert_eq!((kills.digest(), kills.disabled("h/a")), (0, Disabled::default()));
         kills.insert(record("h/a", "loot", 1, true).into(), at(0));
         let (killed, digest) = (kills.disabled("h/a"), kills.digest());
         assert_eq!(killed.names(|_, _| true), ["loot"]);
-        assert_eq!((kills.off_count(), kills.disabled("h/b")), (1, Disabled::default()));
+        assert_eq!((kills.disabled_count(), kills.disabled("h/b")), (1, Disabled::default()));
         kills.insert(record("h/a", "loot", 2, false).into(), at(0));
         let enabled = kills.disabled("h/a");
         assert!(enabled.names(|_, _| true).is_empty());
@@ -243,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_submitted_record_is_pending_stored_or_overtaken() {
+    fn submitted_record_is_pending_stored_or_superseded() {
         let (mut kills, submitted) = (Kills::default(), record("h/a", "loot", 1, true));
         assert_eq!(kills.outcome(&submitted), None);
         kills.insert(submitted.clone().into(), at(0));

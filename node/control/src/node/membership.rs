@@ -1,4 +1,4 @@
-//! A node's decisions about members that it does not see: those that it had, and those that are locked out.
+//! A node's handling of absent members: former members, and hosts that are locked out as another fleet.
 
 use std::time::Duration;
 
@@ -12,72 +12,74 @@ use crate::blockers;
 use crate::command::lockout;
 use crate::host::Host;
 use crate::recovery::Start;
-use crate::report::{Report, count_pause};
+use crate::report::{Report, report_interval};
 
 /// The longest time by which the census of a large fleet lags.
-const COUNT_PAUSE_MAX: Duration = Duration::from_secs(5);
+const CENSUS_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// A controller's latest census.
 #[derive(Debug)]
-pub(super) struct Count {
+pub(super) struct CachedCensus {
     pub(super) census: Census,
-    /// The number of membership changes that it includes; `None` if it has absentees, which expire by time.
+    /// The number of membership changes included; `None` if the census has missing members, which expire by
+    /// time.
     changes_count: Option<u64>,
     at: Time,
     is_saved: bool,
 }
 
 impl Control {
-    /// Takes the census from this node's disk, or from the archive. `value` is empty if there is known to be none.
-    pub fn recall_census(&mut self, value: &[u8], now: Time) {
+    /// Loads the census from this node's disk, or from the archive. `value` is empty if there is known to be
+    /// none.
+    pub fn load_census(&mut self, value: &[u8], now: Time) {
         let value = if self.profile.defects.members_forgotten { &[] } else { value };
-        self.attendance.may_be_lost = self.profile.start == Start::Rebuilt && value.is_empty();
-        self.attendance.recall(Census::decode(value), now);
+        self.discovery.may_be_lost = self.profile.start == Start::Rebuilt && value.is_empty();
+        self.discovery.load(Census::decode(value), now);
     }
 
-    /// Whether this node may not know all members yet.
+    /// Returns whether this node may not know all members yet.
     pub(super) fn is_discovering(&self) -> bool {
         self.election.is_joining() || self.awaits_members
     }
 
-    /// Whether peers may rely on this node's members. After the loss of etcd, a controller that is alone cannot
-    /// tell at first that its fleet is not new.
+    /// Returns whether peers may rely on this node's members. After the loss of etcd, a controller that is
+    /// alone cannot tell at first that its fleet is not new.
     pub(super) fn supplies_members(&self, now: Time) -> bool {
-        self.attendance.is_informed()
-            && (self.own.is_informed
+        self.discovery.knows_members()
+            && (self.own.knows_members
                 || self.profile.role == NodeRole::Agent
-                || self.attendance.is_overdue(now)
-                || self.count.as_ref().is_some_and(|count| !count.census.is_empty()))
+                || self.discovery.is_overdue(now)
+                || self.census.as_ref().is_some_and(|cached| !cached.census.is_empty()))
     }
 
-    pub(super) fn check_attendance(&mut self, replica: &Replica, now: Time) {
+    pub(super) fn update_discovery(&mut self, replica: &Replica, now: Time) {
         if self.profile.role == NodeRole::Agent {
-            return self.attendance.follow_controllers(&self.fleet);
+            return self.discovery.follow_controllers(&self.fleet);
         }
-        if !self.attendance.is_informed() && !self.election.is_joining() {
+        if !self.discovery.knows_members() && !self.election.is_joining() {
             let own = (self.profile.node, &self.own);
-            self.attendance.check(&self.fleet, own, replica.has_unlisted(), now);
+            self.discovery.check(&self.fleet, own, replica.has_unlisted(), now);
         }
         self.awaits_members =
-            self.attendance.is_waiting(now) && !self.profile.defects.members_forgotten;
+            self.discovery.is_waiting(now) && !self.profile.defects.members_forgotten;
     }
 
     /// Updates the census if the members have changed.
-    pub(super) fn take_census(&mut self, replica: &Replica, now: Time) {
+    pub(super) fn update_census(&mut self, replica: &Replica, now: Time) {
         if self.profile.role == NodeRole::Agent || self.election.is_joining() {
             return;
         }
         self.fleet.refresh(replica);
-        self.check_attendance(replica, now);
-        let changes_count = self.attendance.is_informed().then(|| self.fleet.changes_count());
-        let last = self.count.as_ref();
+        self.update_discovery(replica, now);
+        let changes_count = self.discovery.knows_members().then(|| self.fleet.changes_count());
+        let last = self.census.as_ref();
         if changes_count.is_some() && last.is_some_and(|last| last.changes_count == changes_count) {
             return;
         }
         let (own, known) = ((self.profile.node, &self.own), last.map(|last| &last.census));
-        self.count = self.attendance.census(&self.fleet, own, known, now).map(|census| {
+        self.census = self.discovery.census(&self.fleet, own, known, now).map(|census| {
             let is_saved = last.is_some_and(|last| last.is_saved && last.census == census);
-            Count { census, changes_count, at: now, is_saved }
+            CachedCensus { census, changes_count, at: now, is_saved }
         });
     }
 
@@ -88,24 +90,24 @@ impl Control {
         is_leaving: bool,
         now: Time,
     ) -> Option<Effect> {
-        let pause = count_pause(replica).min(COUNT_PAUSE_MAX);
-        let is_due = |last: &Count| last.census.is_empty() || now.since(last.at) >= pause;
-        if is_leaving || self.count.as_ref().is_none_or(is_due) {
-            self.take_census(replica, now);
+        let interval = report_interval(replica).min(CENSUS_INTERVAL_MAX);
+        let is_due = |last: &CachedCensus| last.census.is_empty() || now.since(last.at) >= interval;
+        if is_leaving || self.census.as_ref().is_none_or(is_due) {
+            self.update_census(replica, now);
         }
-        let count = self.count.as_mut().filter(|count| !count.is_saved)?;
-        count.is_saved = true;
-        Some(Effect::SaveCensus(count.census.encode()))
+        let cached = self.census.as_mut().filter(|cached| !cached.is_saved)?;
+        cached.is_saved = true;
+        Some(Effect::SaveCensus(cached.census.encode()))
     }
 
-    /// The refused nodes of other fleets, except those that have since joined this one.
+    /// Returns the refused nodes of other fleets, except those that have since joined this one.
     pub(super) fn locked_out(&self, host: &dyn Host) -> Vec<LockedOut> {
         let mut all = host.locked_out();
         all.retain(|one| self.reports().all(|report| report.addr != one.addr));
         all
     }
 
-    /// A blocker for each channel whose game hosts are all locked out.
+    /// Returns a blocker for each channel whose game hosts are all locked out.
     pub(super) fn lockouts(&self, replica: &Replica, host: &dyn Host) -> Vec<Blocker> {
         if self.is_discovering() || self.fleet.is_partial() {
             return Vec::new();
@@ -121,9 +123,9 @@ impl Control {
         live.filter_map(blocker).collect()
     }
 
-    /// The reports of this node and of the members that are not shutting down.
+    /// Returns the reports of this node and of the members that are not shutting down.
     pub(super) fn reports(&self) -> impl Iterator<Item = &Report> {
-        let others = self.fleet.staying().filter_map(|member| member.report.as_deref());
+        let others = self.fleet.active().filter_map(|member| member.report.as_deref());
         std::iter::once(&self.own).chain(others)
     }
 }

@@ -15,20 +15,20 @@ use cairn_merkle::Digest;
 use cairn_types::status::ChannelStatus;
 use cairn_types::traffic::Usage;
 
-use self::membership::Count;
+use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
 use crate::durability;
-use crate::election::{self, Election, Standing};
-use crate::fleet::{Attendance, Fleet, Lag};
+use crate::election::{self, Candidacy, Election};
+use crate::fleet::{Discovery, Fleet, Lag};
 use crate::games::Monitor;
 use crate::host::Host;
 use crate::kill::{Kill, Kills, Register};
 use crate::recovery::{Recovery, Start};
-use crate::report::{LEVEL, Report, Served, count_pause};
+use crate::report::{LEVEL, Report, Served, report_interval};
 use crate::rollout::{Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
-use crate::survey::{Panel, Question, Topic};
+use crate::survey::{Panel, SurveyRequest, Topic};
 use crate::{channel, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
@@ -37,15 +37,15 @@ const IDLE_PERIOD: Duration = Duration::from_secs(1);
 const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
 /// The period while the node joins: reports arrive within milliseconds.
 const JOINING_PERIOD: Duration = Duration::from_millis(50);
-/// Most characters of a node's name in its report.
+/// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
 
 /// A node's role in its fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
-    /// It has no coordinator, and holds only the versions of its own channels.
+    /// Has no coordinator, and holds only the versions of its own channels.
     Agent,
-    /// It uses etcd, may lead, and holds every retained version.
+    /// Uses etcd, may become leader, and holds every retained version.
     Controller,
     /// A controller whose coordinator is in its own state directory.
     Embedded,
@@ -54,26 +54,24 @@ pub enum NodeRole {
 /// A node's settings, beyond those of its core.
 #[derive(Clone, Debug)]
 pub struct Profile {
-    /// Its id.
     pub node: NodeId,
-    /// Its name for people.
+    /// The display name.
     pub name: String,
-    /// The channels that it serves.
+    /// The channels that the node serves.
     pub channels: Vec<String>,
-    /// Its role.
     pub role: NodeRole,
-    /// The URL of its API, if it has one.
+    /// The URL of the node's API, if it has one.
     pub api: Option<String>,
-    /// Whether its previous run ended without a graceful stop.
+    /// Whether the previous process ended without a graceful stop.
     pub follows_crash: bool,
-    /// The origin of its state.
+    /// The origin of the node's state.
     pub start: Start,
-    /// Planted bugs.
+    /// Seeded defects, for the simulation.
     #[doc(hidden)]
     pub defects: Defects,
 }
 
-/// Something for the shell to do.
+/// An action for the I/O shell to perform.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Pass this to the core.
@@ -81,10 +79,10 @@ pub enum Effect {
     /// Start or stop watching the coordinator.
     Watch(bool),
     /// Enter or leave the leader election.
-    Stand(Standing),
+    Candidacy(Candidacy),
     /// Sign this with `controller.key` and pass it to the core as a notice.
     SignEpoch(Epoch),
-    /// The same for the expiry of a kill.
+    /// Sign this expiry of a kill with `controller.key` and pass it to the core as a notice.
     SignKill(Kill),
     /// This revoked kill no longer disables its rule: apply the channel's kill switches again.
     KillLapsed(Kill),
@@ -95,8 +93,8 @@ pub enum Effect {
     /// Pass [`cairn_core::Input::Unavailable`] for this channel to the core.
     FallBack(String),
     /// Give the fleet of an embedded coordinator its id.
-    FoundFleet,
-    /// Keep this on disk, for [`Control::recall_census`] at the next start.
+    CreateFleetId,
+    /// Keep this on disk, for [`Control::load_census`] at the next start.
     SaveCensus(Bytes),
     /// Store this recovery floor, for [`Start::Resumed`].
     SaveFloor(u64),
@@ -110,30 +108,30 @@ pub enum Effect {
 pub struct Control {
     profile: Profile,
     fleet: Fleet,
-    attendance: Attendance,
+    discovery: Discovery,
     /// Whether this controller waits for its former members, as of the last check.
     awaits_members: bool,
-    count: Option<Count>,
+    census: Option<CachedCensus>,
     /// This node's latest report, untruncated.
     own: Report,
-    /// Whether it was last encoded for agents before 0.2, and the result.
+    /// Whether `own` was last encoded for agents before 0.2, and the result.
     encoded: Option<(bool, Bytes)>,
-    /// When the games in it are next brought up to date.
+    /// The next refresh of the game statistics in `own`.
     games_due: Time,
     monitors: BTreeMap<String, Monitor>,
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     leader: Leader,
     election: Election,
-    standing: Standing,
+    candidacy: Candidacy,
     kills: Kills,
     lag: Lag,
     supply: Supply,
     recovery: Recovery,
     durability: durability::Tracker,
-    /// Since when an embedded controller has had a release, but no fleet id.
+    /// The time since which an embedded controller has had a release but no fleet id.
     anonymous_since: Option<Time>,
-    /// For each channel, since when some node has been ahead of its record.
+    /// For each channel, the time since which some node has been ahead of its record.
     ahead_since: BTreeMap<String, Time>,
     /// The last [`Input::Hosts`].
     hosts: Option<Vec<Member>>,
@@ -148,9 +146,9 @@ impl Control {
         Control {
             election: Election::new(profile.node, profile.role != NodeRole::Agent, now),
             recovery: Recovery::new(profile.start),
-            attendance: Attendance::new(now),
+            discovery: Discovery::new(now),
             awaits_members: profile.role != NodeRole::Agent,
-            count: None,
+            census: None,
             encoded: None,
             profile,
             fleet: Fleet::lazy(),
@@ -159,7 +157,7 @@ impl Control {
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             leader: Leader::default(),
-            standing: Standing::Follower(None),
+            candidacy: Candidacy::Follower(None),
             kills,
             lag: Lag::default(),
             supply: Supply::default(),
@@ -172,12 +170,12 @@ impl Control {
         }
     }
 
-    /// This node's relation to the coordinator.
+    /// Returns this node's relation to the coordinator.
     pub fn election(&self) -> &Election {
         &self.election
     }
 
-    /// Records news about the coordinator. The next poll is due at once.
+    /// Records an update about the coordinator, and makes the next poll due immediately.
     pub fn coordinator(&mut self, event: election::Event) {
         if matches!(event, election::Event::Foreign(Some(_))) {
             self.durability.end_watch();
@@ -186,18 +184,17 @@ impl Control {
         self.next_poll = Time::ZERO;
     }
 
-    /// The kill switches.
     pub fn kills(&self) -> &Kills {
         &self.kills
     }
 
-    /// The kill switches, to store what the replica has accepted or dropped.
+    /// Returns the kill switches, to store what the replica has accepted or dropped.
     pub fn kills_mut(&mut self) -> &mut Kills {
         self.next_poll = Time::ZERO;
         &mut self.kills
     }
 
-    /// When [`Control::poll`] is due.
+    /// Returns the time at which [`Control::poll`] is due.
     pub fn next_poll(&self) -> Time {
         self.next_poll
     }
@@ -210,16 +207,16 @@ impl Control {
             false => self.fleet.refresh(replica),
         }
         let watched = self.election.watches();
-        let standing = self.election.decide(&self.fleet, facts.has_controller_key, now);
+        let candidacy = self.election.decide(&self.fleet, facts.has_controller_key, now);
         if self.election.watches() != watched {
             self.durability.end_watch();
             effects.push(Effect::Watch(!watched));
         }
-        if let Some(standing) = standing.filter(|standing| *standing != self.standing) {
-            self.standing = standing;
-            effects.push(Effect::Stand(standing));
+        if let Some(candidacy) = candidacy.filter(|candidacy| *candidacy != self.candidacy) {
+            self.candidacy = candidacy;
+            effects.push(Effect::Candidacy(candidacy));
         }
-        self.check_attendance(replica, now);
+        self.update_discovery(replica, now);
         effects.extend(self.report(core, host, now));
         if let Some(hosts) = replica
             .config()
@@ -239,14 +236,14 @@ impl Control {
         }
         effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
         effects.extend(self.search(core, host, now));
-        effects.extend(self.found_fleet(replica, &facts, now));
+        effects.extend(self.create_fleet_id(replica, &facts, now));
         if facts.has_controller_key {
             let revoked = replica.channels().filter(|name| replica.revoked(name).is_some());
             effects.extend(
                 revoked.filter_map(|name| replica.channel(name)).cloned().map(Effect::Countersign),
             );
         }
-        if self.election.leads() && facts.has_controller_key {
+        if self.election.is_leader() && facts.has_controller_key {
             let expired = self.kills.take_expired(now).into_iter();
             effects.extend(
                 expired
@@ -280,7 +277,7 @@ impl Control {
 
     /// Updates the report that this node gossips about itself. The core ignores an unchanged one.
     pub fn report(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
-        let (replica, facts, who) = (core.replica(), host.facts(), core.selector());
+        let (replica, facts, selector) = (core.replica(), host.facts(), core.selector());
         for name in replica.channels() {
             self.lag.record(name, channel::directive(replica, name).map(|one| one.generation), now);
         }
@@ -301,7 +298,7 @@ impl Control {
         let report = Report {
             name: self.profile.name.chars().take(NAME_CHARS_MAX).collect(),
             channels: channels.into_iter().map(Served::from).collect(),
-            sight: self.election.sight(),
+            reachability: self.election.reachability(),
             api: self.profile.api.clone().filter(|_| self.profile.role != NodeRole::Agent),
             stored: self.durability.report(),
             usage,
@@ -312,19 +309,19 @@ impl Control {
             addr: replica.config().addr.to_string(),
             root: facts.root,
             keyless: !facts.has_controller_key,
-            leaves: facts.leaving,
+            is_leaving: facts.leaving,
             follows_crash: self.profile.follows_crash,
             disk_full: facts.disk_low,
-            zone: who.zone.unwrap_or_default().to_owned(),
+            zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
-            is_informed: self.supplies_members(now),
+            knows_members: self.supplies_members(now),
             floor: self.recovery.report(),
             truncated: false,
-            no_games: !who.has_games,
-            labels: Some(who.labels.to_vec()),
+            no_games: !selector.has_games,
+            labels: Some(selector.labels.to_vec()),
             read_only: self.election.own_read_only().cloned(),
-            witnessed: match self.profile.defects.forget_failures {
-                false => self.rollouts.witnessed(self.election.watches()),
+            relayed: match self.profile.defects.forget_failures {
+                false => self.rollouts.relayed(self.election.watches()),
                 true => Vec::new(),
             },
         };
@@ -344,12 +341,12 @@ impl Control {
         effects
     }
 
-    /// A trigger that comes into use is reported at once, because releases are checked against it. Games start and
-    /// stop too often for that.
+    /// Returns the usage to report. A newly used trigger is reported immediately, because releases are
+    /// checked against it. The list of games changes too often, and is rate-limited.
     fn usage(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Usage> {
         let is_due = now >= self.games_due;
         if is_due {
-            self.games_due = now.plus(count_pause(core.replica()));
+            self.games_due = now.plus(report_interval(core.replica()));
         }
         let all = self.profile.channels.iter().map(|name| {
             let Usage { mut games, triggers, .. } = host.usage(name).unwrap_or_default();
@@ -362,9 +359,9 @@ impl Control {
         all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
     }
 
-    /// Chooses the nodes to ask about the games of a channel. During a staged rollout a preview compares with the
-    /// baseline, so it leaves out the canaries.
-    pub fn panel(&mut self, core: &Agent, question: &Question) -> Panel {
+    /// Chooses the nodes to query about the games of a channel. During a staged rollout a preview compares
+    /// with the baseline, so it leaves out the canaries.
+    pub fn panel(&mut self, core: &Agent, question: &SurveyRequest) -> Panel {
         self.fleet.refresh(core.replica());
         let is_preview = matches!(question.topic, Topic::Preview(_));
         let staged = core
@@ -393,16 +390,17 @@ impl Control {
         bytes
     }
 
-    /// The names of the members that ignore the channels of events, as of the last poll, if there are any.
+    /// Returns the names of the members that ignore the channels of events, as of the last poll, if there are
+    /// any.
     pub fn ignoring_channels(&self) -> Option<String> {
         let older: Vec<String> = self.fleet.before_0_5().map(|member| member.name()).collect();
         (!older.is_empty()).then(|| crate::report::names(&older))
     }
 
-    /// Whether this node fires the timers while no leader is elected, as of the last poll: the controller with the
-    /// lowest id, because only controllers hold all versions. Without one it is the lowest long-lived agent; an
-    /// ephemeral one could not publish.
-    pub fn is_stand_in(&self, core: &Agent) -> bool {
+    /// Returns whether this node fires the timers while no leader is elected, as of the last poll: the
+    /// controller with the lowest id, because only controllers hold all versions. Without one it is the
+    /// lowest long-lived agent; an ephemeral one could not publish.
+    pub fn is_fallback_leader(&self, core: &Agent) -> bool {
         let own = core.replica().stream().origin;
         let controller = self.fleet.notable().find(|member| member.is_controller());
         if self.profile.role != NodeRole::Agent {
@@ -414,9 +412,9 @@ impl Control {
             && long_lived.next().is_none_or(|lowest| own < lowest.node)
     }
 
-    /// Whether other nodes are known, and all have announced their shutdown.
+    /// Returns whether other nodes are known, and all have announced their shutdown.
     pub fn all_others_leave(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());
-        self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.leaves())
+        self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
     }
 }

@@ -6,7 +6,7 @@ use cairn_gossip::Time;
 use super::Control;
 use crate::host::Host;
 use crate::report::Participation;
-use crate::rollout::{Action, Agenda, Decision, Evidence, Leader, Surroundings, View};
+use crate::rollout::{Action, Agenda, Decision, Evidence, GateContext, Leader, View};
 
 impl Control {
     /// Observes this node's games, and checks its gates.
@@ -17,7 +17,7 @@ impl Control {
         is_leaving: bool,
         now: Time,
     ) -> Vec<Participation> {
-        let around = Surroundings { core, host, fleet: &self.fleet, is_leaving, now };
+        let context = GateContext { core, host, fleet: &self.fleet, is_leaving, now };
         let mut parts = Vec::new();
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
@@ -33,7 +33,7 @@ impl Control {
             let games = monitor.observe(liveness, version, is_withdrawn, is_leaving, now);
             let challenge =
                 self.rollouts.challenges().find(|one| one.0 == channel).map(|one| one.1);
-            let part = self.gatekeeper.check(&around, channel, &games, challenge);
+            let part = self.gatekeeper.check(&context, channel, &games, challenge);
             if now >= self.games_due || is_leaving {
                 monitor.refresh(part.is_some(), is_leaving);
             }
@@ -42,12 +42,12 @@ impl Control {
         parts
     }
 
-    /// The evidence of the rollout on a channel, as of the last observation.
+    /// Returns the evidence of the rollout on a channel, as of the last observation.
     pub fn evidence(&self, channel: &str) -> Option<Evidence> {
         self.rollouts.evidence(channel).cloned()
     }
 
-    /// Merges stored evidence at the next observation. That of another rollout is ignored.
+    /// Merges stored evidence at the next observation. Evidence of another rollout is ignored.
     pub fn restore_evidence(&mut self, channel: &str, evidence: Evidence) {
         self.rollouts.restore(channel, evidence);
     }
@@ -56,7 +56,7 @@ impl Control {
     /// a failure that needs no baseline moves it.
     pub fn agenda(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Agenda {
         let mut agenda = Agenda { decisions: self.decide(core, host, now), ..Agenda::default() };
-        if !self.election.leads() || !host.facts().has_controller_key {
+        if !self.election.is_leader() || !host.facts().has_controller_key {
             return agenda;
         }
         for channel in core.replica().channels() {
@@ -76,9 +76,9 @@ impl Control {
         agenda
     }
 
-    /// The directives that this node should sign with `controller.key` and propose now.
+    /// Returns the directives that this node should sign with `controller.key` and propose now.
     pub fn decide(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Decision> {
-        let (facts, leads) = (host.facts(), self.election.leads());
+        let (facts, leads) = (host.facts(), self.election.is_leader());
         if !facts.has_controller_key {
             return Vec::new();
         }
@@ -101,10 +101,10 @@ impl Control {
     pub(super) fn observe(&mut self, core: &Agent, now: Time) {
         self.fleet.refresh(core.replica());
         let view = View {
-            run: (self.profile.node, core.replica().own().boot),
+            boot: (self.profile.node, core.replica().own().boot),
             own: &self.own,
             fleet: &self.fleet,
-            leads: self.election.leads(),
+            is_leader: self.election.is_leader(),
             defects: self.profile.defects,
             now,
         };

@@ -12,16 +12,16 @@ use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, Status};
 
 use super::{Control, NodeRole};
-use crate::admission::Known;
+use crate::admission::ChannelView;
 use crate::command::breaking::AWAITS_MEMBERS;
 use crate::fleet::{Member, members};
 use crate::host::Host;
 use crate::report::Report;
 use crate::{blockers, channel, supply};
 
-/// How long a node may be ahead of a record before that is reported. A report can overtake its directive.
+/// Time that a node may be ahead of a record before that is reported. A report can overtake its directive.
 const AHEAD_GRACE: Duration = Duration::from_secs(10);
-/// Most names in a list of the nodes that a kill has not reached.
+/// Maximum number of names in a list of the nodes that a kill has not reached.
 const BEHIND_SHOWN_MAX: usize = 16;
 
 impl Control {
@@ -29,17 +29,17 @@ impl Control {
     pub fn status(&mut self, core: &Agent, host: &dyn Host, base: Status, now: Time) -> Status {
         self.observe(core, now);
         self.observe_durability(core.replica(), host, now);
-        self.check_attendance(core.replica(), now);
+        self.update_discovery(core.replica(), now);
         let durability = self.durability();
         let not_durable = self.durability.problems(&durability, now);
-        let (facts, who) = (host.facts(), core.selector());
+        let (facts, selector) = (host.facts(), core.selector());
         let kills = self.kill_progress(host, None).into_iter().filter(|kill| kill.off);
         let mut status = Status {
             node: self.profile.node.to_string(),
             name: self.profile.name.clone(),
-            zone: who.zone.map(str::to_owned),
-            labels: Some(who.labels.to_vec()),
-            has_games: who.has_games,
+            zone: selector.zone.map(str::to_owned),
+            labels: Some(selector.labels.to_vec()),
+            has_games: selector.has_games,
             controller: self.profile.role != NodeRole::Agent,
             durability: Some(durability),
             joining: self.is_discovering(),
@@ -55,7 +55,7 @@ impl Control {
             ..base
         };
         status.coordinator.checks_games = !self.fleet.before_0_6().any(Member::is_controller);
-        status.members.extend(self.attendance.absentees(now));
+        status.members.extend(self.discovery.missing_members(now));
         status.warnings.extend(status.awaits_members.then(|| AWAITS_MEMBERS.to_owned()));
         status.problems = members::problems(&status, facts.disk_low, &self.lag, now);
         status.problems.extend(not_durable);
@@ -71,7 +71,7 @@ impl Control {
         channel::statuses(core, host, &self.profile.channels)
     }
 
-    /// What keeps a release or a rollback from succeeding, as of the last poll.
+    /// Returns the conditions that block a release or a rollback, as of the last poll.
     pub fn blockers(&self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Blocker> {
         let (replica, facts) = (core.replica(), host.facts());
         let of_channels =
@@ -113,7 +113,8 @@ impl Control {
         self.ahead_since = ahead.map(since).collect();
     }
 
-    /// The live nodes, this one included, that have used a higher generation than this node's record has.
+    /// Returns the live nodes, this one included, that have used a higher generation than this node's record
+    /// has.
     fn ahead(&self, core: &Agent, channel: &str) -> Vec<String> {
         let generation = core.replica().generation(channel);
         let own = (self.active_generation(channel) > generation).then(|| self.own.name.clone());
@@ -141,41 +142,41 @@ impl Control {
         self.fleet.generations(channel, valid.map(|one| one.generation.max(self.recovery.floor())))
     }
 
-    /// What this node knows about each of `channels`, to show them and to admit changes.
-    pub fn known<'a>(
+    /// Returns this node's view of each of `channels`, for display and for admission.
+    pub fn channel_views<'a>(
         &mut self,
         core: &Agent,
         channels: impl IntoIterator<Item = &'a str>,
         now: Time,
-    ) -> Vec<Known> {
+    ) -> Vec<ChannelView> {
         let replica = core.replica();
         self.observe(core, now);
         let recovery_floor = self.recovery_floor(replica, now);
-        let versions = |is_it: &dyn Fn(&Digest, BundleProgress) -> bool| -> BTreeSet<Digest> {
+        let versions = |predicate: &dyn Fn(&Digest, BundleProgress) -> bool| -> BTreeSet<Digest> {
             replica
                 .bundles()
-                .filter(|digest| replica.bundle(digest).is_some_and(|one| is_it(digest, one)))
+                .filter(|digest| replica.bundle(digest).is_some_and(|one| predicate(digest, one)))
                 .copied()
                 .collect()
         };
         let held = versions(&|_, bundle| bundle.complete);
-        let coming = versions(&|digest, bundle| {
+        let fetching = versions(&|digest, bundle| {
             bundle.wanted && !bundle.complete && !self.supply.is_missing(replica, digest)
         });
-        let known = |channel: &str| {
+        let view = |channel: &str| {
             let recorded = replica.directive(channel).map_or(0, |directive| directive.generation);
             let used = self.generations(core, channel).map(|(_, generation)| generation);
             let own = self.own.served(channel).map(|_| self.own.name.clone());
             let used = used.fold(recorded.max(self.active_generation(channel)), u64::max);
             let named = replica.channel(channel).map(|one| one.versions()).unwrap_or_default();
-            let served = self.fleet.staying().filter_map(|member| {
+            let served = self.fleet.active().filter_map(|member| {
                 supply::offered(member.report.as_ref()?.served(channel)?, recorded, &named)
             });
             // The report may be that of a dead node, and no source has answered.
             let served = served.filter(|digest| {
                 replica.bundle(digest).is_none_or(|one| !(one.wanted && one.starved))
             });
-            Known {
+            ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
                 revoked: replica.revoked(channel).is_some()
@@ -191,15 +192,15 @@ impl Control {
                 before_0_5: self.fleet.before_0_5().map(Member::name).collect(),
                 before_0_6: self.fleet.before_0_6().map(Member::name).collect(),
                 without_content: self.fleet.without_content(channel).map(Member::name).collect(),
-                supplied: held.iter().copied().chain(served).collect(),
-                coming: coming.clone(),
+                available: held.iter().copied().chain(served).collect(),
+                fetching: fetching.clone(),
                 rollbacks: crate::receipt::rollbacks(replica, channel),
             }
         };
-        channels.into_iter().map(known).collect()
+        channels.into_iter().map(view).collect()
     }
 
-    /// The state of the rollout on a channel, or that there is none.
+    /// Returns the state of the rollout on a channel, or the state `none`.
     pub fn progress(&mut self, core: &Agent, channel: &str, now: Time) -> Progress {
         self.observe(core, now);
         let directive = channel::directive(core.replica(), channel);
@@ -217,7 +218,7 @@ impl Control {
         })
     }
 
-    /// Every kill switch, or those of one channel, with the nodes that have it in effect.
+    /// Returns every kill switch, or those of one channel, with the nodes that have it in effect.
     pub fn kill_statuses(
         &mut self,
         core: &Agent,
@@ -238,7 +239,8 @@ impl Control {
             let unknown =
                 self.is_discovering().then(|| ("members not discovered yet".to_owned(), false));
             let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
-            let behind = nodes.iter().filter(|(_, has_it)| !has_it).map(|(name, _)| name.clone());
+            let behind =
+                nodes.iter().filter(|(_, confirmed)| !confirmed).map(|(name, _)| name.clone());
             KillStatus {
                 confirmed: nodes.len() - behind.clone().count(),
                 nodes: nodes.len(),
@@ -254,13 +256,13 @@ impl Control {
     }
 }
 
-/// The findings of `status --check` about a node's games.
+/// Returns the findings of `status --check` about a node's games.
 fn game_problems(report: &Report) -> impl Iterator<Item = String> {
     let all = report.games.iter().filter_map(|one| Some((&one.channel, one.problem.as_ref()?)));
     all.map(|(channel, problem)| format!("{} on {channel}: {problem}", report.name))
 }
 
-/// The warnings about a node's games, which are findings with `--strict`.
+/// Returns the warnings about a node's games, which are findings with `--strict`.
 fn game_warnings(report: &Report) -> impl Iterator<Item = String> {
     let reported = report.games.iter().filter_map(|one| Some((&one.channel, one.warning.clone()?)));
     let stuck = report.usage.iter().filter_map(|usage| {

@@ -11,15 +11,15 @@ use cairn_types::durability::Durability;
 use super::{Control, Effect, NodeRole};
 use crate::admission::order;
 use crate::archive::content::{self, Retained};
-use crate::durability::{self, Position};
+use crate::durability::{self, Context};
 use crate::fleet::members;
 use crate::host::{Facts, Host};
 use crate::recovery::Records;
 use crate::report::LEVEL_ARCHIVE;
 use crate::supply::Step;
 
-/// How long an upgraded embedded controller waits for a peer that has the fleet's id already.
-const FOUNDING_DELAY: Duration = Duration::from_secs(2);
+/// Time that an upgraded embedded controller waits for a peer that has the fleet's id already.
+const FLEET_ID_DELAY: Duration = Duration::from_secs(2);
 
 /// The node state that a controller needs to reconcile the archive.
 #[derive(Clone, Debug)]
@@ -32,8 +32,8 @@ pub struct Snapshot {
     pub retained: Vec<Retained>,
     /// Whether `retained` has every version that the coordinator's records name. If not, nothing may be evicted.
     pub may_evict: bool,
-    /// See [`crate::election::Election::is_archivist`].
-    pub is_archivist: bool,
+    /// See [`crate::election::Election::is_archiver`].
+    pub is_archiver: bool,
     /// The value for [`crate::archive::census::KEY`], if this node is to write it.
     pub census: Option<Bytes>,
 }
@@ -45,32 +45,32 @@ impl Control {
         self.next_poll = Time::ZERO;
     }
 
-    /// The coordinator's stored state, as of the last report.
+    /// Returns the coordinator's stored state, as of the last report.
     pub fn durability(&self) -> Durability {
         self.durability.status(&self.fleet)
     }
 
-    /// This node's state, for comparing it with the archive.
+    /// Returns this node's state, for comparing it with the archive.
     pub fn snapshot(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Snapshot {
         let replica = core.replica();
         self.observe_durability(replica, host, now);
-        self.take_census(replica, now);
-        let count = self.count.as_ref().filter(|_| self.election.is_archivist());
+        self.update_census(replica, now);
+        let cached = self.census.as_ref().filter(|_| self.election.is_archiver());
         Snapshot {
-            census: count.map(|count| count.census.encode()),
+            census: cached.map(|cached| cached.census.encode()),
             notices: durability::archived(replica, host.key_list()),
             channels: replica.channels().map(str::to_owned).collect(),
             retained: content::retained(replica),
             may_evict: self.durability.knows_all_records(replica),
-            is_archivist: self.election.is_archivist(),
+            is_archiver: self.election.is_archiver(),
         }
     }
 
-    /// For a version that is complete here and not in etcd: the controllers whose disks make it durable, this
-    /// one first. Those are two, unless the fleet has only one.
+    /// Returns the controllers whose disks make a version durable, this one first. Applies to a version that
+    /// is complete here and not in etcd. Two copies are required, unless the fleet has only one controller.
     ///
     /// # Errors
-    /// While no other controller has confirmed its copy: the effects that ask the live ones.
+    /// While no other controller has confirmed its copy: the effects that query the live ones.
     pub fn copies(
         &mut self,
         core: &Agent,
@@ -83,7 +83,7 @@ impl Control {
             return Err(Vec::new());
         }
         self.fleet.refresh(replica);
-        let controllers = || self.fleet.staying().filter(|member| member.is_controller());
+        let controllers = || self.fleet.active().filter(|member| member.is_controller());
         let holders = controllers().filter(|member| {
             replica
                 .copies(digest)
@@ -98,19 +98,19 @@ impl Control {
         if names.len() > 1 || is_only {
             return Ok(names);
         }
-        let asked = controllers().take(crate::election::WATCHERS);
-        Err(asked.filter_map(|member| member.locate(*digest)).map(Effect::Gossip).collect())
+        let targets = controllers().take(crate::election::WATCHERS);
+        Err(targets.filter_map(|member| member.locate(*digest)).map(Effect::Gossip).collect())
     }
 
     pub(super) fn observe_durability(&mut self, replica: &Replica, host: &dyn Host, now: Time) {
-        let position = Position {
-            answers: self.election.answers(),
-            is_archivist: self.election.is_archivist(),
+        let context = Context {
+            is_synced: self.election.is_synced(),
+            is_archiver: self.election.is_archiver(),
             is_embedded: self.profile.role == NodeRole::Embedded,
             is_replacing_kill: replica.notices(Notice::KILL).count()
                 < self.kills.registers().count(),
         };
-        self.durability.observe(replica, host.key_list(), &self.fleet, position, now);
+        self.durability.observe(replica, host.key_list(), &self.fleet, context, now);
     }
 
     /// Records that this node has admitted a record. A new fleet's first one may precede the watch's first answer,
@@ -127,10 +127,10 @@ impl Control {
         let records = match replica.channels().next().is_some() || self.durability.has_records() {
             _ if is_agent => Records::Unknown,
             true => Records::Present,
-            false if self.election.answers() => Records::Absent,
+            false if self.election.is_synced() => Records::Absent,
             false => Records::Unknown,
         };
-        // Only the search for a survivor reads every member's report.
+        // Only the search for a settled floor reads every member's report.
         if is_agent || self.recovery.is_settled() {
             let reports = self.fleet.notable_reports().map(|(_, report)| report);
             self.recovery.observe(reports, records, now);
@@ -140,32 +140,33 @@ impl Control {
         }
     }
 
-    /// The recovery floor for the next decision. Agents before 0.2 reject a bridge's directive that skips generations.
+    /// Returns the recovery floor for the next decision. Agents before 0.2 reject a bridge's directive that
+    /// skips generations.
     pub(super) fn recovery_floor(&mut self, replica: &Replica, now: Time) -> u64 {
         // An agent may know of a restore that happened while this controller was absent.
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
         self.recovery.observe(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
-        let is_off =
+        let is_disabled =
             self.profile.defects.reuse_generations || self.fleet.outdated().next().is_some();
-        if is_off { 0 } else { self.recovery.floor() }
+        if is_disabled { 0 } else { self.recovery.floor() }
     }
 
     /// Searches for the versions that neighbours do not supply, and falls back where that fails.
     pub(super) fn search(&mut self, core: &Agent, host: &dyn Host, now: Time) -> Vec<Effect> {
         let replica = core.replica();
-        let may_restore = self.profile.role == NodeRole::Controller && self.election.answers();
+        let may_restore = self.profile.role == NodeRole::Controller && self.election.is_synced();
         let steps =
             self.supply.poll(replica, &self.fleet, may_restore, now).into_iter().map(|step| {
                 match step {
-                    Step::Ask(input) => Effect::Gossip(*input),
+                    Step::Query(input) => Effect::Gossip(*input),
                     Step::Restore(digest) => Effect::Restore(digest),
                 }
             });
         let is_stuck = |channel: &&String| {
-            let wanted = crate::channel::directive(replica, channel)
+            let target = crate::channel::directive(replica, channel)
                 .map(|directive| core.desired_version(directive));
-            wanted.is_some_and(|wanted| self.supply.is_missing(replica, &wanted.digest))
+            target.is_some_and(|target| self.supply.is_missing(replica, &target.digest))
                 && host.serving(channel).is_none()
         };
         steps
@@ -174,7 +175,7 @@ impl Control {
     }
 
     /// Gives a fleet that was upgraded its id. With etcd, [`crate::archive::identity::claim`] does.
-    pub(super) fn found_fleet(
+    pub(super) fn create_fleet_id(
         &mut self,
         replica: &Replica,
         facts: &Facts,
@@ -185,13 +186,13 @@ impl Control {
             && !self.election.is_joining()
             && replica.channels().next().is_some();
         self.anonymous_since = needs_id.then(|| self.anonymous_since.unwrap_or(now));
-        self.anonymous_since.filter(|since| now.since(*since) >= FOUNDING_DELAY)?;
+        self.anonymous_since.filter(|since| now.since(*since) >= FLEET_ID_DELAY)?;
         // Several embedded controllers have no common store, so the one with the lowest id decides.
-        let mut before = self.fleet.staying().filter(|member| member.node < self.profile.node);
+        let mut before = self.fleet.active().filter(|member| member.node < self.profile.node);
         let is_first = !before.any(|member| {
             member.is_controller()
                 && member.report.as_ref().is_some_and(|report| report.level >= LEVEL_ARCHIVE)
         });
-        is_first.then_some(Effect::FoundFleet)
+        is_first.then_some(Effect::CreateFleetId)
     }
 }

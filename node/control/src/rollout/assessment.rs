@@ -12,28 +12,28 @@ pub(super) struct Participant {
     pub(super) node: NodeId,
     pub(super) name: String,
     pub(super) has_games: bool,
-    /// The challenges that it has confirmed. `None` if it cannot confirm: its release is before 0.6, or its game is
-    /// silent, which either holds the step or is usual on the baseline.
+    /// The challenges that the node has confirmed. `None` if it cannot confirm: its release is before 0.6, or
+    /// its game is silent, which either blocks the step or is normal on the baseline.
     pub(super) confirmed: Option<Vec<u64>>,
-    /// The reason for which its games hold the step.
+    /// The reason why the node's games block the step.
     pub(super) hold: Option<&'static str>,
-    /// Its health probe has not succeeded yet.
+    /// The node's health probe has not succeeded yet.
     pub(super) is_starting: bool,
     pub(super) stage: Stage,
 }
 
-/// How a node is doing with the new version.
+/// A node's progress with the new version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It has not reported on the current generation.
+    /// Has not reported on the current generation.
     Silent,
-    /// It stays on the baseline.
+    /// Stays on the baseline.
     Outside,
-    /// It is a canary, and does not serve the version yet.
-    Coming,
-    /// It is a canary, and serves the version.
+    /// A canary that does not serve the version yet.
+    Pending,
+    /// A canary that serves the version.
     Active,
-    /// It rejected the version, failed a gate or went down.
+    /// Rejected the version, failed a gate or went down.
     Failed(String),
 }
 
@@ -42,7 +42,7 @@ impl From<&Participant> for Node {
         let (stage, reason) = match &participant.stage {
             Stage::Outside => ("outside", None),
             Stage::Silent => ("silent", None),
-            Stage::Coming => ("coming", None),
+            Stage::Pending => ("coming", None),
             Stage::Active => ("active", participant.hold.map(str::to_owned)),
             Stage::Failed(reason) => ("failed", Some(reason.clone())),
         };
@@ -53,15 +53,15 @@ impl From<&Participant> for Node {
 /// The health of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Health {
-    /// All its canaries serve the version.
+    /// All canaries serve the version.
     Healthy,
-    /// It cannot pass yet.
+    /// The step cannot pass yet.
     Waiting,
-    /// More nodes have failed than may.
+    /// More nodes have failed than the limit allows.
     Failing,
 }
 
-/// The nodes at a stage.
+/// Returns the nodes at a stage.
 pub(super) fn at<'a>(
     nodes: &'a [Participant],
     stage: &'a Stage,
@@ -69,17 +69,17 @@ pub(super) fn at<'a>(
     nodes.iter().filter(move |node| node.stage == *stage)
 }
 
-/// The number of canaries that serve the version or are about to.
+/// Returns the number of canaries that serve the version or are about to.
 pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
-    at(nodes, &Stage::Active).count() + at(nodes, &Stage::Coming).count()
+    at(nodes, &Stage::Active).count() + at(nodes, &Stage::Pending).count()
 }
 
-/// Whether some canary serves the version, and is past its start-up.
+/// Returns whether some canary serves the version, and is past its start-up.
 pub(super) fn is_served(nodes: &[Participant]) -> bool {
     at(nodes, &Stage::Active).any(|node| !node.is_starting)
 }
 
-/// The health of the current step, and an explanation.
+/// Returns the health of the current step, and an explanation.
 pub(super) fn assess(
     rollout: &Rollout,
     is_frozen: bool,
@@ -114,7 +114,7 @@ pub(super) fn assess(
         return waiting(&reasons.join("; "));
     }
     for (stage, problem) in
-        [(Stage::Silent, "no report yet from"), (Stage::Coming, "not active yet:")]
+        [(Stage::Silent, "no report yet from"), (Stage::Pending, "not active yet:")]
     {
         let late: Vec<&str> = at(nodes, &stage).map(|node| node.name.as_str()).collect();
         if !late.is_empty() {
@@ -132,8 +132,8 @@ pub(super) fn assess(
     }
 }
 
-/// The [`Rollout::widened`] that replaces lost canaries, if some are missing. `peak` is the most that the
-/// step has had. Only percentage steps are refilled, and only up to their share: a zone or a label is the
+/// Returns the [`Rollout::widened`] that replaces lost canaries, if some are missing. `peak` is the most that
+/// the step has had. Only percentage steps are refilled, and only up to their share: a zone or a label is the
 /// operator's choice of nodes.
 pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
     if rollout.paused || at(nodes, &Stage::Silent).next().is_some() {
@@ -157,7 +157,7 @@ pub(super) mod tests {
     use cairn_gossip::{BundleRef, Gates, Limits, Selector};
     use cairn_merkle::Digest;
 
-    use super::Stage::{Active, Coming, Outside, Silent};
+    use super::Stage::{Active, Outside, Pending, Silent};
     use super::*;
 
     pub(in crate::rollout) fn rollout(first: Step) -> Rollout {
@@ -203,7 +203,7 @@ pub(super) mod tests {
         };
         check(&[Active, Outside], Health::Healthy, "1 of 1 nodes are active");
         check(&[Active, Silent], Health::Waiting, "no report yet from n1");
-        check(&[Active, Coming], Health::Waiting, "not active yet: n1");
+        check(&[Active, Pending], Health::Waiting, "not active yet: n1");
         check(&[Outside], Health::Waiting, "no live node takes part in this step");
         check(&[Silent, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
     }
@@ -241,7 +241,7 @@ pub(super) mod tests {
                 labels: &[],
                 has_games: one.has_games,
             });
-            outside.filter(|who| rollout.includes(who)).count()
+            outside.filter(|selector| rollout.includes(selector)).count()
         };
         let (half, mut fleet) = (
             rollout(Step::Part(5_000)),

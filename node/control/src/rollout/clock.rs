@@ -6,10 +6,9 @@ use cairn_gossip::{Rollout, Time};
 
 use super::assessment::{Health, Participant, canaries_count, is_served};
 
-/// How long a step may spend not baking before it is stalled, unless its plan says otherwise. The default of
-/// Kubernetes Deployments.
+/// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
-/// Most time that one observation adds. A node that was suspended knows nothing about the gap.
+/// Maximum time that one observation adds. A suspended node has no data for the gap.
 const OBSERVATION_MAX: Duration = Duration::from_secs(2);
 
 /// The time that the current step has taken, by this node's monotonic clock.
@@ -18,18 +17,18 @@ pub(super) struct StepClock {
     pub(super) index: u8,
     pub(super) began: Time,
     observed: Time,
-    /// All its canaries have been active at once, so none gets less than the whole bake time for being slow.
+    /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
     /// Whether a canary served at the last observation.
     is_baking: bool,
     pub(super) baked: Duration,
-    /// Time in which it neither baked nor was paused.
+    /// Time in which the step neither baked nor was paused.
     pub(super) waited: Duration,
     /// The bake time that the first restart discarded.
     discarded: Duration,
     pub(super) canaries_peak: usize,
     /// The cause of the latest restart of the bake time.
-    pub(super) setback: Option<String>,
+    pub(super) restart_cause: Option<String>,
 }
 
 impl StepClock {
@@ -44,7 +43,7 @@ impl StepClock {
             waited: Duration::ZERO,
             discarded: Duration::ZERO,
             canaries_peak: 0,
-            setback: None,
+            restart_cause: None,
         }
     }
 
@@ -75,7 +74,7 @@ impl StepClock {
     /// recurring incidents stall the step.
     pub(super) fn restart(&mut self, cause: String) {
         let lost = std::mem::take(&mut self.baked);
-        if self.setback.replace(cause).is_some() {
+        if self.restart_cause.replace(cause).is_some() {
             self.waited += lost;
         } else {
             self.discarded = lost;
@@ -86,7 +85,8 @@ impl StepClock {
         self.baked >= Duration::from_millis(rollout.bake_ms.into())
     }
 
-    /// A step that has restarted is stalled at the latest when it has taken its bake time and its deadline.
+    /// Returns whether the step is past its deadline. A step that has restarted is stalled at the latest when
+    /// it has taken its bake time and its deadline.
     pub(super) fn is_stalled(&self, rollout: &Rollout) -> bool {
         let left = Duration::from_millis(rollout.bake_ms.into()).saturating_sub(self.baked);
         self.waited + self.discarded.saturating_sub(left) > deadline(rollout)
@@ -104,12 +104,12 @@ pub(super) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
-    use super::super::assessment::Stage::{self, Active, Coming, Outside, Silent};
+    use super::super::assessment::Stage::{self, Active, Outside, Pending, Silent};
     use super::super::assessment::assess;
     use super::super::assessment::tests::{nodes, rollout};
     use super::*;
 
-    /// The seconds baked and waited after observing these stages, one a second.
+    /// Returns the seconds baked and waited after observing these stages, one a second.
     fn after(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {
         let mut clock = StepClock::new(0, Time::ZERO);
         for (second, stages) in (0..).zip(observations) {
@@ -131,16 +131,16 @@ mod tests {
         let rollout = rollout(Step::Part(100));
         assert_eq!(after(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
         assert_eq!(
-            after(&rollout, &[&[Active], &[Active], &[Outside], &[Coming], &[Active]]),
+            after(&rollout, &[&[Active], &[Active], &[Outside], &[Pending], &[Active]]),
             (1, 3)
         );
-        // It starts when the slowest canary of the step is active.
+        // Baking starts when the slowest canary of the step is active.
         assert_eq!(
-            after(&rollout, &[&[Active, Coming], &[Active, Coming], &[Active, Active]]),
+            after(&rollout, &[&[Active, Pending], &[Active, Pending], &[Active, Active]]),
             (0, 2)
         );
-        // A node that joins later does not stop it.
-        assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Coming]]), (2, 0));
+        // A node that joins later does not stop the clock.
+        assert_eq!(after(&rollout, &[&[Active], &[Active, Silent], &[Active, Pending]]), (2, 0));
     }
 
     #[test]

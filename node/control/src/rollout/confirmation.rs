@@ -1,8 +1,9 @@
 //! The last condition of a step: its canaries confirm their health after the bake time.
 //!
-//! A report says nothing about the time since it was written, and failure detection takes seconds. So the leader
-//! publishes a nonce when the bake time is over, and each canary repeats it once its games have made progress again.
-//! The same report carries every incident up to that moment. This needs neither heartbeats nor synchronised clocks.
+//! A report does not cover the time since it was written, and failure detection takes seconds. So the leader
+//! publishes a nonce when the bake time is over, and each canary echoes it once its games have made progress
+//! again. The same report carries every incident up to that moment. This needs neither heartbeats nor
+//! synchronised clocks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use cairn_gossip::{NodeId, Time};
 
 use super::assessment::{Participant, Stage, at};
 
-/// A shorter wait is normal, and not worth a mention.
+/// Shorter waits for confirmation are normal, and are not reported.
 const DELAY_USUAL: Duration = Duration::from_secs(5);
 
 /// A request for confirmation.
@@ -19,26 +20,27 @@ const DELAY_USUAL: Duration = Duration::from_secs(5);
 pub(super) struct Challenge {
     pub(super) nonce: u64,
     issued: Time,
-    /// The canaries at that time. Later ones are not asked, or a fleet with steady churn would never finish.
-    asked: BTreeSet<NodeId>,
+    /// The canaries at the time of issue. Later ones are exempt, or a fleet with steady churn would never
+    /// finish.
+    canaries: BTreeSet<NodeId>,
 }
 
 impl Challenge {
     pub(super) fn new(nonce: u64, nodes: &[Participant], now: Time) -> Challenge {
-        let asked = at(nodes, &Stage::Active).map(|one| one.node).collect();
-        Challenge { nonce, issued: now, asked }
+        let canaries = at(nodes, &Stage::Active).map(|one| one.node).collect();
+        Challenge { nonce, issued: now, canaries }
     }
 
     fn remaining<'a>(&self, nodes: &'a [Participant]) -> impl Iterator<Item = &'a Participant> {
-        at(nodes, &Stage::Active).filter(|one| self.asked.contains(&one.node))
+        at(nodes, &Stage::Active).filter(|one| self.canaries.contains(&one.node))
     }
 
-    /// Whether none of the canaries that were asked is left.
+    /// Returns whether all challenged canaries are gone.
     pub(super) fn is_void(&self, nodes: &[Participant]) -> bool {
         self.remaining(nodes).next().is_none()
     }
 
-    /// The names of the canaries that have yet to confirm.
+    /// Returns the names of the canaries that have yet to confirm.
     pub(super) fn pending<'a>(&self, nodes: &'a [Participant]) -> Vec<&'a str> {
         let is_pending = |one: &&Participant| {
             one.confirmed.as_ref().is_some_and(|all| !all.contains(&self.nonce))

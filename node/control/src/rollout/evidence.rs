@@ -1,7 +1,7 @@
 //! The failures and totals of one rollout, which outlive the nodes that reported them.
 //!
-//! The leader stores them with the coordinator. Counters are kept per agent run and merged by maximum, so a report or
-//! a stored copy can be applied any number of times.
+//! The leader stores them with the coordinator. Counters are kept per agent boot and merged by maximum, so a
+//! report or a stored copy can be applied any number of times.
 
 use std::collections::BTreeMap;
 
@@ -14,20 +14,20 @@ use crate::games::{Adoption, GameState, Tally};
 use crate::report::{Participation, Report};
 
 const FORMAT: u8 = 1;
-/// Most runs that are stored, and that are kept of departed nodes. Node ids are random, so the remainder is a fair
-/// sample; only the count of evaluations comes out too low.
-const RUNS_MAX: usize = 4_096;
-/// Most failures that are stored.
+/// Maximum number of boots that are stored, and that are kept for departed nodes. Node ids are random, so the
+/// remainder is a fair sample; only the count of evaluations comes out too low.
+const BOOTS_MAX: usize = 4_096;
+/// Maximum number of failures that are stored.
 const FAILURES_MAX: usize = 1_024;
 
 /// A node and its boot number.
-pub(super) type RunId = (NodeId, u64);
+pub(super) type BootId = (NodeId, u64);
 
-/// One run of a canary's agent.
+/// The measurements from one boot of a canary's agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Run {
+pub(super) struct BootStats {
     pub(super) name: String,
-    /// The latest step that it reported on, and its successful evaluations in that step.
+    /// The latest reported step, and the successful evaluations in that step.
     pub(super) evaluations: (u8, u32),
     pub(super) games: Tally,
     pub(super) state: GameState,
@@ -35,14 +35,14 @@ pub(super) struct Run {
     pub(super) probe_error: Option<String>,
 }
 
-impl Run {
+impl BootStats {
     pub(super) fn has_seen_game(&self) -> bool {
         self.games != Tally::default()
             || !matches!(self.state, GameState::Absent | GameState::Missing)
     }
 
-    pub(super) fn of(report: &Report, part: &Participation) -> Run {
-        Run {
+    pub(super) fn of(report: &Report, part: &Participation) -> BootStats {
+        BootStats {
             name: report.name.clone(),
             evaluations: (part.step.unwrap_or(0), part.evaluations),
             games: part.measured.canary,
@@ -67,12 +67,12 @@ pub struct Evidence {
     pub(super) identity: Identity,
     /// A generation of the rollout. A later attempt may have the same identity.
     pub(super) generation: u64,
-    /// Name and verdict of every node that has failed.
+    /// Name and failure reason of every node that has failed.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
-    pub(super) runs: BTreeMap<RunId, Run>,
+    pub(super) boots: BTreeMap<BootId, BootStats>,
     /// The fleet's games on the baseline, also before the rollout. In the last step no node serves it any more.
     pub(super) baseline: Tally,
-    /// The same for evaluations.
+    /// The fleet's evaluation errors on the baseline.
     pub(super) baseline_errors: ErrorSample,
 }
 
@@ -82,21 +82,21 @@ impl Evidence {
             identity,
             generation: 0,
             failures: BTreeMap::new(),
-            runs: BTreeMap::new(),
+            boots: BTreeMap::new(),
             baseline: Tally::default(),
             baseline_errors: ErrorSample::default(),
         }
     }
 
-    /// Its key in the archive.
+    /// Returns the archive key of a channel's evidence.
     pub fn key(channel: &str) -> String {
         format!("rollouts/{channel}")
     }
 
-    /// Its stored form.
+    /// Encodes the evidence for storage.
     pub fn encode(&self, channel: &str) -> Vec<u8> {
         let mut stored = self.clone();
-        stored.runs = stored.runs.into_iter().take(RUNS_MAX).collect();
+        stored.boots = stored.boots.into_iter().take(BOOTS_MAX).collect();
         stored.failures = stored.failures.into_iter().take(FAILURES_MAX).collect();
         // Serialising these types into memory cannot fail.
         postcard::to_extend(&(channel, stored), vec![FORMAT]).unwrap_or_default()
@@ -105,7 +105,7 @@ impl Evidence {
     /// Reads the stored form, skipping the fields of later releases.
     ///
     /// # Errors
-    /// If it has another format, or belongs to another channel.
+    /// The record has another format, or belongs to another channel.
     pub fn decode(channel: &str, bytes: &[u8]) -> Result<Evidence, String> {
         match postcard::take_from_bytes::<(u8, &str, Evidence)>(bytes) {
             Ok(((FORMAT, of, evidence), _later)) if of == channel => Ok(evidence),
@@ -117,25 +117,31 @@ impl Evidence {
         !self.failures.is_empty()
     }
 
-    /// Whether it has a failure that `stored` lacks. That is written at once, while totals can wait.
+    /// Returns whether there is a failure that is not in `stored`. Failures are written immediately; totals
+    /// can wait.
     pub fn has_failures_since(&self, stored: &Evidence) -> bool {
         self.failures != stored.failures
     }
 
-    /// Merges a reading of a run, and adds its new incidents to `incidents`.
-    pub(super) fn record(&mut self, id: RunId, run: Run, incidents: &mut Vec<(NodeId, Incident)>) {
-        let known = self.runs.entry(id).or_default();
-        incidents.extend((run.games.exits > known.games.exits).then_some((id.0, Incident::Exit)));
+    /// Merges a boot's measurements, and adds its new incidents to `incidents`.
+    pub(super) fn record(
+        &mut self,
+        id: BootId,
+        stats: BootStats,
+        incidents: &mut Vec<(NodeId, Incident)>,
+    ) {
+        let known = self.boots.entry(id).or_default();
+        incidents.extend((stats.games.exits > known.games.exits).then_some((id.0, Incident::Exit)));
         incidents
-            .extend((run.games.stalls > known.games.stalls).then_some((id.0, Incident::Stall)));
-        let games = known.games.latest(run.games);
-        *known = Run {
-            name: run.name,
-            evaluations: known.evaluations.max(run.evaluations),
-            state: if games == run.games { run.state } else { known.state },
-            adoption: known.adoption.then(run.adoption),
+            .extend((stats.games.stalls > known.games.stalls).then_some((id.0, Incident::Stall)));
+        let games = known.games.latest(stats.games);
+        *known = BootStats {
+            name: stats.name,
+            evaluations: known.evaluations.max(stats.evaluations),
+            state: if games == stats.games { stats.state } else { known.state },
+            adoption: known.adoption.then(stats.adoption),
             games,
-            probe_error: known.probe_error.take().or(run.probe_error),
+            probe_error: known.probe_error.take().or(stats.probe_error),
         };
     }
 
@@ -152,35 +158,35 @@ impl Evidence {
     /// Merges a stored copy.
     pub(super) fn merge(&mut self, stored: Evidence, incidents: &mut Vec<(NodeId, Incident)>) {
         self.failures.extend(stored.failures);
-        stored.runs.into_iter().for_each(|(id, run)| self.record(id, run, incidents));
+        stored.boots.into_iter().for_each(|(id, stats)| self.record(id, stats, incidents));
         self.record_baseline(stored.baseline, stored.baseline_errors);
     }
 
-    /// Forgets the runs of departed nodes beyond the limit.
+    /// Drops the boots of departed nodes beyond the limit.
     pub(super) fn trim(&mut self, is_known: impl Fn(&NodeId) -> bool) {
-        let mut departed = 0..RUNS_MAX;
-        self.runs.retain(|(node, _), _| is_known(node) || departed.next().is_some());
+        let mut departed = 0..BOOTS_MAX;
+        self.boots.retain(|(node, _), _| is_known(node) || departed.next().is_some());
     }
 
-    /// Whether any game has run the new version.
+    /// Returns whether any game has run the new version.
     pub(super) fn is_adopted(&self) -> bool {
-        self.runs.values().any(|run| run.adoption == Adoption::Loaded)
+        self.boots.values().any(|stats| stats.adoption == Adoption::Loaded)
     }
 
-    /// A node's runs, oldest first.
-    pub(super) fn runs_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &Run> {
-        self.runs.range((node, 0)..=(node, u64::MAX)).map(|(_, run)| run)
+    /// Returns a node's boots, oldest first.
+    pub(super) fn boots_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &BootStats> {
+        self.boots.range((node, 0)..=(node, u64::MAX)).map(|(_, stats)| stats)
     }
 
-    /// The runs of the nodes that have not failed.
-    pub(super) fn passing(&self) -> impl Iterator<Item = (NodeId, &Run)> {
-        let all = self.runs.iter().map(|((node, _), run)| (*node, run));
+    /// Returns the boots of the nodes that have not failed.
+    pub(super) fn passing(&self) -> impl Iterator<Item = (NodeId, &BootStats)> {
+        let all = self.boots.iter().map(|((node, _), stats)| (*node, stats));
         all.filter(|(node, _)| !self.failures.contains_key(node))
     }
 
-    /// Their successful evaluations in a step.
+    /// Returns the successful evaluations in a step, on the nodes that have not failed.
     pub(super) fn evaluations(&self, step: u8) -> u64 {
-        let counts = self.passing().map(|(_, run)| run.evaluations);
+        let counts = self.passing().map(|(_, stats)| stats.evaluations);
         counts.filter(|(of, _)| *of == step).map(|(_, count)| u64::from(count)).sum()
     }
 }
@@ -192,7 +198,7 @@ mod tests {
     use super::*;
 
     fn evidence() -> Evidence {
-        let run = |evaluations| Run {
+        let stats = |evaluations| BootStats {
             name: "match".into(),
             evaluations,
             games: Tally { game_ms: 301, silent_ms: 302, exits: 1, stalls: 0 },
@@ -200,12 +206,14 @@ mod tests {
             adoption: Adoption::Loaded,
             probe_error: Some("refused".into()),
         };
-        let runs = [(1, 1, (2, 60)), (1, 2, (2, 50)), (2, 1, (1, 7)), (3, 1, (2, 9))];
+        let boots = [(1, 1, (2, 60)), (1, 2, (2, 50)), (2, 1, (1, 7)), (3, 1, (2, 9))];
         Evidence {
             identity: (Digest([1; 32]), Digest([2; 32]), 303),
             generation: 304,
             failures: [(NodeId([3; 16]), ("game-3".into(), "slow".into()))].into(),
-            runs: runs.map(|(node, boot, count)| ((NodeId([node; 16]), boot), run(count))).into(),
+            boots: boots
+                .map(|(node, boot, count)| ((NodeId([node; 16]), boot), stats(count)))
+                .into(),
             baseline: Tally { game_ms: 305, silent_ms: 306, exits: 307, stalls: 308 },
             baseline_errors: crate::golden::error_sample(),
         }
@@ -219,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_twice_counts_nothing_twice() {
+    fn merge_is_idempotent() {
         let (mut merged, mut incidents) = (Evidence::new(evidence().identity), Vec::new());
         merged.merge(evidence(), &mut incidents);
         merged.merge(evidence(), &mut incidents);

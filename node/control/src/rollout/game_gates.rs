@@ -1,4 +1,4 @@
-//! Judges the games of canaries against those of the baseline.
+//! Compares the health of the canaries' games with the baseline's.
 //!
 //! There are two baselines: the version's whole history, and its nodes during the rollout. The second one covers an
 //! outage that hits every version at once. Behaviour that resembles either is excused.
@@ -20,9 +20,9 @@ pub(super) struct Baselines {
     pub(super) outliers: BTreeMap<NodeId, Tally>,
 }
 
-/// The verdict on a rollout's games.
+/// The result of a rollout's game gates.
 #[derive(Debug)]
-pub(super) struct GameVerdict {
+pub(super) struct GateResult {
     /// Name and reason of each canary that fails.
     pub(super) failures: BTreeMap<NodeId, (String, String)>,
     /// The outliers that are no worse than before.
@@ -36,9 +36,9 @@ pub(super) struct GameVerdict {
     is_adopted: bool,
 }
 
-impl GameVerdict {
-    /// The verdict while the game gates are off.
-    pub(super) const IGNORED: GameVerdict = GameVerdict {
+impl GateResult {
+    /// The result while the game gates are disabled.
+    pub(super) const IGNORED: GateResult = GateResult {
         failures: BTreeMap::new(),
         excused: BTreeSet::new(),
         usual_exits: true,
@@ -50,16 +50,16 @@ impl GameVerdict {
 
     /// `silent_now` is the share of the live canaries with games that is silent. A hang of all of them near the end of
     /// a long bake would hardly show in the totals.
-    pub(super) fn new(evidence: &Evidence, baselines: &Baselines, silent_now: f64) -> GameVerdict {
+    pub(super) fn new(evidence: &Evidence, baselines: &Baselines, silent_now: f64) -> GateResult {
         let Baselines { history, concurrent, ref outliers } = *baselines;
         let compare = |tally: Tally| match concurrent.exits {
             0 => tally.compare_exits(history),
             _ => tally.compare_exits(history).min(tally.compare_exits(concurrent)),
         };
         let mut nodes = BTreeMap::<NodeId, Tally>::new();
-        for (node, run) in evidence.passing() {
+        for (node, stats) in evidence.passing() {
             let tally = nodes.entry(node).or_default();
-            *tally = *tally + run.games;
+            *tally = *tally + stats.games;
         }
         let is_as_before = |node: &NodeId, tally: &mut Tally| {
             outliers.get(node).is_some_and(|own| tally.compare_exits(*own) == Comparison::Similar)
@@ -74,10 +74,10 @@ impl GameVerdict {
         // A pod that is not restarted crashes only once, so the loop shows only in the sum.
         let pool: Tally = nodes.values().copied().sum();
         let comparison = compare(pool);
-        for (node, run) in evidence.passing().filter(|(_, run)| run.games.exits > 0) {
+        for (node, stats) in evidence.passing().filter(|(_, stats)| stats.games.exits > 0) {
             let stays_down =
-                [history, concurrent].iter().all(|one| run.games.has_longer_outages(*one));
-            let reason = match &run.probe_error {
+                [history, concurrent].iter().all(|one| stats.games.has_longer_outages(*one));
+            let reason = match &stats.probe_error {
                 _ if excused.contains(&node) => continue,
                 Some(error) if stays_down || comparison >= Comparison::MuchHigher => {
                     format!("its health probe failed: {error} (gate.probe)")
@@ -92,8 +92,8 @@ impl GameVerdict {
         }
         let pool: Tally = nodes.into_values().sum();
         let named =
-            |(node, reason)| Some((node, (evidence.runs_of(node).next()?.name.clone(), reason)));
-        GameVerdict {
+            |(node, reason)| Some((node, (evidence.boots_of(node).next()?.name.clone(), reason)));
+        GateResult {
             failures: reasons.into_iter().filter_map(named).collect(),
             excused,
             usual_exits: compare(pool) == Comparison::Similar,
@@ -107,7 +107,7 @@ impl GameVerdict {
     }
 
     /// Describes an incident, if it restarts the bake time.
-    pub(super) fn setback(&self, node: NodeId, incident: Incident) -> Option<&'static str> {
+    pub(super) fn restart_cause(&self, node: NodeId, incident: Incident) -> Option<&'static str> {
         match incident {
             Incident::Exit | Incident::Stall if self.excused.contains(&node) => None,
             Incident::Exit => (!self.usual_exits).then_some("a game crashed"),
@@ -118,15 +118,15 @@ impl GameVerdict {
         }
     }
 
-    /// The reason for which a live canary holds the step.
+    /// Returns the reason why a live canary blocks the step.
     pub(super) fn hold(&self, evidence: &Evidence, node: NodeId) -> Option<&'static str> {
-        let runs = evidence.runs_of(node).rev().enumerate();
+        let boots = evidence.boots_of(node).rev().enumerate();
         let mut with_games =
-            runs.filter(|(_, run)| run.has_seen_game() || run.state == GameState::Missing);
-        let (restarts, run) = with_games.next()?;
-        match run.state {
+            boots.filter(|(_, stats)| stats.has_seen_game() || stats.state == GameState::Missing);
+        let (restarts, stats) = with_games.next()?;
+        match stats.state {
             _ if self.excused.contains(&node) => None,
-            GameState::Missing if run.games.exits > 0 && !self.usual_exits => {
+            GameState::Missing if stats.games.exits > 0 && !self.usual_exits => {
                 Some("a game crashed and has not restarted")
             }
             GameState::Missing if !self.has_baseline_exits => {
@@ -136,7 +136,7 @@ impl GameVerdict {
             GameState::Running if restarts > 0 => {
                 Some("no game has reported since the agent restarted")
             }
-            GameState::Running if run.adoption == Adoption::Pending && !self.is_adopted => {
+            GameState::Running if stats.adoption == Adoption::Pending && !self.is_adopted => {
                 Some("no game has loaded the version")
             }
             _ => None,
@@ -148,25 +148,28 @@ impl GameVerdict {
 mod tests {
     use cairn_merkle::Digest;
 
-    use super::super::evidence::Run;
+    use super::super::evidence::BootStats;
     use super::*;
 
     const CLEAN: Tally = Tally { game_ms: 86_400_000, silent_ms: 0, exits: 0, stalls: 0 };
 
-    /// One canary for each count of exits, whose game ran for ten seconds.
+    /// Returns one canary for each count of exits, whose game ran for ten seconds.
     fn canaries(exits: &[u64]) -> Evidence {
         let mut evidence = Evidence::new((Digest([1; 32]), Digest([2; 32]), 0));
         for (index, &exits) in (0..).zip(exits) {
             let state = if exits > 0 { GameState::Missing } else { GameState::Running };
-            let run =
-                Run { games: Tally { game_ms: 10_000, exits, ..CLEAN }, state, ..Run::default() };
-            evidence.runs.insert((NodeId([index; 16]), 1), run);
+            let stats = BootStats {
+                games: Tally { game_ms: 10_000, exits, ..CLEAN },
+                state,
+                ..BootStats::default()
+            };
+            evidence.boots.insert((NodeId([index; 16]), 1), stats);
         }
         evidence
     }
 
-    fn judge(evidence: &Evidence, [history, concurrent]: [Tally; 2], silent: f64) -> GameVerdict {
-        GameVerdict::new(
+    fn evaluate(evidence: &Evidence, [history, concurrent]: [Tally; 2], silent: f64) -> GateResult {
+        GateResult::new(
             evidence,
             &Baselines { history, concurrent, ..Baselines::default() },
             silent,
@@ -175,17 +178,22 @@ mod tests {
 
     fn silent_canary(games: Tally, probe_error: Option<String>) -> Evidence {
         let mut evidence = canaries(&[]);
-        let run = Run { games, probe_error, state: GameState::Silent, ..Run::default() };
-        evidence.runs.insert((NodeId([0; 16]), 1), run);
+        let stats =
+            BootStats { games, probe_error, state: GameState::Silent, ..BootStats::default() };
+        evidence.boots.insert((NodeId([0; 16]), 1), stats);
         evidence
     }
 
     #[test]
-    fn games_on_the_old_version_hold_the_step_until_one_canary_has_loaded_the_new_one() {
+    fn step_is_blocked_until_one_canary_loads_new_version() {
         let holds = |adoptions: [Adoption; 2]| {
             let mut evidence = canaries(&[0, 0]);
-            evidence.runs.values_mut().zip(adoptions).for_each(|(run, one)| run.adoption = one);
-            judge(&evidence, [CLEAN; 2], 0.0).hold(&evidence, NodeId([0; 16])).is_some()
+            evidence
+                .boots
+                .values_mut()
+                .zip(adoptions)
+                .for_each(|(stats, one)| stats.adoption = one);
+            evaluate(&evidence, [CLEAN; 2], 0.0).hold(&evidence, NodeId([0; 16])).is_some()
         };
         assert!(holds([Adoption::Pending, Adoption::Unknown]));
         assert!(!holds([Adoption::Pending, Adoption::Loaded]) && !holds([Adoption::Unknown; 2]));
@@ -197,7 +205,7 @@ mod tests {
         assert!(broken.is_outlier_of(CLEAN + broken) && !broken.is_outlier_of(broken + broken));
         let outliers = [(NodeId([0; 16]), broken)].into();
         let baselines = Baselines { history: CLEAN, concurrent: CLEAN, outliers };
-        let failures = GameVerdict::new(&canaries(&[5, 5]), &baselines, 0.0).failures;
+        let failures = GateResult::new(&canaries(&[5, 5]), &baselines, 0.0).failures;
         assert_eq!(Vec::from_iter(failures.into_keys()), [NodeId([1; 16])]);
     }
 
@@ -205,7 +213,7 @@ mod tests {
     fn occasional_silence_on_the_baseline_does_not_excuse_a_late_hang_of_all_canaries() {
         let usual = Tally { game_ms: 300_000, silent_ms: 30_000, ..CLEAN };
         let evidence = silent_canary(usual, None);
-        let holds = |share| judge(&evidence, [usual; 2], share).hold(&evidence, NodeId([0; 16]));
+        let holds = |share| evaluate(&evidence, [usual; 2], share).hold(&evidence, NodeId([0; 16]));
         assert!(holds(1.0).is_some() && holds(0.1).is_none());
     }
 
@@ -214,31 +222,31 @@ mod tests {
         let outage = |silent_ms| Tally { game_ms: 600_000, silent_ms, exits: 1, stalls: 1 };
         let failed = |ms| {
             let evidence = silent_canary(outage(ms), Some("refused".into()));
-            judge(&evidence, [outage(20_000); 2], 1.0).failures.len()
+            evaluate(&evidence, [outage(20_000); 2], 1.0).failures.len()
         };
         assert_eq!([failed(30_000), failed(120_000)], [0, 1]);
     }
 
     #[test]
     fn a_crash_loop_fails_on_one_node_or_across_pods() {
-        let failed = |exits: &[u64]| judge(&canaries(exits), [CLEAN; 2], 0.0).failures.len();
+        let failed = |exits: &[u64]| evaluate(&canaries(exits), [CLEAN; 2], 0.0).failures.len();
         assert_eq!([failed(&[1, 1]), failed(&[3, 1]), failed(&[1, 1, 0, 1])], [0, 1, 3]);
     }
 
     #[test]
     fn an_outage_that_also_hits_the_baseline_is_excused() {
         let (evidence, outage) = (canaries(&[5]), Tally { game_ms: 30_000, exits: 12, ..CLEAN });
-        let verdict = judge(&evidence, [CLEAN + outage, outage], 0.0);
-        assert!(verdict.failures.is_empty());
-        assert_eq!(verdict.hold(&evidence, NodeId([0; 16])), None);
+        let result = evaluate(&evidence, [CLEAN + outage, outage], 0.0);
+        assert!(result.failures.is_empty());
+        assert_eq!(result.hold(&evidence, NodeId([0; 16])), None);
     }
 
     #[test]
     fn a_missing_game_holds_the_step_across_a_restart_of_the_agent() {
         let (mut evidence, node) = (canaries(&[1]), NodeId([0; 16]));
         let mut hold = |state| {
-            evidence.runs.insert((node, 2), Run { state, ..Run::default() });
-            judge(&evidence, [CLEAN; 2], 0.0).hold(&evidence, node)
+            evidence.boots.insert((node, 2), BootStats { state, ..BootStats::default() });
+            evaluate(&evidence, [CLEAN; 2], 0.0).hold(&evidence, node)
         };
         assert_eq!(hold(GameState::Absent), Some("a game crashed and has not restarted"));
         assert_eq!(hold(GameState::Running), None);

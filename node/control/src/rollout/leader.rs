@@ -8,12 +8,13 @@ use cairn_gossip::{Directive, Replica, Time};
 use super::evidence::Evidence;
 use super::tracker::Rollouts;
 
-/// How long other nodes leave a superseded break-glass rollback to the leader, which may not know of it.
+/// Delay before a follower reapplies a superseded break-glass rollback, which the leader may not have
+/// received.
 const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Their delays are spread over this time. All write the same directive, and once is enough.
+/// Jitter range of the followers' delay. All write the same directive, and once is enough.
 const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
 
-/// What a controller's directive does.
+/// The purpose of a controller's directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Starts a rollout's next step.
@@ -33,11 +34,9 @@ pub enum Action {
 /// A directive to sign and propose.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// What it does.
     pub action: Action,
-    /// The directive.
     pub directive: Directive,
-    /// The generation that it replaces.
+    /// The generation to replace (compare-and-swap).
     pub expected: u64,
 }
 
@@ -55,31 +54,36 @@ pub struct Agenda {
 /// Decides the controller's directives. The same one is returned until the channel has changed.
 #[derive(Debug, Default)]
 pub(crate) struct Leader {
-    /// Since when some break-glass rollback has been superseded concurrently.
-    overlooked_since: Option<Time>,
+    /// The time since which some break-glass rollback has been superseded concurrently.
+    superseded_since: Option<Time>,
 }
 
 impl Leader {
-    /// The break-glass rollbacks that this node should reapply now.
-    pub(crate) fn reapply(&mut self, replica: &Replica, leads: bool, now: Time) -> Vec<Decision> {
-        let overlooked = valid(replica).filter_map(|current| {
-            let glass = replica.superseded(&current.channel)?;
-            let directive = replica.channel(&current.channel)?.reapply(glass)?;
+    /// Returns the break-glass rollbacks that this node should reapply now.
+    pub(crate) fn reapply(
+        &mut self,
+        replica: &Replica,
+        is_leader: bool,
+        now: Time,
+    ) -> Vec<Decision> {
+        let superseded = valid(replica).filter_map(|current| {
+            let break_glass = replica.superseded(&current.channel)?;
+            let directive = replica.channel(&current.channel)?.reapply(break_glass)?;
             Some(Decision {
                 action: Action::ReapplyBreakGlass,
                 directive,
                 expected: current.generation,
             })
         });
-        let overlooked: Vec<Decision> = overlooked.collect();
-        self.overlooked_since = overlooked.first().map(|_| self.overlooked_since.unwrap_or(now));
+        let superseded: Vec<Decision> = superseded.collect();
+        self.superseded_since = superseded.first().map(|_| self.superseded_since.unwrap_or(now));
         let spread =
             FOLLOWER_DELAY_SPREAD * rank(0, &replica.own().node).into() / u32::from(FULL_SHARE);
-        let is_due = |since| leads || now.since(since) >= FOLLOWER_DELAY_MIN + spread;
-        if self.overlooked_since.is_some_and(is_due) { overlooked } else { Vec::new() }
+        let is_due = |since| is_leader || now.since(since) >= FOLLOWER_DELAY_MIN + spread;
+        if self.superseded_since.is_some_and(is_due) { superseded } else { Vec::new() }
     }
 
-    /// What the elected leader should write now.
+    /// Returns the directives that the elected leader should write now.
     pub(crate) fn lead(
         replica: &Replica,
         rollouts: &Rollouts,
@@ -90,9 +94,9 @@ impl Leader {
             let record = replica.channel(&current.channel)?;
             let (action, directive) = match rollouts.next_move(current, may_widen) {
                 None => (Action::Confirm, current.confirmation(record.unconfirmed()?, time_ms)?),
-                Some((way, reason)) => {
-                    let next = current.successor(record.newest()?, way, reason, time_ms)?;
-                    let action = match way {
+                Some((transition, reason)) => {
+                    let next = current.successor(record.newest()?, transition, reason, time_ms)?;
+                    let action = match transition {
                         RolloutAction::Advance if next.rollout.is_some() => Action::Advance,
                         RolloutAction::Advance => Action::Complete,
                         RolloutAction::RollBack => Action::RollBack,
@@ -110,7 +114,7 @@ impl Leader {
     }
 }
 
-/// The current directives that can be extended. Only an operator can replace a revoked record.
+/// Returns the current directives that can be extended. Only an operator can replace a revoked record.
 fn valid(replica: &Replica) -> impl Iterator<Item = &Directive> {
     let valid = replica.channels().filter(|channel| replica.revoked(channel).is_none());
     valid.filter_map(|channel| replica.directive(channel))

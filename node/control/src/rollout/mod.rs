@@ -3,8 +3,8 @@
 //! A step passes on evidence: its canaries and their games were healthy for the bake time, and confirm that afterwards.
 //! Every node tracks each rollout from the reports, so a new leader continues with the bake time that it has observed.
 //!
-//! The leader stores failures and totals with the coordinator. Nodes also repeat the failures that they observed, for
-//! leaders of release 0.5 and for failures that occur while there is no leader.
+//! The leader stores failures and totals with the coordinator. Nodes also relay the failures that they
+//! observed, for leaders of release 0.5 and for failures that occur while there is no leader.
 
 mod assessment;
 mod clock;
@@ -24,7 +24,7 @@ pub use self::clock::PROGRESS_DEADLINE;
 pub use self::evidence::Evidence;
 pub(crate) use self::leader::Leader;
 pub use self::leader::{Action, Agenda, Decision};
-pub(crate) use self::participation::{Gatekeeper, Surroundings};
+pub(crate) use self::participation::{GateContext, Gatekeeper};
 pub(crate) use self::roster::View;
 pub(crate) use self::tracker::Rollouts;
 

@@ -13,7 +13,7 @@ use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::games::{Adoption, GameState, Measurements, Observation, Tally};
 use crate::host::Host;
-use crate::report::{LEVEL_GAMES, Participation, count_pause};
+use crate::report::{LEVEL_GAMES, Participation, report_interval};
 
 /// The code of the error rate's gate.
 pub(super) const ERROR_GATE: &str = "gate.refused";
@@ -21,7 +21,7 @@ pub(super) const ERROR_GATE: &str = "gate.refused";
 const OWN_BASELINE_MIN: u64 = 1_000;
 
 /// The inputs of one check.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct GateContext<'a> {
     pub(crate) core: &'a Agent,
     pub(crate) host: &'a dyn Host,
     pub(crate) fleet: &'a Fleet,
@@ -31,9 +31,9 @@ pub(crate) struct Surroundings<'a> {
 
 /// This node's state in one rollout.
 #[derive(Debug, Default)]
-struct Part {
-    /// It stays for the rest of the rollout: the metrics behind it restart with every generation, and the leader may
-    /// not have seen it yet.
+struct LocalState {
+    /// The first failure. It is kept for the rest of the rollout: the metrics behind it restart with every
+    /// generation, and the leader may not have seen it yet.
     failure: Option<Rejection>,
     /// The current step, and the host's count of evaluations when it began.
     step: Option<(u8, u64)>,
@@ -48,18 +48,19 @@ struct Part {
 
 /// Checks this node's gates.
 #[derive(Debug, Default)]
-pub(crate) struct Gatekeeper(BTreeMap<String, (Identity, Part)>);
+pub(crate) struct Gatekeeper(BTreeMap<String, (Identity, LocalState)>);
 
 impl Gatekeeper {
-    /// This node's part in the rollout on a channel, if there is one. `own_challenge` is set while it leads.
+    /// Returns this node's part in the rollout on a channel, if there is one. `own_challenge` is set while it
+    /// leads.
     pub(crate) fn check(
         &mut self,
-        around: &Surroundings<'_>,
+        context: &GateContext<'_>,
         channel: &str,
         games: &Observation,
         own_challenge: Option<u64>,
     ) -> Option<Participation> {
-        let Surroundings { core, host, fleet, now, is_leaving } = *around;
+        let GateContext { core, host, fleet, now, is_leaving } = *context;
         let earlier = self.0.remove(channel);
         let directive = core.replica().directive(channel)?;
         let (rollout, identity) = (directive.rollout.as_ref()?, identity(directive)?);
@@ -71,8 +72,8 @@ impl Gatekeeper {
         let challenges = fleet.challenges(channel).chain(own_challenge).filter(|_| is_canary);
         let is_final = part.confirm(challenges, rollout, games, now) || is_leaving;
         let is_due = is_final
-            || part.refreshed.is_none_or(|at| now.since(at) >= count_pause(core.replica()));
-        // Read before the gates, so that they have judged every evaluation that is reported.
+            || part.refreshed.is_none_or(|at| now.since(at) >= report_interval(core.replica()));
+        // Read before the gates, so that they cover every evaluation that is reported.
         let total = if is_canary { host.evaluations(channel) } else { 0 };
         part.count_evaluations(rollout, total, is_due);
         part.count_games(directive, games, is_due, is_final);
@@ -85,7 +86,7 @@ impl Gatekeeper {
         }
         if is_canary && part.failure.is_none() {
             part.failure = failed_reload(host, channel)
-                .or_else(|| part.failed_gate(around, channel, rollout, is_due));
+                .or_else(|| part.failed_gate(context, channel, rollout, is_due));
         }
         let participation = Participation {
             channel: channel.to_owned(),
@@ -102,7 +103,7 @@ impl Gatekeeper {
     }
 }
 
-impl Part {
+impl LocalState {
     /// Confirms each challenge once the games have made progress after it. Returns whether one is newly confirmed.
     fn confirm(
         &mut self,
@@ -136,18 +137,24 @@ impl Part {
         }
     }
 
-    fn count_games(&mut self, of: &Directive, games: &Observation, is_due: bool, is_final: bool) {
+    fn count_games(
+        &mut self,
+        directive: &Directive,
+        games: &Observation,
+        is_due: bool,
+        is_final: bool,
+    ) {
         let (reported, baseline) =
-            (&mut self.reported, of.rollout.as_ref().map(|one| one.baseline.digest));
+            (&mut self.reported, directive.rollout.as_ref().map(|one| one.baseline.digest));
         let mut is_urgent = is_final;
-        if games.version == Some(of.target.digest) {
+        if games.version == Some(directive.target.digest) {
             self.canary = self.canary + games.delta;
             if games.delta.exits > 0 && reported.probe_error.is_none() {
                 reported.probe_error.clone_from(&games.liveness.probe_error);
             }
             is_urgent |= self.canary.has_incidents_since(reported.canary);
             let state = match games.state {
-                // It was stopped on a good version, perhaps for good.
+                // The game stopped on a good version, possibly permanently.
                 GameState::Missing if self.canary.exits == 0 && !games.is_recovering => {
                     GameState::Absent
                 }
@@ -169,22 +176,22 @@ impl Part {
         }
     }
 
-    /// The first gate that fails. Errors are left to the leader if this node lacks a baseline, unless the leader may
-    /// run an earlier release, which would ignore them.
+    /// Returns the first gate that fails. Errors are left to the leader if this node has no baseline, unless
+    /// the leader may run an earlier release, which would ignore them.
     fn failed_gate(
         &mut self,
-        around: &Surroundings<'_>,
+        context: &GateContext<'_>,
         channel: &str,
         rollout: &Rollout,
         is_due: bool,
     ) -> Option<Rejection> {
         let reported = self.reported.errors.take().filter(|_| !is_due);
-        let failed = around.host.failed_gate(channel, rollout)?;
-        let mut controllers = around.fleet.notable_reports().filter(|one| one.0.is_controller());
+        let failed = context.host.failed_gate(channel, rollout)?;
+        let mut controllers = context.fleet.notable_reports().filter(|one| one.0.is_controller());
         if failed.code != ERROR_GATE || controllers.any(|(_, report)| report.level < LEVEL_GAMES) {
             return Some(failed);
         }
-        let counts = around.host.error_rates(channel);
+        let counts = context.host.error_rates(channel);
         let own = counts.of(rollout.baseline.digest);
         if own.attempts() >= OWN_BASELINE_MIN || counts.current.attempts() == 0 {
             return Some(failed);
@@ -194,7 +201,7 @@ impl Part {
     }
 }
 
-/// A failed reload counts like a failed gate, even if it succeeds at a later step.
+/// Returns the reload failure, if any. It counts like a failed gate, even if it succeeds at a later step.
 fn failed_reload(host: &dyn Host, channel: &str) -> Option<Rejection> {
     let StageFault { code, detail } = host.files(channel)?.failure()?.clone();
     Some(Rejection { code, reason: detail })

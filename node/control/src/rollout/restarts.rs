@@ -1,7 +1,7 @@
 //! Detects the crashes of canaries that have restarted since.
 //!
-//! A canary that is down fails only while it stays down, because the observer may be the one that is partitioned. The
-//! crash is certain once the canary's next run reports it.
+//! A canary that is down fails only while it stays down, because the observer may be the one that is
+//! partitioned. The crash is certain once the canary's next boot reports it.
 
 use std::collections::BTreeMap;
 use std::mem::replace;
@@ -11,46 +11,46 @@ use cairn_gossip::NodeId;
 /// Whether the end of a node's process would count against the version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Exposure {
-    /// It would not: the current step did not add the node, or it is stopping gracefully.
+    /// The current step did not add the node, or it is stopping gracefully.
     Exempt,
-    /// It would, and the node is live.
+    /// A crash would count, and the node is live.
     Live,
-    /// It would, and the node has been declared down.
+    /// A crash would count, and the node has been declared down.
     Down,
 }
 
 #[derive(Debug)]
-struct Run {
+struct Process {
     boot: Option<u64>,
     exposure: Exposure,
     has_crashed: bool,
 }
 
-/// The last observed run of each node during one rollout.
+/// The last observed process of each node during one rollout.
 #[derive(Debug, Default)]
-pub(super) struct Restarts(BTreeMap<NodeId, Run>);
+pub(super) struct Restarts(BTreeMap<NodeId, Process>);
 
 impl Restarts {
-    /// Records a node's current run, and returns why the node has failed, if it has. `boot` identifies the run if it
-    /// follows a crash. One quick restart is tolerated; a second one is a crash loop.
+    /// Records a node's current process, and returns why the node has failed, if it has. `boot` identifies
+    /// the process if it follows a crash. One quick restart is tolerated; a second one is a crash loop.
     pub(super) fn observe(
         &mut self,
         node: NodeId,
         boot: Option<u64>,
         exposure: Exposure,
     ) -> Option<&'static str> {
-        let run = self.0.entry(node).or_insert(Run { boot, exposure, has_crashed: false });
-        let is_new_crash = replace(&mut run.boot, boot) < boot;
-        match (is_new_crash, replace(&mut run.exposure, exposure)) {
+        let process = self.0.entry(node).or_insert(Process { boot, exposure, has_crashed: false });
+        let is_new_crash = replace(&mut process.boot, boot) < boot;
+        match (is_new_crash, replace(&mut process.exposure, exposure)) {
             (true, Exposure::Down) => Some("it went down and restarted"),
             (true, Exposure::Live) => {
-                replace(&mut run.has_crashed, true).then_some("its agent crashed twice")
+                replace(&mut process.has_crashed, true).then_some("its agent crashed twice")
             }
             _ => None,
         }
     }
 
-    /// Forgets the nodes that are no longer known.
+    /// Drops the nodes that are no longer known.
     pub(super) fn retain(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         self.0.retain(|node, _| is_known(node));
     }

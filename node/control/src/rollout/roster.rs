@@ -13,8 +13,8 @@ use cairn_types::status::{Rejection, is_transient};
 use super::Identity;
 use super::assessment::{Participant, Stage};
 use super::clock::StepClock;
-use super::evidence::{Evidence, Incident, Run, RunId};
-use super::game_gates::{Baselines, GameVerdict};
+use super::evidence::{BootId, BootStats, Evidence, Incident};
+use super::game_gates::{Baselines, GateResult};
 use super::participation::ERROR_GATE;
 use super::restarts::{Exposure, Restarts};
 use crate::defects::Defects;
@@ -28,28 +28,28 @@ const BASELINE_WAIT: Duration = Duration::from_secs(5);
 /// The inputs of one observation.
 pub(crate) struct View<'a> {
     /// This node and its boot number.
-    pub(crate) run: (NodeId, u64),
+    pub(crate) boot: (NodeId, u64),
     pub(crate) own: &'a Report,
     pub(crate) fleet: &'a Fleet,
-    pub(crate) leads: bool,
+    pub(crate) is_leader: bool,
     pub(crate) defects: Defects,
     pub(crate) now: Time,
 }
 
 impl View<'_> {
-    /// The reports of all nodes, including this one and those that are down.
-    fn reports(&self) -> impl Iterator<Item = (RunId, &Report)> {
+    /// Returns the reports of all nodes, including this one and those that are down.
+    fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
         let others = self.fleet.all();
         others
             .filter_map(|one| Some(((one.node, one.boot()?), one.report.as_deref()?)))
-            .chain([(self.run, self.own)])
+            .chain([(self.boot, self.own)])
     }
 }
 
 /// The nodes of one rollout.
 #[derive(Debug)]
 pub(super) struct Roster {
-    /// The earliest generation known to belong to it. Older reports are about something else.
+    /// The earliest generation known to belong to the rollout. Older reports are ignored.
     first_generation: u64,
     pub(super) evidence: Evidence,
     /// Whether this node leads, and has merged the stored evidence since it was elected.
@@ -88,7 +88,7 @@ impl Roster {
     ) -> Option<String> {
         let mut incidents = Vec::new();
         self.evidence.generation = directive.generation;
-        self.is_restored = view.leads && (self.is_restored || stored.is_some());
+        self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
         if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten)
             && stored.identity == self.evidence.identity
             && stored.generation >= self.first_generation
@@ -100,15 +100,15 @@ impl Roster {
         }
         self.record_failures(directive, view);
         self.record_crashes(directive, step, view);
-        self.record_runs(directive, view, &mut incidents);
+        self.record_boots(directive, view, &mut incidents);
         let baselines = self.record_baselines(directive, rollout, view);
-        let mut verdict = match rollout.limits.ignores_games {
-            true => GameVerdict::IGNORED,
+        let mut gates = match rollout.limits.ignores_games {
+            true => GateResult::IGNORED,
             false => {
-                GameVerdict::new(&self.evidence, &baselines, self.silent_share(directive, view))
+                GateResult::new(&self.evidence, &baselines, self.silent_share(directive, view))
             }
         };
-        let mut failures = std::mem::take(&mut verdict.failures);
+        let mut failures = std::mem::take(&mut gates.failures);
         // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
         let is_unreported = |one: &Member| {
             one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Silent)
@@ -125,15 +125,15 @@ impl Roster {
         incidents.retain(|(node, _)| !failures.contains_key(node));
         self.nodes = self.participants(directive, step, &failures, view);
         if !rollout.limits.ignores_games {
-            self.apply_game_states(&verdict, view.defects);
+            self.apply_game_states(&gates, view.defects);
         }
         incidents.into_iter().find_map(|(node, incident)| {
-            let name = &self.evidence.runs_of(node).next_back()?.name;
-            Some(format!("{} on {name}", verdict.setback(node, incident)?))
+            let name = &self.evidence.boots_of(node).next_back()?.name;
+            Some(format!("{} on {name}", gates.restart_cause(node, incident)?))
         })
     }
 
-    fn record_runs(
+    fn record_boots(
         &mut self,
         directive: &Directive,
         view: &View<'_>,
@@ -141,14 +141,14 @@ impl Roster {
     ) {
         for (id, report) in view.reports() {
             let Some(part) = self.canary(directive, report) else { continue };
-            let is_restart = !self.evidence.runs.contains_key(&id)
-                && self.evidence.runs_of(id.0).next().is_some();
+            let is_restart = !self.evidence.boots.contains_key(&id)
+                && self.evidence.boots_of(id.0).next().is_some();
             if is_restart && report.follows_crash && part.added_by == part.step {
                 incidents.push((id.0, Incident::AgentCrash));
             }
-            self.evidence.record(id, Run::of(report, part), incidents);
+            self.evidence.record(id, BootStats::of(report, part), incidents);
         }
-        self.evidence.trim(|node| *node == view.run.0 || view.fleet.contains(node));
+        self.evidence.trim(|node| *node == view.boot.0 || view.fleet.contains(node));
     }
 
     /// Returns the baseline's games over its whole history, and during this rollout.
@@ -187,10 +187,10 @@ impl Roster {
         Baselines { history: self.evidence.baseline, concurrent, outliers }
     }
 
-    /// The silent share of the live canaries that have games.
+    /// Returns the silent share of the live canaries that have games.
     fn silent_share(&self, directive: &Directive, view: &View<'_>) -> f64 {
         let count = |state| {
-            let reports = view.fleet.staying().filter_map(|one| one.report.as_deref());
+            let reports = view.fleet.active().filter_map(|one| one.report.as_deref());
             let parts = reports.chain([view.own]).filter_map(|one| self.canary(directive, one));
             parts.filter(|part| part.measured.state == state).count() as f64
         };
@@ -198,7 +198,7 @@ impl Roster {
         silent / (silent + count(GameState::Running)).max(1.0)
     }
 
-    /// The canaries without a baseline of their own whose error rate exceeds the fleet's.
+    /// Returns the canaries without a baseline of their own whose error rate exceeds the fleet's.
     fn error_failures(
         &self,
         directive: &Directive,
@@ -215,16 +215,16 @@ impl Roster {
         failures.collect()
     }
 
-    fn apply_game_states(&mut self, verdict: &GameVerdict, defects: Defects) {
+    fn apply_game_states(&mut self, gates: &GateResult, defects: Defects) {
         for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
-            let state = self.evidence.runs_of(one.node).next_back().map(|run| run.state);
-            one.hold = verdict.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes);
+            let state = self.evidence.boots_of(one.node).next_back().map(|stats| stats.state);
+            one.hold = gates.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes);
             one.is_starting = state == Some(GameState::Starting);
             one.confirmed.take_if(|_| state == Some(GameState::Silent));
         }
     }
 
-    /// Every node that takes part, or may.
+    /// Returns every node that takes part, or may.
     fn participants(
         &self,
         directive: &Directive,
@@ -254,7 +254,7 @@ impl Roster {
             )
         };
         let own =
-            own.served(&directive.channel).map(|_| live(view.run.0, own.name.clone(), Some(own)));
+            own.served(&directive.channel).map(|_| live(view.boot.0, own.name.clone(), Some(own)));
         let others = fleet
             .serving(&directive.channel)
             .map(|member| live(member.node, member.name(), member.report.as_deref()));
@@ -273,7 +273,7 @@ impl Roster {
         failed.chain(rest.filter(|one| !failures.contains_key(&one.node))).collect()
     }
 
-    /// A node's part in this rollout, if it was a canary when it last reported.
+    /// Returns a node's part in this rollout, if it was a canary when it last reported.
     fn canary<'a>(&self, directive: &Directive, report: &'a Report) -> Option<&'a Participation> {
         let generations = self.first_generation..=directive.generation;
         report
@@ -295,7 +295,7 @@ impl Roster {
         let reports = view.fleet.all().filter_map(|member| {
             Some((member.node, member.report.as_deref()?, member.live.is_some()))
         });
-        for (node, report, is_live) in reports.chain([(view.run.0, view.own, true)]) {
+        for (node, report, is_live) in reports.chain([(view.boot.0, view.own, true)]) {
             if let Some(Rejection { code, reason }) = self.failure(directive, report) {
                 self.evidence
                     .failures
@@ -303,13 +303,13 @@ impl Roster {
                     .or_insert_with(|| (report.name.clone(), format!("{reason} ({code})")));
                 *self.announced.entry(node).or_default() |= is_live;
             }
-            let is_watcher = is_live && report.sight.is_some_and(|sight| sight.reaches);
-            for one in &report.witnessed {
+            let is_watcher = is_live && report.reachability.is_some_and(|sight| sight.reaches);
+            for one in &report.relayed {
                 if (&one.channel, one.salt) == (&directive.channel, self.evidence.identity.2)
                     && (self.first_generation..=directive.generation).contains(&one.generation)
                 {
-                    let verdict = || (one.name.clone(), one.reason.clone());
-                    self.evidence.failures.entry(one.node).or_insert_with(verdict);
+                    let failure = || (one.name.clone(), one.reason.clone());
+                    self.evidence.failures.entry(one.node).or_insert_with(failure);
                     self.announced
                         .entry(one.node)
                         .and_modify(|is_reported| *is_reported |= is_watcher);
@@ -327,15 +327,16 @@ impl Roster {
             let is_gone = member.is_ephemeral && exposure == Exposure::Down;
             let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
             if let Some(reason) = crash.or(is_gone.then_some("it went down")) {
-                let verdict = || (member.name(), format!("{reason} (node.down)"));
-                self.evidence.failures.entry(member.node).or_insert_with(verdict);
+                let failure = || (member.name(), format!("{reason} (node.down)"));
+                self.evidence.failures.entry(member.node).or_insert_with(failure);
             }
         }
         self.restarts.retain(|node| fleet.contains(node));
     }
 
-    /// A crash counts during the step that added the node, when the version may be the cause. It does not count
-    /// after that: hosts come and go during a long rollout.
+    /// Returns whether a member's crash counts against the version. It counts during the step that added the
+    /// node, when the version may be the cause. It does not count after that: hosts come and go during a long
+    /// rollout.
     fn exposure(
         &self,
         directive: &Directive,
@@ -343,7 +344,7 @@ impl Roster {
         member: &Member,
         now: Time,
     ) -> Exposure {
-        let report = member.report.as_deref().filter(|report| !report.leaves);
+        let report = member.report.as_deref().filter(|report| !report.is_leaving);
         let Some(part) = report.and_then(|report| self.canary(directive, report)) else {
             return Exposure::Exempt;
         };
@@ -354,7 +355,7 @@ impl Roster {
             |down: Down| part.step == Some(added_by) && down.downtime(now) <= now.since(step.began);
         match member.down {
             None if is_own_step => Exposure::Live,
-            // Hearsay about nodes that this one never met decides nothing.
+            // Ignore second-hand reports about nodes that were never members here.
             Some(down) if down.was_member() && (is_own_step || was_noticed_late(down)) => {
                 Exposure::Down
             }
@@ -363,7 +364,7 @@ impl Roster {
     }
 }
 
-/// The stage of a live node that has not failed.
+/// Returns the stage of a live node that has not failed.
 fn stage(directive: &Directive, report: &Report) -> Stage {
     let part =
         report.rollout(&directive.channel).filter(|part| part.generation == directive.generation);
@@ -374,6 +375,6 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
     match part.included {
         false => Stage::Outside,
         true if active == (directive.generation, Some(directive.target.digest)) => Stage::Active,
-        true => Stage::Coming,
+        true => Stage::Pending,
     }
 }

@@ -15,10 +15,11 @@ use super::confirmation::Challenge;
 use super::evidence::Evidence;
 use super::identity;
 use super::roster::{Roster, View};
-use crate::report::{Witnessed, names};
+use crate::report::{RelayedFailure, names};
 
-/// Most failures that a report repeats. A new leader learns of further ones from the canaries and the coordinator.
-const WITNESSED_MAX: usize = 64;
+/// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
+/// the coordinator.
+const RELAYED_MAX: usize = 64;
 
 /// The running rollouts of all channels, served here or not.
 #[derive(Debug, Default)]
@@ -27,7 +28,7 @@ pub(crate) struct Rollouts {
     /// Stored evidence for the next observation.
     loaded: BTreeMap<String, Evidence>,
     /// Whether this node was the leader at the last observation.
-    leads: bool,
+    is_leader: bool,
 }
 
 #[derive(Debug)]
@@ -38,13 +39,13 @@ struct Tracked {
     detail: String,
     /// Whether the step's canaries have seen the evaluations that the plan requires.
     has_traffic: bool,
-    /// This node's own while it leads, and otherwise a copy of the leader's.
+    /// This node's own challenge while it leads, and otherwise a copy of the leader's.
     challenge: Option<Challenge>,
     is_confirmed: bool,
 }
 
 impl Rollouts {
-    /// Whether no rollout is running.
+    /// Returns whether no rollout is running.
     pub(crate) fn is_empty(&self) -> bool {
         self.running.is_empty()
     }
@@ -52,7 +53,7 @@ impl Rollouts {
     /// Updates every rollout from the current reports.
     pub(crate) fn observe(&mut self, replica: &Replica, view: &View<'_>) {
         let mut earlier = std::mem::take(&mut self.running);
-        let is_new_role = std::mem::replace(&mut self.leads, view.leads) != view.leads;
+        let is_new_role = std::mem::replace(&mut self.is_leader, view.is_leader) != view.is_leader;
         for channel in replica.channels() {
             let (Some(directive), Some(record)) =
                 (replica.directive(channel), replica.channel(channel))
@@ -86,21 +87,22 @@ impl Rollouts {
         self.running.get(channel).is_some_and(|tracked| tracked.roster.is_restored)
     }
 
-    /// The challenges that this node has issued, by channel.
+    /// Returns the challenges that this node has issued, by channel.
     pub(crate) fn challenges(&self) -> impl Iterator<Item = (&String, u64)> {
-        let led = self.running.iter().filter(|_| self.leads);
+        let led = self.running.iter().filter(|_| self.is_leader);
         led.filter_map(|(channel, tracked)| Some((channel, tracked.challenge.as_ref()?.nonce)))
     }
 
-    /// The failures to repeat in this node's report. Watchers repeat all, because leaders come from them. A failure
-    /// must not change every node's report, so the others repeat only those that would otherwise be lost.
-    pub(crate) fn witnessed(&self, is_watcher: bool) -> Vec<Witnessed> {
+    /// Returns the failures to relay in this node's report. Watchers relay all, because leaders come from
+    /// them. A failure must not change every node's report, so the others relay only those that would
+    /// otherwise be lost.
+    pub(crate) fn relayed(&self, is_watcher: bool) -> Vec<RelayedFailure> {
         let all = self.running.iter().flat_map(|(channel, Tracked { roster, .. })| {
             let repeated =
                 roster.evidence.failures.iter().filter(move |(node, _)| {
                     is_watcher || roster.announced.get(node) == Some(&false)
                 });
-            repeated.map(|(node, (name, reason))| Witnessed {
+            repeated.map(|(node, (name, reason))| RelayedFailure {
                 channel: channel.clone(),
                 generation: roster.evidence.generation,
                 salt: roster.evidence.identity.2,
@@ -109,10 +111,10 @@ impl Rollouts {
                 reason: reason.clone(),
             })
         });
-        all.take(WITNESSED_MAX).collect()
+        all.take(RELAYED_MAX).collect()
     }
 
-    /// The leader's next move on a channel, and its reason. `may_widen` allows replacing canaries.
+    /// Returns the leader's next move on a channel, and its reason. `may_widen` allows replacing canaries.
     pub(super) fn next_move(
         &self,
         directive: &Directive,
@@ -138,7 +140,7 @@ impl Rollouts {
         }
     }
 
-    /// The state of the rollout on a channel, as of the last observation.
+    /// Returns the state of the rollout on a channel, as of the last observation.
     pub(crate) fn progress(&self, directive: &Directive) -> Option<Progress> {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
@@ -159,7 +161,7 @@ impl Rollouts {
         })
     }
 
-    /// Why the rollout on a channel is stalled, if it is.
+    /// Returns the reason why the rollout on a channel is stalled, if it is.
     pub(crate) fn stall(&self, directive: &Directive) -> Option<String> {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
@@ -204,11 +206,11 @@ impl Tracked {
         if self.step.index != rollout.step {
             self.step = StepClock::new(rollout.step, now);
         }
-        let setback = self.roster.update((directive, rollout), &self.step, stored, view);
+        let restart_cause = self.roster.update((directive, rollout), &self.step, stored, view);
         let nodes = &self.roster.nodes;
         (self.health, self.detail) = assess(rollout, directive.freeze, nodes);
         self.step.advance(rollout, rollout.paused || directive.freeze, self.health, nodes, now);
-        if let Some(cause) = setback.filter(|_| !defects.bake_not_restarted) {
+        if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted) {
             self.step.restart(cause);
             self.challenge = None;
         }
@@ -218,7 +220,7 @@ impl Tracked {
         if defects.wait_forever {
             self.step.waited = Duration::ZERO;
         }
-        if let Some(cause) = &self.step.setback {
+        if let Some(cause) = &self.step.restart_cause {
             self.remark(&format!("the bake time restarted after {cause}"));
         }
         self.count_traffic(rollout);
@@ -238,7 +240,7 @@ impl Tracked {
         }
     }
 
-    /// Whether only the confirmation is outstanding.
+    /// Returns whether only the confirmation is outstanding.
     fn is_ready(&self, rollout: &Rollout) -> bool {
         self.step.is_baked(rollout) && self.has_traffic
     }
@@ -246,9 +248,9 @@ impl Tracked {
     /// Compares the canaries' evaluations with the plan's minimum. Bake time runs meanwhile.
     fn count_traffic(&mut self, rollout: &Rollout) {
         let seen = self.roster.evidence.evaluations(rollout.step);
-        let lacking = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));
-        self.has_traffic = lacking.is_none();
-        if let Some(min) = lacking {
+        let unmet = rollout.limits.evaluations_min.filter(|min| seen < u64::from(*min));
+        self.has_traffic = unmet.is_none();
+        if let Some(min) = unmet {
             self.remark(&format!("waiting for traffic: {seen} of {min} evaluations"));
         }
     }
@@ -262,10 +264,10 @@ impl Tracked {
             !is_ready
                 || is_held
                 || one.is_void(nodes)
-                || (!view.leads && foreign != Some(one.nonce))
+                || (!view.is_leader && foreign != Some(one.nonce))
         });
         if is_ready && self.health == Health::Healthy && self.challenge.is_none() {
-            let nonce = if view.leads { Some(nonce(directive, view)) } else { foreign };
+            let nonce = if view.is_leader { Some(nonce(directive, view)) } else { foreign };
             self.challenge = nonce.map(|nonce| Challenge::new(nonce, nodes, view.now));
         }
         self.is_confirmed = is_ready && view.defects.silence_passes;
@@ -278,9 +280,9 @@ impl Tracked {
     }
 }
 
-/// A value that no earlier challenge had.
+/// Returns a value that no earlier challenge had.
 fn nonce(directive: &Directive, view: &View<'_>) -> u64 {
-    let unique = (view.run, directive.generation, view.now.since(Time::ZERO));
+    let unique = (view.boot, directive.generation, view.now.since(Time::ZERO));
     let digest = Digest::of(&postcard::to_extend(&unique, Vec::new()).unwrap_or_default());
     u64::from_le_bytes(std::array::from_fn(|index| digest.0[index]))
 }

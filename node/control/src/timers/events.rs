@@ -9,7 +9,7 @@ use super::Instant;
 /// Longest scope of an event's key; longer names are hashed.
 const SCOPE_BYTES_MAX: usize = 128;
 
-/// The seed of an instant's evaluation.
+/// Returns the seed of an instant's evaluation.
 #[must_use]
 pub fn seed(digest: &Digest, timer: &str, at_ms: i64) -> u64 {
     let parts: [&[u8]; 3] = [digest.as_bytes(), timer.as_bytes(), &at_ms.to_le_bytes()];
@@ -19,10 +19,10 @@ pub fn seed(digest: &Digest, timer: &str, at_ms: i64) -> u64 {
     u64::from_le_bytes(first)
 }
 
-/// The key of one broadcast of an instant: `n` is the instant, the scope everything else.
+/// Returns the key of one broadcast of an instant: `n` is the instant, the scope everything else.
 ///
-/// `index` counts the broadcasts of the instant that have the same rule and name. The digest is
-/// not part of it: an instant happens once, whichever version fired it.
+/// `index` counts the broadcasts of the instant that have the same rule and name. The digest is not part of
+/// the key: an instant happens once, whichever version fired it.
 #[must_use]
 pub fn key(instant: &Instant, rule: &str, name: &str, index: usize) -> EventKey {
     let Instant { channel, timer, at_ms, .. } = instant;
@@ -36,37 +36,40 @@ pub fn key(instant: &Instant, rule: &str, name: &str, index: usize) -> EventKey 
     EventKey { scope, n: u64::try_from(*at_ms).unwrap_or(0) }
 }
 
-/// What is known of an instant's broadcasts.
+/// The presence of an instant's broadcast events on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Known {
-    /// It has none: no rule fires then.
-    Nothing,
-    /// All arrived here.
+pub enum Presence {
+    /// The instant has no events, because no rule fires.
+    NoEvents,
+    /// All events have arrived.
     All,
-    /// Some, or none, arrived here.
+    /// At least one event is missing.
     NotAll,
 }
 
-/// The newest instant up to which a timer needs nothing more, from what is known of its instants,
-/// newest first. `None`: nothing is known to be handled.
+/// Returns the newest instant up to which a timer is fully handled, if any. `instants` is newest first.
 ///
-/// Leaders fire a timer's instants in order, so the newest one that is complete stands for all
-/// before it. One of which only a part arrived is fired again: the keys suppress that part.
+/// Leaders fire a timer's instants in order, so the newest complete one implies all earlier ones. An
+/// incomplete instant is fired again, and the event keys suppress the duplicates.
 #[must_use]
-pub fn handled_up_to(instants: impl IntoIterator<Item = (i64, Known)>) -> Option<i64> {
+pub fn handled_up_to(instants: impl IntoIterator<Item = (i64, Presence)>) -> Option<i64> {
     let mut missing = false;
-    // The newest of the instants without events directly above what is looked at.
+    // The newest of the consecutive eventless instants directly after the current one.
     let mut idle = None;
-    for (at_ms, known) in instants {
-        match known {
-            Known::All => return Some(idle.unwrap_or(at_ms)),
-            Known::Nothing => idle = idle.or(Some(at_ms)),
-            Known::NotAll => (missing, idle) = (true, None),
+    for (at_ms, presence) in instants {
+        match presence {
+            Presence::All => return Some(idle.unwrap_or(at_ms)),
+            Presence::NoEvents => idle = idle.or(Some(at_ms)),
+            Presence::NotAll => (missing, idle) = (true, None),
         }
     }
-    // A timer whose rules never fired in all this time: nothing to make up for.
+    // If the timer's rules never fired, there is nothing to catch up on.
     if missing { None } else { idle }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Presence as Known;
 
 #[cfg(test)]
 mod tests {
@@ -78,27 +81,27 @@ mod tests {
     }
 
     #[test]
-    fn what_is_handled_ends_below_the_first_gap_above_a_complete_instant() {
-        use Known::{All, NotAll, Nothing};
-        let check = |known: &[Known], expect: Option<i64>| {
-            let instants = (1..=known.len() as i64).rev().zip(known.iter().copied());
-            assert_eq!(handled_up_to(instants), expect, "{known:?}");
+    fn handled_range_ends_at_first_gap_after_complete_instant() {
+        use Presence::{All, NoEvents, NotAll};
+        let check = |presence: &[Presence], expect: Option<i64>| {
+            let instants = (1..=presence.len() as i64).rev().zip(presence.iter().copied());
+            assert_eq!(handled_up_to(instants), expect, "{presence:?}");
         };
         // Newest first; the newest instant has the highest number.
         check(&[], None);
         check(&[All, All], Some(2));
         check(&[NotAll, All], Some(1));
-        check(&[NotAll, Nothing, All], Some(2));
-        check(&[Nothing, NotAll, All], Some(1));
-        check(&[Nothing, All], Some(2));
-        check(&[Nothing, Nothing], Some(2));
+        check(&[NotAll, NoEvents, All], Some(2));
+        check(&[NoEvents, NotAll, All], Some(1));
+        check(&[NoEvents, All], Some(2));
+        check(&[NoEvents, NoEvents], Some(2));
         check(&[NotAll, NotAll], None);
-        check(&[NotAll, Nothing], None);
+        check(&[NotAll, NoEvents], None);
         check(&[All, NotAll, All], Some(3));
     }
 
     #[test]
-    fn keys_fit_whatever_the_names_are_and_tell_everything_apart() {
+    fn keys_are_bounded_and_distinct() {
         let long = "n".repeat(120);
         let mut scopes = Vec::new();
         for (channel, timer, rule, name, index) in [

@@ -1,7 +1,7 @@
 //! The leader's record in etcd of how far a channel's timers have fired.
 //!
-//! The leader *claims* an instant before it fires it, and *completes* it once a peer has its events.
-//! A successor that lacks those events decides by the record:
+//! The leader *claims* an instant before it fires it, and *completes* it once a peer has its events. A
+//! successor that is missing those events decides by the record:
 //!
 //! | the instant is | the successor |
 //! |---|---|
@@ -14,13 +14,13 @@
 use cairn_gossip::{Dot, Replication};
 use serde::{Deserialize, Serialize};
 
-/// A claim covers so much time beyond its instant, and completions are so far apart. That limits a
-/// frequent timer to two writes in this time.
+/// Time that a claim covers beyond its instant, and minimum interval between completions. Limits a frequent
+/// timer to two writes per window.
 const WINDOW_MS: i64 = 5_000;
 /// The record is rewritten this often, in case etcd was emptied.
 const REFRESH_MS: i64 = 600_000;
 
-/// The key of a channel's record in the archive.
+/// Returns the key of a channel's record in the archive.
 pub fn key(channel: &str) -> String {
     format!("timers/{channel}")
 }
@@ -28,9 +28,8 @@ pub fn key(channel: &str) -> String {
 /// An event of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fired {
-    /// Its instant.
     pub instant_ms: i64,
-    /// Its position.
+    /// The event's position in its stream.
     pub dot: Dot,
 }
 
@@ -71,17 +70,17 @@ impl Ledger {
         Ledger { inherited: progress, progress, newest: progress.last, pending: None, stored: None }
     }
 
-    /// See [`Progress::completed_ms`].
+    /// Returns [`Progress::completed_ms`].
     pub fn completed_ms(&self) -> Option<i64> {
         self.progress.completed_ms
     }
 
-    /// Whether an earlier leader may have fired an instant.
+    /// Returns whether an earlier leader may have fired an instant.
     pub fn may_repeat(&self, instant_ms: i64) -> bool {
         Some(instant_ms) <= self.inherited.claimed_ms
     }
 
-    /// The record to write before an instant fires, unless it is claimed already.
+    /// Returns the record to write before an instant fires, unless it is claimed already.
     pub fn claim(&mut self, instant_ms: i64) -> Option<Progress> {
         (Some(instant_ms) > self.progress.claimed_ms).then(|| {
             self.progress.claimed_ms = Some(instant_ms.saturating_add(WINDOW_MS));
@@ -89,20 +88,20 @@ impl Ledger {
         })
     }
 
-    /// An event is in the log, from this leader or an earlier one.
+    /// Records that an event is in the log, from this leader or an earlier one.
     pub fn fired(&mut self, event: Fired) {
         if self.newest.is_none_or(|newest| newest.instant_ms <= event.instant_ms) {
             self.newest = Some(event);
         }
     }
 
-    /// The events whose replication [`Ledger::handled`] and [`Ledger::lost`] may ask for.
+    /// Returns the events whose replication [`Ledger::handled`] and [`Ledger::lost`] may query.
     pub fn events(&self) -> impl Iterator<Item = Dot> {
         let events = [self.inherited.last, self.newest, self.pending.and_then(|(_, last)| last)];
         events.into_iter().flatten().map(|event| event.dot)
     }
 
-    /// Every instant up to `until_ms` has fired here, or was skipped.
+    /// Records that every instant up to `until_ms` has fired here, or was skipped.
     pub fn handled(&mut self, until_ms: i64, replication: impl Fn(&Dot) -> Replication) {
         for (until_ms, last) in self.pending.take().into_iter().chain([(until_ms, self.newest)]) {
             if last.is_some_and(|last| replication(&last.dot) == Replication::Local) {
@@ -115,20 +114,20 @@ impl Ledger {
         }
     }
 
-    /// The event that needs a tombstone, until [`Ledger::reported`].
+    /// Returns the event that needs a tombstone, until [`Ledger::reported`].
     pub fn lost(&mut self, replication: impl Fn(&Dot) -> Replication) -> Option<Fired> {
         self.inherited.last.take_if(|last| replication(&last.dot) == Replication::Done);
         self.inherited.last.filter(|last| replication(&last.dot) == Replication::Missing)
     }
 
-    /// The tombstone is in the log. It takes the lost event's place in the record, since it can be
+    /// Records that the tombstone is in the log. It replaces the lost event in the record, since it can be
     /// lost as well.
     pub fn reported(&mut self, tombstone: Dot) {
         (self.inherited.last, self.pending) = (None, None);
         self.newest.iter_mut().for_each(|newest| newest.dot = tombstone);
     }
 
-    /// The record to write now, if any.
+    /// Returns the record to write now, if any.
     pub fn due(&self, now_ms: i64) -> Option<Progress> {
         let is_due = self.stored.is_none_or(|(stored, at_ms)| {
             let period = if stored.last == self.progress.last { REFRESH_MS } else { WINDOW_MS };
@@ -137,7 +136,7 @@ impl Ledger {
         is_due.then_some(self.progress)
     }
 
-    /// etcd has a record that was [due](Ledger::due).
+    /// Records that etcd has stored a record that was [due](Ledger::due).
     pub fn stored(&mut self, record: Progress, now_ms: i64) {
         self.stored = Some((record, now_ms));
     }

@@ -32,32 +32,32 @@ use cairn_bundle::ir::{Missed, TimerDef};
 use cairn_bundle::schedule::{Clockwork, ScheduleError};
 use cairn_merkle::Digest;
 
-/// Versions of a channel that are remembered, newest first: a late instant is fired by the version
-/// that was in force then.
-pub const EPOCHS_MAX: usize = 4;
+/// Maximum number of versions tracked per channel. A late instant is fired by the version that was live at
+/// its time.
+pub const VERSIONS_MAX: usize = 4;
 
-/// Most skipped instants that are counted one by one; beyond it a skip says "at least".
+/// Maximum number of skipped instants that are counted exactly; beyond it, the count is a lower bound.
 pub const SKIPS_COUNTED_MAX: usize = 1_000;
 
-/// How far ahead of our clock the time in a directive or a record may be before it is not believed.
+/// Maximum clock skew: a timestamp in a directive or a checkpoint that is further ahead is not trusted.
 const AHEAD_MAX_MS: i64 = 60_000;
 
-/// Bounds of what one decision may ask for.
+/// The scheduler's limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Most instants of one timer asked for at once. Default 60: a minute of a one-second timer
-    /// without a controller, a fail-over takes seconds.
+    /// Maximum number of one timer's instants queued at once. Default 60: a minute of a one-second timer
+    /// without a leader, whereas a failover takes seconds.
     pub late_per_timer_max: usize,
-    /// Most instants of one channel asked for at once. Default 240.
+    /// Maximum number of one channel's instants queued at once. Default 240.
     pub late_per_channel_max: usize,
-    /// How long instants wait for a version that was heard but is not here yet, in milliseconds.
-    /// Default 10,000: a download takes seconds.
+    /// Maximum time that instants wait for a version that is announced but not fetched. Default 10 s: a
+    /// download takes seconds.
     pub hold_ms_max: i64,
-    /// How late an instant may be fired, in milliseconds. Default three days: the keys of events are
-    /// known for at least four.
+    /// Maximum delay with which an instant is fired. Default three days: event keys are retained for at least
+    /// four.
     pub late_ms_max: i64,
-    /// How far the clock may go on between two looks at it, in milliseconds. Beyond it nobody led
-    /// meanwhile. Default 5,000: a controller looks twice a second, and a publish waits 4 s at most.
+    /// Maximum gap between two clock readings; a longer one counts as time without a leader. Default 5 s: a
+    /// controller polls twice a second, and a publish blocks for at most 4 s.
     pub pause_ms_max: i64,
 }
 
@@ -73,55 +73,54 @@ impl Default for Limits {
     }
 }
 
-/// A timer, ready to be asked for instants.
+/// A timer with its parsed schedule.
 #[derive(Debug, Clone)]
 pub struct Timer {
-    /// Its name in the rule set.
+    /// The name in the rule set.
     pub name: String,
     missed: Missed,
     clock: Clockwork,
 }
 
 impl Timer {
-    /// Parse a timer of a rule set.
+    /// Parses a timer of a rule set.
     ///
     /// # Errors
-    /// A schedule that the compiler would not have let through.
+    /// The schedule is invalid, which the compiler rules out.
     pub fn new(ruleset: &str, def: &TimerDef) -> Result<Timer, ScheduleError> {
         let clock = Clockwork::new(ruleset, def)?;
         Ok(Timer { name: def.name.clone(), missed: def.missed, clock })
     }
 }
 
-/// One version in force on a channel. Cheap to clone.
+/// A version that is or was live on a channel. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Epoch {
+pub struct LiveVersion {
     /// Generation of the directive.
     pub generation: u64,
-    /// The bundle. While a release in steps is under way: the version that it leaves.
+    /// The bundle; during a staged rollout, the baseline.
     pub digest: Digest,
-    /// Since when, by the directive. Instants before it belong to the version before.
+    /// The directive's timestamp. Earlier instants belong to the previous version.
     pub since_ms: i64,
-    /// Its timers.
     pub timers: Arc<[Timer]>,
 }
 
-impl Epoch {
+impl LiveVersion {
     fn timer(&self, name: &str) -> Option<&Timer> {
         self.timers.iter().find(|timer| timer.name == name)
     }
 }
 
-/// A channel as whoever leads sees it.
+/// The leader's view of a channel.
 #[derive(Debug, Clone)]
 pub struct View {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The versions that are and were in force, newest first, as far as they are here: at least one.
-    pub epochs: Vec<Epoch>,
-    /// Since when a newer version is in force that is not here yet: instants from there on wait for it.
+    /// The current and earlier versions that are stored here, newest first; at least one.
+    pub versions: Vec<LiveVersion>,
+    /// The start of a newer version that is not fetched yet. Later instants wait for it.
     pub held_from_ms: Option<i64>,
-    /// Up to which instant earlier leaders handled everything, if they said so.
+    /// The checkpoint of earlier leaders: every instant up to it is handled.
     pub handled_ms: Option<i64>,
 }
 
@@ -140,39 +139,36 @@ pub struct Instant {
     pub at_ms: i64,
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The timer.
     pub timer: String,
-    /// The version that evaluates it.
+    /// The version that evaluates the instant.
     pub digest: Digest,
 }
 
-/// Instants that are left out. To be put on the record.
+/// A range of skipped instants, to be reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Skipped {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The timer.
     pub timer: String,
-    /// The oldest that was counted.
+    /// The oldest counted instant.
     pub first_ms: i64,
-    /// The newest.
+    /// The newest instant.
     pub last_ms: i64,
-    /// How many were counted.
+    /// Number of counted instants.
     pub count: usize,
-    /// Whether there are more, older ones.
+    /// Whether there are older instants that were not counted.
     pub more: bool,
-    /// Why.
-    pub why: Why,
+    pub reason: SkipReason,
 }
 
-/// Why instants are left out.
+/// The reason for skipping instants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Why {
-    /// They passed while nobody led, and the timer says `skip`.
+pub enum SkipReason {
+    /// The instants passed without a leader, and the timer declares `skip`.
     Declared,
-    /// More passed than [`Limits`] allow to fire late.
+    /// More instants were missed than [`Limits`] allows to fire late.
     TooMany,
-    /// They are too old to tell whether they were fired: see [`Limits::late_ms_max`].
+    /// The instants are too old to determine whether they fired: see [`Limits::late_ms_max`].
     TooOld,
 }
 
@@ -181,48 +177,48 @@ struct Cursor {
     /// Every instant up to here is fired or skipped.
     handled: i64,
     /// Every instant up to here is handled or in the queue.
-    asked: i64,
+    queued: i64,
 }
 
 #[derive(Debug)]
 struct Channel {
-    /// Newest first, 1 to [`EPOCHS_MAX`].
-    epochs: Vec<Epoch>,
+    /// Newest first, 1 to [`VERSIONS_MAX`].
+    versions: Vec<LiveVersion>,
     held_from_ms: Option<i64>,
-    /// One per timer of any epoch.
+    /// One cursor per timer of any tracked version.
     cursors: BTreeMap<String, Cursor>,
 }
 
-/// See the [module](self).
+/// The leader's timer scheduler.
 #[derive(Debug)]
 pub struct Timers {
     limits: Limits,
     channels: BTreeMap<String, Channel>,
-    /// In the order in which they are to be fired.
+    /// Due instants, in firing order.
     queue: VecDeque<Instant>,
-    /// Nobody led at the instants up to here that are not handled.
+    /// Unhandled instants up to this time passed without a leader.
     led_since_ms: i64,
-    /// The clock at the latest look.
+    /// The latest clock reading.
     now_ms: i64,
 }
 
-/// One instant of a timer, and the index of its epoch.
+/// One instant of a timer, and the index of its version.
 type Due = (i64, usize);
 
 impl Timers {
-    /// This node leads from now on.
+    /// Creates the scheduler of a node that becomes leader at `now_ms`.
     #[must_use]
     pub fn new(limits: Limits, now_ms: i64) -> Timers {
         let (channels, queue) = (BTreeMap::new(), VecDeque::new());
         Timers { limits, channels, queue, led_since_ms: now_ms, now_ms }
     }
 
-    /// Takes over what is in force on a channel. `true` when the channel is new here: then
-    /// [`Timers::unhandled`] and [`Timers::handled`] come before the next [`Timers::tick`].
-    pub fn live(&mut self, view: View) -> bool {
-        let Some(oldest) = view.epochs.last() else { return false };
-        let believed_ms = self.now_ms.saturating_add(AHEAD_MAX_MS);
-        let handled_ms = view.handled_ms.filter(|handled_ms| *handled_ms <= believed_ms);
+    /// Updates a channel's versions. Returns `true` for a new channel: the caller must then call
+    /// [`Timers::unhandled`] and [`Timers::handled`] before the next [`Timers::tick`].
+    pub fn update(&mut self, view: View) -> bool {
+        let Some(oldest) = view.versions.last() else { return false };
+        let limit_ms = self.now_ms.saturating_add(AHEAD_MAX_MS);
+        let handled_ms = view.handled_ms.filter(|handled_ms| *handled_ms <= limit_ms);
         let unrecorded = || {
             let bound = self.now_ms.saturating_sub(self.limits.late_ms_max);
             oldest.since_ms.saturating_sub(1).max(bound)
@@ -230,30 +226,33 @@ impl Timers {
         let start = handled_ms.unwrap_or_else(unrecorded).min(self.now_ms);
         let is_new = !self.channels.contains_key(&view.channel);
         let channel = self.channels.entry(view.channel).or_insert_with(|| Channel {
-            epochs: Vec::new(),
+            versions: Vec::new(),
             held_from_ms: None,
             cursors: BTreeMap::new(),
         });
         channel.held_from_ms = view.held_from_ms;
-        let known = channel.epochs.first().map_or(0, |newest| newest.generation);
-        let newer = view.epochs.into_iter().take_while(|epoch| epoch.generation > known);
-        for epoch in newer.collect::<Vec<_>>().into_iter().rev() {
-            // Of a channel that is known, a new timer begins with its version.
-            let start = if is_new { start } else { epoch.since_ms.min(self.now_ms) - 1 };
-            for timer in epoch.timers.iter() {
-                let cursor = Cursor { handled: start, asked: start };
+        let known = channel.versions.first().map_or(0, |newest| newest.generation);
+        let newer = view.versions.into_iter().take_while(|version| version.generation > known);
+        for version in newer.collect::<Vec<_>>().into_iter().rev() {
+            // On a known channel, a new timer starts with its version.
+            let start = if is_new { start } else { version.since_ms.min(self.now_ms) - 1 };
+            for timer in version.timers.iter() {
+                let cursor = Cursor { handled: start, queued: start };
                 channel.cursors.entry(timer.name.clone()).or_insert(cursor);
             }
-            channel.epochs.insert(0, epoch);
+            channel.versions.insert(0, version);
         }
-        channel.epochs.truncate(EPOCHS_MAX);
-        channel.bring_forward(self.now_ms);
-        let epochs = &channel.epochs;
-        channel.cursors.retain(|name, _| epochs.iter().any(|epoch| epoch.timer(name).is_some()));
+        channel.versions.truncate(VERSIONS_MAX);
+        channel.clamp_starts(self.now_ms);
+        let versions = &channel.versions;
+        channel
+            .cursors
+            .retain(|name, _| versions.iter().any(|version| version.timer(name).is_some()));
         is_new
     }
 
-    /// For each timer of a channel the instants above its cursor, newest first, at most
+    /// Returns the instants after each timer's cursor, newest first, at most [`SKIPS_COUNTED_MAX`]. A new
+    /// leader looks them up among the replicated event keys.
     /// [`SKIPS_COUNTED_MAX`]: what a new leader looks up among the replicated keys.
     #[must_use]
     pub fn unhandled(&self, channel: &str) -> Vec<Vec<Instant>> {
@@ -266,16 +265,16 @@ impl Timers {
         unhandled.filter(|instants: &Vec<_>| !instants.is_empty()).collect()
     }
 
-    /// Every instant of a timer up to this one was handled by somebody else.
+    /// Marks every instant of a timer up to `at_ms` as handled.
     pub fn handled(&mut self, channel: &str, timer: &str, at_ms: i64) {
         let cursors = self.channels.get_mut(channel).map(|channel| &mut channel.cursors);
         if let Some(cursor) = cursors.and_then(|cursors| cursors.get_mut(timer)) {
             cursor.handled = cursor.handled.max(at_ms);
-            cursor.asked = cursor.asked.max(cursor.handled);
+            cursor.queued = cursor.queued.max(cursor.handled);
         }
     }
 
-    /// The leader is running at this time. After a long silence, there was no leader until now.
+    /// Records that the leader is running. A long gap since the last call counts as time without a leader.
     pub fn running(&mut self, now_ms: i64) {
         if now_ms.saturating_sub(self.now_ms) > self.limits.pause_ms_max {
             self.led_since_ms = now_ms;
@@ -283,59 +282,62 @@ impl Timers {
         self.now_ms = now_ms;
     }
 
-    /// Looks at the clock, and asks for what is due once everything before it is done. Appends what is
-    /// left out. Returns when the next instant is.
+    /// Queues the due instants once the queue is empty, and appends those it skips to `skipped`. Returns the
+    /// time of the next instant.
     pub fn tick(&mut self, now_ms: i64, skipped: &mut Vec<Skipped>) -> Option<i64> {
         self.running(now_ms);
         if self.queue.is_empty() {
             let mut due = Vec::new();
             for (name, channel) in &mut self.channels {
-                channel.ask(name, (&self.limits, self.led_since_ms, now_ms), &mut due, skipped);
+                channel.collect_due(
+                    name,
+                    (&self.limits, self.led_since_ms, now_ms),
+                    &mut due,
+                    skipped,
+                );
             }
             due.sort_unstable();
             self.queue.extend(due);
         }
-        let newest = self.channels.values().filter_map(|channel| channel.epochs.first());
-        let timers = newest.flat_map(|epoch| epoch.timers.iter());
+        let newest = self.channels.values().filter_map(|channel| channel.versions.first());
+        let timers = newest.flat_map(|version| version.timers.iter());
         timers.filter_map(|timer| timer.clock.next_after(now_ms.max(0))).min()
     }
 
-    /// What is to be evaluated and published next.
+    /// Returns the instant to evaluate and publish next.
     #[must_use]
     pub fn next(&self) -> Option<&Instant> {
         self.queue.front()
     }
 
-    /// The events of [`Timers::next`] are durable, or never will be.
+    /// Completes [`Timers::next`], once its events are durable or have failed permanently.
     pub fn done(&mut self) {
         if let Some(Instant { channel, timer, at_ms, .. }) = self.queue.pop_front() {
             self.handled(&channel, &timer, at_ms);
         }
     }
 
-    /// For every channel with timers up to which instant all of them are handled. Nothing while
-    /// something waits to be fired.
+    /// Returns the checkpoint of every channel with timers. Empty while any instant is queued.
     pub fn all_handled(&self) -> impl Iterator<Item = (&str, i64)> {
         let channels = self.channels.iter().filter(|_| self.queue.is_empty());
         channels.filter_map(|(name, channel)| {
-            let least = channel.cursors.values().map(|cursor| cursor.asked).min()?;
+            let least = channel.cursors.values().map(|cursor| cursor.queued).min()?;
             Some((name.as_str(), least))
         })
     }
 }
 
 impl Channel {
-    /// A version in force cannot begin in the future: a publisher's clock that is an hour ahead must not
-    /// stop its timers.
-    fn bring_forward(&mut self, now_ms: i64) {
-        for epoch in &mut self.epochs {
-            if epoch.since_ms > now_ms.saturating_add(AHEAD_MAX_MS) {
-                epoch.since_ms = now_ms;
+    /// Clamps start times in the future to now: a publisher's fast clock must not stop its version's timers.
+    fn clamp_starts(&mut self, now_ms: i64) {
+        for version in &mut self.versions {
+            if version.since_ms > now_ms.saturating_add(AHEAD_MAX_MS) {
+                version.since_ms = now_ms;
             }
         }
     }
 
-    /// Up to when instants are ripe.
+    /// Returns the time up to which instants may fire.
     fn until(&self, limits: &Limits, now_ms: i64) -> i64 {
         match self.held_from_ms {
             Some(from) => now_ms.min((from - 1).max(now_ms.saturating_sub(limits.hold_ms_max))),
@@ -343,20 +345,21 @@ impl Channel {
         }
     }
 
-    fn instant(&self, channel: &str, timer: &str, (at_ms, epoch): Due) -> Instant {
-        let digest = self.epochs[epoch].digest;
+    fn instant(&self, channel: &str, timer: &str, (at_ms, version): Due) -> Instant {
+        let digest = self.versions[version].digest;
         Instant { channel: channel.to_owned(), timer: timer.to_owned(), at_ms, digest }
     }
 
-    /// Instants of a timer in `(after, until]`, newest first, at most `max`; and what is older.
+    /// Returns the newest `max` instants of a timer in `(after, until]`, and the older ones; both newest
+    /// first.
     fn due(&self, timer: &str, after: i64, until: i64, max: usize) -> (Vec<Due>, Vec<Due>) {
         let (mut kept, mut older) = (Vec::new(), Vec::new());
         let mut end = until;
-        for (index, epoch) in self.epochs.iter().enumerate() {
-            // The oldest version that is remembered stands for all before it.
-            let oldest = index + 1 == self.epochs.len();
-            let start = if oldest { after + 1 } else { epoch.since_ms.max(after + 1) };
-            if let Some(timer) = epoch.timer(timer) {
+        for (index, version) in self.versions.iter().enumerate() {
+            // The oldest tracked version also covers all earlier time.
+            let oldest = index + 1 == self.versions.len();
+            let start = if oldest { after + 1 } else { version.since_ms.max(after + 1) };
+            if let Some(timer) = version.timer(timer) {
                 let mut at = end;
                 while at >= start
                     && let Some(instant) = timer.clock.previous_at_or_before(at)
@@ -372,7 +375,7 @@ impl Channel {
                     at = instant - 1;
                 }
             }
-            end = end.min(epoch.since_ms - 1);
+            end = end.min(version.since_ms - 1);
             if end <= after {
                 break;
             }
@@ -380,51 +383,51 @@ impl Channel {
         (kept, older)
     }
 
-    /// Nothing of this channel is in the queue: appends what is due to `asked` or to `skipped`.
-    fn ask(
+    /// Appends each due instant to `queued` or `skipped`. None of this channel's instants may be in the queue.
+    fn collect_due(
         &mut self,
         name: &str,
         (limits, led_since_ms, now_ms): (&Limits, i64, i64),
-        asked: &mut Vec<Instant>,
+        queued: &mut Vec<Instant>,
         skipped: &mut Vec<Skipped>,
     ) {
         let until = self.until(limits, now_ms);
         let too_old_ms = now_ms.saturating_sub(limits.late_ms_max);
         let mut fire: Vec<(i64, String, usize)> = Vec::new();
-        let mut skip: Vec<(String, Why, Vec<Due>)> = Vec::new();
+        let mut skip: Vec<(String, SkipReason, Vec<Due>)> = Vec::new();
         for (timer, cursor) in &self.cursors {
-            let (mut due, older) = self.due(timer, cursor.asked, until, limits.late_per_timer_max);
+            let (mut due, older) = self.due(timer, cursor.queued, until, limits.late_per_timer_max);
             if !older.is_empty() {
-                skip.push((timer.clone(), Why::TooMany, older));
+                skip.push((timer.clone(), SkipReason::TooMany, older));
             }
             let too_old = due.partition_point(|(at_ms, _)| *at_ms > too_old_ms);
             let too_old = due.split_off(too_old);
             if !too_old.is_empty() {
-                skip.push((timer.clone(), Why::TooOld, too_old));
+                skip.push((timer.clone(), SkipReason::TooOld, too_old));
             }
             if self.skips_missed(timer) {
                 let missed = due.partition_point(|(at_ms, _)| *at_ms > led_since_ms);
                 let missed = due.split_off(missed);
                 if !missed.is_empty() {
-                    skip.push((timer.clone(), Why::Declared, missed));
+                    skip.push((timer.clone(), SkipReason::Declared, missed));
                 }
             }
-            fire.extend(due.into_iter().map(|(at_ms, epoch)| (at_ms, timer.clone(), epoch)));
+            fire.extend(due.into_iter().map(|(at_ms, version)| (at_ms, timer.clone(), version)));
         }
         fire.sort_unstable();
         let excess = fire.len().saturating_sub(limits.late_per_channel_max);
         let mut dropped: BTreeMap<String, Vec<Due>> = BTreeMap::new();
-        for (at_ms, timer, epoch) in fire.drain(..excess) {
-            dropped.entry(timer).or_default().insert(0, (at_ms, epoch));
+        for (at_ms, timer, version) in fire.drain(..excess) {
+            dropped.entry(timer).or_default().insert(0, (at_ms, version));
         }
-        skip.extend(dropped.into_iter().map(|(timer, due)| (timer, Why::TooMany, due)));
+        skip.extend(dropped.into_iter().map(|(timer, due)| (timer, SkipReason::TooMany, due)));
 
         for cursor in self.cursors.values_mut() {
-            cursor.handled = cursor.asked;
-            cursor.asked = cursor.asked.max(until);
+            cursor.handled = cursor.queued;
+            cursor.queued = cursor.queued.max(until);
         }
-        for (timer, why, due) in skip {
-            // Skips are older than what is fired of the same timer, so the cursor may pass them.
+        for (timer, reason, due) in skip {
+            // A timer's skipped instants precede its fired ones, so the cursor may pass them.
             let (Some((last_ms, _)), Some((first_ms, _))) = (due.first(), due.last()) else {
                 continue;
             };
@@ -434,18 +437,24 @@ impl Channel {
             }
             let more = due.len() > SKIPS_COUNTED_MAX;
             let (channel, count) = (name.to_owned(), due.len());
-            skipped.push(Skipped { channel, timer, first_ms, last_ms, count, more, why });
+            skipped.push(Skipped { channel, timer, first_ms, last_ms, count, more, reason });
         }
         let fire = fire.into_iter();
-        asked.extend(fire.map(|(at_ms, timer, epoch)| self.instant(name, &timer, (at_ms, epoch))));
+        queued.extend(
+            fire.map(|(at_ms, timer, version)| self.instant(name, &timer, (at_ms, version))),
+        );
     }
 
-    /// Whether a timer's missed instants are left out, by the newest version that has it.
+    /// Returns whether a timer's missed instants are skipped, according to the newest version that has it.
     fn skips_missed(&self, timer: &str) -> bool {
-        let newest = self.epochs.iter().find_map(|epoch| epoch.timer(timer));
+        let newest = self.versions.iter().find_map(|version| version.timer(timer));
         newest.is_some_and(|timer| timer.missed == Missed::Skip)
     }
 }
 
 #[cfg(test)]
 mod tests;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{LiveVersion as Epoch, SkipReason as Why};

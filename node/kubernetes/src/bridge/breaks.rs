@@ -25,7 +25,7 @@ impl Breaks {
     ) -> Result<(), Report> {
         let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
         // A rollback must not wait for a download.
-        if line::is_back(now, &target.digest)
+        if line::is_earlier(now, &target.digest)
             && now.quarantined.iter().all(|one| one.digest != target.digest)
         {
             return Ok(());
@@ -46,7 +46,7 @@ impl Breaks {
             }
         };
         match breaking::refusal(now, target, breaks, status).filter(|_| is_guarded) {
-            Some(why) => Err(Report::stalls(
+            Some(why) => Err(Report::stalled(
                 "Breaking",
                 format!("{why}; set allowBreaking to release it anyway"),
             )),
@@ -66,11 +66,11 @@ impl Breaks {
             _ => {
                 let before = compare::download(agent, old, true).await?;
                 let breaks = compare::breaks(&before, &compare::download(agent, new, true).await?)?;
-                if let Some(Break { what, .. }) = breaks.first() {
+                if let Some(Break { description, .. }) = breaks.first() {
                     tracing::warn!(
                         new.version,
                         count = breaks.len(),
-                        first = what,
+                        first = description,
                         "the version has breaking changes"
                     );
                 }

@@ -125,7 +125,7 @@ impl Shared {
     /// Passes an object to its reconciler. A new generation replaces the reconciler without waiting for a
     /// directive in flight; see `Request::is_recorded`.
     fn apply(self: &Arc<Shared>, new: RulesetRelease) {
-        self.site().saw(&new.origin());
+        self.site().observe(&new.origin());
         let (mut all, name) = (self.reconcilers(), new.metadata.name.clone());
         match all.get(&name).filter(|known| known.object.borrow().change() == new.change()) {
             Some(known) => drop(known.object.send_replace(new)),

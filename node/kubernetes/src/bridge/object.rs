@@ -144,7 +144,7 @@ impl RulesetRelease {
         let overriding = spec.overriding.as_ref().map(|one| (&*one.version, &*one.reason));
         let rendered = self.metadata.annotations.get(GATES).map_or("", String::as_str);
         Request {
-            pace: spec.rollout.as_ref().map(|strategy| strategy.pace(policy, rendered)),
+            strategy: spec.rollout.as_ref().map(|strategy| strategy.pace(policy, rendered)),
             ..Request::new(self.origin(), &spec.version, overriding)
         }
     }

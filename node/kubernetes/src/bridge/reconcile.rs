@@ -71,7 +71,7 @@ impl Reconciliation {
     /// still prune fields by the old schema, and they never repeat the event.
     async fn restore_pruned_gates(&self, object: &mut RulesetRelease) {
         if let Ok(spec) = &object.spec
-            && matches!(object.request(spec, None).pace, Some(Err(_)))
+            && matches!(object.request(spec, None).strategy, Some(Err(_)))
             && let Ok(Some(stored)) = self.shared.bridge.server.object(&object.metadata.name).await
             && stored.change() == object.change()
         {
@@ -83,7 +83,7 @@ impl Reconciliation {
     async fn poll(&mut self, object: &RulesetRelease) -> Result<Report, Report> {
         // The deletion raises the generation, which must not release the version again.
         if object.is_deleted() {
-            return Err(Report::waits("Deleting", "the object's deletion waits for a finalizer"));
+            return Err(Report::waiting("Deleting", "the object's deletion waits for a finalizer"));
         }
         let spec = object.spec.as_ref().map_err(|spec| Report::unreadable(&spec.why))?;
         if object.is_handled() {
@@ -102,7 +102,7 @@ impl Reconciliation {
             Ok(Some(generation)) => {
                 self.attempt.released(generation);
                 self.changed = Instant::now();
-                Ok(Report::waits("Converging", format!("wrote generation {generation}")))
+                Ok(Report::waiting("Converging", format!("wrote generation {generation}")))
             }
             Ok(None) => {
                 self.attempt.not_released(None, &status);
@@ -165,7 +165,7 @@ impl Reconciliation {
             })
             .ok_or_else(|| {
                 let message = format!("version {wanted} of {} is not published", published.ruleset);
-                Report::waits("NotPublished", message)
+                Report::waiting("NotPublished", message)
             })
     }
 }

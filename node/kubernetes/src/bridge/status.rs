@@ -48,14 +48,14 @@ impl StatusWriter {
         watched: &RulesetRelease,
         report: &Report,
         queued_ms: Option<u64>,
-        leads: bool,
+        is_leader: bool,
     ) {
         let version = &watched.metadata.resource_version;
         self.written.take_if(|(known, _)| known != version);
         let object = self.written.as_ref().map_or(watched, |(_, written)| written);
         let status = status(object, report, queued_ms);
         let is_handled = status.observed_uid.is_some();
-        let update = Update { stored: stored(object), report, is_handled, leads };
+        let update = Update { stored: stored(object), report, is_handled, is_leader };
         let update = (status != object.status).then_some(update);
         let is_due = self.writer.is_due(&object.status, update, self.started.elapsed());
         if !is_due || Instant::now() < self.retry_at {
@@ -68,7 +68,7 @@ impl StatusWriter {
                     tracing::info!(object = name, "status updates succeed again");
                 }
                 self.backoff = Backoff::default();
-                self.writer.wrote(written.status.clone(), report.clone());
+                self.writer.record_write(written.status.clone(), report.clone());
                 self.written = Some((version.clone(), written));
             }
             Ok(None) => self.retry_at = Instant::now() + self.backoff.next(),
@@ -155,18 +155,18 @@ mod tests {
     #[test]
     fn a_condition_keeps_its_time_until_its_status_changes() {
         let mut object = object("null");
-        let live = Report { ready: "True", ..Report::waits("Live", "x") };
+        let live = Report { ready: "True", ..Report::waiting("Live", "x") };
         object.status = status(&object, &live, None);
         object.status.conditions[0].last_transition_time = "2026-01-01T00:00:00Z".to_owned();
         assert_eq!(status(&object, &live, None), object.status);
-        let stalled = status(&object, &Report::stalls("Rejected", "y"), None);
+        let stalled = status(&object, &Report::stalled("Rejected", "y"), None);
         assert_ne!(stalled.conditions[0].last_transition_time, "2026-01-01T00:00:00Z");
         assert_eq!(stalled.conditions.len(), 2);
     }
 
     #[test]
     fn a_queued_generation_is_observed_but_not_handled() {
-        let (mut object, report) = (object("null"), Report::waits("NotPublished", "x"));
+        let (mut object, report) = (object("null"), Report::waiting("NotPublished", "x"));
         for (generation, time_ms) in [(8, 1_500), (9, 2_500)] {
             object.metadata.generation = generation;
             assert_eq!((stored(&object), queued_ms(&object)), (Stored::Outdated, None));

@@ -27,7 +27,7 @@ impl Strategy {
         policy: Option<&RolloutStrategy>,
         rendered: &str,
     ) -> Result<RolloutStrategy, Report> {
-        let refused = |why: String| Report::stalls("Refused", format!("spec.rollout: {why}"));
+        let refused = |why: String| Report::stalled("Refused", format!("spec.rollout: {why}"));
         let mut rendered = rendered.split_terminator(',');
         if let Some(lost) = rendered.find(|name| !self.gates.contains_key(*name)) {
             return Err(refused(format!(
@@ -38,7 +38,7 @@ impl Strategy {
         }
         let steps = self.steps.iter().map(|step| step.parse()).collect::<Result<_, _>>();
         let bake = duration::parse(&self.bake).map_err(refused)?;
-        let mut pace = plan::pace(steps.map_err(refused)?, bake)?;
+        let mut pace = plan::strategy(steps.map_err(refused)?, bake)?;
         if let Some(policy) = policy {
             pace = RolloutStrategy { steps: pace.steps, bake_ms: pace.bake_ms, ..policy.clone() };
         }

@@ -104,7 +104,7 @@ impl Withdrawals<'_> {
         }
         let path = format!("/v1/channels/{}/history", now.channel);
         let history: History = self.shared.bridge.agent.read(&path).await?;
-        let starter = self.shared.site().starter(now, &history.generations);
+        let starter = self.shared.site().initiator(now, &history.generations);
         let search = Search { directive, at: Instant::now(), starter: starter.clone() };
         self.searches.insert(now.channel.clone(), search);
         Ok(starter)

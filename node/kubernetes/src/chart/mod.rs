@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn the_timeout_covers_the_bake_time_and_deadline_of_every_step() {
         let steps = ["1%", "10%"].map(|step| step.parse().unwrap()).to_vec();
-        let pace = cairn_control::command::plan::pace(steps, Duration::from_secs(600)).unwrap();
+        let pace = cairn_control::command::plan::strategy(steps, Duration::from_secs(600)).unwrap();
         let with =
             |gates: GateOptions| timeout(Some(&gates.apply(pace.clone()))).map(duration::exact);
         let defaults = GateOptions::default();

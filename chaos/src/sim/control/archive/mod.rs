@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_control::archive::census;
-use cairn_control::archive::identity::{self, Claim, Foreign};
+use cairn_control::archive::identity::{self, Claim, FleetMismatch};
 use cairn_control::{Snapshot, durability, election};
 use cairn_gossip::{FleetId, Time};
 use cairn_merkle::Digest;
@@ -55,7 +55,7 @@ pub(super) struct Archiver {
 #[derive(Debug)]
 pub(super) enum Unusable {
     Unreachable,
-    Foreign(Foreign),
+    Foreign(FleetMismatch),
 }
 
 impl From<Unusable> for Failure {
@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     fn is_archivist(&self, slot: usize) -> bool {
-        self.processes[slot].as_ref().is_some_and(|one| one.control.election().is_archivist())
+        self.processes[slot].as_ref().is_some_and(|one| one.control.election().is_archiver())
     }
 
     fn snapshot(&mut self, slot: usize) -> Option<Snapshot> {
@@ -140,12 +140,12 @@ impl Cluster {
             Err(_) if self.has(Bug::PrefixNotChecked) => Ok(Ok(Vec::new())),
             claimed => claimed,
         };
-        let reason = claimed.as_ref().err().map(Foreign::to_string);
+        let reason = claimed.as_ref().err().map(FleetMismatch::to_string);
         let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
         if !std::mem::replace(&mut process.archiver.has_recalled, true) {
             let stored = self.etcd.get(census::KEY.to_owned()).filter(|_| reason.is_none());
             let now = self.world.nodes[slot].clock(self.world.now);
-            process.control.recall_census(&stored.unwrap_or_default().1, now);
+            process.control.load_census(&stored.unwrap_or_default().1, now);
         }
         if reason.is_some() {
             process.watch.iter_mut().for_each(|watch| *watch = Watch::default());
@@ -158,7 +158,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn claim(&mut self, slot: usize, has_release: bool) -> Result<Outcome, Foreign> {
+    fn claim(&mut self, slot: usize, has_release: bool) -> Result<Outcome, FleetMismatch> {
         let founds = has_release || self.has(Bug::NewControllerFounds);
         let founding = founds.then(|| FleetId(self.chance.bytes16()));
         loop {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_control::Snapshot;
 use cairn_control::archive::{Entry, Verifiers, census, history, notices};
-use cairn_control::durability::{Event, Marks};
+use cairn_control::durability::{Event, StateDigests};
 use cairn_gossip::{Input, SignedDirective};
 
 use super::Unusable;
@@ -71,7 +71,8 @@ impl Cluster {
         }
         let written = self.etcd.write(&plan.writes);
         let is_written = written.is_ok() || self.has(Bug::DurableWhenRefused);
-        let marks = Marks::of(&snapshot.notices, if is_written { &[] } else { &plan.writes });
+        let marks =
+            StateDigests::of(&snapshot.notices, if is_written { &[] } else { &plan.writes });
         self.stored(slot, Event::Notices(marks));
         self.checked(slot, "notices", written.map(|()| plan.skipped));
     }

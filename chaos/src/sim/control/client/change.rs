@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_bundle::trust::Role;
 use cairn_control::bridge;
-use cairn_control::command::{self, Author, Change, Goal, Strategy, breaking, plan};
+use cairn_control::command::{self, Author, Change, Goal, Planner, breaking, plan};
 use cairn_gossip::directive::DELEGATED_FORMAT;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_gossip::{BundleRef, DelegationProof, Policy, RolloutStrategy, Step};
@@ -21,7 +21,7 @@ use crate::timeline::{Claim, Command, Rollback, Writer};
 
 /// The steps that a bridge's policy prescribes.
 pub(in crate::sim::control) fn policy_pace(holder: Holder) -> Option<RolloutStrategy> {
-    let pace = plan::pace(vec![Step::Part(2_000)], Duration::from_secs(4));
+    let pace = plan::strategy(vec![Step::Part(2_000)], Duration::from_secs(4));
     pace.ok().filter(|_| holder == Holder::StagedBridge)
 }
 
@@ -176,19 +176,22 @@ fn decide(
     seed: u32,
 ) -> Result<Option<Change>, Failure> {
     match request.intent.clone() {
-        Intent::Release { pace, .. } => {
-            command::release(now, target, pace.map(|pace| Strategy { pace, status, seed }), false)
-        }
+        Intent::Release { pace: strategy, .. } => command::release(
+            now,
+            target,
+            strategy.map(|strategy| Planner { strategy, status, seed }),
+            false,
+        ),
         Intent::Rollback { break_glass, .. } => command::rollback(now, target, None, break_glass),
         Intent::Abort => command::rollback(now, target, None, false),
         Intent::Promote { all } => command::promote(now, all).map(Some),
         Intent::Pause(paused) => command::pause(now, paused).map(Some),
         Intent::Freeze(frozen) => command::freeze(now, frozen).map(Some),
-        Intent::Reconcile { pace, .. } => {
+        Intent::Reconcile { pace: strategy, .. } => {
             // Each request is an object of its own, outside the Helm release's namespace.
             let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
             let asked = bridge::Request {
-                pace: pace.map(Ok),
+                strategy: strategy.map(Ok),
                 ..bridge::Request::new(origin, &target.version, None)
             };
             let change = asked.change(now, status, target, policy_pace(request.holder), seed);

@@ -38,8 +38,8 @@ impl Cluster {
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
         let (channel, known) = (request.channel, known(&mut node, request.channel));
         let kill = match request.intent {
-            Intent::Kill { rule, lasts_ms } => {
-                Kill { lasts_ms, ..kill::disable(&known, channel, rule, author, true)? }
+            Intent::Kill { rule, lasts_ms: duration_ms } => {
+                Kill { duration_ms, ..kill::disable(&known, channel, rule, author, true)? }
             }
             Intent::Unkill { rule } => {
                 let unkill = kill::enable(&known, channel, rule, author)?;

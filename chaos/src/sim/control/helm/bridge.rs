@@ -75,7 +75,7 @@ impl Cluster {
         let (policy, seed) = (policy_pace(release.holder), self.chance.next() as u32);
         let change = match is_published {
             true => request.change(&now, &status, object.target.clone(), policy, seed),
-            false => Err(Report::waits("NotPublished", "it is not published")),
+            false => Err(Report::waiting("NotPublished", "it is not published")),
         };
         if let Ok(Some(change)) = change {
             let author = site.author(&change, "helm", request, time_ms);
@@ -93,7 +93,7 @@ impl Cluster {
             (self.helm.as_mut()?.object.as_mut()?, self.processes[slot].as_mut()?);
         let generation = process.truth.directive(CHANNEL).map_or(0, |one| one.generation);
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
-        site.saw(&object.request.origin);
+        site.observe(&object.request.origin);
         task.take_if(|task| task.reason != object.request.reason);
         let task = task.get_or_insert_with(|| Task {
             reason: object.request.reason.clone(),
@@ -135,7 +135,7 @@ impl Cluster {
         let is_recent = |step: &Step| step.generation > now.generation || step.step.is_some();
         let history: Vec<Step> = history.take_while(is_recent).collect();
         let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
-        let starter = site.starter(&now, &history)?;
+        let starter = site.initiator(&now, &history)?;
         let asked = self.helm.as_ref()?.object.as_ref().map(|one| (CHANNEL, &*one.request.version));
         let (mut change, author) =
             site.withdrawal(&now, &starter, asked, wall_ms(self.world.now))?;

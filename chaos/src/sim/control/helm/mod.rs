@@ -82,7 +82,7 @@ impl Release {
                 spec.overriding.as_ref().map(|one| (one.version.as_str(), "emergency"));
             let request = Request::new(origin, &spec.version.version, overriding);
             self.object = Some(Object {
-                request: Request { pace: spec.pace.clone().map(Ok), ..request },
+                request: Request { strategy: spec.pace.clone().map(Ok), ..request },
                 target: spec.overriding.as_ref().unwrap_or(&spec.version).clone(),
                 queued_ms: None,
                 is_handled: false,

@@ -116,7 +116,7 @@ impl Trial {
     }
 
     fn roll_out(&mut self) {
-        let mut pace = plan::pace(vec![Step::Label(LABEL.to_owned())], self.bake).ok();
+        let mut pace = plan::strategy(vec![Step::Label(LABEL.to_owned())], self.bake).ok();
         if let Some(pace) = &mut pace {
             pace.gates.failing_max = self.tolerates_a_failure().into();
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cairn_control::archive::content::{self, Bundle, Eviction, Inventory, Plan, Retained};
-use cairn_control::archive::identity::Foreign;
+use cairn_control::archive::identity::FleetMismatch;
 use cairn_control::durability::Event;
 use cairn_coordinator::etcd::{Fence, Mirror};
 use cairn_gossip::{BlobRef, BundleHead, Verify as _};
@@ -61,12 +61,12 @@ impl Memory {
 }
 
 impl Archiver {
-    pub(super) async fn maintain_content(&self) -> Foreign {
+    pub(super) async fn maintain_content(&self) -> FleetMismatch {
         let mut period = BUSY_PERIOD;
         loop {
             let _ = tokio::time::timeout(period, self.content_changed.notified()).await;
             period = BUSY_PERIOD;
-            if !self.snapshot().await.is_ok_and(|snapshot| snapshot.is_archivist) {
+            if !self.snapshot().await.is_ok_and(|snapshot| snapshot.is_archiver) {
                 // What this node found as the archivist is another's to report now.
                 let _ = self.report("content", Ok(Vec::new())).await;
                 continue;
@@ -223,7 +223,7 @@ impl Archiver {
         self.send(Request::ContentLost(digest)).await.map(|()| false)
     }
 
-    pub(super) async fn restore_content(&self) -> Foreign {
+    pub(super) async fn restore_content(&self) -> FleetMismatch {
         loop {
             self.content_needed.notified().await;
             match self.restore_needed().await {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_control::Snapshot;
-use cairn_control::archive::identity::{self, Claim, Foreign, Pin};
+use cairn_control::archive::identity::{self, Claim, FleetMismatch, Pin};
 use cairn_control::durability;
 use cairn_coordinator::etcd::{Archive, Mirror};
 use cairn_coordinator::{Coordinator, CoordinatorError};
@@ -31,7 +31,7 @@ use super::event::{Event, Request};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
     #[error("the etcd prefix {0}")]
-    Foreign(#[from] Foreign),
+    Foreign(#[from] FleetMismatch),
     #[error(transparent)]
     Coordinator(#[from] CoordinatorError),
     #[error("{0}")]
@@ -145,7 +145,7 @@ impl Archiver {
     }
 
     /// Runs a watcher's passes, until the prefix turns out to be another fleet's.
-    pub(super) async fn run(&self) -> Foreign {
+    pub(super) async fn run(&self) -> FleetMismatch {
         tokio::select! {
             foreign = self.maintain_records() => foreign,
             foreign = self.maintain_content() => foreign,
@@ -178,7 +178,7 @@ impl Archiver {
 
     async fn claim(&self, has_release: bool) -> Outcome {
         let founding =
-            self.fleet_pin.founding(self.coordinator.new_fleet_id()).filter(|_| has_release);
+            self.fleet_pin.initial_id(self.coordinator.new_fleet_id()).filter(|_| has_release);
         loop {
             let values =
                 futures::future::try_join_all(identity::KEYS.map(|key| self.archive.get(key)))

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use cairn_control::Snapshot;
-use cairn_control::archive::identity::Foreign;
+use cairn_control::archive::identity::FleetMismatch;
 use cairn_control::archive::{Entry, Verifiers, history, notices};
-use cairn_control::durability::{Event, Marks};
+use cairn_control::durability::{Event, StateDigests};
 use cairn_coordinator::CoordinatorError;
 use cairn_gossip::Notice;
 
@@ -19,7 +19,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 const HEAD_START: Duration = Duration::from_millis(500);
 
 impl Archiver {
-    pub(super) async fn maintain_records(&self) -> Foreign {
+    pub(super) async fn maintain_records(&self) -> FleetMismatch {
         loop {
             let _ = tokio::time::timeout(PERIOD, self.records_changed.notified()).await;
             if let Err(ArchiveError::Foreign(foreign)) = self.reconcile_records().await {
@@ -29,8 +29,8 @@ impl Archiver {
     }
 
     async fn reconcile_records(&self) -> Result<(), ArchiveError> {
-        let Snapshot { channels, is_archivist, census, .. } = self.snapshot().await?;
-        if !is_archivist {
+        let Snapshot { channels, is_archiver, census, .. } = self.snapshot().await?;
+        if !is_archiver {
             tokio::time::sleep(HEAD_START).await;
         }
         self.identify(!channels.is_empty()).await?;
@@ -88,7 +88,7 @@ impl Archiver {
             self.exchange(plan.restore, Vec::new()).await?;
         }
         let written = self.archive.write(&plan.writes).await;
-        let marks = Marks::of(&own, if written.is_ok() { &[] } else { &plan.writes });
+        let marks = StateDigests::of(&own, if written.is_ok() { &[] } else { &plan.writes });
         self.send(Request::Stored(Event::Notices(marks))).await?;
         written?;
         Ok(plan.skipped)

@@ -23,7 +23,7 @@ impl EventLoop {
                     self.shared.metrics.alarm();
                 }
                 coordination.watched(event, replica, &mut self.control, &mut self.fx);
-                self.io.live.heard().coordinator(self.control.election().answers());
+                self.io.live.heard().coordinator(self.control.election().is_synced());
             }
             Event::Probed { watch, refusal } if coordination.is_current(watch) => {
                 // Nothing else retries a write-back that the coordinator refused.
@@ -72,7 +72,7 @@ impl EventLoop {
                     older_agents: control.ignoring_channels(),
                 }))
             }
-            Request::StandIn { reply } => _ = reply.send(control.is_stand_in(core)),
+            Request::StandIn { reply } => _ = reply.send(control.is_fallback_leader(core)),
             Request::KnownKeys { keys, reply } => {
                 let known = keys.iter().filter(|key| replica.contains_key(key));
                 drop(reply.send(known.map(|key| (key.clone(), replica.first_copy(key))).collect()));
@@ -97,10 +97,10 @@ impl EventLoop {
                 drop(reply.send(replica.channel(&channel).cloned()))
             }
             Request::Known { channel: Some(channel), reply } => {
-                drop(reply.send(control.known(core, [channel.as_str()], now)))
+                drop(reply.send(control.channel_views(core, [channel.as_str()], now)))
             }
             Request::Known { channel: None, reply } => {
-                drop(reply.send(control.known(core, replica.channels(), now)))
+                drop(reply.send(control.channel_views(core, replica.channels(), now)))
             }
             Request::Progress { channel, reply } => {
                 drop(reply.send(control.progress(core, &channel, now)))
@@ -132,7 +132,7 @@ impl EventLoop {
                 self.receipts.push((notice, reply));
                 self.answer_receipts();
             }
-            Request::Census(value) => control.recall_census(&value, now),
+            Request::Census(value) => control.load_census(&value, now),
             Request::Stored(event) => control.stored(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {

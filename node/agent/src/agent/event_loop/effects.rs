@@ -29,7 +29,7 @@ impl EventLoop {
                 io.coordination.stop_watching();
                 io.live.heard().coordinator(false);
             }
-            Effect::Stand(standing) => {
+            Effect::Candidacy(standing) => {
                 self.standing.send_replace(standing);
             }
             Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
@@ -44,12 +44,12 @@ impl EventLoop {
             Effect::SaveCensus(census) => {
                 crate::agent::census_file::save(&self.shared.store, &census)
             }
-            Effect::FoundFleet => {
+            Effect::CreateFleetId => {
                 let fleet = self
                     .shared
                     .coordinator
                     .as_ref()
-                    .and_then(|one| self.shared.fleet_pin.founding(one.new_fleet_id()));
+                    .and_then(|one| self.shared.fleet_pin.initial_id(one.new_fleet_id()));
                 drop(io.peers.join(fleet, fx));
             }
         }

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::Control;
-use cairn_control::election::Standing;
+use cairn_control::election::Candidacy;
 use cairn_control::kill::Barrier;
-use cairn_control::survey::{Question, Reply};
+use cairn_control::survey::{Reply, SurveyRequest};
 use cairn_core::{Agent, Input, Output};
 use cairn_gossip::{Body, Frame, Notice, Peer, Time};
 use cairn_store::TicketId;
@@ -42,7 +42,7 @@ struct EventLoop {
     fx: Fx,
     /// What the loop shares with its handles.
     shared: Arc<Shared>,
-    standing: watch::Sender<Standing>,
+    standing: watch::Sender<Candidacy>,
     timers: Timers,
     /// Holds staged versions until a peer has sent its kill switches.
     barrier: Barrier<Input>,
@@ -262,7 +262,8 @@ impl EventLoop {
             Body::Clock { time_ms } => return io.peers.received_time(&from, *time_ms, fx.now()),
             Body::Reply { id, body } => return io.surveys.replied(from, *id, Reply::decode(body)),
             Body::Query { id, body } => {
-                let (asker, question) = (Asker { peer: from, id: *id }, Question::decode(body));
+                let (asker, question) =
+                    (Asker { peer: from, id: *id }, SurveyRequest::decode(body));
                 io.surveys.asked(asker, question, self.core.replica(), &mut io.peers, fx);
                 return self.drive();
             }

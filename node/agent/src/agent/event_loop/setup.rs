@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::agent::archive::Archiver;
 use crate::agent::fleet_file::FleetFile;
-use cairn_control::election::Standing;
+use cairn_control::election::Candidacy;
 use cairn_control::kill::Barrier;
 use cairn_control::recovery::Start;
 use cairn_control::{Control, NodeRole, Profile};
@@ -206,7 +206,7 @@ pub(in crate::agent) fn launch(
     let games =
         Games { state: dir.root().to_owned(), open: games, channels: channels.clone(), run: boot };
     let (stopped_tx, stopped) = watch::channel(None);
-    let (standing_tx, standing) = watch::channel(Standing::Follower(None));
+    let (standing_tx, standing) = watch::channel(Candidacy::Follower(None));
     let fx = Fx::new(clock, completions.clone());
     let shared = Arc::new(Shared {
         node,
@@ -240,7 +240,7 @@ pub(in crate::agent) fn launch(
         link_inputs: Vec::new(),
     };
     if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
-        running.control.recall_census(&census, clock.now());
+        running.control.load_census(&census, clock.now());
     }
     running.start(games);
     let starts = cairn_gossip::id::starts(boot);

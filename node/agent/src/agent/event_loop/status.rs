@@ -118,7 +118,7 @@ impl EventLoop {
         let metrics = &self.shared.metrics;
         metrics.coordinator(self.control.election().status().is_usable());
         metrics.durability(&self.control.durability());
-        metrics.switched_off(self.control.kills().off_count());
+        metrics.switched_off(self.control.kills().disabled_count());
         metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
         metrics.certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
         metrics.state(self.node_state());
@@ -138,7 +138,7 @@ impl EventLoop {
             name: self.shared.name.clone(),
             fleet: self.io.peers.fleet().map(|fleet| fleet.to_string()),
             is_controller,
-            is_leader: election.leads(),
+            is_leader: election.is_leader(),
             has_leader: election.status().leader.is_some(),
             served: self.control.channels(&self.core, &self.io),
             desired: desired.collect(),

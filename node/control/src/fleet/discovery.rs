@@ -1,8 +1,8 @@
-//! Whether a node that has started has heard from its fleet, and who is still absent.
+//! Member discovery after a start: tracks which former members have not reconnected yet.
 //!
 //! Agents dial controllers, so a new controller is alone at first. It compares its members with the last
-//! [`Census`], and waits until all are back, an informed peer has supplied the membership, or [`REDIAL_PERIOD`] ends.
-//! A node that merely gave up waiting is not informed.
+//! [`Census`], and waits until all are back, a peer that knows the membership has supplied it, or
+//! [`REDIAL_PERIOD`] ends. A timeout alone does not count as knowing the membership.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,75 +11,76 @@ use cairn_gossip::status::DOWN_RETENTION;
 use cairn_gossip::{NodeId, Time};
 use cairn_types::status::{MemberChannel, MemberState, MemberStatus};
 
-use super::members::Living;
+use super::members::LiveNodes;
 use super::{Fleet, Member};
-use crate::archive::census::{Census, Resident};
+use crate::archive::census::{Census, CensusEntry};
 use crate::report::Report;
 
-/// How long running agents may take to find a new controller: about 12 s to declare its predecessor down, and 6 s
+/// Time for running agents to find a new controller: about 12 s to declare its predecessor down, and 6 s
 /// until they dial their seeds again. It is below the default timeout of commands.
 pub const REDIAL_PERIOD: Duration = Duration::from_secs(20);
-/// How long after a peer's own report those of its members may still arrive.
-const REPORTS_WITHIN: Duration = Duration::from_millis(500);
+/// Grace period after a peer's own report for the reports of its members.
+const REPORTS_GRACE: Duration = Duration::from_millis(500);
 
-/// See the [module](self).
+/// The state of member discovery.
 #[derive(Debug)]
-pub(crate) struct Attendance {
+pub(crate) struct Discovery {
     /// The part of the last census that is not accounted for; `None` until one has been read.
     absent: Option<Census>,
-    /// Whether that census had any members.
+    /// Whether the last census had any members.
     had_members: bool,
     /// Whether the census may have been lost, so that an empty one proves nothing.
     pub(crate) may_be_lost: bool,
     /// The start of the redial period.
     since: Time,
-    /// Since when an informed peer has been a member.
+    /// The time at which a peer that knows the membership appeared.
     supplied_since: Option<Time>,
-    is_informed: bool,
+    knows_members: bool,
 }
 
-impl Attendance {
-    pub(crate) fn new(now: Time) -> Attendance {
-        Attendance {
+impl Discovery {
+    pub(crate) fn new(now: Time) -> Discovery {
+        Discovery {
             absent: None,
             had_members: false,
             may_be_lost: false,
             since: now,
             supplied_since: None,
-            is_informed: false,
+            knows_members: false,
         }
     }
 
-    /// Takes a stored census. The first one that has members counts.
-    pub(crate) fn recall(&mut self, census: Census, now: Time) {
-        if !self.is_informed && !self.had_members {
+    /// Loads a stored census. The first non-empty one wins.
+    pub(crate) fn load(&mut self, census: Census, now: Time) {
+        if !self.knows_members && !self.had_members {
             self.had_members = !census.is_empty();
             (self.absent, self.since) = (Some(census), now);
         }
     }
 
-    /// Whether this node has the fleet's membership.
-    pub(crate) fn is_informed(&self) -> bool {
-        self.is_informed
+    /// Returns whether this node has the fleet's membership.
+    pub(crate) fn knows_members(&self) -> bool {
+        self.knows_members
     }
 
-    /// Whether the redial period has ended.
+    /// Returns whether the redial period has ended.
     pub(crate) fn is_overdue(&self, now: Time) -> bool {
         now.since(self.since) >= REDIAL_PERIOD
     }
 
-    /// Whether a controller still waits for its members.
+    /// Returns whether a controller still waits for its members.
     pub(crate) fn is_waiting(&self, now: Time) -> bool {
         let may_have_members = self.had_members || self.may_be_lost || self.absent.is_none();
-        !self.is_informed && may_have_members && !self.is_overdue(now)
+        !self.knows_members && may_have_members && !self.is_overdue(now)
     }
 
-    /// For an agent, which gets the list of members when it joins.
+    /// Updates an agent's state. An agent receives the member list when it joins.
     pub(crate) fn follow_controllers(&mut self, fleet: &Fleet) {
-        self.is_informed = self.is_informed || fleet.notable().any(Member::is_informed);
+        self.knows_members = self.knows_members || fleet.notable().any(Member::knows_members);
     }
 
-    /// For a controller. `has_unlisted` says that peers report nodes which are not members here yet.
+    /// Updates a controller's state. `has_unlisted` means that peers report nodes that are not members here
+    /// yet.
     pub(crate) fn check(
         &mut self,
         fleet: &Fleet,
@@ -90,7 +91,7 @@ impl Attendance {
         let is_overdue = self.is_overdue(now);
         if let Some(absent) = &mut self.absent {
             remove_present(&mut absent.named, fleet, own);
-            // One member of a channel says nothing about the others, until all have had time to dial.
+            // One member does not prove that a channel's others are back, until all have had time to dial.
             absent
                 .unnamed
                 .retain(|channel| !is_overdue || fleet.serving(channel).all(Member::is_controller));
@@ -98,20 +99,20 @@ impl Attendance {
                 *absent = Census::default();
             }
         }
-        let has_source = fleet.live().any(Member::is_informed);
+        let has_source = fleet.live().any(Member::knows_members);
         self.supplied_since = has_source.then(|| self.supplied_since.unwrap_or(now));
-        let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_WITHIN);
+        let is_supplied = self.supplied_since.is_some_and(|at| now.since(at) >= REPORTS_GRACE);
         let is_complete = self.absent.as_ref().is_some_and(Census::is_empty)
             && (self.had_members || !self.may_be_lost || is_overdue);
         let is_settled = !has_unlisted && fleet.notable().all(|member| member.report.is_some());
         if (is_supplied || is_complete) && (is_settled || is_overdue) {
-            (self.is_informed, self.absent) = (true, Some(Census::default()));
+            (self.knows_members, self.absent) = (true, Some(Census::default()));
         }
     }
 
-    /// The members that have not appeared within the redial period, as down. One entry with a zero id stands for the
-    /// unnamed members of a channel.
-    pub(crate) fn absentees(&self, now: Time) -> Vec<MemberStatus> {
+    /// Returns the members that have not appeared within the redial period, as down. One entry with a zero id
+    /// represents the unnamed members of a channel.
+    pub(crate) fn missing_members(&self, now: Time) -> Vec<MemberStatus> {
         let Some(absent) = self.absent.as_ref().filter(|_| self.is_overdue(now)) else {
             return Vec::new();
         };
@@ -141,7 +142,7 @@ impl Attendance {
         named.chain(unnamed).collect()
     }
 
-    /// The census that follows `last`; `None` while this node knows less than the stored one may.
+    /// Returns the census that follows `last`; `None` while this node knows less than the stored one may.
     pub(crate) fn census(
         &self,
         fleet: &Fleet,
@@ -152,15 +153,15 @@ impl Attendance {
         let Census { mut named, unnamed } =
             self.absent.clone().filter(|_| !self.is_waiting(now))?;
         let mut unnamed: BTreeSet<&str> = unnamed.iter().map(String::as_str).collect();
-        let (living, mut has_others) = (Living::of(fleet, own), !named.is_empty());
+        let (live_nodes, mut has_others) = (LiveNodes::of(fleet, own), !named.is_empty());
         for member in fleet.all() {
             match member.report.as_deref() {
                 // Stopped ones count for as long as they are listed, which bridges the gaps between matches.
                 Some(report) if member.is_ephemeral => {
                     unnamed.extend(report.channels.iter().map(|one| one.channel.as_str()));
                 }
-                Some(_) if member.leaves() || living.replaces(member) => continue,
-                Some(report) => named.extend(resident(member.node, report)),
+                Some(_) if member.is_leaving() || live_nodes.replaces(member) => continue,
+                Some(report) => named.extend(census_entry(member.node, report)),
                 None => {
                     let mut known = last.into_iter().flat_map(|last| &last.named);
                     named.extend(known.find(|one| one.node == member.node).cloned());
@@ -168,17 +169,18 @@ impl Attendance {
             }
             has_others = true;
         }
-        // The successor of a single node has nobody to wait for.
-        named.extend(resident(node, own).filter(|_| has_others));
+        // The replacement of a single node has no members to wait for.
+        named.extend(census_entry(node, own).filter(|_| has_others));
         Some(Census::new(named, unnamed.into_iter().map(str::to_owned).collect()))
     }
 }
 
-/// Controllers without games are omitted: the registry names them, and they are replaced routinely.
-fn resident(node: NodeId, report: &Report) -> Option<Resident> {
-    let is_controller = report.sight.is_some();
+/// Returns a member's census entry. Controllers without games are omitted: the registry names them, and they
+/// are replaced routinely.
+fn census_entry(node: NodeId, report: &Report) -> Option<CensusEntry> {
+    let is_controller = report.reachability.is_some();
     let has_games = !report.no_games && !report.channels.is_empty();
-    (has_games || !is_controller).then(|| Resident {
+    (has_games || !is_controller).then(|| CensusEntry {
         node,
         name: report.name.clone(),
         addr: report.addr.clone(),
@@ -188,9 +190,9 @@ fn resident(node: NodeId, report: &Report) -> Option<Resident> {
     })
 }
 
-/// Removes those that are members, or whose address a live node has taken over.
-fn remove_present(absent: &mut Vec<Resident>, fleet: &Fleet, (node, own): (NodeId, &Report)) {
-    let others = fleet.staying().filter_map(|member| member.report.as_deref());
+/// Removes the entries that are members, or whose address a live node has taken over.
+fn remove_present(absent: &mut Vec<CensusEntry>, fleet: &Fleet, (node, own): (NodeId, &Report)) {
+    let others = fleet.active().filter_map(|member| member.report.as_deref());
     let taken: BTreeSet<&str> = others.chain([own]).map(|report| report.addr.as_str()).collect();
     absent.retain(|one| {
         one.node != node && !fleet.contains(&one.node) && !taken.contains(one.addr.as_str())
@@ -202,7 +204,7 @@ mod tests {
     use cairn_gossip::Peer;
 
     use super::*;
-    use crate::report::{Served, Sight};
+    use crate::report::{Reachability, Served};
 
     const OWN: NodeId = NodeId([0; 16]);
 
@@ -216,10 +218,10 @@ mod tests {
     }
 
     fn controller(number: u8) -> Report {
-        Report { sight: Some(Sight::default()), no_games: true, ..agent(number) }
+        Report { reachability: Some(Reachability::default()), no_games: true, ..agent(number) }
     }
 
-    /// Members from 100 on are ephemeral.
+    /// Builds a fleet in which members numbered 100 and above are ephemeral.
     fn fleet(reports: &[Report]) -> Fleet {
         let members = reports.iter().map(|report| {
             let number: u8 = report.name[1..].parse().unwrap();
@@ -232,32 +234,32 @@ mod tests {
     }
 
     fn census(own: &Report, members: &[Report]) -> Census {
-        let mut first = Attendance::new(at(0));
-        first.recall(Census::default(), at(0));
+        let mut first = Discovery::new(at(0));
+        first.load(Census::default(), at(0));
         first.census(&fleet(members), (NodeId([99; 16]), own), None, at(0)).unwrap()
     }
 
-    /// The replacement of a controller that had these members.
-    fn successor(members: &[Report]) -> Attendance {
-        let mut attendance = Attendance::new(at(0));
-        attendance.recall(census(&controller(99), members), at(0));
-        attendance
+    /// Returns the replacement of a controller that had these members.
+    fn successor(members: &[Report]) -> Discovery {
+        let mut discovery = Discovery::new(at(0));
+        discovery.load(census(&controller(99), members), at(0));
+        discovery
     }
 
-    fn waits(attendance: &mut Attendance, members: &[Report], second: u64) -> bool {
-        attendance.check(&fleet(members), (OWN, &controller(0)), false, at(second));
-        attendance.is_waiting(at(second))
+    fn waits(discovery: &mut Discovery, members: &[Report], second: u64) -> bool {
+        discovery.check(&fleet(members), (OWN, &controller(0)), false, at(second));
+        discovery.is_waiting(at(second))
     }
 
-    fn down(attendance: &Attendance, second: u64) -> Vec<String> {
-        attendance.absentees(at(second)).iter().map(MemberStatus::label).collect()
+    fn down(discovery: &Discovery, second: u64) -> Vec<String> {
+        discovery.missing_members(at(second)).iter().map(MemberStatus::label).collect()
     }
 
     #[test]
     fn a_new_fleet_and_a_single_node_never_wait() {
         assert!(!successor(&[]).is_waiting(at(0)));
         assert!(census(&Report { no_games: false, ..controller(99) }, &[]).is_empty());
-        assert!(!successor(&[Report { leaves: true, ..agent(1) }]).is_waiting(at(0)));
+        assert!(!successor(&[Report { is_leaving: true, ..agent(1) }]).is_waiting(at(0)));
     }
 
     #[test]
@@ -268,10 +270,10 @@ mod tests {
     }
 
     #[test]
-    fn only_an_informed_peer_supplies_the_membership() {
+    fn only_peer_that_knows_membership_ends_wait() {
         let mut new = successor(&[agent(100)]);
         assert!((0..5).all(|second| waits(&mut new, &[controller(1), agent(101)], second)));
-        let informed = [Report { is_informed: true, ..agent(102) }];
+        let informed = [Report { knows_members: true, ..agent(102) }];
         assert!(waits(&mut new, &informed, 5));
         new.check(&fleet(&informed), (OWN, &controller(0)), true, at(6));
         assert!(new.is_waiting(at(6)), "the peer's list of members has not arrived");
@@ -279,33 +281,33 @@ mod tests {
     }
 
     #[test]
-    fn absentees_are_down_after_the_redial_period_and_stay_in_the_census() {
+    fn missing_members_are_down_after_redial_period_and_stay_in_census() {
         let members = [agent(1), agent(100)];
         let mut new = successor(&members);
-        let next = |new: &Attendance, second| {
+        let next = |new: &Discovery, second| {
             new.census(&fleet(&[]), (OWN, &controller(0)), None, at(second))
         };
         assert!(waits(&mut new, &[], 19) && down(&new, 19).is_empty() && next(&new, 19).is_none());
-        assert!(!waits(&mut new, &[], 20) && !new.is_informed());
+        assert!(!waits(&mut new, &[], 20) && !new.knows_members());
         assert_eq!(down(&new, 20), ["n1", "agents of h/p"]);
         assert_eq!(next(&new, 20), Some(census(&controller(99), &members)));
         waits(&mut new, &[agent(101)], 21);
         assert_eq!(down(&new, 21), ["n1"]);
         waits(&mut new, &[], 3_600);
-        assert!(new.is_informed() && down(&new, 3_600).is_empty());
+        assert!(new.knows_members() && down(&new, 3_600).is_empty());
     }
 
     #[test]
     fn the_period_starts_again_when_etcd_answers_late() {
-        let mut new = Attendance::new(at(0));
+        let mut new = Discovery::new(at(0));
         assert!(waits(&mut new, &[], 19) && !waits(&mut new, &[], 20));
-        new.recall(census(&controller(99), &[agent(1)]), at(60));
+        new.load(census(&controller(99), &[agent(1)]), at(60));
         assert!(waits(&mut new, &[], 79));
     }
 
     #[test]
     fn sidecar_churn_does_not_change_the_census() {
         let of = |members: &[Report]| census(&controller(99), members);
-        assert_eq!(of(&[agent(100), agent(101)]), of(&[Report { leaves: true, ..agent(102) }]));
+        assert_eq!(of(&[agent(100), agent(101)]), of(&[Report { is_leaving: true, ..agent(102) }]));
     }
 }
