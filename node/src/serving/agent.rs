@@ -223,7 +223,7 @@ pub async fn run(
     descriptors::raise_limit();
     let (ready_file, log) = (args.ready_file.clone(), args.log.clone());
     if let Some(path) = &ready_file
-        && !args.state.as_deref().is_some_and(cairn_store::is_held)
+        && !args.state.as_deref().is_some_and(cairn_store::is_locked)
     {
         // It names a run that is over. Never written is as good.
         let _ = std::fs::remove_file(path);
@@ -498,7 +498,7 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
         files,
         probe,
     } = check(&args, settings)?;
-    cairn_store::make_room(&state_dir);
+    cairn_store::release_reserve(&state_dir);
     let coordinator = coordinator.open(&state_dir)?;
     Ok(AgentConfig {
         state_dir,

@@ -14,8 +14,8 @@ use cairn_merkle::Digest;
 use crate::dir::{StateDir, sync_dir};
 use crate::error::StoreError;
 
-/// Bytes of fragments that are hashed at start. Enough for three bundles of the largest size;
-/// what is beyond it is checked when it is loaded.
+/// Maximum total size of the fragments hashed at startup: three bundles of the largest size. The rest are
+/// verified when they are loaded.
 const CHECKED_BYTES_MAX: u64 = 192 << 20;
 
 /// The folder of a kind of content.
@@ -34,12 +34,11 @@ impl Kind {
     }
 }
 
-/// Checks an envelope: that it is the bundle of this digest, signed by whom this node believes.
-/// Says what it consists of.
+/// Verifies that an envelope matches the digest and has a trusted signature. Returns its fragments.
 pub type OpenEnvelope<'a> = &'a dyn Fn(&Digest, &[u8]) -> Result<Vec<BlobRef>, String>;
 
 impl StateDir {
-    /// Where a fragment is, if it is there.
+    /// Returns the path of a fragment, which may not exist.
     pub fn fragment_path(&self, digest: &Digest) -> PathBuf {
         self.content(Kind::Fragment, digest)
     }
@@ -48,36 +47,35 @@ impl StateDir {
         self.root().join(kind.folder()).join(digest.to_string())
     }
 
-    /// Place content under its name. The name is durable once its folder was synced.
+    /// Writes content under its digest. The directory entry is durable once the folder is synced.
     pub(super) fn put(&self, kind: Kind, digest: &Digest, bytes: &[u8]) -> Result<(), StoreError> {
-        self.write_whole(&self.content(kind, digest), bytes)
+        self.write_atomic(&self.content(kind, digest), bytes)
     }
 
     pub(super) fn sync(&self, kind: Kind) -> Result<(), StoreError> {
         sync_dir(&self.root().join(kind.folder()))
     }
 
-    /// Remove content; what is gone already is fine.
+    /// Removes content, if it exists.
     pub(super) fn remove(&self, kind: Kind, digest: &Digest) -> Result<(), StoreError> {
-        remove_if_there(self.content(kind, digest))
+        remove_if_exists(self.content(kind, digest))
     }
 
-    /// Remove the machine code of a fragment that is gone. A cache shared between agents is not
-    /// ours to clean.
+    /// Removes the machine code of a deleted fragment. A cache shared between agents is left alone.
     pub(super) fn remove_code(&self, digest: &Digest) -> Result<(), StoreError> {
         let Ok(engines) = fs::read_dir(self.root().join("code")) else { return Ok(()) };
         for engine in engines.flatten() {
-            remove_if_there(engine.path().join(format!("{digest}.cwasm")))?;
+            remove_if_exists(engine.path().join(format!("{digest}.cwasm")))?;
         }
         Ok(())
     }
 
-    /// A whole envelope, `None` when it is not there. Its digest is its reader's to check.
+    /// Reads an envelope; `None` if it is not stored. The caller must verify its digest.
     pub(super) fn envelope(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
         read(self.content(Kind::Bundle, digest))
     }
 
-    /// A whole fragment, hashed again. A damaged one is removed, so that the next start fetches it.
+    /// Reads a fragment and verifies its digest. A corrupt one is removed, so that the next start fetches it.
     pub(super) fn fragment(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
         let Some(bytes) = read(self.content(Kind::Fragment, digest))? else { return Ok(None) };
         let actual = Digest::of(&bytes);
@@ -88,7 +86,8 @@ impl StateDir {
         Err(StoreError::BlobDamaged { expected: *digest, actual })
     }
 
-    /// A piece of an envelope or fragment and its whole length; receivers verify what they get.
+    /// Reads a byte range of an envelope or fragment, with the total length. The receiver verifies the
+    /// content.
     pub(super) fn piece(
         &self,
         digest: &Digest,
@@ -100,13 +99,13 @@ impl StateDir {
             let file = match File::open(&path) {
                 Ok(file) => file,
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                Err(source) => return Err(StoreError::Io { what: "open", path, source }),
+                Err(source) => return Err(StoreError::Io { action: "open", path, source }),
             };
             let meta = file.metadata().map_err(StoreError::io("inspect", &path))?;
-            // Nothing that large was ever stored; such a file is not ours.
+            // The store never writes a file this large.
             let Ok(total) = u32::try_from(meta.len()) else { return Ok(None) };
-            let here = length.min(total.saturating_sub(offset));
-            let mut bytes = vec![0; here as usize];
+            let count = length.min(total.saturating_sub(offset));
+            let mut bytes = vec![0; count as usize];
             file.read_exact_at(&mut bytes, u64::from(offset))
                 .map_err(StoreError::io("read", &path))?;
             return Ok(Some((total, Bytes::from(bytes))));
@@ -114,19 +113,18 @@ impl StateDir {
         Ok(None)
     }
 
-    /// What is there after a start, as far as it can be believed. The rest is removed: the peers
-    /// bring it again.
+    /// Returns the valid content found at startup. Invalid files are removed, and fetched again from peers.
     pub(super) fn recover(
         &self,
         open: OpenEnvelope<'_>,
     ) -> Result<(Vec<StoredBundle>, BTreeMap<Digest, u32>), StoreError> {
         let mut bundles = Vec::new();
-        let mut wanted = BTreeMap::new();
-        for (digest, path) in self.listed(Kind::Bundle)? {
+        let mut referenced = BTreeMap::new();
+        for (digest, path) in self.list(Kind::Bundle)? {
             let bytes = read(path)?.unwrap_or_default();
             match (open(&digest, &bytes), u32::try_from(bytes.len())) {
                 (Ok(blobs), Ok(envelope_bytes)) => {
-                    wanted.extend(blobs.iter().map(|blob| (blob.digest, blob.length_bytes)));
+                    referenced.extend(blobs.iter().map(|blob| (blob.digest, blob.length_bytes)));
                     bundles.push(StoredBundle { digest, envelope_bytes, blobs });
                 }
                 (opened, _) => {
@@ -138,19 +136,19 @@ impl StateDir {
         }
         let mut blobs = BTreeMap::new();
         let mut checked_bytes = 0;
-        for (digest, path) in self.listed(Kind::Fragment)? {
+        for (digest, path) in self.list(Kind::Fragment)? {
             let length = fs::metadata(&path).map_err(StoreError::io("inspect", &path))?.len();
-            let Some(&expected) = wanted.get(&digest) else {
+            let Some(&expected) = referenced.get(&digest) else {
                 // Left behind by a removal that a crash cut short.
                 self.remove(Kind::Fragment, &digest)?;
                 continue;
             };
-            let mut holds = length == u64::from(expected);
-            if holds && checked_bytes + length <= CHECKED_BYTES_MAX {
+            let mut is_valid = length == u64::from(expected);
+            if is_valid && checked_bytes + length <= CHECKED_BYTES_MAX {
                 checked_bytes += length;
-                holds = read(path)?.is_some_and(|bytes| Digest::of(&bytes) == digest);
+                is_valid = read(path)?.is_some_and(|bytes| Digest::of(&bytes) == digest);
             }
-            if holds {
+            if is_valid {
                 blobs.insert(digest, expected);
             } else {
                 tracing::warn!(%digest, length, expected, "removed a corrupt fragment");
@@ -160,13 +158,13 @@ impl StateDir {
         Ok((bundles, blobs))
     }
 
-    fn listed(&self, kind: Kind) -> Result<Vec<(Digest, PathBuf)>, StoreError> {
+    fn list(&self, kind: Kind) -> Result<Vec<(Digest, PathBuf)>, StoreError> {
         let folder = self.root().join(kind.folder());
         let mut found = Vec::new();
         for entry in fs::read_dir(&folder).map_err(StoreError::io("list", &folder))? {
             let path = entry.map_err(StoreError::io("list", &folder))?.path();
             let name = path.file_name().and_then(|name| name.to_str());
-            // A name that is no digest is not ours: left alone, never read.
+            // Ignore files that are not named by a digest.
             if let Some(digest) = name.and_then(|name| Digest::from_str(name).ok()) {
                 found.push((digest, path));
             }
@@ -176,10 +174,10 @@ impl StateDir {
     }
 }
 
-pub(super) fn remove_if_there(path: PathBuf) -> Result<(), StoreError> {
+pub(super) fn remove_if_exists(path: PathBuf) -> Result<(), StoreError> {
     match fs::remove_file(&path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(StoreError::Io { what: "remove", path, source: error })
+            Err(StoreError::Io { action: "remove", path, source: error })
         }
         _ => Ok(()),
     }
@@ -189,7 +187,7 @@ pub(super) fn read(path: PathBuf) -> Result<Option<Bytes>, StoreError> {
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(source) => return Err(StoreError::Io { what: "open", path, source }),
+        Err(source) => return Err(StoreError::Io { action: "open", path, source }),
     };
     let mut bytes = Vec::new();
     // Nothing we store is longer; a longer file fails its digest instead of filling memory.

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use crate::error::StoreError;
 
-/// The key list that was taken last while the agent ran, in its state directory.
+/// The file in the state directory with the last key list accepted at run time.
 pub const KEYS_LIST: &str = "keys.list";
 
 /// Mode of the state directory and of every directory in it.
 const DIR_MODE: u32 = 0o700;
-/// Mode of every file in it.
+/// Mode of every file in the state directory.
 const FILE_MODE: u32 = 0o600;
-/// Directories in it that every agent needs.
+/// Subdirectories that every agent needs.
 const DIRS: [&str; 5] = ["bundles", "fragments", "images", "live", "tmp"];
 /// See [`StateDir::mark_running`].
 const RUNNING: &str = "running";
@@ -27,7 +27,7 @@ const RUNNING: &str = "running";
 /// STATE/lock                        held for as long as the agent runs; holds its process id
 /// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
-/// STATE/keys.list                   the last key list that was taken while the agent ran
+/// STATE/keys.list                   the last key list accepted at run time
 /// STATE/rollout-<hash>              the evidence of a channel's latest rollout, with an embedded coordinator
 /// STATE/fleet                       the id of the fleet that this directory belongs to
 /// STATE/floor                       a controller's recovery floor, and the directory's stamp
@@ -36,12 +36,12 @@ const RUNNING: &str = "running";
 /// STATE/cairn.redb                  journal, cursors, directives
 /// STATE/bundles/<digest>            signed envelopes
 /// STATE/fragments/<digest>          fragments, by the digest of their bytes
-/// STATE/images/<digest>.img         what readers map
+/// STATE/images/<digest>.img         images that readers memory-map
 /// STATE/code/<engine>/<digest>.cwasm machine code, a cache
-/// STATE/live/<channel>.live, .gen   what is live, for readers
+/// STATE/live/<channel>.live, .gen   the live version, for readers
 /// STATE/tmp/                        files that are being written; emptied at start
 /// STATE/reserve                     space for a start on a full disk
-/// STATE/*.damaged                   what the disk changed and was put aside, for people
+/// STATE/*.damaged                   corrupt files, quarantined for inspection
 /// ```
 #[derive(Debug)]
 pub struct StateDir {
@@ -52,10 +52,10 @@ pub struct StateDir {
 }
 
 impl StateDir {
-    /// Create what is missing, check modes, take the lock, drop what a crash left half-written.
+    /// Creates missing directories, checks modes, takes the lock and removes incomplete temporary files.
     pub fn open(root: &Path) -> Result<StateDir, StoreError> {
         create_dir(root)?;
-        take_back(root)?;
+        undo_fs_group(root)?;
         check_mode(root, DIR_MODE)?;
         let lock = take_lock(root)?;
         for name in DIRS {
@@ -63,7 +63,7 @@ impl StateDir {
         }
         check_modes(root)?;
         let dir = StateDir { root: root.to_owned(), lock, temp: AtomicU64::new(0) };
-        dir.drop_torn()?;
+        dir.clear_temp()?;
         sync_dir(root)?;
         Ok(dir)
     }
@@ -93,31 +93,30 @@ impl StateDir {
         }
     }
 
-    /// A word that differs in a copy of this directory: the lock file's inode number and creation time. A restart, a
-    /// rename and a block-level snapshot keep it.
+    /// Returns a fingerprint that differs in a copy of this directory: the lock file's inode number and
+    /// creation time. A restart, a rename and a block-level snapshot keep it.
     pub fn stamp(&self) -> String {
-        let inode = self.lock.metadata().map_or(0, |about| about.ino());
+        let inode = self.lock.metadata().map_or(0, |metadata| metadata.ino());
         format!("{inode}-{}", created(&self.lock).unwrap_or_default().as_nanos())
     }
 
-    /// The directory itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// A path below it.
+    /// Resolves a path relative to the state directory.
     pub fn path(&self, relative: &str) -> PathBuf {
         self.root.join(relative)
     }
 
-    /// Write a file so that it is there whole or not at all, without making its *name* durable:
-    /// call `sync_dir` on its directory before relying on it. Replaces what is there.
-    pub fn write_whole(&self, target: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+    /// Atomically creates or replaces a file. Its directory entry is not durable until `sync_dir` is called
+    /// on the parent.
+    pub fn write_atomic(&self, target: &Path, bytes: &[u8]) -> Result<(), StoreError> {
         self.replace(target, |temp| write_new(temp, bytes))
     }
 
-    /// Write a file that is made again when it is damaged: whoever reads it finds it whole or not at all, and
-    /// nobody waits for the disk. After a power cut it may be older, torn or gone.
+    /// Atomically writes a file that can be regenerated, without fsync. After a power failure it may be
+    /// stale, torn or missing.
     pub fn write_cached(&self, target: &Path, bytes: &[u8]) -> Result<(), StoreError> {
         self.replace(target, |temp| write_file(temp, bytes).map(drop))
     }
@@ -137,7 +136,7 @@ impl StateDir {
         })
     }
 
-    /// A new name in `tmp/`.
+    /// Returns a new name in `tmp/`.
     pub(super) fn temp_path(&self) -> PathBuf {
         self.root.join("tmp").join(self.temp.fetch_add(1, Ordering::Relaxed).to_string())
     }
@@ -148,27 +147,27 @@ impl StateDir {
         write: impl FnOnce(&Path) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let temp = self.temp_path();
-        let written = write(&temp).and_then(|()| {
+        let result = write(&temp).and_then(|()| {
             fs::rename(&temp, target).map_err(StoreError::io("rename into", target))
         });
-        if written.is_err() {
-            // Whoever tries again must not fill the disk with halves.
+        if result.is_err() {
+            // Retries must not fill the disk with partial files.
             let _ = fs::remove_file(&temp);
         }
-        written
+        result
     }
 
-    /// [`StateDir::write_whole`], and the name is durable too.
+    /// Like [`StateDir::write_atomic`], and also syncs the directory entry.
     pub fn write_durable(&self, target: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-        self.write_whole(target, bytes)?;
+        self.write_atomic(target, bytes)?;
         match target.parent() {
             Some(parent) => sync_dir(parent),
             None => Ok(()),
         }
     }
 
-    /// Remove what was being written when the process ended.
-    fn drop_torn(&self) -> Result<(), StoreError> {
+    /// Removes the temporary files of the previous process.
+    fn clear_temp(&self) -> Result<(), StoreError> {
         let tmp = self.root.join("tmp");
         for entry in fs::read_dir(&tmp).map_err(StoreError::io("list", &tmp))? {
             let path = entry.map_err(StoreError::io("list", &tmp))?.path();
@@ -179,12 +178,13 @@ impl StateDir {
     }
 }
 
-/// A file's creation time since the Unix epoch, if its filesystem has one. With musl, `std` does not read it.
+/// Returns a file's creation time since the Unix epoch, if its filesystem has one. With musl, `std` does not
+/// read it.
 #[cfg(target_os = "linux")]
 fn created(file: &File) -> Option<Duration> {
     use rustix::fs::{AtFlags, StatxFlags, statx};
-    let about = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
-    let time = (about.stx_mask & StatxFlags::BTIME.bits() != 0).then_some(about.stx_btime)?;
+    let metadata = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let time = (metadata.stx_mask & StatxFlags::BTIME.bits() != 0).then_some(metadata.stx_btime)?;
     Some(Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec))
 }
 
@@ -193,7 +193,7 @@ fn created(file: &File) -> Option<Duration> {
     file.metadata().ok()?.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()
 }
 
-/// Create a private directory, parents included, if it is not there.
+/// Creates a private directory and its parents, if missing.
 pub fn create_dir(path: &Path) -> Result<(), StoreError> {
     DirBuilder::new()
         .recursive(true)
@@ -202,17 +202,17 @@ pub fn create_dir(path: &Path) -> Result<(), StoreError> {
         .map_err(StoreError::io("create", path))
 }
 
-/// Make the names in a directory durable.
+/// Makes a directory's entries durable.
 pub fn sync_dir(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|dir| dir.sync_all()).map_err(StoreError::io("sync", path))
 }
 
-/// Create or replace a private file and make its bytes durable.
+/// Creates or replaces a private file and syncs its content.
 pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     write_file(path, bytes)?.sync_all().map_err(StoreError::io("sync", path))
 }
 
-/// Create or replace a private file.
+/// Creates or replaces a private file.
 pub fn write_file(path: &Path, bytes: &[u8]) -> Result<File, StoreError> {
     let mut file = OpenOptions::new()
         .write(true)
@@ -225,33 +225,32 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<File, StoreError> {
     Ok(file)
 }
 
-/// Kubernetes gives a volume with all that is in it to a group of the pod (`fsGroup`), each time that it is
-/// mounted: `g+rw`, and on directories the bit that new files take the group over. What it gave is taken back.
-/// Bits that somebody else set are refused as ever.
-fn take_back(root: &Path) -> Result<(), StoreError> {
-    const GIVEN: u32 = 0o2070;
+/// Removes the group permissions that Kubernetes adds recursively at every mount of a volume (`fsGroup`):
+/// `g+rw`, and setgid on directories. Other excess permissions are still rejected.
+fn undo_fs_group(root: &Path) -> Result<(), StoreError> {
+    const FS_GROUP_BITS: u32 = 0o2070;
     let mode = |path: &Path| {
-        let about = fs::symlink_metadata(path).map_err(StoreError::io("inspect", path))?;
-        Ok::<u32, StoreError>(about.permissions().mode() & 0o7777)
+        let metadata = fs::symlink_metadata(path).map_err(StoreError::io("inspect", path))?;
+        Ok::<u32, StoreError>(metadata.permissions().mode() & 0o7777)
     };
-    if mode(root)? & GIVEN != GIVEN {
+    if mode(root)? & FS_GROUP_BITS != FS_GROUP_BITS {
         return Ok(());
     }
     tracing::info!(
         path = %root.display(),
         "removing the volume's group permissions (fsGroup) from the state directory"
     );
-    let mut left = vec![root.to_owned()];
-    while let Some(path) = left.pop() {
-        let own = mode(&path)? & !GIVEN;
+    let mut pending = vec![root.to_owned()];
+    while let Some(path) = pending.pop() {
+        let own = mode(&path)? & !FS_GROUP_BITS;
         fs::set_permissions(&path, fs::Permissions::from_mode(own))
             .map_err(StoreError::io("change the mode of", &path))?;
         if path.is_dir() {
             for entry in fs::read_dir(&path).map_err(StoreError::io("list", &path))? {
                 let entry = entry.map_err(StoreError::io("list", &path))?;
-                // Where a link leads is not ours.
+                // A symlink's target may be outside the state directory.
                 if !entry.path().is_symlink() {
-                    left.push(entry.path());
+                    pending.push(entry.path());
                 }
             }
         }
@@ -259,7 +258,7 @@ fn take_back(root: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Whether nobody but this user gets at what is in a state directory.
+/// Checks that only the owner can access a state directory and its content.
 pub fn check_modes(root: &Path) -> Result<(), StoreError> {
     check_mode(root, DIR_MODE)?;
     let dirs = DIRS.iter().map(|name| (root.join(name), DIR_MODE));
@@ -280,8 +279,8 @@ fn check_mode(path: &Path, expected: u32) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Whether an agent that runs has a state directory.
-pub fn is_held(root: &Path) -> bool {
+/// Returns whether a running agent holds the lock of a state directory.
+pub fn is_locked(root: &Path) -> bool {
     let lock = File::open(root.join("lock"));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
@@ -300,7 +299,7 @@ fn take_lock(root: &Path) -> Result<File, StoreError> {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             let mut holder = String::new();
-            // The file is ours to read at most a pid from; anything else is shown as unknown.
+            // Read only enough for a pid; other content is reported as unknown.
             let _ = (&mut file).take(32).read_to_string(&mut holder);
             let pid = match holder.trim().parse::<u32>() {
                 Ok(pid) => pid.to_string(),
@@ -309,7 +308,7 @@ fn take_lock(root: &Path) -> Result<File, StoreError> {
             return Err(StoreError::Locked { dir: root.to_owned(), pid });
         }
         Err(TryLockError::Error(source)) => {
-            return Err(StoreError::Io { what: "lock", path, source });
+            return Err(StoreError::Io { action: "lock", path, source });
         }
     }
     let pid = std::process::id().to_string();
@@ -325,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_open_names_who_holds_the_directory() {
+    fn second_open_reports_pid_of_lock_holder() {
         let dir = tempfile::tempdir().unwrap();
         let state = dir.path().join("state");
         let held = StateDir::open(&state).unwrap();
@@ -338,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_finds_out_whether_the_previous_run_crashed() {
+    fn start_detects_crash_of_previous_process() {
         let dir = tempfile::tempdir().unwrap();
         let open = || StateDir::open(&dir.path().join("state")).unwrap();
         assert!(!open().mark_running());
@@ -359,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kubernetes_gave_to_a_group_is_taken_back() {
+    fn fs_group_permissions_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let state = dir.path().join("state");
         drop(StateDir::open(&state).unwrap());
@@ -372,7 +371,7 @@ mod tests {
         drop(StateDir::open(&state).unwrap());
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o7777;
         assert_eq!([&state, &bundles, &file].map(|path| mode(path)), [0o700, 0o700, 0o600]);
-        // Not by Kubernetes.
+        // This mode does not come from `fsGroup`.
         set(&state, 0o750).unwrap();
         assert!(matches!(StateDir::open(&state), Err(StoreError::Mode { actual: 0o750, .. })));
     }

@@ -6,88 +6,61 @@ use std::path::PathBuf;
 use cairn_merkle::Digest;
 use thiserror::Error;
 
-/// The state directory failed, or holds what it must not.
+/// An I/O failure or invalid content in the state directory.
 #[derive(Debug, Error)]
 pub enum StoreError {
     /// Another process holds the directory. Nothing was touched.
     #[error("{} is in use by process {pid}", dir.display())]
     Locked {
-        /// The state directory.
         dir: PathBuf,
-        /// Who holds it, as it wrote itself down: `unknown` while it is just starting.
+        /// The pid in the lock file; `unknown` while the holder is starting.
         pid: String,
     },
-    /// Somebody else may read or write what only this user may. Nothing was touched.
+    /// The permissions give other users access. Nothing was touched.
     #[error("{} has mode {actual:04o}, expected {expected:04o}", path.display())]
-    Mode {
-        /// The file or directory.
-        path: PathBuf,
-        /// What it has.
-        actual: u32,
-        /// What it must have.
-        expected: u32,
-    },
+    Mode { path: PathBuf, actual: u32, expected: u32 },
     /// A system call failed.
-    #[error("cannot {what} {}", path.display())]
+    #[error("cannot {action} {}", path.display())]
     Io {
         /// The attempted action, as a verb.
-        what: &'static str,
-        /// The file or directory.
+        action: &'static str,
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
     /// The disk is full. Nothing was written.
     #[error(
-        "{} has {free_bytes} bytes left on its disk, {wanted_bytes} are needed", dir.display()
+        "{} has {free_bytes} bytes left on its disk, {needed_bytes} are needed", dir.display()
     )]
-    Full {
-        /// The state directory.
-        dir: PathBuf,
-        /// What is free.
-        free_bytes: u64,
-        /// What must be.
-        wanted_bytes: u64,
-    },
+    Full { dir: PathBuf, free_bytes: u64, needed_bytes: u64 },
     /// The database failed.
-    #[error("database: cannot {what}")]
+    #[error("database: cannot {action}")]
     Database {
         /// The attempted action, as a verb.
-        what: &'static str,
-        /// Why.
+        action: &'static str,
         #[source]
         source: Box<redb::Error>,
     },
     /// The directory was written by another version of this program. Nothing was touched.
     #[error("{} has format {actual}, but this binary supports {expected}", dir.display())]
-    Format {
-        /// The state directory.
-        dir: PathBuf,
-        /// What is there.
-        actual: u16,
-        /// What this program reads.
-        expected: u16,
-    },
+    Format { dir: PathBuf, actual: u16, expected: u16 },
     /// The directory belongs to another key. Nothing was touched.
     #[error(
         "{} was written by node {stored}, but its key file belongs to node {key}",
         dir.display()
     )]
     OtherKey {
-        /// The state directory.
         dir: PathBuf,
-        /// The node on record.
+        /// The node id in the database.
         stored: String,
-        /// The node whose key it is.
+        /// The node id of the key file.
         key: String,
     },
-    /// The key in the directory was given up, and a new one is to be drawn. Nothing was touched.
+    /// The node key was retired, and a new one must be generated. Nothing was touched.
     #[error("the key of node {key} in {} was retired", dir.display())]
     Retired {
-        /// The state directory.
         dir: PathBuf,
-        /// The node whose key it is.
+        /// The node id of the retired key.
         key: String,
     },
     /// A later release wrote this record. Nothing was touched.
@@ -95,50 +68,32 @@ pub enum StoreError {
         "record {key} of table {table} has format {format}, which is newer than this binary \
          supports"
     )]
-    Newer {
-        /// Table.
-        table: &'static str,
-        /// Key.
-        key: String,
-        /// Its format.
-        format: u8,
-    },
-    /// A stored record does not decode: the disk changed it. It is not used.
+    Newer { table: &'static str, key: String, format: u8 },
+    /// A stored record is corrupt, and is not used.
     #[error("record {key} of table {table} is corrupt: {reason}")]
-    Damaged {
-        /// Table.
-        table: &'static str,
-        /// Key.
-        key: String,
-        /// What does not hold.
-        reason: String,
-    },
-    /// A file's bytes are not what its name says: the disk changed them. It was set aside.
+    Damaged { table: &'static str, key: String, reason: String },
+    /// A file's content does not match its digest. The file was removed.
     #[error("file {expected} is corrupt: its content has digest {actual}")]
     BlobDamaged {
-        /// The digest that its name promises.
+        /// The digest in the file name.
         expected: Digest,
-        /// The digest of what is in it.
+        /// The digest of the content.
         actual: Digest,
     },
     /// The start counter ran out after four billion starts.
     #[error("{} was started {starts} times, the maximum of its 32-bit counter", dir.display())]
     Starts {
-        /// The state directory.
         dir: PathBuf,
         /// Starts so far.
         starts: u32,
     },
-    /// The writer stopped after a failed write; what was queued behind it is not durable.
+    /// The writer stopped after a failed write; writes queued behind it are not durable.
     #[error("the writer stopped: {reason}")]
-    Stopped {
-        /// Why.
-        reason: String,
-    },
+    Stopped { reason: String },
 }
 
 impl StoreError {
-    /// What to do now.
+    /// Returns the suggested remedy.
     pub fn hint(&self) -> Option<String> {
         match self {
             StoreError::Locked { dir, pid } => Some(format!(
@@ -181,7 +136,7 @@ impl StoreError {
         }
     }
 
-    /// Whether there was no space for it.
+    /// Returns whether the cause is a full disk or an exceeded quota.
     pub fn is_full(&self) -> bool {
         let source = match self {
             StoreError::Full { .. } => return true,
@@ -195,8 +150,8 @@ impl StoreError {
         matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
     }
 
-    /// Whether the disk changed what is in the database.
-    pub(super) fn is_damage(&self) -> bool {
+    /// Returns whether the database is corrupt.
+    pub(super) fn is_corruption(&self) -> bool {
         match self {
             StoreError::Damaged { .. } => true,
             StoreError::Database { source, .. } => match &**source {
@@ -210,16 +165,16 @@ impl StoreError {
 
     /// Wraps an I/O error with the operation and the path, for `map_err`.
     pub fn io(
-        what: &'static str,
+        action: &'static str,
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(std::io::Error) -> StoreError {
         let path = path.into();
-        move |source| StoreError::Io { what, path, source }
+        move |source| StoreError::Io { action, path, source }
     }
 
     pub(crate) fn database<E: Into<redb::Error>>(
-        what: &'static str,
+        action: &'static str,
     ) -> impl FnOnce(E) -> StoreError {
-        move |source| StoreError::Database { what, source: Box::new(source.into()) }
+        move |source| StoreError::Database { action, source: Box::new(source.into()) }
     }
 }

@@ -19,58 +19,58 @@ use crate::Store;
 use crate::dir::StateDir;
 use crate::error::StoreError;
 
-/// What callers' events and versions leave to the records of the whole fleet.
-const CALLERS_LEAVE_BYTES: u64 = 8 << 20;
-/// What is never written to: the database needs some of it to end a transaction.
-const WRITES_LEAVE_BYTES: u64 = 1 << 20;
-/// For a start on a full disk.
+/// Free space that clients' events and versions must leave for the fleet's records.
+const CLIENT_HEADROOM_BYTES: u64 = 8 << 20;
+/// Free space that every write must leave, because the database needs some to commit.
+const WRITE_HEADROOM_BYTES: u64 = 1 << 20;
+/// Size of the reserve file, which allows a start on a full disk.
 const RESERVE_BYTES: u64 = 1 << 20;
-/// What the reserve lends at a time: enough for all that games read of a channel.
-const LENT_BYTES: u64 = 64 << 10;
+/// Space released from the reserve at a time: enough for the files that games read for one channel.
+const RELEASE_BYTES: u64 = 64 << 10;
 
 const RESERVE: &str = "reserve";
 
 fn free_bytes(state: &Path) -> u64 {
     match statvfs(state) {
-        // Some file systems say nothing about themselves.
+        // Some file systems report no statistics.
         Ok(disk) if disk.f_blocks > 0 => disk.f_bavail.saturating_mul(disk.f_frsize),
         _ => u64::MAX,
     }
 }
 
-/// Whether there is room for what could stay in memory as well.
-pub(super) fn has_spare_room(state: &Path) -> bool {
-    free_bytes(state) >= 2 * CALLERS_LEAVE_BYTES
+/// Returns whether there is space for data that could also stay in memory.
+pub(super) fn has_spare_space(state: &Path) -> bool {
+    free_bytes(state) >= 2 * CLIENT_HEADROOM_BYTES
 }
 
-/// Before anything is written at a start: gives up the reserve of a state directory whose disk is full.
-pub fn make_room(state: &Path) {
-    if free_bytes(state) < WRITES_LEAVE_BYTES {
-        // None is there at the second start on a full disk.
+/// Deletes the reserve file if the disk is full. Call it at startup, before any write.
+pub fn release_reserve(state: &Path) {
+    if free_bytes(state) < WRITE_HEADROOM_BYTES {
+        // The file is already gone at the second start on a full disk.
         let _ = std::fs::remove_file(state.join(RESERVE));
     }
 }
 
 impl StateDir {
-    fn check_room(&self, wanted_bytes: u64) -> Result<(), StoreError> {
+    fn require_free(&self, needed_bytes: u64) -> Result<(), StoreError> {
         let free_bytes = free_bytes(self.root());
-        if free_bytes >= wanted_bytes {
+        if free_bytes >= needed_bytes {
             return Ok(());
         }
-        Err(StoreError::Full { dir: self.root().to_owned(), free_bytes, wanted_bytes })
+        Err(StoreError::Full { dir: self.root().to_owned(), free_bytes, needed_bytes })
     }
 
-    /// Whether a write of so many bytes may begin.
-    pub(super) fn room_for_write(&self, bytes: usize) -> Result<(), StoreError> {
-        self.check_room(WRITES_LEAVE_BYTES + bytes as u64)
+    /// Checks that there is space for a write of `bytes`.
+    pub(super) fn check_write_space(&self, bytes: usize) -> Result<(), StoreError> {
+        self.require_free(WRITE_HEADROOM_BYTES + bytes as u64)
     }
 
-    /// Keeps some space for a start on a full disk, while there is room.
-    pub(super) fn keep_reserve(&self) -> Result<(), StoreError> {
+    /// Allocates the reserve file, if there is enough free space.
+    pub(super) fn ensure_reserve(&self) -> Result<(), StoreError> {
         let path = self.path(RESERVE);
         let kept_bytes = std::fs::metadata(&path).map_or(0, |file| file.len());
         if kept_bytes < RESERVE_BYTES
-            && self.check_room(CALLERS_LEAVE_BYTES + RESERVE_BYTES).is_ok()
+            && self.require_free(CLIENT_HEADROOM_BYTES + RESERVE_BYTES).is_ok()
         {
             let file =
                 OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&path);
@@ -81,40 +81,41 @@ impl StateDir {
         Ok(())
     }
 
-    /// Writes what must not wait for a full disk, with some of the reserve if it must be.
-    pub fn write_at_once(
+    /// Runs a write that cannot wait for free space. If the disk is full, shrinks the reserve and retries
+    /// once.
+    pub fn write_urgent(
         &self,
         write: impl Fn() -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         match write() {
-            Err(error) if error.is_full() && self.lend() => write(),
+            Err(error) if error.is_full() && self.shrink_reserve() => write(),
             done => done,
         }
     }
 
-    fn lend(&self) -> bool {
-        let lent = OpenOptions::new().write(true).open(self.path(RESERVE)).and_then(|reserve| {
-            let left = reserve.metadata()?.len().checked_sub(LENT_BYTES);
+    fn shrink_reserve(&self) -> bool {
+        let result = OpenOptions::new().write(true).open(self.path(RESERVE)).and_then(|reserve| {
+            let left = reserve.metadata()?.len().checked_sub(RELEASE_BYTES);
             left.map(|left| reserve.set_len(left)).transpose()
         });
-        matches!(lent, Ok(Some(())))
+        matches!(result, Ok(Some(())))
     }
 }
 
 impl Store {
-    /// Whether there is room for an event or a version of a caller.
+    /// Checks that there is space for a client's event or version.
     ///
     /// # Errors
     /// [`StoreError::Full`].
-    pub fn room_for(&self, bytes: usize) -> Result<(), StoreError> {
-        self.inner.dir.check_room(CALLERS_LEAVE_BYTES + bytes as u64)
+    pub fn check_space(&self, bytes: usize) -> Result<(), StoreError> {
+        self.inner.dir.require_free(CLIENT_HEADROOM_BYTES + bytes as u64)
     }
 
-    /// Whether there is room for a small record: what is to be live, what is off, where a consumer is.
+    /// Checks that there is space for a small record, such as a directive, kill switch or cursor.
     ///
     /// # Errors
     /// [`StoreError::Full`].
-    pub fn room_for_record(&self) -> Result<(), StoreError> {
-        self.inner.dir.room_for_write(0)
+    pub fn check_record_space(&self) -> Result<(), StoreError> {
+        self.inner.dir.check_write_space(0)
     }
 }

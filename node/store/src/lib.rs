@@ -39,25 +39,25 @@ use cairn_core::Recovered;
 use cairn_gossip::{BundleHead, NodeId, Paging, SignedBatch, SignedDirective};
 use cairn_merkle::Digest;
 
-use content::remove_if_there;
+use content::remove_if_exists;
 use journal::Journal;
 use swap::SwapFile;
 
-pub use crate::journal::retained::AsideKey;
+pub use crate::journal::retained::DeadLetterKey;
 pub use content::OpenEnvelope;
 pub use dir::{KEYS_LIST, StateDir};
-pub use dir::{check_modes, create_dir, is_held, sync_dir, write_file};
+pub use dir::{check_modes, create_dir, is_locked, sync_dir, write_file};
 pub use error::StoreError;
-pub use free_space::make_room;
+pub use free_space::release_reserve;
 pub use spool::Spool;
 pub use write::{Persist, TicketId};
 pub use writer::{Done, Writer};
 
-/// The last step of giving a key up: from then on the next start draws a new one. The database says before
-/// that it is no longer this node's, so that nobody goes on with it after a crash.
-fn put_key_aside(dir: &StateDir, aside: &str) -> Result<(), StoreError> {
+/// Renames the node key, so that the next start generates a new one. This is the last step of retiring a key:
+/// the database must record the retirement first, so that the key is not reused after a crash.
+fn quarantine_key(dir: &StateDir, name: &str) -> Result<(), StoreError> {
     let key = dir.path("origin.key");
-    std::fs::rename(&key, dir.path(aside)).map_err(StoreError::io("rename", &key))?;
+    std::fs::rename(&key, dir.path(name)).map_err(StoreError::io("rename", &key))?;
     sync_dir(dir.root())
 }
 
@@ -71,34 +71,34 @@ struct Inner {
     dir: Arc<StateDir>,
     journal: Journal,
     swap: Arc<SwapFile>,
-    /// See [`Store::spare`].
-    spared: Mutex<BTreeSet<Digest>>,
+    /// See [`Store::pin`].
+    pinned: Mutex<BTreeSet<Digest>>,
 }
 
 impl Store {
-    /// Read what is on disk, once this start is counted there. `node` is the key's.
+    /// Durably counts this start, then recovers the stored state. `node` is the id of the node key.
     ///
-    /// Envelopes are opened again with `open` and fragments hashed again; what does not hold is
-    /// removed and comes back from the peers. So do records that the disk changed. A database that is
-    /// damaged beyond that is an error: see [`Store::begin_again`].
+    /// Envelopes are verified again with `open`, and fragments are rehashed. Invalid files and corrupt
+    /// records are removed, and fetched again from peers. Worse database corruption is an error: see
+    /// [`Store::reinitialize`].
     pub fn open(
         dir: Arc<StateDir>,
         node: NodeId,
         open: OpenEnvelope<'_>,
     ) -> Result<(Store, Recovered), StoreError> {
-        make_room(dir.root());
+        release_reserve(dir.root());
         let swap = SwapFile::new(&dir.path("tmp"));
         let paging = Paging { swap: Some(swap.clone()), ..Paging::default() };
-        // The database checks a part of what it reads, and gives up with a panic on the rest.
+        // redb detects only some corruption, and panics on the rest.
         let opened = catch_unwind(AssertUnwindSafe(|| Journal::open(dir.root(), node, paging)));
         let (journal, recorded) = opened.unwrap_or_else(|_| {
             let (table, key, reason) =
                 ("all", String::new(), "the database cannot be opened".to_owned());
             Err(StoreError::Damaged { table, key, reason })
         })?;
-        // The database may have been made just now: its name must last as long as what is in it.
+        // The database may be new, and its directory entry must be as durable as its content.
         sync_dir(dir.root())?;
-        dir.keep_reserve()?;
+        dir.ensure_reserve()?;
         let (bundles, blobs) = dir.recover(open)?;
         let replica = cairn_gossip::Recovered {
             node,
@@ -114,7 +114,7 @@ impl Store {
             forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
-            replicated: recorded.meta.held,
+            replicated: recorded.meta.replicated,
             channels: recorded.channels,
             notices: recorded.notices,
             heads: recorded.heads,
@@ -128,113 +128,109 @@ impl Store {
             owners: recorded.owners,
             activations: recorded.activations,
         };
-        let inner = Inner { dir, journal, swap, spared: Mutex::default() };
+        let inner = Inner { dir, journal, swap, pinned: Mutex::default() };
         Ok((Store { inner: Arc::new(inner) }, recovery))
     }
 
-    /// After [`Store::open`] found the database damaged: puts it aside and begins a new one, for a node
-    /// of another key, because how often this one was started is lost. Also what is left to do when the
-    /// key was given up and the agent ended before a new one could be drawn. Any other error is handed back.
+    /// Recovers from an error of [`Store::open`]. A corrupt database is quarantined and replaced, and the
+    /// node key is retired, because its start counter is lost. Also completes an interrupted key retirement.
     ///
     /// # Errors
-    /// `error`, or what stands in the way.
-    pub fn begin_again(error: StoreError, dir: &StateDir, node: NodeId) -> Result<(), StoreError> {
+    /// `error` itself if it is of any other kind, or an I/O or database error.
+    pub fn reinitialize(error: StoreError, dir: &StateDir, node: NodeId) -> Result<(), StoreError> {
         if matches!(error, StoreError::Retired { .. }) {
-            return put_key_aside(dir, "origin.key.retired");
+            return quarantine_key(dir, "origin.key.retired");
         }
-        if !error.is_damage() {
+        if !error.is_corruption() {
             return Err(error);
         }
-        let (path, aside) = (dir.path("cairn.redb"), dir.path("cairn.redb.damaged"));
+        let (path, quarantine) = (dir.path("cairn.redb"), dir.path("cairn.redb.damaged"));
         let new = dir.path("tmp");
-        Journal::of(&new)?.commit(|tx| tx.forget_node(Some(node)))?;
-        remove_if_there(aside.clone())?;
-        // Whoever is stopped here finds one of the two at the next start, never none. Some file systems have
-        // no links.
-        std::fs::hard_link(&path, &aside)
-            .or_else(|_| std::fs::copy(&path, &aside).map(drop))
+        Journal::open_unchecked(&new)?.commit(|tx| tx.retire_node(Some(node)))?;
+        remove_if_exists(quarantine.clone())?;
+        // Link before replacing, so that a crash always leaves a database. Some file systems have no hard
+        // links.
+        std::fs::hard_link(&path, &quarantine)
+            .or_else(|_| std::fs::copy(&path, &quarantine).map(drop))
             .map_err(StoreError::io("link", &path))?;
         std::fs::rename(new.join("cairn.redb"), &path).map_err(StoreError::io("replace", &path))?;
         sync_dir(dir.root())?;
         tracing::error!(
-            %error, aside = %aside.display(),
+            %error, aside = %quarantine.display(),
             "database is corrupt; this node starts with a new key and resynchronizes from its \
              peers; events that only it had remain in the quarantined file"
         );
-        put_key_aside(dir, "origin.key.retired")
+        quarantine_key(dir, "origin.key.retired")
     }
 
-    /// The key of a state directory is lost: puts what is left of it aside, so that a new one may be drawn.
-    /// What the node was called is remembered, as by [`Store::retire_key`].
-    ///
-    /// # Errors
-    /// What stands in the way.
-    pub fn disown(dir: &StateDir) -> Result<(), StoreError> {
-        let journal = Journal::of(dir.root());
-        match journal.and_then(|journal| journal.commit(|tx| tx.forget_node(None))) {
-            // Whoever opens it finds out.
-            Err(error) if error.is_damage() => {}
+    /// Quarantines a corrupt node key, so that a new one can be generated. The former node id is kept, as by
+    /// [`Store::retire_key`].
+    pub fn discard_key(dir: &StateDir) -> Result<(), StoreError> {
+        let journal = Journal::open_unchecked(dir.root());
+        match journal.and_then(|journal| journal.commit(|tx| tx.retire_node(None))) {
+            // `Store::open` reports the corruption.
+            Err(error) if error.is_corruption() => {}
             done => done?,
         }
-        put_key_aside(dir, "origin.key.damaged")
+        quarantine_key(dir, "origin.key.damaged")
     }
 
-    /// Start the one writer. `done` is called on its thread.
+    /// Starts the single writer. `done` is called on its thread.
     pub fn writer(&self, done: impl FnMut(Done) + Send + 'static) -> Result<Writer, StoreError> {
         Writer::start(self.inner.clone(), done)
     }
 
-    /// Set the key aside, so that the next start draws a new one: another node has it too. What this
-    /// one was called is remembered, for its idempotency keys.
+    /// Retires a key that another node also uses, so that the next start generates a new one. The former node
+    /// id is kept for its idempotency keys.
     pub fn retire_key(&self) -> Result<(), StoreError> {
-        self.inner.journal.commit(|tx| tx.forget_node(None))?;
-        put_key_aside(&self.inner.dir, "origin.key.retired")
+        self.inner.journal.commit(|tx| tx.retire_node(None))?;
+        quarantine_key(&self.inner.dir, "origin.key.retired")
     }
 
-    /// Files of these digests (bundles, fragments, images, machine code) stay where they are when
-    /// their bundle is removed: they answer reads here, whatever the fleet has moved on to. Holds
-    /// for removals from now on, until the next call; what was spared goes at a later start.
-    pub fn spare(&self, digests: BTreeSet<Digest>) {
-        *self.inner.spared.lock().unwrap_or_else(PoisonError::into_inner) = digests;
+    /// Pins the files of these digests (bundles, fragments, images, machine code), which still serve reads
+    /// here, against the removal of their bundle. Applies until the next call; leftover files are removed at
+    /// a later start.
+    pub fn pin(&self, digests: BTreeSet<Digest>) {
+        *self.inner.pinned.lock().unwrap_or_else(PoisonError::into_inner) = digests;
     }
 
-    /// The reason, once a page of the log's indexes could not be read: nothing that the core says counts then.
+    /// Returns the error if a page of the log's indexes could not be read. The core's outputs are invalid
+    /// after that.
     pub fn index_failure(&self) -> Option<&StoreError> {
         self.inner.swap.failure()
     }
 
-    /// The directory.
     pub fn dir(&self) -> &Arc<StateDir> {
         &self.inner.dir
     }
 
-    /// A batch by its place in the local order.
+    /// Reads the batch at an offset of the local log.
     pub fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
         self.inner.journal.batch(local)
     }
 
-    /// Batches by their places, in one look. What was dropped meanwhile is left out.
-    pub fn batches(&self, places: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
-        self.inner.journal.batches(places)
+    /// Reads the batches at these offsets in one transaction, omitting any that were dropped meanwhile.
+    pub fn batches(&self, offsets: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
+        self.inner.journal.batches(offsets)
     }
 
-    /// The batches that were put aside, the oldest first: own events that nobody else
-    /// held when everybody forgot their epoch.
-    pub fn aside(&self) -> Result<Vec<(AsideKey, SignedBatch)>, StoreError> {
-        self.inner.journal.aside()
+    /// Returns the dead-lettered batches, oldest first: this node's events that were unreplicated when their
+    /// epoch expired.
+    pub fn dead_letters(&self) -> Result<Vec<(DeadLetterKey, SignedBatch)>, StoreError> {
+        self.inner.journal.dead_letters()
     }
 
-    /// Forgets a batch that was put aside. Waits for the disk.
-    pub fn remove_aside(&self, key: AsideKey) -> Result<(), StoreError> {
-        self.inner.journal.remove_aside(key)
+    /// Deletes a dead-lettered batch. Blocks until durable.
+    pub fn remove_dead_letter(&self, key: DeadLetterKey) -> Result<(), StoreError> {
+        self.inner.journal.remove_dead_letter(key)
     }
 
-    /// The directives of a channel that this node heard, newest first: at most a thousand.
+    /// Returns the directives received for a channel, newest first; at most 1,000.
     pub fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
         self.inner.journal.history(channel)
     }
 
-    /// Adds directives to the history of a channel, for the generations that it lacks. Waits for the disk.
+    /// Adds directives for the generations missing from a channel's history. Blocks until durable.
     pub fn restore_history(
         &self,
         channel: &str,
@@ -243,37 +239,37 @@ impl Store {
         self.inner.journal.commit(|tx| tx.restore_history(channel, directives))
     }
 
-    /// The heads of the bundles that are kept here.
+    /// Returns the heads of the bundles that are kept here.
     pub fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
         self.inner.journal.heads()
     }
 
-    /// What a version stands for, if this node ever heard of it, also when its bundle is long gone.
+    /// Returns the head of any version that this node has seen, even if its bundle is no longer retained.
     pub fn version(&self, ruleset: &str, version: &str) -> Result<Option<BundleHead>, StoreError> {
         self.inner.journal.version(ruleset, version)
     }
 
-    /// All versions that this node ever heard of.
+    /// Returns the heads of all versions that this node has seen.
     pub fn versions(&self) -> Result<Vec<BundleHead>, StoreError> {
         self.inner.journal.versions()
     }
 
-    /// Remembers versions that somebody else told. Waits for the disk.
+    /// Records versions learned from another source. Blocks until durable.
     pub fn keep_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
-        self.inner.journal.keep_versions(heads)
+        self.inner.journal.insert_versions(heads)
     }
 
-    /// A whole envelope, `None` when it is not there.
+    /// Reads an envelope; `None` if it is not stored.
     pub fn envelope(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
         self.inner.dir.envelope(digest)
     }
 
-    /// A whole fragment, hashed again; `None` when it is not there.
+    /// Reads a fragment and verifies its digest; `None` if it is not stored.
     pub fn fragment(&self, digest: &Digest) -> Result<Option<Bytes>, StoreError> {
         self.inner.dir.fragment(digest)
     }
 
-    /// A piece of an envelope or fragment, and its whole length.
+    /// Reads a byte range of an envelope or fragment, and returns it with the total length.
     pub fn piece(
         &self,
         digest: &Digest,
@@ -283,3 +279,7 @@ impl Store {
         self.inner.dir.piece(digest, offset, length)
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::DeadLetterKey as AsideKey;

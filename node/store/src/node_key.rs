@@ -11,23 +11,17 @@ use zeroize::Zeroizing;
 
 use crate::{StateDir, StoreError};
 
-/// The identity in a state directory cannot be used. Nothing was changed.
+/// An error loading the node key. The state directory is unchanged.
 #[derive(Debug, Error)]
 pub enum IdentityError {
     /// The key file could not be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The key file holds something else.
     #[error("{} is not a valid node key: {reason}", path.display())]
-    Malformed {
-        /// The file.
-        path: std::path::PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Malformed { path: std::path::PathBuf, reason: String },
 }
 
-/// The key in the directory; drawn and made durable when there is none.
+/// Loads the node key from `dir`, or generates and persists one if there is none.
 pub fn load_or_create(dir: &StateDir) -> Result<Identity, IdentityError> {
     let path = dir.path("origin.key");
     let text = match fs::read_to_string(&path) {
@@ -36,7 +30,7 @@ pub fn load_or_create(dir: &StateDir) -> Result<Identity, IdentityError> {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             return Err(malformed(&path, &error));
         }
-        Err(source) => return Err(StoreError::Io { what: "read", path, source }.into()),
+        Err(source) => return Err(StoreError::Io { action: "read", path, source }.into()),
     };
     let secret = match text {
         Some(text) => SecretKey::from_file(&text).map_err(|error| malformed(&path, &error))?,

@@ -8,56 +8,57 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The format of a record whose type never changed.
-pub(super) const FIRST: u8 = 1;
+pub(super) const FORMAT_V1: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
-const HEAD_BYTES: usize = 1 + CHECKSUM_BYTES;
+const HEADER_BYTES: usize = 1 + CHECKSUM_BYTES;
 
-/// Why a record is not read.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unread {
-    /// Whole, and of a later release.
+pub(super) enum DecodeError {
+    /// The record is intact, but was written by a later release.
     #[error("record format {0} is newer than this binary supports")]
     Newer(u8),
-    /// The disk changed it.
+    /// The record is corrupt.
     #[error("{0}")]
     Damaged(String),
 }
 
-/// Encode a record. Fails only when memory runs out or a map has no known length; ours have.
+/// Encodes a record. Fails only if memory runs out or a map's length is unknown, which holds for no stored
+/// type.
 pub(super) fn encode<T: Serialize>(format: u8, record: &T) -> Result<Vec<u8>, String> {
-    let mut bytes = postcard::to_extend(record, vec![0; HEAD_BYTES]).map_err(|e| e.to_string())?;
+    let mut bytes =
+        postcard::to_extend(record, vec![0; HEADER_BYTES]).map_err(|e| e.to_string())?;
     bytes[0] = format;
-    let sum = checksum(&bytes[HEAD_BYTES..]);
-    bytes[1..HEAD_BYTES].copy_from_slice(&sum);
+    let sum = checksum(&bytes[HEADER_BYTES..]);
+    bytes[1..HEADER_BYTES].copy_from_slice(&sum);
     Ok(bytes)
 }
 
-/// Decode a record of format [`FIRST`], or say what does not hold. Never panics.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unread> {
-    match opened(bytes)? {
-        (FIRST, body) => read(body),
-        (format, _) => Err(Unread::Newer(format)),
+/// Decodes a record of format 1. Never panics.
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    match split_checked(bytes)? {
+        (FORMAT_V1, body) => read(body),
+        (format, _) => Err(DecodeError::Newer(format)),
     }
 }
 
-/// Decode a record that the first release wrote as `Old`, and this one writes as `T` with format 2.
-pub(super) fn decode_grown<Old, T>(bytes: &[u8]) -> Result<T, Unread>
+/// Decodes format 2 as `T`, or format 1 (from the initial 0.1.0 build) as `Old`, which is then converted.
+pub(super) fn decode_versioned<Old, T>(bytes: &[u8]) -> Result<T, DecodeError>
 where
     Old: DeserializeOwned,
     T: DeserializeOwned + From<Old>,
 {
-    match opened(bytes)? {
-        (FIRST, body) => read::<Old>(body).map(T::from),
+    match split_checked(bytes)? {
+        (FORMAT_V1, body) => read::<Old>(body).map(T::from),
         (2, body) => read(body),
-        (format, _) => Err(Unread::Newer(format)),
+        (format, _) => Err(DecodeError::Newer(format)),
     }
 }
 
-/// The format of a record and its body, once the checksum holds.
-fn opened(bytes: &[u8]) -> Result<(u8, &[u8]), Unread> {
-    let damaged = |reason| Err(Unread::Damaged(reason));
-    let Some((head, body)) = bytes.split_at_checked(HEAD_BYTES) else {
-        return damaged(format!("{} bytes, at least {HEAD_BYTES} expected", bytes.len()));
+/// Verifies the checksum, and returns the record's format and body.
+fn split_checked(bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
+    let damaged = |reason| Err(DecodeError::Damaged(reason));
+    let Some((head, body)) = bytes.split_at_checked(HEADER_BYTES) else {
+        return damaged(format!("{} bytes, at least {HEADER_BYTES} expected", bytes.len()));
     };
     if head[1..] != checksum(body) {
         return damaged("checksum mismatch".to_owned());
@@ -65,11 +66,11 @@ fn opened(bytes: &[u8]) -> Result<(u8, &[u8]), Unread> {
     Ok((head[0], body))
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Unread> {
+fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
     match postcard::take_from_bytes(body) {
         Ok((record, [])) => Ok(record),
-        Ok((_, rest)) => Err(Unread::Damaged(format!("{} trailing bytes", rest.len()))),
-        Err(error) => Err(Unread::Damaged(error.to_string())),
+        Ok((_, rest)) => Err(DecodeError::Damaged(format!("{} trailing bytes", rest.len()))),
+        Err(error) => Err(DecodeError::Damaged(error.to_string())),
     }
 }
 
@@ -85,9 +86,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_found() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let record = ("treasure_hunt/prod".to_owned(), 7u64, vec![1u8, 2, 3]);
-        let bytes = encode(FIRST, &record).unwrap();
+        let bytes = encode(FORMAT_V1, &record).unwrap();
         assert_eq!(decode(&bytes), Ok(record));
         for at in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use cairn_merkle::Digest;
 
 use crate::Store;
-use crate::content::{Kind, read, remove_if_there};
+use crate::content::{Kind, read, remove_if_exists};
 use crate::dir::{StateDir, write_new};
 use crate::error::StoreError;
 
-/// Synced files in `tmp/`. The writer moves them into place with the [`crate::Persist`] that carries them;
-/// dropping the spool removes them. All methods wait for the disk.
+/// Fsynced files in `tmp/`. The writer moves them into the store with the [`crate::Persist`] that carries
+/// them; dropping the spool removes them. All methods block on disk I/O.
 #[derive(Debug)]
 pub struct Spool {
     dir: Arc<StateDir>,
@@ -20,15 +20,15 @@ pub struct Spool {
 }
 
 impl Store {
-    /// An empty spool.
+    /// Creates an empty spool.
     pub fn spool(&self) -> Spool {
         Spool { dir: self.inner.dir.clone(), files: Vec::new() }
     }
 }
 
 impl Spool {
-    /// Adds a fragment that the caller has verified. If the store has the same bytes, the spool keeps a link to
-    /// that file, which survives the removal of the bundles that have it.
+    /// Adds a fragment that the caller has verified. If the store has the same bytes, the spool hard-links
+    /// that file, so that the content survives the removal of the bundles that use it.
     pub fn add(&mut self, digest: Digest, bytes: &[u8]) -> Result<(), StoreError> {
         let (path, stored) = (self.dir.temp_path(), self.dir.fragment_path(&digest));
         self.files.push((digest, path.clone()));
@@ -40,8 +40,8 @@ impl Spool {
         }
     }
 
-    /// Gives the files their names, which are durable once their folder was synced.
-    pub(super) fn place(&self) -> Result<(), StoreError> {
+    /// Renames the files to their final paths. The renames are durable once the directory is fsynced.
+    pub(super) fn install(&self) -> Result<(), StoreError> {
         self.files.iter().try_for_each(|(digest, path)| {
             let target = self.dir.content(Kind::Fragment, digest);
             fs::rename(path, &target).map_err(StoreError::io("rename into", &target))
@@ -51,9 +51,9 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        // Also after `place`: renaming a link onto its own file leaves both names.
+        // Also needed after `install`: renaming a hard link onto its own file leaves both names.
         for (_, path) in self.files.drain(..) {
-            if let Err(error) = remove_if_there(path) {
+            if let Err(error) = remove_if_exists(path) {
                 tracing::warn!(%error, "cannot remove a temporary file; the next start removes it");
             }
         }

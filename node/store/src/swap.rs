@@ -11,15 +11,15 @@ use cairn_gossip::paged::{Page, Swap};
 use cairn_merkle::Digest;
 
 use crate::error::StoreError;
-use crate::free_space::has_spare_room;
+use crate::free_space::has_spare_space;
 
 const BLOCK_BYTES: usize = 4_096;
 
-/// Pages in blocks that are used again, so the file is no larger than the indexes ever were.
+/// Stores pages in reusable blocks, so the file never exceeds the peak size of the indexes.
 #[derive(Debug)]
 pub(super) struct SwapFile {
     dir: PathBuf,
-    /// Made for the first page.
+    /// Created on the first write.
     file: OnceLock<Arc<File>>,
     blocks: Mutex<Blocks>,
     failure: OnceLock<StoreError>,
@@ -32,7 +32,7 @@ struct Blocks {
 }
 
 #[derive(Debug)]
-struct Swapped {
+struct SwappedPage {
     swap: Arc<SwapFile>,
     file: Arc<File>,
     offsets: Vec<u64>,
@@ -46,7 +46,7 @@ impl SwapFile {
         Arc::new(SwapFile { dir: dir.to_owned(), file, blocks, failure })
     }
 
-    /// The reason, once a page could not be read back.
+    /// Returns the first error from reading a page back, if any.
     pub(super) fn failure(&self) -> Option<&StoreError> {
         self.failure.get()
     }
@@ -64,7 +64,7 @@ impl SwapFile {
     }
 
     fn try_write(self: Arc<Self>, page: &[u8]) -> io::Result<Arc<dyn Page>> {
-        if !has_spare_room(&self.dir) {
+        if !has_spare_space(&self.dir) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let file = match self.file.get() {
@@ -76,7 +76,7 @@ impl SwapFile {
         };
         let offsets = page.chunks(BLOCK_BYTES).map(|_| self.allocate()).collect();
         let (length_bytes, digest) = (page.len(), Digest::of(page));
-        let swapped = Swapped { swap: self, file, offsets, length_bytes, digest };
+        let swapped = SwappedPage { swap: self, file, offsets, length_bytes, digest };
         for (block, offset) in page.chunks(BLOCK_BYTES).zip(&swapped.offsets) {
             swapped.file.write_all_at(block, *offset)?;
         }
@@ -86,14 +86,14 @@ impl SwapFile {
 
 impl Swap for SwapFile {
     fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>> {
-        let written = self.try_write(page);
-        written
+        let result = self.try_write(page);
+        result
             .inspect_err(|error| tracing::debug!(%error, "swap failed; page stays in memory"))
             .ok()
     }
 }
 
-impl Swapped {
+impl SwappedPage {
     fn try_read(&self) -> io::Result<Vec<u8>> {
         let mut page = vec![0; self.length_bytes];
         for (block, offset) in page.chunks_mut(BLOCK_BYTES).zip(&self.offsets) {
@@ -106,16 +106,16 @@ impl Swapped {
     }
 }
 
-impl Page for Swapped {
+impl Page for SwappedPage {
     fn read(&self) -> Option<Vec<u8>> {
         let failed = StoreError::io("read the log's index in", &self.swap.dir);
         self.try_read().map_err(|error| self.swap.failure.get_or_init(|| failed(error))).ok()
     }
 }
 
-impl Drop for Swapped {
+impl Drop for SwappedPage {
     fn drop(&mut self) {
-        // A start pages out more than it keeps. Where the file system refuses, the blocks are only used again.
+        // Startup pages out more than it keeps. If hole punching is unsupported, the blocks are still reused.
         #[cfg(target_os = "linux")]
         for offset in &self.offsets {
             use rustix::fs::{FallocateFlags as Flags, fallocate};
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blocks_are_used_again_and_damage_is_a_failure() {
+    fn blocks_are_reused_and_corruption_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let swap = SwapFile::new(dir.path());
         let bytes = |first: u8| (first..=250).cycle().take(10_000).collect::<Vec<_>>();

@@ -19,12 +19,12 @@ use cairn_trust::identity::Identity;
 
 use crate::{node_key, *};
 
-/// A bundle whose envelope says which fragments it has: one digest and length after another.
-fn opener(_: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, String> {
+/// Decodes a test envelope, which is just a list of fragment digests and lengths.
+fn decode_envelope(_: &Digest, envelope: &[u8]) -> Result<Vec<BlobRef>, String> {
     postcard::from_bytes::<Vec<BlobRef>>(envelope).map_err(|error| error.to_string())
 }
 
-struct Opened {
+struct Fixture {
     store: Store,
     writer: Writer,
     done: mpsc::Receiver<Done>,
@@ -32,17 +32,17 @@ struct Opened {
     identity: Identity,
 }
 
-fn open(state: &Path) -> Result<Opened, StoreError> {
+fn open(state: &Path) -> Result<Fixture, StoreError> {
     let dir = Arc::new(StateDir::open(state)?);
     let identity = node_key::load_or_create(&dir).unwrap();
-    let (store, recovered) = Store::open(dir, identity.node(), &opener)?;
-    let (tell, done) = mpsc::channel();
-    let writer = store.writer(move |group| drop(tell.send(group)))?;
-    Ok(Opened { store, writer, done, recovered, identity })
+    let (store, recovered) = Store::open(dir, identity.node(), &decode_envelope)?;
+    let (tx, done) = mpsc::channel();
+    let writer = store.writer(move |group| drop(tx.send(group)))?;
+    Ok(Fixture { store, writer, done, recovered, identity })
 }
 
-impl Opened {
-    /// Write and wait until it is durable.
+impl Fixture {
+    /// Submits the writes and waits until they are durable.
     fn write(&self, replica: Vec<Write>, core: Vec<cairn_core::Write>) {
         self.writer.persist(vec![Persist::new(TicketId::Shell(1), replica, core)]).unwrap();
         match self.done.recv().unwrap() {
@@ -96,12 +96,12 @@ fn bundle(content: &[u8]) -> (BundleHead, Bytes, BlobRef) {
 }
 
 #[test]
-fn everything_that_was_durable_is_there_after_every_prefix() {
+fn every_prefix_of_durable_writes_is_recovered() {
     const STEPS: usize = 6;
     for steps in 0..=STEPS {
         let dir = tempfile::tempdir().unwrap();
         let state = dir.path().join("state");
-        let opened = open(&state).unwrap();
+        let fixture = open(&state).unwrap();
         let (head, envelope, blob) = bundle(b"fragment");
         let digest = head.bundle.digest;
         let stream = Stream { origin: NodeId([7; 16]), incarnation: Incarnation::default() };
@@ -109,14 +109,13 @@ fn everything_that_was_durable_is_there_after_every_prefix() {
         let live = ActivationRecord { generation: 3, digest, version: "1.0.0".to_owned() };
         for step in 0..steps {
             match step {
-                0 => {
-                    opened.write(vec![Write::Batch { position: 0, batch: opened.batch(1) }], vec![])
-                }
+                0 => fixture
+                    .write(vec![Write::Batch { position: 0, batch: fixture.batch(1) }], vec![]),
                 1 => {
                     let name = "hunt/prod".to_owned();
-                    opened.write(vec![Write::Channel { name, record: record(1) }], vec![]);
+                    fixture.write(vec![Write::Channel { name, record: record(1) }], vec![]);
                 }
-                2 => opened.write(
+                2 => fixture.write(
                     vec![
                         Write::Envelope { digest, bytes: envelope.clone() },
                         Write::Blob { digest: blob.digest, bytes: Bytes::from_static(b"fragment") },
@@ -124,8 +123,8 @@ fn everything_that_was_durable_is_there_after_every_prefix() {
                     ],
                     vec![],
                 ),
-                3 => opened.write(
-                    vec![Write::Batch { position: 1, batch: opened.batch(3) }],
+                3 => fixture.write(
+                    vec![Write::Batch { position: 1, batch: fixture.batch(3) }],
                     vec![cairn_core::Write::Cursor {
                         name: "game".to_owned(),
                         cursor: cursor.clone(),
@@ -133,47 +132,48 @@ fn everything_that_was_durable_is_there_after_every_prefix() {
                 ),
                 4 => {
                     let (channel, records) = ("hunt/prod".to_owned(), vec![live.clone()]);
-                    opened.write(vec![], vec![cairn_core::Write::Activations { channel, records }]);
+                    fixture
+                        .write(vec![], vec![cairn_core::Write::Activations { channel, records }]);
                 }
-                _ => opened
+                _ => fixture
                     .write(vec![Write::RemoveBundle { digest, blobs: vec![blob.digest] }], vec![]),
             }
         }
-        let (node, boot) = (opened.identity.node(), opened.recovered.replica.boot);
-        drop(opened);
+        let (node, boot) = (fixture.identity.node(), fixture.recovered.replica.boot);
+        drop(fixture);
 
-        let again = open(&state).unwrap();
-        let found = &again.recovered;
+        let reopened = open(&state).unwrap();
+        let found = &reopened.recovered;
         assert_eq!(found.replica.node, node);
-        assert!(found.replica.boot > boot, "each start is later");
+        assert!(found.replica.boot > boot, "the boot number increases");
         let log: Vec<_> = found.replica.log.iter().map(|header| header.first_seq).collect();
         assert_eq!(log, [1, 3][..usize::from(steps > 0) + usize::from(steps > 3)]);
         assert_eq!(
             found.replica.channels.get("hunt/prod"),
             (steps > 1).then(|| record(1)).as_ref()
         );
-        let held = (3..STEPS).contains(&steps);
-        assert_eq!(found.replica.heads, if held { vec![head] } else { vec![] });
-        assert_eq!(found.replica.bundles.len(), usize::from(held));
-        assert_eq!(found.replica.blobs.contains_key(&blob.digest), held);
+        let has_bundle = (3..STEPS).contains(&steps);
+        assert_eq!(found.replica.heads, if has_bundle { vec![head] } else { vec![] });
+        assert_eq!(found.replica.bundles.len(), usize::from(has_bundle));
+        assert_eq!(found.replica.blobs.contains_key(&blob.digest), has_bundle);
         assert_eq!(found.cursors.get("game"), (steps > 3).then_some(&cursor));
         assert_eq!(found.activations.get("hunt/prod"), (steps > 4).then(|| vec![live]).as_ref());
         if steps > 3 {
-            assert_eq!(again.store.batch(1).unwrap(), Some(again.batch(3)));
-            assert_eq!(again.store.batch(0).unwrap(), Some(again.batch(1)));
-            assert_eq!(again.store.batch(2).unwrap(), None);
+            assert_eq!(reopened.store.batch(1).unwrap(), Some(reopened.batch(3)));
+            assert_eq!(reopened.store.batch(0).unwrap(), Some(reopened.batch(1)));
+            assert_eq!(reopened.store.batch(2).unwrap(), None);
         }
     }
 }
 
 #[test]
-fn a_flipped_bit_in_a_fragment_is_found_and_fetched_again() {
+fn corrupt_fragment_is_detected_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let (head, envelope, blob) = bundle(b"fragment");
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     let digest = head.bundle.digest;
-    opened.write(
+    fixture.write(
         vec![
             Write::Envelope { digest, bytes: envelope },
             Write::Blob { digest: blob.digest, bytes: Bytes::from_static(b"fragment") },
@@ -183,192 +183,192 @@ fn a_flipped_bit_in_a_fragment_is_found_and_fetched_again() {
     );
     let path = state.join("fragments").join(blob.digest.to_string());
     fs::write(&path, b"fragmenu").unwrap();
-    // While running: refused when it is read whole, and gone afterwards.
-    let error = opened.store.fragment(&blob.digest).unwrap_err();
+    // At run time, a full read fails and removes the file.
+    let error = fixture.store.fragment(&blob.digest).unwrap_err();
     assert!(matches!(error, StoreError::BlobDamaged { .. }), "{error}");
-    assert_eq!(opened.store.fragment(&blob.digest).unwrap(), None);
-    // At start: not reported as held, so the replica fetches it.
+    assert_eq!(fixture.store.fragment(&blob.digest).unwrap(), None);
+    // At startup, the fragment is reported as missing, so the replica fetches it.
     fs::write(&path, b"fragmenu").unwrap();
-    drop(opened);
-    let again = open(&state).unwrap();
-    assert!(again.recovered.replica.blobs.is_empty());
-    assert_eq!(again.recovered.replica.bundles.len(), 1);
+    drop(fixture);
+    let reopened = open(&state).unwrap();
+    assert!(reopened.recovered.replica.blobs.is_empty());
+    assert_eq!(reopened.recovered.replica.bundles.len(), 1);
     assert!(!path.exists());
 }
 
 #[test]
-fn a_damaged_envelope_and_orphans_are_removed() {
+fn corrupt_envelope_and_orphaned_fragments_are_removed() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let (head, envelope, blob) = bundle(b"fragment");
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     let digest = head.bundle.digest;
-    opened.write(
+    fixture.write(
         vec![
             Write::Envelope { digest, bytes: envelope },
             Write::Blob { digest: blob.digest, bytes: Bytes::from_static(b"fragment") },
         ],
         vec![],
     );
-    drop(opened);
+    drop(fixture);
     fs::write(state.join("bundles").join(digest.to_string()), b"\xff\xff\xff").unwrap();
-    let again = open(&state).unwrap();
-    assert!(again.recovered.replica.bundles.is_empty());
-    assert!(again.recovered.replica.blobs.is_empty());
+    let reopened = open(&state).unwrap();
+    assert!(reopened.recovered.replica.bundles.is_empty());
+    assert!(reopened.recovered.replica.blobs.is_empty());
     assert_eq!(fs::read_dir(state.join("fragments")).unwrap().count(), 0);
 }
 
 #[test]
-fn a_damaged_log_ends_where_the_damage_is_and_own_events_are_kept_aside() {
+fn corrupt_log_is_truncated_and_own_events_are_dead_lettered() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
-    // What stood at place 1 is lost.
+    let fixture = open(&state).unwrap();
+    // The batch at offset 1 is lost.
     let batches =
-        [0, 2, 3].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
-    opened.write(batches.into(), vec![]);
-    drop(opened);
-    let opened = open(&state).unwrap();
-    assert_eq!(opened.recovered.replica.log.len(), 1);
-    opened.write(vec![Write::Batch { position: 1, batch: opened.batch(3) }], vec![]);
-    let aside = opened.store.inner.journal.aside().unwrap();
-    assert_eq!(aside, [((0, 0, 5), opened.batch(5)), ((0, 0, 7), opened.batch(7))]);
-    // Others have their places by now, and are put aside as well: none takes the place of another.
+        [0, 2, 3].map(|position| Write::Batch { position, batch: fixture.batch(position * 2 + 1) });
+    fixture.write(batches.into(), vec![]);
+    drop(fixture);
+    let fixture = open(&state).unwrap();
+    assert_eq!(fixture.recovered.replica.log.len(), 1);
+    fixture.write(vec![Write::Batch { position: 1, batch: fixture.batch(3) }], vec![]);
+    let dead_letters = fixture.store.inner.journal.dead_letters().unwrap();
+    assert_eq!(dead_letters, [((0, 0, 5), fixture.batch(5)), ((0, 0, 7), fixture.batch(7))]);
+    // New batches reuse the offsets. Dead-lettering them must not overwrite the earlier entries.
     let batches =
-        [2, 3].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 5) });
-    opened.write(batches.into(), vec![]);
-    opened.write(vec![Write::DeadLetter { positions: vec![2, 3] }], vec![]);
-    let aside = opened.store.inner.journal.aside().unwrap();
-    assert_eq!(aside.iter().map(|(key, _)| key.2).collect::<Vec<_>>(), [5, 7, 9, 11]);
-    drop(opened);
+        [2, 3].map(|position| Write::Batch { position, batch: fixture.batch(position * 2 + 5) });
+    fixture.write(batches.into(), vec![]);
+    fixture.write(vec![Write::DeadLetter { positions: vec![2, 3] }], vec![]);
+    let dead_letters = fixture.store.inner.journal.dead_letters().unwrap();
+    assert_eq!(dead_letters.iter().map(|(key, _)| key.2).collect::<Vec<_>>(), [5, 7, 9, 11]);
+    drop(fixture);
     assert_eq!(open(&state).unwrap().recovered.replica.log.len(), 4);
 }
 
-/// Page by page. What a page held may be lost, and then the database is, or it may not matter.
+/// Corrupts each page in turn. The store either opens, or discards the database and starts empty.
 #[test]
-fn no_damaged_page_keeps_a_store_from_opening() {
+fn store_opens_after_corruption_of_any_page() {
     const PAGE_BYTES: usize = 4_096;
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
+    let store = open(&state).unwrap();
     let batches =
-        (0..40).map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
-    opened.write(batches.collect(), vec![]);
-    opened.write(vec![Write::Channel { name: "hunt/prod".to_owned(), record: record(1) }], vec![]);
-    drop(opened);
+        (0..40).map(|position| Write::Batch { position, batch: store.batch(position * 2 + 1) });
+    store.write(batches.collect(), vec![]);
+    store.write(vec![Write::Channel { name: "hunt/prod".to_owned(), record: record(1) }], vec![]);
+    drop(store);
     let (database, key) = (state.join("cairn.redb"), state.join("origin.key"));
-    let whole = [&database, &key].map(|path| fs::read(path).unwrap());
+    let intact = [&database, &key].map(|path| fs::read(path).unwrap());
     let used = |page: &&[u8]| page.iter().any(|byte| *byte != 0);
     let used: Vec<usize> = (0..)
-        .zip(whole[0].chunks(PAGE_BYTES))
+        .zip(intact[0].chunks(PAGE_BYTES))
         .filter(|(_, page)| used(page))
         .map(|(at, _)| at)
         .collect();
     assert!(used.len() > 5);
     for page in used {
         for (from, length) in [(0, PAGE_BYTES), (64, 8)] {
-            let mut bytes = whole[0].clone();
+            let mut bytes = intact[0].clone();
             let start = page * PAGE_BYTES + from;
             bytes[start..start + length].iter_mut().for_each(|byte| *byte ^= 0x55);
             fs::write(&database, &bytes).unwrap();
-            fs::write(&key, &whole[1]).unwrap();
+            fs::write(&key, &intact[1]).unwrap();
             let state_dir = Arc::new(StateDir::open(&state).unwrap());
             let node = node_key::load_or_create(&state_dir).unwrap().node();
-            let opened = Store::open(state_dir.clone(), node, &opener).map(drop);
-            if let Err(error) = opened {
-                let put = Store::begin_again(error, &state_dir, node);
-                put.unwrap_or_else(|error| panic!("page {page} from {from}: {error:?}"));
+            let store = Store::open(state_dir.clone(), node, &decode_envelope).map(drop);
+            if let Err(error) = store {
+                let reset = Store::reinitialize(error, &state_dir, node);
+                reset.unwrap_or_else(|error| panic!("page {page} from {from}: {error:?}"));
                 let node = node_key::load_or_create(&state_dir).unwrap().node();
-                Store::open(state_dir, node, &opener).unwrap();
+                Store::open(state_dir, node, &decode_envelope).unwrap();
             }
         }
     }
 }
 
 #[test]
-fn a_crash_while_a_key_is_given_up_leaves_a_node_that_starts() {
+fn node_starts_after_crash_during_key_retirement() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
-    let first = opened.identity.node();
-    // A damaged key, and a database that cannot be written just then.
+    let fixture = open(&state).unwrap();
+    let first = fixture.identity.node();
+    // The key is corrupt, and the database is temporarily unwritable.
     let key = fs::read(state.join("origin.key")).unwrap();
     fs::write(state.join("origin.key"), "?").unwrap();
-    Store::disown(opened.store.dir()).unwrap_err();
-    drop(opened);
+    Store::discard_key(fixture.store.dir()).unwrap_err();
+    drop(fixture);
     assert_eq!(fs::read(state.join("origin.key")).unwrap(), b"?", "the next start tries again");
 
-    // The database is lost, and the agent ends before its key is put aside.
+    // The database is corrupt, and the agent exits before it renames the retired key.
     fs::write(state.join("origin.key"), &key).unwrap();
     fs::write(state.join("cairn.redb"), "?").unwrap();
     let state_dir = StateDir::open(&state).unwrap();
-    let in_the_way = state.join("origin.key.retired");
-    fs::create_dir_all(in_the_way.join("x")).unwrap();
+    let obstacle = state.join("origin.key.retired");
+    fs::create_dir_all(obstacle.join("x")).unwrap();
     let damaged =
         || StoreError::Damaged { table: "log", key: String::new(), reason: String::new() };
-    Store::begin_again(damaged(), &state_dir, first).unwrap_err();
+    Store::reinitialize(damaged(), &state_dir, first).unwrap_err();
     drop(state_dir);
     assert_eq!(fs::read(state.join("cairn.redb.damaged")).unwrap(), b"?");
-    fs::remove_dir_all(&in_the_way).unwrap();
+    fs::remove_dir_all(&obstacle).unwrap();
     let retired = open(&state).err().unwrap();
     assert!(matches!(retired, StoreError::Retired { .. }), "{retired}");
-    Store::begin_again(retired, &StateDir::open(&state).unwrap(), first).unwrap();
-    let again = open(&state).unwrap();
-    assert_ne!(again.identity.node(), first);
-    assert_eq!(again.recovered.replica.former, [first]);
+    Store::reinitialize(retired, &StateDir::open(&state).unwrap(), first).unwrap();
+    let reopened = open(&state).unwrap();
+    assert_ne!(reopened.identity.node(), first);
+    assert_eq!(reopened.recovered.replica.former, [first]);
 }
 
 #[test]
-fn another_key_is_refused_and_a_retired_one_replaced() {
+fn foreign_key_is_rejected_and_retired_key_is_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
-    let (first, boot) = (opened.identity.node(), opened.recovered.replica.boot);
-    drop(opened);
+    let fixture = open(&state).unwrap();
+    let (first, boot) = (fixture.identity.node(), fixture.recovered.replica.boot);
+    drop(fixture);
     fs::rename(state.join("origin.key"), dir.path().join("kept")).unwrap();
     let error = open(&state).err().unwrap();
     assert!(matches!(error, StoreError::OtherKey { .. }), "{error}");
 
     fs::rename(dir.path().join("kept"), state.join("origin.key")).unwrap();
-    let opened = open(&state).unwrap();
-    opened.store.retire_key().unwrap();
-    drop(opened);
-    let again = open(&state).unwrap();
-    assert_ne!(again.identity.node(), first);
-    assert_eq!(again.recovered.replica.former, [first]);
-    assert!(again.recovered.replica.boot > boot, "the counter goes on");
+    let fixture = open(&state).unwrap();
+    fixture.store.retire_key().unwrap();
+    drop(fixture);
+    let reopened = open(&state).unwrap();
+    assert_ne!(reopened.identity.node(), first);
+    assert_eq!(reopened.recovered.replica.former, [first]);
+    assert!(reopened.recovered.replica.boot > boot, "the boot number increases");
 }
 
 #[test]
-fn what_is_forgotten_leaves_no_gap() {
+fn expiry_leaves_no_gap_in_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     let batches =
-        [0, 1, 2].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
-    opened.write(batches.into(), vec![]);
+        [0, 1, 2].map(|position| Write::Batch { position, batch: fixture.batch(position * 2 + 1) });
+    fixture.write(batches.into(), vec![]);
     let notice = Notice { kind: Notice::EPOCH, body: Bytes::from_static(b"7") };
     let age = std::time::Duration::from_secs(5);
     for first in [2, 3] {
         let name = String::new();
-        let noted = Write::Notice { kind: notice.kind, name, notice: notice.clone() };
-        opened
-            .write(vec![noted, Write::Expire { first, horizon: 0 }, Write::EpochAge(age)], vec![]);
+        let write = Write::Notice { kind: notice.kind, name, notice: notice.clone() };
+        fixture
+            .write(vec![write, Write::Expire { first, horizon: 0 }, Write::EpochAge(age)], vec![]);
     }
-    drop(opened);
-    let again = open(&state).unwrap();
-    let found = &again.recovered.replica;
+    drop(fixture);
+    let reopened = open(&state).unwrap();
+    let found = &reopened.recovered.replica;
     assert_eq!((found.log_first, found.log.len(), found.epoch_age), (3, 0, age));
     assert_eq!(found.notices, [notice]);
 }
 
 #[test]
-fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
+fn eviction_records_persist_until_their_epoch_expires() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     let batch = |first_seq| {
-        let signed = opened.batch(first_seq);
+        let signed = fixture.batch(first_seq);
         let mut batch = signed.batch().unwrap();
         batch.events[0].key = Some(EventKey { scope: "night".to_owned(), n: first_seq });
         batch.events[0].idempotency = Some([first_seq as u8; 16]);
@@ -376,37 +376,43 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
     };
     let batches =
         [0, 1, 2].map(|local| Write::Batch { position: local, batch: batch(local * 2 + 1) });
-    opened.write(batches.into(), vec![]);
-    let node = opened.identity.node();
+    fixture.write(batches.into(), vec![]);
+    let node = fixture.identity.node();
     let stream = Stream { origin: node, incarnation: Incarnation::default() };
-    let life = Dropped { stream, seq: 4, parent: None };
+    let position = Dropped { stream, seq: 4, parent: None };
     let ages = vec![(2, std::time::Duration::from_secs(60))];
-    let (streams, own) = (vec![life], vec![node]);
+    let (incarnations, own) = (vec![position], vec![node]);
     let dropped = Write::Drop {
         first: 2,
-        streams,
+        streams: incarnations,
         lamport: 9,
         own: own.clone(),
         displaced: Default::default(),
     };
-    let aside = Write::DeadLetter { positions: vec![0] };
-    opened.write(vec![aside, dropped, Write::LogAges(ages.clone())], vec![]);
-    opened.write(vec![Write::Replicated { before: 1 }], vec![]);
-    drop(opened);
+    let dead_letters = Write::DeadLetter { positions: vec![0] };
+    fixture.write(vec![dead_letters, dropped, Write::LogAges(ages.clone())], vec![]);
+    fixture.write(vec![Write::Replicated { before: 1 }], vec![]);
+    drop(fixture);
 
-    let again = open(&state).unwrap();
-    let found = &again.recovered.replica;
+    let reopened = open(&state).unwrap();
+    let found = &reopened.recovered.replica;
     assert_eq!((found.log_first, found.log.len(), found.lamport), (2, 1, 9));
-    assert_eq!((&found.dropped, &found.log_ages, found.replicated), (&vec![life], &ages, Some(1)));
-    let numbers = found.dropped_keys.iter().map(|(place, batch)| (*place, batch.keys[0].1.n));
+    assert_eq!(
+        (&found.dropped, &found.log_ages, found.replicated),
+        (&vec![position], &ages, Some(1))
+    );
+    let numbers = found.dropped_keys.iter().map(|(offset, batch)| (*offset, batch.keys[0].1.n));
     assert_eq!(numbers.collect::<Vec<_>>(), [(0, 1), (1, 3)]);
     assert_eq!(found.dropped_keys[0].1.idempotency, [(0, [1; 16])]);
-    let aside = again.store.aside().unwrap();
-    assert_eq!((aside.len(), aside[0].0, aside[0].1.batch().unwrap().first_seq), (1, (0, 0, 1), 1));
-    again.store.remove_aside((0, 0, 1)).unwrap();
-    assert!(again.store.aside().unwrap().is_empty());
+    let dead_letters = reopened.store.dead_letters().unwrap();
+    assert_eq!(
+        (dead_letters.len(), dead_letters[0].0, dead_letters[0].1.batch().unwrap().first_seq),
+        (1, (0, 0, 1), 1)
+    );
+    reopened.store.remove_dead_letter((0, 0, 1)).unwrap();
+    assert!(reopened.store.dead_letters().unwrap().is_empty());
 
-    // Keys are bounded, also where no epoch passes.
+    // The number of keys is bounded even if the epoch never advances.
     let dropped = Write::Drop {
         first: 2,
         streams: vec![],
@@ -414,34 +420,34 @@ fn what_is_dropped_stays_known_until_its_epoch_is_forgotten() {
         own,
         displaced: cairn_gossip::Displaced([0..1, 0..0, 0..1]),
     };
-    again.write(vec![dropped], vec![]);
-    drop(again);
-    let again = open(&state).unwrap();
-    let places = again.recovered.replica.dropped_keys.iter().map(|(place, _)| *place);
-    assert_eq!(places.collect::<Vec<_>>(), [1]);
+    reopened.write(vec![dropped], vec![]);
+    drop(reopened);
+    let reopened = open(&state).unwrap();
+    let offsets = reopened.recovered.replica.dropped_keys.iter().map(|(offset, _)| *offset);
+    assert_eq!(offsets.collect::<Vec<_>>(), [1]);
 
-    again.write(vec![Write::Expire { first: 3, horizon: 1 }], vec![]);
-    drop(again);
+    reopened.write(vec![Write::Expire { first: 3, horizon: 1 }], vec![]);
+    drop(reopened);
     let found = open(&state).unwrap().recovered.replica;
     assert!(found.dropped.is_empty() && found.dropped_keys.is_empty() && found.log.is_empty());
 }
 
 #[test]
-fn a_failed_write_stops_the_writer_for_good() {
+fn failed_write_stops_the_writer_permanently() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     fs::remove_dir_all(state.join("fragments")).unwrap();
     let blob = Write::Blob { digest: Digest::of(b"x"), bytes: Bytes::from_static(b"x") };
     let persist = |write| vec![Persist::new(TicketId::Shell(1), vec![write], vec![])];
-    opened.writer.persist(persist(blob)).unwrap();
-    assert!(matches!(opened.done.recv().unwrap(), Done::Failed(_)));
-    // Nothing is acknowledged any more, whatever it is.
-    let _ = opened
+    fixture.writer.persist(persist(blob)).unwrap();
+    assert!(matches!(fixture.done.recv().unwrap(), Done::Failed(_)));
+    // No further write is acknowledged.
+    let _ = fixture
         .writer
         .persist(persist(Write::Channel { name: "a/b".to_owned(), record: record(1) }));
-    assert!(opened.done.recv().is_err());
-    drop(opened);
+    assert!(fixture.done.recv().is_err());
+    drop(fixture);
     fs::create_dir(state.join("fragments")).unwrap();
     fs::set_permissions(
         state.join("fragments"),
@@ -452,81 +458,81 @@ fn a_failed_write_stops_the_writer_for_good() {
 }
 
 #[test]
-fn pieces_are_cut_at_the_end() {
+fn range_reads_are_clamped_to_the_blob_length() {
     let dir = tempfile::tempdir().unwrap();
-    let opened = open(&dir.path().join("state")).unwrap();
+    let fixture = open(&dir.path().join("state")).unwrap();
     let digest = Digest::of(b"fragment");
-    opened.write(vec![Write::Blob { digest, bytes: Bytes::from_static(b"fragment") }], vec![]);
-    let piece = |offset, length| opened.store.piece(&digest, offset, length).unwrap().unwrap();
+    fixture.write(vec![Write::Blob { digest, bytes: Bytes::from_static(b"fragment") }], vec![]);
+    let piece = |offset, length| fixture.store.piece(&digest, offset, length).unwrap().unwrap();
     assert_eq!(piece(0, 4), (8, Bytes::from_static(b"frag")));
     assert_eq!(piece(4, 100), (8, Bytes::from_static(b"ment")));
     assert_eq!(piece(9, 100), (8, Bytes::new()));
-    assert_eq!(opened.store.piece(&Digest::of(b"?"), 0, 1).unwrap(), None);
+    assert_eq!(fixture.store.piece(&Digest::of(b"?"), 0, 1).unwrap(), None);
 }
 
 #[test]
-fn content_that_comes_back_right_after_its_removal_stays() {
+fn content_rewritten_right_after_removal_is_kept() {
     let dir = tempfile::tempdir().unwrap();
-    let opened = open(&dir.path().join("state")).unwrap();
+    let fixture = open(&dir.path().join("state")).unwrap();
     let bytes = Bytes::from_static(b"shared by two bundles");
     let (digest, old) = (Digest::of(&bytes), Digest([7; 32]));
-    // Handed over at once, so that one group would take them together.
+    // Submit without waiting, so that the writer could batch all three.
     for round in 0..50 {
         let put = Write::Blob { digest, bytes: bytes.clone() };
         let remove = Write::RemoveBundle { digest: old, blobs: vec![digest] };
         for (ticket, write) in [(1, put.clone()), (2, remove), (3, put)] {
             let ticket = TicketId::Shell(ticket);
             let (replica, core) = (vec![write], Vec::new());
-            opened.writer.persist(vec![Persist::new(ticket, replica, core)]).unwrap();
+            fixture.writer.persist(vec![Persist::new(ticket, replica, core)]).unwrap();
         }
         let mut durable = 0;
         while durable < 3 {
-            match opened.done.recv().unwrap() {
+            match fixture.done.recv().unwrap() {
                 Done::Durable(tickets) => durable += tickets.len(),
                 Done::Full(error) | Done::Failed(error) => panic!("{error}"),
             }
         }
-        let held = opened.store.fragment(&digest).unwrap();
-        assert_eq!(held.as_ref(), Some(&bytes), "round {round}");
+        let stored = fixture.store.fragment(&digest).unwrap();
+        assert_eq!(stored.as_ref(), Some(&bytes), "round {round}");
     }
 }
 
 #[test]
-fn what_is_handed_over_together_is_one_transaction() {
+fn writes_submitted_together_share_a_transaction() {
     let dir = tempfile::tempdir().unwrap();
-    let opened = open(&dir.path().join("state")).unwrap();
+    let fixture = open(&dir.path().join("state")).unwrap();
     for _ in 0..50 {
         let persists = [1, 2, 3].map(|ticket| {
             let write = Write::Channel { name: "a/b".to_owned(), record: record(ticket as u8) };
             Persist::new(TicketId::Shell(ticket), vec![write], vec![])
         });
         let tickets = persists.each_ref().map(|persist| persist.ticket);
-        opened.writer.persist(persists.into()).unwrap();
-        assert!(matches!(opened.done.recv().unwrap(), Done::Durable(done) if done == tickets));
+        fixture.writer.persist(persists.into()).unwrap();
+        assert!(matches!(fixture.done.recv().unwrap(), Done::Durable(done) if done == tickets));
     }
 }
 
 #[test]
-fn what_is_spared_stays_when_its_bundle_goes() {
+fn pinned_fragment_survives_bundle_removal() {
     let dir = tempfile::tempdir().unwrap();
-    let opened = open(&dir.path().join("state")).unwrap();
+    let fixture = open(&dir.path().join("state")).unwrap();
     let contents = [b"live".as_slice(), b"old"].map(Bytes::from_static);
     let [live, old] = contents.each_ref().map(|bytes| Digest::of(bytes));
     for (digest, bytes) in [(live, &contents[0]), (old, &contents[1])] {
-        opened.write(vec![Write::Blob { digest, bytes: bytes.clone() }], Vec::new());
+        fixture.write(vec![Write::Blob { digest, bytes: bytes.clone() }], Vec::new());
     }
-    opened.store.spare(std::collections::BTreeSet::from([live]));
+    fixture.store.pin(std::collections::BTreeSet::from([live]));
     let bundle = Digest([7; 32]);
     let remove = Write::RemoveBundle { digest: bundle, blobs: vec![live, old] };
-    opened.write(vec![remove], Vec::new());
-    assert!(opened.store.fragment(&live).unwrap().is_some());
-    assert!(opened.store.fragment(&old).unwrap().is_none());
+    fixture.write(vec![remove], Vec::new());
+    assert!(fixture.store.fragment(&live).unwrap().is_some());
+    assert!(fixture.store.fragment(&old).unwrap().is_none());
 }
 
 #[test]
-fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
+fn channel_history_outlives_the_record_and_is_bounded() {
     let dir = tempfile::tempdir().unwrap();
-    let opened = open(&dir.path().join("state")).unwrap();
+    let fixture = open(&dir.path().join("state")).unwrap();
     let version = BundleRef { digest: Digest([1; 32]), version: "1".to_owned(), envelope_bytes: 1 };
     let last = cairn_gossip::directive::HISTORY_MAX + 10;
     let mut record: Option<ChannelRecord> = None;
@@ -559,13 +565,13 @@ fn a_channels_history_is_longer_than_its_record_and_has_an_end() {
         writes.push(Write::Channel { name: "hunt/prod".to_owned(), record: next.clone() });
         record = Some(next);
     }
-    opened.write(writes, vec![]);
-    let history = opened.store.history("hunt/prod").unwrap();
+    fixture.write(writes, vec![]);
+    let history = fixture.store.history("hunt/prod").unwrap();
     assert_eq!(history.len() as u64, cairn_gossip::directive::HISTORY_MAX);
     assert_eq!(history.first(), record.unwrap().newest());
     let oldest = Directive::decode(&history.last().unwrap().body).unwrap();
     assert_eq!(oldest.generation, 11);
-    assert!(opened.store.history("hunt/pro").unwrap().is_empty());
+    assert!(fixture.store.history("hunt/pro").unwrap().is_empty());
 }
 
 #[test]
@@ -573,21 +579,21 @@ fn idle_times_are_stored_until_their_consumer_is_used_or_removed() {
     use cairn_core::Write::{Cursor as Stored, Idle, RemoveConsumer};
     let dir = tempfile::tempdir().unwrap();
     let (state, day) = (dir.path().join("state"), std::time::Duration::from_secs(86_400));
-    let opened = open(&state).unwrap();
+    let fixture = open(&state).unwrap();
     for name in ["idle", "removed", "used"].map(str::to_owned) {
-        opened.write(
+        fixture.write(
             vec![],
             vec![Stored { name: name.clone(), cursor: Cursor::new() }, Idle { name, idle: day }],
         );
     }
-    opened.write(
+    fixture.write(
         vec![],
         vec![
             RemoveConsumer { name: "removed".into() },
             Idle { name: "used".into(), idle: Default::default() },
         ],
     );
-    drop(opened);
+    drop(fixture);
     let found = open(&state).unwrap().recovered;
     assert_eq!(found.cursors.keys().collect::<Vec<_>>(), ["idle", "used"]);
     assert_eq!(found.idle, [("idle".to_owned(), day)].into());

@@ -4,32 +4,28 @@ use cairn_gossip::{Notice, SignedBatch};
 
 use crate::Spool;
 
-/// Who asked for a write, and how the core names it.
+/// The component that requested a write, with its ticket for the completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TicketId {
-    /// The replica.
     Replica(u64),
-    /// The agent's core.
     Core(cairn_core::Ticket),
-    /// The shell itself: a bundle that was uploaded here.
+    /// The I/O shell, for a bundle that was uploaded to this node.
     Shell(u64),
 }
 
-/// Writes that are durable together or not at all.
+/// Writes that are committed atomically.
 #[derive(Debug)]
 pub struct Persist {
-    /// For the completion.
+    /// Returned in the completion.
     pub ticket: TicketId,
-    /// Of the replica.
     pub replica: Vec<cairn_gossip::Write>,
-    /// Of the agent's core.
     pub core: Vec<cairn_core::Write>,
     /// Fragments of an upload that are on disk already.
     pub spool: Option<Spool>,
 }
 
 impl Persist {
-    /// Writes without a spool.
+    /// Creates a request without a spool.
     pub fn new(
         ticket: TicketId,
         replica: Vec<cairn_gossip::Write>,
@@ -38,9 +34,9 @@ impl Persist {
         Persist { ticket, replica, core, spool: None }
     }
 
-    /// Whether it is only what the fleet says of the rules (which version is to be live, what is off), and that
-    /// it is so here. Peers say it again after a crash.
-    pub fn is_told_again(&self) -> bool {
+    /// Returns whether the request holds only directives, kill switches and activation records, all of which
+    /// can be recovered from peers after a crash.
+    pub fn is_recoverable(&self) -> bool {
         let replica = self.replica.iter().all(|write| match write {
             cairn_gossip::Write::Notice { kind, .. } => *kind == Notice::KILL,
             cairn_gossip::Write::Channel { .. } => true,
@@ -50,13 +46,12 @@ impl Persist {
         replica && self.core.iter().all(core) && self.spool.is_none()
     }
 
-    /// Whether it removes files.
-    pub(super) fn removes(&self) -> bool {
+    pub(super) fn removes_files(&self) -> bool {
         let removal = |write: &_| matches!(write, cairn_gossip::Write::RemoveBundle { .. });
         self.replica.iter().any(removal)
     }
 
-    /// Roughly what it holds in memory.
+    /// Returns the approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
         let replica = self.replica.iter().map(|write| match write {
             cairn_gossip::Write::Batch { batch, .. } => batch_bytes(batch),

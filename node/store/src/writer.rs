@@ -9,27 +9,27 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 
 use crate::Inner;
-use crate::content::{Kind, remove_if_there};
+use crate::content::{Kind, remove_if_exists};
 use crate::error::StoreError;
 use crate::write::{Persist, TicketId};
 
-/// Requests in one transaction at most: bounds what one commit holds in memory.
+/// Maximum number of requests per transaction, which bounds the memory of a commit.
 const GROUP_COUNT_MAX: usize = 512;
-/// Bytes in one transaction at most, beyond the request that crosses it.
+/// Maximum size of a transaction. The last request may exceed it.
 const GROUP_BYTES_MAX: usize = 8 << 20;
 
-/// How often a full disk is looked at again.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// Interval between free-space checks while the disk is full.
+const DISK_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How a group of writes ended.
+/// The outcome of a group commit.
 #[derive(Debug)]
 pub enum Done {
-    /// All of these are durable.
+    /// The writes with these tickets are durable.
     Durable(Vec<TicketId>),
-    /// The disk is full. What was handed over waits, and is durable once there is room.
+    /// The disk is full. Submitted writes stay queued until there is free space.
     Full(StoreError),
-    /// A write failed. Nothing is known of what it was about; the writer has stopped for good,
-    /// because a failed fsync may have dropped what it was asked to keep.
+    /// A write failed, and its effect on disk is unknown. The writer has stopped permanently, because a
+    /// failed fsync may have dropped dirty pages.
     Failed(StoreError),
 }
 
@@ -47,22 +47,22 @@ impl Writer {
         mut done: impl FnMut(Done) + Send + 'static,
     ) -> Result<Writer, StoreError> {
         let (queue, requests) = mpsc::channel();
-        let mut waiting = Waiting { requests, next: VecDeque::new() };
+        let mut pending = Pending { requests, next: VecDeque::new() };
         let closing = Arc::new(AtomicBool::new(false));
-        let closes = closing.clone();
+        let is_closing = closing.clone();
         let thread = std::thread::Builder::new()
             .name("store-writer".to_owned())
             .spawn(move || {
-                while let Some(group) = waiting.group() {
-                    let mut is_told = false;
-                    while let Err(full) = inner.room_for(&group) {
-                        if closes.load(Ordering::Relaxed) {
+                while let Some(group) = pending.next_group() {
+                    let mut is_reported = false;
+                    while let Err(full) = inner.check_free_space(&group) {
+                        if is_closing.load(Ordering::Relaxed) {
                             return;
                         }
-                        if !std::mem::replace(&mut is_told, true) {
+                        if !std::mem::replace(&mut is_reported, true) {
                             done(Done::Full(full));
                         }
-                        std::thread::park_timeout(LOOK_AGAIN);
+                        std::thread::park_timeout(DISK_POLL_INTERVAL);
                     }
                     match inner.write_group(&group) {
                         Ok(()) => {
@@ -79,11 +79,11 @@ impl Writer {
         Ok(Writer { queue: Some(queue), thread: Some(thread), closing })
     }
 
-    /// Hand writes over. They become durable in the order in which they are handed over. Those that are
-    /// handed over together are one transaction, unless it would be too large or one of them removes files.
+    /// Submits writes, which become durable in submission order. Writes that are submitted together share a
+    /// transaction, unless it would be too large or one of them removes files.
     ///
-    /// The queue itself is not bounded: the loop stops taking input while more than
-    /// `Limits::persists_count_max` are under way.
+    /// The queue is unbounded, but the event loop stops accepting input while more than
+    /// `Limits::persists_count_max` writes are in flight.
     ///
     /// # Errors
     /// [`StoreError::Stopped`] after a failed write.
@@ -93,7 +93,7 @@ impl Writer {
         queue.send(persists).map_err(|_| stopped())
     }
 
-    /// Finish what is queued, unless the disk is full, then end the thread.
+    /// Flushes the queue, unless the disk is full, and joins the thread.
     pub fn finish(mut self) {
         self.close();
     }
@@ -103,7 +103,7 @@ impl Writer {
         if let Some(thread) = self.thread.take() {
             self.closing.store(true, Ordering::Relaxed);
             thread.thread().unpark();
-            // A panic in there is a bug, was printed, and leaves nothing to finish.
+            // A panic in the thread was already printed, and leaves nothing to flush.
             let _ = thread.join();
         }
     }
@@ -115,28 +115,27 @@ impl Drop for Writer {
     }
 }
 
-/// What was handed over and is not in a transaction yet.
-struct Waiting {
+/// Submitted writes that are not in a transaction yet.
+struct Pending {
     requests: mpsc::Receiver<Vec<Persist>>,
     next: VecDeque<Persist>,
 }
 
-impl Waiting {
-    /// Waits for something to write. `None` once nobody can hand anything over any more.
-    fn group(&mut self) -> Option<Vec<Persist>> {
+impl Pending {
+    /// Blocks until there is a group to commit. Returns `None` once the queue is closed and empty.
+    fn next_group(&mut self) -> Option<Vec<Persist>> {
         while self.next.is_empty() {
             self.next.extend(self.requests.recv().ok()?);
         }
         let (mut group, mut bytes, mut removes) = (Vec::new(), 0, false);
-        // Files are removed last. What comes after a removal may bring the same content again, so it
-        // belongs to the next group.
+        // Files are removed last, so a removal ends the group: a later write may add the same content again.
         while group.len() < GROUP_COUNT_MAX && bytes < GROUP_BYTES_MAX && !removes {
             if self.next.is_empty() {
                 self.next.extend(self.requests.try_recv().into_iter().flatten());
             }
             let Some(next) = self.next.pop_front() else { break };
             bytes += next.bytes();
-            removes = next.removes();
+            removes = next.removes_files();
             group.push(next);
         }
         Some(group)
@@ -144,13 +143,12 @@ impl Waiting {
 }
 
 impl Inner {
-    fn room_for(&self, group: &[Persist]) -> Result<(), StoreError> {
-        self.dir.room_for_write(group.iter().map(Persist::bytes).sum())
+    fn check_free_space(&self, group: &[Persist]) -> Result<(), StoreError> {
+        self.dir.check_write_space(group.iter().map(Persist::bytes).sum())
     }
 
-    /// Files first, each synced, then their names, then the one transaction that refers to them,
-    /// then the removal of what it no longer refers to: a crash at any point leaves at most files
-    /// that nothing names.
+    /// Fsyncs the new files and their directories, commits the transaction that refers to them, and then
+    /// removes obsolete files. A crash at any point leaves at worst unreferenced files.
     pub(super) fn write_group(&self, group: &[Persist]) -> Result<(), StoreError> {
         use cairn_gossip::Write;
 
@@ -165,7 +163,7 @@ impl Inner {
             folders.insert(kind as u8);
         }
         for spool in group.iter().filter_map(|one| one.spool.as_ref()) {
-            spool.place()?;
+            spool.install()?;
             folders.insert(Kind::Fragment as u8);
         }
         for kind in [Kind::Bundle, Kind::Fragment] {
@@ -173,9 +171,10 @@ impl Inner {
                 self.dir.sync(kind)?;
             }
         }
-        let rows = |write: &Write| !matches!(write, Write::Envelope { .. } | Write::Blob { .. });
-        let any = group.iter().any(|one| !one.core.is_empty() || one.replica.iter().any(rows));
-        if any {
+        let is_row = |write: &Write| !matches!(write, Write::Envelope { .. } | Write::Blob { .. });
+        let has_rows =
+            group.iter().any(|one| !one.core.is_empty() || one.replica.iter().any(is_row));
+        if has_rows {
             self.commit_group(group)?;
         }
         for write in group.iter().flat_map(|one| &one.replica) {
@@ -187,14 +186,14 @@ impl Inner {
     }
 
     fn remove_files(&self, digest: &Digest, blobs: &[Digest]) -> Result<(), StoreError> {
-        let spared = self.spared.lock().unwrap_or_else(PoisonError::into_inner);
-        for blob in blobs.iter().filter(|blob| !spared.contains(*blob)) {
+        let pinned = self.pinned.lock().unwrap_or_else(PoisonError::into_inner);
+        for blob in blobs.iter().filter(|blob| !pinned.contains(*blob)) {
             self.dir.remove(Kind::Fragment, blob)?;
             self.dir.remove_code(blob)?;
         }
-        if !spared.contains(digest) {
+        if !pinned.contains(digest) {
             self.dir.remove(Kind::Bundle, digest)?;
-            remove_if_there(self.dir.path(&format!("images/{digest}.img")))?;
+            remove_if_exists(self.dir.path(&format!("images/{digest}.img")))?;
         }
         Ok(())
     }
@@ -203,31 +202,31 @@ impl Inner {
         use cairn_gossip::Write;
 
         self.journal.commit(|tx| {
-            for one in group {
-                for write in &one.replica {
+            for persist in group {
+                for write in &persist.replica {
                     match write {
                         Write::Batch { position, batch } => tx.batch(*position, batch)?,
                         Write::Channel { name, record } => tx.channel(name, record)?,
                         Write::Head(head) => tx.head(head)?,
                         Write::Notice { kind, name, notice } => tx.notice(*kind, name, notice)?,
-                        Write::Expire { first, horizon } => tx.forget(*first, *horizon)?,
-                        Write::Drop { first, streams, lamport, own, displaced } => {
+                        Write::Expire { first, horizon } => tx.expire(*first, *horizon)?,
+                        Write::Drop { first, streams: incarnations, lamport, own, displaced } => {
                             tx.drop_events(*first, own, displaced)?;
                             tx.displace_fetched(displaced)?;
-                            tx.skip(*first, streams, *lamport)?;
+                            tx.skip_to(*first, incarnations, *lamport)?;
                         }
                         Write::Evicted(stream, summary) => tx.evicted(stream, summary)?,
                         Write::FetchedKeys(keys) => tx.fetched_keys(keys)?,
                         Write::Forwarded(events) => tx.forwarded(events)?,
                         Write::LogAges(ages) => tx.log_ages(ages)?,
-                        Write::Replicated { before } => tx.held(*before)?,
-                        Write::DeadLetter { positions } => tx.set_aside(positions)?,
+                        Write::Replicated { before } => tx.replicated(*before)?,
+                        Write::DeadLetter { positions: offsets } => tx.dead_letter(offsets)?,
                         Write::EpochAge(age) => tx.epoch_age(*age)?,
                         Write::RemoveBundle { digest, .. } => tx.remove_head(digest)?,
                         Write::Envelope { .. } | Write::Blob { .. } => {}
                     }
                 }
-                for write in &one.core {
+                for write in &persist.core {
                     match write {
                         cairn_core::Write::Cursor { name, cursor } => tx.cursor(name, cursor)?,
                         cairn_core::Write::Idle { name, idle } => tx.idle(name, *idle)?,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_gossip::{Batch, Dot, Event as GossipEvent, Level};
-use cairn_store::{AsideKey, Store, StoreError};
+use cairn_store::{DeadLetterKey, Store, StoreError};
 
 use super::completion::Completion;
 use super::error::PublishError;
@@ -64,9 +64,9 @@ impl AgentHandle {
         Ok(dropped)
     }
 
-    async fn remove_aside(&self, key: AsideKey) -> Result<(), StoreError> {
+    async fn remove_aside(&self, key: DeadLetterKey) -> Result<(), StoreError> {
         let left = off_loop(self.shared.store.clone(), move |store| {
-            store.remove_aside(key)?;
+            store.remove_dead_letter(key)?;
             Ok(count(&batches(store)?))
         });
         // The loop is gone when the agent stopped: then nobody counts them.
@@ -84,12 +84,12 @@ pub(super) async fn off_loop<T: Send + 'static>(
 }
 
 /// The batches that are aside, by their keys. They were checked before they were written.
-pub(super) fn batches(store: &Store) -> Result<Vec<(AsideKey, Batch)>, StoreError> {
-    let aside = store.aside()?.into_iter();
+pub(super) fn batches(store: &Store) -> Result<Vec<(DeadLetterKey, Batch)>, StoreError> {
+    let aside = store.dead_letters()?.into_iter();
     Ok(aside.filter_map(|(key, signed)| Some((key, signed.batch().ok()?))).collect())
 }
 
-pub(super) fn count(batches: &[(AsideKey, Batch)]) -> u64 {
+pub(super) fn count(batches: &[(DeadLetterKey, Batch)]) -> u64 {
     batches.iter().map(|(_, batch)| batch.events.len() as u64).sum()
 }
 

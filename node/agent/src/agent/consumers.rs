@@ -65,7 +65,7 @@ impl Consumers {
         let name = subscription.name.clone();
         let is_new = !core.has_consumer(&name);
         // A new one begins with a write.
-        if is_new && let Err(full) = self.store.room_for_record() {
+        if is_new && let Err(full) = self.store.check_record_space() {
             let _ = reply.send(Err(ConsumeError::DiskFull { reason: full.to_string() }));
             return;
         }

@@ -34,7 +34,7 @@ impl AgentHandle {
         expected: u64,
     ) -> Result<u64, ProposeError> {
         let refused = |reason: String| ProposeError::Refused { reason };
-        self.store().room_for_record().map_err(|full| refused(full.to_string()))?;
+        self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
         let verifier = self.verifier();
         // First, because the coordinator may have a later key list. Garbage is refused without it.
         let coordinator = match Directive::decode(&signed.body)

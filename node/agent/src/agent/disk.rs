@@ -30,7 +30,7 @@ pub(super) struct Disk {
     full: Option<String>,
     /// Free space is low: new events and bundles are rejected.
     is_low: bool,
-    /// Writes in flight that a full disk does not hold up: see [`Persist::is_told_again`].
+    /// Writes in flight that a full disk does not hold up: see [`Persist::is_recoverable`].
     recoverable: Vec<TicketId>,
 }
 
@@ -62,7 +62,7 @@ impl Disk {
     pub(super) fn submit(&mut self, fx: &mut Fx) -> Option<Vec<TicketId>> {
         let writes = Some(std::mem::take(&mut self.queued)).filter(|writes| !writes.is_empty())?;
         self.in_flight_count += writes.len();
-        let recoverable = writes.iter().filter(|persist| persist.is_told_again());
+        let recoverable = writes.iter().filter(|persist| persist.is_recoverable());
         self.recoverable.extend(recoverable.map(|persist| persist.ticket));
         if let Err(error) = self.writer.persist(writes) {
             if fx.ended().is_none() {
@@ -122,7 +122,7 @@ impl Disk {
 
     /// Checks the free space. Callers are refused long before a write has to wait.
     pub(super) fn check_space(&mut self, fx: &mut Fx) {
-        let room = self.store.room_for(if self.is_low { SLACK_BYTES } else { 0 });
+        let room = self.store.check_space(if self.is_low { SLACK_BYTES } else { 0 });
         if room.is_err() == self.is_low {
             return;
         }

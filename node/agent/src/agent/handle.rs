@@ -190,7 +190,7 @@ impl AgentHandle {
     ) -> Result<Vec<Published>, PublishError> {
         let Some(first) = events.first() else { return Ok(Vec::new()) };
         events.iter().try_for_each(PublishEvent::check)?;
-        let room = self.store().room_for(events.iter().map(|event| event.payload.len()).sum());
+        let room = self.store().check_space(events.iter().map(|event| event.payload.len()).sum());
         room.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
         let timeout = first.timeout;
         let span = tracing::info_span!("publish", topic = first.topic);
@@ -228,7 +228,7 @@ impl AgentHandle {
 
     /// Forgets a consumer and ends its session. Returns once that is fsynced.
     pub async fn delete_consumer(&self, name: &str) -> Result<(), ConsumeError> {
-        let room = self.store().room_for_record();
+        let room = self.store().check_record_space();
         room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
         self.ask(|reply| Request::DeleteConsumer { name: name.to_owned(), reply }).await?
     }
@@ -240,7 +240,7 @@ impl AgentHandle {
         cursor: Cursor,
         instance: Option<u64>,
     ) -> Result<(), ConsumeError> {
-        let room = self.store().room_for_record();
+        let room = self.store().check_record_space();
         room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
         self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, instance, reply }).await?
     }
@@ -324,7 +324,7 @@ impl AgentHandle {
         let register = self.verifier().kill(&signed).map_err(|fault| refused(fault.to_string()))?;
         let record = Box::new(register.latest().clone());
         let kill = record.kill.clone();
-        self.store().room_for_record().map_err(|full| refused(full.to_string()))?;
+        self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
         if self.verifier().scope(&record.signed.key).is_some() {
             let supported = self.known(&kill.channel).await?.require("a scoped key");
             supported.map_err(|refusal| refused(refusal.to_string()))?;

@@ -59,7 +59,7 @@ impl Intake {
             return Err(rejected("bundle.head", reason));
         }
         let (refs, total_bytes) = (blobs_of(&manifest), manifest.total_bytes());
-        store.room_for(envelope.len() + total_bytes as usize).map_err(unstored)?;
+        store.check_space(envelope.len() + total_bytes as usize).map_err(unstored)?;
         let mut entries = BTreeMap::<_, Vec<_>>::new();
         for entry in manifest.fragments {
             entries.entry(entry.digest).or_default().push(entry);

@@ -33,7 +33,7 @@ pub(super) fn open(
         match Store::open(dir.clone(), identity.node(), &opener) {
             Ok(opened) => (identity, opened),
             Err(error) => {
-                Store::begin_again(error, dir, identity.node())?;
+                Store::reinitialize(error, dir, identity.node())?;
                 let identity = self::identity(dir)?;
                 let node = identity.node();
                 (identity, Store::open(dir.clone(), node, &opener)?)
@@ -57,7 +57,7 @@ fn identity(dir: &StateDir) -> Result<Identity, StartError> {
                 reason,
                 "node key is corrupt; generating a new one"
             );
-            Store::disown(dir)?;
+            Store::discard_key(dir)?;
             node_key::load_or_create(dir)
         }
         error => Err(error),

@@ -203,7 +203,7 @@ impl Retention {
                     return;
                 }
                 let left = off_loop(store, move |store| {
-                    store.remove_aside(key)?;
+                    store.remove_dead_letter(key)?;
                     Ok(count(&batches(store)?))
                 });
                 match left.await {

@@ -30,7 +30,7 @@ impl LiveTable {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
         let format = staged.loaded.version().image().format();
         let write = || write_files(channel, record, format, switched, dir);
-        let written = dir.write_at_once(write);
+        let written = dir.write_urgent(write);
         // A full disk may stay so for long: who asks this agent is not kept on the version before.
         if written.as_ref().is_err_and(|error| !error.is_full()) && slot.load().is_some() {
             return Ok(written?);
@@ -79,7 +79,7 @@ impl LiveTable {
         if *live.kills() != switched.kills {
             slot.store(Some(Arc::new(live.under(&switched.kills))));
         }
-        let written = dir.write_at_once(|| {
+        let written = dir.write_urgent(|| {
             write_kills(channel, switched, dir)?;
             write_word(channel, live.generation(), switched, dir)
         });

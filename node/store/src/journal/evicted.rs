@@ -8,9 +8,9 @@ use redb::{Key, ReadableDatabase, ReadableTable, TableDefinition, WriteTransacti
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
-use crate::journal::{Journal, Writing, decoded, encoded, sound};
+use crate::journal::{Journal, WriteTx, decoded, encoded, skip_corrupt};
 
-/// By the stream's epoch and tag.
+/// Keyed by the stream's epoch and tag.
 const SUMMARIES: TableDefinition<'_, (u32, u64), &[u8]> = TableDefinition::new("evicted");
 const FETCHED: TableDefinition<'_, FetchedRow, &[u8]> = TableDefinition::new("fetched_keys");
 
@@ -18,7 +18,7 @@ const FETCHED: TableDefinition<'_, FetchedRow, &[u8]> = TableDefinition::new("fe
 type FetchedRow = (u8, u64, u32, u64, u64);
 
 /// Creates the tables, so that readers find them.
-pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
     tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
     Ok(())
@@ -33,7 +33,7 @@ impl Journal {
         self.values("fetched_keys", FETCHED)
     }
 
-    /// The undamaged values of a table.
+    /// Returns the values of a table, skipping corrupt rows.
     pub(super) fn values<K: Key + 'static, T: DeserializeOwned>(
         &self,
         name: &'static str,
@@ -44,13 +44,17 @@ impl Journal {
         let mut values = Vec::new();
         for row in table.iter().map_err(StoreError::database("read a table"))? {
             let (key, value) = row.map_err(StoreError::database("read a table"))?;
-            values.extend(sound(decoded::<T>(name, &format!("{:?}", key.value()), value.value()))?);
+            values.extend(skip_corrupt(decoded::<T>(
+                name,
+                &format!("{:?}", key.value()),
+                value.value(),
+            ))?);
         }
         Ok(values)
     }
 }
 
-impl Writing<'_> {
+impl WriteTx<'_> {
     pub(crate) fn evicted(&mut self, stream: &Stream, summary: &Evicted) -> Result<(), StoreError> {
         let value = encoded("evicted", &stream.to_string(), &(stream, summary))?;
         let mut table =
@@ -67,9 +71,9 @@ impl Writing<'_> {
             (row.stream.slot(), row.keys.first().map_or(0, |(seq, _)| *seq));
         let mut table =
             self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
-        let written =
+        let result =
             table.insert((row.kind as u8, row.position, epoch, tag, first), value.as_slice());
-        written.map(drop).map_err(StoreError::database("write fetched_keys"))
+        result.map(drop).map_err(StoreError::database("write fetched_keys"))
     }
 
     pub(crate) fn displace_fetched(&mut self, displaced: &Displaced) -> Result<(), StoreError> {
@@ -84,17 +88,17 @@ impl Writing<'_> {
         Ok(())
     }
 
-    /// Expires the epochs below `floor`.
-    pub(crate) fn forget_evicted(&mut self, floor: u32) -> Result<(), StoreError> {
+    /// Expires the epochs below the GC horizon.
+    pub(crate) fn expire_evicted(&mut self, horizon: u32) -> Result<(), StoreError> {
         let mut table =
             self.tx.open_table(SUMMARIES).map_err(StoreError::database("open evicted"))?;
         table
-            .retain_in(..(floor, 0), |_, _| false)
+            .retain_in(..(horizon, 0), |_, _| false)
             .map_err(StoreError::database("write evicted"))?;
         let mut table =
             self.tx.open_table(FETCHED).map_err(StoreError::database("open fetched_keys"))?;
         table
-            .retain(|(_, _, epoch, ..), _| epoch >= floor)
+            .retain(|(_, _, epoch, ..), _| epoch >= horizon)
             .map_err(StoreError::database("write fetched_keys"))
     }
 }

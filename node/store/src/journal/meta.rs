@@ -10,16 +10,16 @@ use serde::de::DeserializeOwned;
 use crate::error::StoreError;
 use crate::journal::{decoded, encoded};
 
-/// The layout of the directory and its tables.
+/// Format version of the directory and its tables.
 ///
-/// | format | differs by |
+/// | format | characteristics |
 /// |---|---|
-/// | 1 | a table of streams, a random node id beside the origin, starts called `incarnation` |
-/// | 2 | the node is its key; notices, former ids, a log that begins later than 0 |
-/// | 3 | events were dropped from the log that are not forgotten: tables say how far they are known |
+/// | 1 | a `streams` table; a random node id beside the origin; the start count is named `incarnation` |
+/// | 2 | the node id derives from its key; notices; former ids; the log may start above offset 0 |
+/// | 3 | unexpired events were evicted from the log; tables record each stream's position |
 ///
-/// 1 is migrated at the first start. 2 becomes 3 when the first events are dropped: until then the
-/// release before reads it, too. A newer one is refused.
+/// Format 1 is migrated at startup. Format 2 becomes 3 at the first eviction; until then, releases that
+/// support only format 2 can read the directory. Newer formats are rejected.
 pub(crate) const FORMAT: u16 = 2;
 const FORMAT_DROPPED: u16 = 3;
 
@@ -27,28 +27,28 @@ pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("
 
 type Rows<'tx> = Table<'tx, &'static str, &'static [u8]>;
 
-/// The rows of the table.
+/// The contents of the `meta` table.
 pub(crate) struct Meta {
     pub(crate) starts: u32,
-    /// What the node was called before it took a new key.
+    /// The node's ids under its earlier keys.
     pub(crate) former: Vec<NodeId>,
     pub(crate) epoch_age: Duration,
-    /// Place of the first batch that the log keeps.
+    /// Offset of the first batch in the log.
     pub(crate) log_first: u64,
-    /// The highest Lamport time of batches that were dropped.
+    /// The highest Lamport time among evicted batches.
     pub(crate) lamport: u64,
-    /// How old places of the log were.
+    /// Last recorded ages of log entries, by offset.
     pub(crate) log_ages: Vec<(u64, Duration)>,
-    /// Before which place all own events are held by others.
-    pub(crate) held: Option<u64>,
+    /// The offset below which all of this node's own events are replicated to peers.
+    pub(crate) replicated: Option<u64>,
     /// See [`cairn_gossip::Write::Forwarded`].
     pub(crate) forwarded: VersionVector,
 }
 
-/// Checks format and owner and counts this start, as part of `tx`.
-pub(crate) fn begin(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
+/// Checks the format and the owning node, and increments the start count within `tx`.
+pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
     let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
-    // A fresh directory has no format; one of ours is checked before anything else.
+    // Check the format before reading anything else. A new directory has none.
     let format = row(&rows, "format")?;
     match format {
         None | Some(FORMAT | FORMAT_DROPPED) => {}
@@ -82,17 +82,17 @@ pub(crate) fn begin(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<M
         log_ages: row::<Vec<(u64, u64)>>(&rows, "log_ages_s")?
             .unwrap_or_default()
             .into_iter()
-            .map(|(place, seconds)| (place, Duration::from_secs(seconds)))
+            .map(|(offset, seconds)| (offset, Duration::from_secs(seconds)))
             .collect(),
-        held: row(&rows, "held")?,
+        replicated: row(&rows, "held")?,
         forwarded: row(&rows, "forwarded")?.unwrap_or_default(),
     })
 }
 
-/// From format 1, all of it with the start that is counted, or nothing. Batches and cursors stay as
-/// they are: their records say their own format.
+/// Migrates from format 1, atomically with the start count. Batches and cursors are not rewritten, because
+/// each record carries its own format.
 fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError> {
-    // It had an id of its own beside that of its key, which peers knew its events by.
+    // Format 1 had two ids. Keep the key-derived origin, by which peers identify this node's events.
     let origin: Option<NodeId> = row(rows, "origin")?;
     let starts: u32 = row(rows, "incarnation")?.unwrap_or(0);
     for key in ["node", "origin", "incarnation"] {
@@ -110,11 +110,14 @@ fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError>
     Ok(())
 }
 
-/// The key beside this database is no longer this node's: no start takes it. `lost` is whose it is, where the
-/// database cannot say.
-pub(crate) fn forget_node(tx: &WriteTransaction, lost: Option<NodeId>) -> Result<(), StoreError> {
+/// Retires the node's key, so that later starts reject it. `fallback` is the id to retire if the database has
+/// none.
+pub(crate) fn retire_node(
+    tx: &WriteTransaction,
+    fallback: Option<NodeId>,
+) -> Result<(), StoreError> {
     let mut rows = tx.open_table(META).map_err(StoreError::database("open meta"))?;
-    let Some(node) = row::<NodeId>(&rows, "node")?.or(lost) else { return Ok(()) };
+    let Some(node) = row::<NodeId>(&rows, "node")?.or(fallback) else { return Ok(()) };
     let mut former: Vec<NodeId> = row(&rows, "former")?.unwrap_or_default();
     if !former.contains(&node) {
         former.push(node);
@@ -132,15 +135,15 @@ pub(crate) fn set_log_ages(
     tx: &WriteTransaction,
     ages: &[(u64, Duration)],
 ) -> Result<(), StoreError> {
-    let ages: Vec<_> = ages.iter().map(|(place, age)| (place, age.as_secs())).collect();
+    let ages: Vec<_> = ages.iter().map(|(offset, age)| (offset, age.as_secs())).collect();
     set(tx, "log_ages_s", &ages)
 }
 
-pub(crate) fn set_held(tx: &WriteTransaction, before: u64) -> Result<(), StoreError> {
+pub(crate) fn set_replicated(tx: &WriteTransaction, before: u64) -> Result<(), StoreError> {
     set(tx, "held", &before)
 }
 
-/// The log begins at `first`, and what stood before it is not forgotten.
+/// Records that the log starts at `first`, and that earlier events were evicted but have not expired.
 pub(crate) fn set_dropped(
     tx: &WriteTransaction,
     first: u64,

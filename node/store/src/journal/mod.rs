@@ -1,4 +1,4 @@
-//! The database: tables, one transaction for many writes, and reads that never wait for a writer.
+//! The redb database. Writes are batched into transactions, and readers never wait for the writer.
 
 mod evicted;
 pub(crate) mod meta;
@@ -23,28 +23,28 @@ use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
 use crate::journal::meta::Meta;
-use crate::record::{self, Unread};
+use crate::record::{self, DecodeError};
 
-/// Cache of the database. The log is read from its end, so a small one serves.
+/// Size of redb's page cache. A small cache suffices, because reads are at the tail of the log.
 const CACHE_BYTES: usize = 4 << 20;
 
 pub(crate) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channels");
-/// Kind and name.
+/// Keyed by the notice's kind and name.
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
-/// For how many seconds consumers have been unused. Releases before 0.5 ignore the table.
+/// Idle time of each consumer, in seconds. Releases before 0.5 ignore the table.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
 /// Releases before 0.6 ignore the table.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
-/// The directives of each channel that this node heard, by generation. Nothing is decided by them.
+/// The directives that this node received, by channel and generation. Informational only.
 const HISTORY: TableDefinition<'_, (&str, u64), &[u8]> = TableDefinition::new("history");
 
-/// What the tables held when they were opened.
-pub(crate) struct Recorded {
+/// The contents of the tables at startup.
+pub(crate) struct Snapshot {
     pub(crate) meta: Meta,
     pub(crate) log: Paged<BatchHeader>,
     pub(crate) dropped: Vec<Dropped>,
@@ -58,7 +58,7 @@ pub(crate) struct Recorded {
     pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
-/// A consumer's place, as the first release wrote it.
+/// A consumer's cursor in the format of the initial 0.1.0 build.
 #[derive(serde::Deserialize)]
 struct OldCursor(OldVector);
 
@@ -67,21 +67,21 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Open or create, check the format and the owner, and make the count of starts durable:
-    /// nothing is read or given out before that.
+    /// Opens or creates the database and checks its format and owning node. The incremented start count is
+    /// committed before anything is read.
     pub(crate) fn open(
         dir: &Path,
         node: NodeId,
         paging: Paging,
-    ) -> Result<(Journal, Recorded), StoreError> {
-        let journal = Journal::of(dir)?;
-        let meta = journal.begin(dir, node)?;
-        let recorded = journal.recorded(meta, node, paging)?;
-        Ok((journal, recorded))
+    ) -> Result<(Journal, Snapshot), StoreError> {
+        let journal = Journal::open_unchecked(dir)?;
+        let meta = journal.init(dir, node)?;
+        let snapshot = journal.snapshot(meta, node, paging)?;
+        Ok((journal, snapshot))
     }
 
-    /// The file alone, whoever it belongs to.
-    pub(crate) fn of(dir: &Path) -> Result<Journal, StoreError> {
+    /// Opens the database file without checking its owning node.
+    pub(crate) fn open_unchecked(dir: &Path) -> Result<Journal, StoreError> {
         let path = dir.join("cairn.redb");
         let file = OpenOptions::new()
             .read(true)
@@ -98,10 +98,10 @@ impl Journal {
         Ok(Journal { db })
     }
 
-    fn begin(&self, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
+    fn init(&self, dir: &Path, node: NodeId) -> Result<Meta, StoreError> {
         let tx = self.db.begin_write().map_err(StoreError::database("begin a transaction"))?;
-        let meta = meta::begin(&tx, dir, node)?;
-        // So that readers find every table.
+        let meta = meta::init(&tx, dir, node)?;
+        // Create every table, so that readers can open it.
         tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         tx.open_table(CHANNELS).map_err(StoreError::database("open channels"))?;
         tx.open_table(NOTICES).map_err(StoreError::database("open notices"))?;
@@ -111,14 +111,14 @@ impl Journal {
         tx.open_table(ACTIVATIONS).map_err(StoreError::database("open activations"))?;
         tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         tx.open_table(OWNERS).map_err(StoreError::database("open owners"))?;
-        evicted::begin(&tx)?;
-        versions::begin(&tx)?;
-        retained::begin(&tx)?;
+        evicted::init(&tx)?;
+        versions::init(&tx)?;
+        retained::init(&tx)?;
         tx.commit().map_err(StoreError::database("commit the start"))?;
         Ok(meta)
     }
 
-    fn recorded(&self, meta: Meta, node: NodeId, paging: Paging) -> Result<Recorded, StoreError> {
+    fn snapshot(&self, meta: Meta, node: NodeId, paging: Paging) -> Result<Snapshot, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let mut log = Paged::new(paging);
         let table = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
@@ -126,20 +126,20 @@ impl Journal {
             (meta.log_first..).zip(table.iter().map_err(StoreError::database("read log"))?)
         {
             let (key, value) = row.map_err(StoreError::database("read log"))?;
-            // A gap is a lost record: everything after it would stand in another order.
+            // A gap means a lost record, which would shift the offsets of all later batches.
             let header = match key.value() == expected {
                 true => header(expected, value.value()),
                 false => Err(damaged("log", expected, "the record is missing")),
             };
-            match sound(header)? {
+            match skip_corrupt(header)? {
                 Some(header) => log.push(header),
                 None => {
-                    self.cut(expected, &meta, node)?;
+                    self.truncate_log(expected, &meta, node)?;
                     break;
                 }
             }
         }
-        let texts = |name: &'static str, table| -> Result<_, StoreError> {
+        let open_table = |name: &'static str, table| -> Result<_, StoreError> {
             tx.open_table::<&str, &[u8]>(table).map_err(StoreError::database(name))
         };
         let heads = tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
@@ -152,79 +152,80 @@ impl Journal {
                 let row = row.map_err(StoreError::database("read notices"));
                 let notice =
                     row.and_then(|(key, value)| decoded("notices", key.value().1, value.value()));
-                sound(notice).transpose()
+                skip_corrupt(notice).transpose()
             })
             .collect::<Result<_, StoreError>>()?;
         let mut cursors = BTreeMap::new();
-        let table = texts("open cursors", CURSORS)?;
+        let table = open_table("open cursors", CURSORS)?;
         for row in table.iter().map_err(StoreError::database("read cursors"))? {
             let (key, value) = row.map_err(StoreError::database("read cursors"))?;
-            let cursor = record::decode_grown::<OldCursor, Cursor>(value.value());
-            let cursor = sound(cursor.map_err(|fault| unread("cursors", key.value(), fault)))?;
+            let cursor = record::decode_versioned::<OldCursor, Cursor>(value.value());
+            let cursor =
+                skip_corrupt(cursor.map_err(|fault| decode_error("cursors", key.value(), fault)))?;
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
         }
         let (dropped, dropped_keys) = self.dropped()?;
-        let idle = all("consumers_idle_s", &texts("open idle times", IDLE)?)?;
+        let idle = read_all("consumers_idle_s", &open_table("open idle times", IDLE)?)?;
         let idle =
             idle.into_iter().map(|(name, seconds)| (name, Duration::from_secs(seconds))).collect();
-        Ok(Recorded {
+        Ok(Snapshot {
             meta,
             log,
             dropped,
             dropped_keys,
-            channels: all("channels", &texts("open channels", CHANNELS)?)?,
+            channels: read_all("channels", &open_table("open channels", CHANNELS)?)?,
             notices,
             heads,
             cursors,
             idle,
-            owners: all("consumer_owners", &texts("open owners", OWNERS)?)?,
-            activations: all("activations", &texts("open activations", ACTIVATIONS)?)?,
+            owners: read_all("consumer_owners", &open_table("open owners", OWNERS)?)?,
+            activations: read_all("activations", &open_table("open activations", ACTIVATIONS)?)?,
         })
     }
 
-    /// Drops the log from a damaged place on. What stood after it comes again from the peers, as after
-    /// a restored backup; what maybe only this node has is put aside.
-    fn cut(&self, first: u64, meta: &Meta, node: NodeId) -> Result<(), StoreError> {
+    /// Truncates the log at the corrupt offset `first`. Peers resend the removed batches, as after a restore
+    /// from backup. This node's own batches are dead-lettered unless they are known to be replicated.
+    fn truncate_log(&self, first: u64, meta: &Meta, node: NodeId) -> Result<(), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        let mut alone = Vec::new();
+        let mut unreplicated = Vec::new();
         for row in log.range(first..).map_err(StoreError::database("read log"))? {
-            let (place, value) = row.map_err(StoreError::database("read log"))?;
-            let place = place.value();
+            let (offset, value) = row.map_err(StoreError::database("read log"))?;
+            let offset = offset.value();
             let is_own = |header: BatchHeader| {
                 let origin = header.stream.origin;
                 origin == node || meta.former.contains(&origin)
             };
-            let is_held = meta.held.is_some_and(|held| place < held);
-            if !is_held && sound(header(place, value.value()))?.is_some_and(is_own) {
-                alone.push(place);
+            let is_replicated = meta.replicated.is_some_and(|held| offset < held);
+            if !is_replicated && skip_corrupt(header(offset, value.value()))?.is_some_and(is_own) {
+                unreplicated.push(offset);
             }
         }
         tracing::error!(
             place = first,
-            aside = alone.len(),
+            aside = unreplicated.len(),
             "event log truncated at a corrupt record; peers will resend the rest, and this node's \
              own events are dead-lettered"
         );
-        self.commit(|writing| {
-            writing.set_aside(&alone)?;
-            let mut log = writing.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
+        self.commit(|write_tx| {
+            write_tx.dead_letter(&unreplicated)?;
+            let mut log = write_tx.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
             log.retain_in(first.., |_, _| false).map_err(StoreError::database("write log"))?;
             Ok(())
         })
     }
 
-    /// One durable transaction.
+    /// Runs `write` in one transaction and commits it durably.
     pub(crate) fn commit(
         &self,
-        write: impl FnOnce(&mut Writing<'_>) -> Result<(), StoreError>,
+        write: impl FnOnce(&mut WriteTx<'_>) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let tx = self.db.begin_write().map_err(StoreError::database("begin a transaction"))?;
-        write(&mut Writing { tx: &tx })?;
+        write(&mut WriteTx { tx: &tx })?;
         tx.commit().map_err(StoreError::database("commit"))
     }
 
-    /// The directives of a channel that were heard here, newest first.
+    /// Returns the directives that this node received for `channel`, newest first.
     pub(crate) fn history(&self, channel: &str) -> Result<Vec<SignedDirective>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
@@ -235,18 +236,18 @@ impl Journal {
             let signed = row.and_then(|(key, value)| {
                 decoded("history", &format!("{channel} {}", key.value().1), value.value())
             });
-            sound(signed).transpose()
+            skip_corrupt(signed).transpose()
         })
         .collect()
     }
 
-    /// The heads of the bundles that are kept.
+    /// Returns the heads of the stored bundles.
     pub(crate) fn heads(&self) -> Result<Vec<BundleHead>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         heads(&tx.open_table(HEADS).map_err(StoreError::database("open heads"))?)
     }
 
-    /// A batch by its place in the local order.
+    /// Returns the batch at log offset `local`.
     pub(crate) fn batch(&self, local: u64) -> Result<Option<SignedBatch>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
@@ -255,12 +256,12 @@ impl Journal {
     }
 }
 
-/// An open transaction.
-pub(crate) struct Writing<'a> {
+/// An open write transaction.
+pub(crate) struct WriteTx<'a> {
     pub(crate) tx: &'a WriteTransaction,
 }
 
-impl Writing<'_> {
+impl WriteTx<'_> {
     pub(crate) fn batch(&mut self, local: u64, batch: &SignedBatch) -> Result<(), StoreError> {
         let value = record::encode(2, batch).map_err(|reason| damaged("log", local, reason))?;
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
@@ -268,12 +269,12 @@ impl Writing<'_> {
         Ok(())
     }
 
-    /// Drops the log before place `first`, and what is remembered of epochs below `floor`.
-    pub(crate) fn forget(&mut self, first: u64, floor: u32) -> Result<(), StoreError> {
+    /// Deletes the log before offset `first`, and the eviction records of epochs below the GC horizon.
+    pub(crate) fn expire(&mut self, first: u64, horizon: u32) -> Result<(), StoreError> {
         let mut log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
-        self.forget_dropped(floor)?;
-        self.forget_evicted(floor)?;
+        self.expire_dropped(horizon)?;
+        self.expire_evicted(horizon)?;
         meta::set_log_first(self.tx, first)
     }
 
@@ -281,14 +282,14 @@ impl Writing<'_> {
         meta::set_epoch_age(self.tx, age)
     }
 
-    /// How old places of the log are at least.
+    /// Stores lower bounds on the age of log entries, by offset.
     pub(crate) fn log_ages(&mut self, ages: &[(u64, Duration)]) -> Result<(), StoreError> {
         meta::set_log_ages(self.tx, ages)
     }
 
-    /// Before which place all own events are held by others, too.
-    pub(crate) fn held(&mut self, before: u64) -> Result<(), StoreError> {
-        meta::set_held(self.tx, before)
+    /// Stores the offset below which all of this node's own events are replicated to peers.
+    pub(crate) fn replicated(&mut self, before: u64) -> Result<(), StoreError> {
+        meta::set_replicated(self.tx, before)
     }
 
     pub(crate) fn notice(
@@ -300,30 +301,30 @@ impl Writing<'_> {
         let value = encoded("notices", name, notice)?;
         let mut table =
             self.tx.open_table(NOTICES).map_err(StoreError::database("open notices"))?;
-        let written = table.insert((kind, name), value.as_slice());
-        written.map_err(StoreError::database("write notices"))?;
+        let result = table.insert((kind, name), value.as_slice());
+        result.map_err(StoreError::database("write notices"))?;
         Ok(())
     }
 
     pub(crate) fn channel(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
-        self.text(CHANNELS, "channels", name, row)?;
-        self.heard(name, row)
+        self.put(CHANNELS, "channels", name, row)?;
+        self.append_history(name, row)
     }
 
-    /// Adds a record to the history of its channel. What it does not hold any more stays there.
-    fn heard(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
+    /// Adds the directives of `row` to the channel's history, which also retains older directives.
+    fn append_history(&mut self, name: &str, row: &ChannelRecord) -> Result<(), StoreError> {
         let mut table =
             self.tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         let mut newest = 0;
         for signed in &row.chain {
             let Some((_, generation)) = Directive::peek(&signed.body) else { continue };
             let value = encoded("history", &format!("{name} {generation}"), signed)?;
-            // Most of a chain came with the record before.
-            let kept =
+            // Most of the chain was already stored with the previous record.
+            let stored =
                 table.get((name, generation)).map_err(StoreError::database("read history"))?;
-            if kept.is_none_or(|kept| kept.value() != value) {
-                let written = table.insert((name, generation), value.as_slice());
-                written.map_err(StoreError::database("write history"))?;
+            if stored.is_none_or(|stored| stored.value() != value) {
+                let result = table.insert((name, generation), value.as_slice());
+                result.map_err(StoreError::database("write history"))?;
             }
             newest = newest.max(generation);
         }
@@ -376,16 +377,16 @@ impl Writing<'_> {
     pub(crate) fn idle(&mut self, name: &str, idle: Duration) -> Result<(), StoreError> {
         match idle.as_secs() {
             0 => self.remove(IDLE, name),
-            seconds => self.text(IDLE, "consumers_idle_s", name, &seconds),
+            seconds => self.put(IDLE, "consumers_idle_s", name, &seconds),
         }
     }
 
     pub(crate) fn owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {
-        self.text(OWNERS, "consumer_owners", name, owner)
+        self.put(OWNERS, "consumer_owners", name, owner)
     }
 
     pub(crate) fn forwarded(&mut self, events: &VersionVector) -> Result<(), StoreError> {
-        self.text(meta::META, "meta", "forwarded", events)
+        self.put(meta::META, "meta", "forwarded", events)
     }
 
     pub(crate) fn remove_consumer(&mut self, name: &str) -> Result<(), StoreError> {
@@ -409,7 +410,7 @@ impl Writing<'_> {
         channel: &str,
         rows: &[ActivationRecord],
     ) -> Result<(), StoreError> {
-        self.text(ACTIVATIONS, "activations", channel, &rows)
+        self.put(ACTIVATIONS, "activations", channel, &rows)
     }
 
     pub(crate) fn head(&mut self, head: &BundleHead) -> Result<(), StoreError> {
@@ -417,7 +418,7 @@ impl Writing<'_> {
         let value = encoded("heads", &digest.to_string(), head)?;
         let mut heads = self.tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
         heads.insert(&digest.0, value.as_slice()).map_err(StoreError::database("write heads"))?;
-        versions::keep(self.tx, head)
+        versions::insert(self.tx, head)
     }
 
     pub(crate) fn remove_head(&mut self, digest: &cairn_merkle::Digest) -> Result<(), StoreError> {
@@ -426,11 +427,11 @@ impl Writing<'_> {
         Ok(())
     }
 
-    pub(crate) fn forget_node(&mut self, lost: Option<NodeId>) -> Result<(), StoreError> {
-        meta::forget_node(self.tx, lost)
+    pub(crate) fn retire_node(&mut self, fallback: Option<NodeId>) -> Result<(), StoreError> {
+        meta::retire_node(self.tx, fallback)
     }
 
-    fn text<T: serde::Serialize>(
+    fn put<T: serde::Serialize>(
         &mut self,
         table: TableDefinition<'_, &'static str, &'static [u8]>,
         name: &'static str,
@@ -459,24 +460,23 @@ fn heads(
         let head = row.and_then(|(key, value)| {
             decoded("heads", &cairn_merkle::Digest(*key.value()).to_string(), value.value())
         });
-        sound(head).transpose()
+        skip_corrupt(head).transpose()
     })
     .collect()
 }
 
-/// A row of the log.
+/// Decodes a row of the log.
 pub(crate) fn batch(local: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
-    let batch = record::decode_grown::<OldSignedBatch, SignedBatch>(value);
-    batch.map_err(|fault| unread("log", local, fault))
+    let batch = record::decode_versioned::<OldSignedBatch, SignedBatch>(value);
+    batch.map_err(|fault| decode_error("log", local, fault))
 }
 
 pub(crate) fn header(local: u64, value: &[u8]) -> Result<BatchHeader, StoreError> {
     BatchHeader::read(&batch(local, value)?).map_err(|fault| damaged("log", local, fault))
 }
 
-/// A record, or `None` for one that the disk damaged: it is reported and left out, and whoever else has
-/// it tells it again.
-pub(crate) fn sound<T>(record: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+/// Logs a corrupt record and returns `None` for it. Peers that have the record will resend it.
+pub(crate) fn skip_corrupt<T>(record: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match record {
         Err(error @ StoreError::Damaged { .. }) => {
             tracing::error!(%error, "corrupt record skipped");
@@ -486,14 +486,14 @@ pub(crate) fn sound<T>(record: Result<T, StoreError>) -> Result<Option<T>, Store
     }
 }
 
-fn all<T: DeserializeOwned>(
+fn read_all<T: DeserializeOwned>(
     name: &'static str,
     table: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<BTreeMap<String, T>, StoreError> {
     let mut rows = BTreeMap::new();
     for row in table.iter().map_err(StoreError::database("read a table"))? {
         let (key, value) = row.map_err(StoreError::database("read a table"))?;
-        let record = sound(decoded(name, key.value(), value.value()))?;
+        let record = skip_corrupt(decoded(name, key.value(), value.value()))?;
         rows.extend(record.map(|record| (key.value().to_owned(), record)));
     }
     Ok(rows)
@@ -504,7 +504,7 @@ pub(crate) fn encoded<T: serde::Serialize>(
     key: &str,
     row: &T,
 ) -> Result<Vec<u8>, StoreError> {
-    record::encode(record::FIRST, row).map_err(|reason| damaged(table, key, reason))
+    record::encode(record::FORMAT_V1, row).map_err(|reason| damaged(table, key, reason))
 }
 
 pub(crate) fn decoded<T: DeserializeOwned>(
@@ -512,13 +512,13 @@ pub(crate) fn decoded<T: DeserializeOwned>(
     key: &str,
     value: &[u8],
 ) -> Result<T, StoreError> {
-    record::decode(value).map_err(|fault| unread(table, key, fault))
+    record::decode(value).map_err(|fault| decode_error(table, key, fault))
 }
 
-fn unread(table: &'static str, key: impl ToString, fault: Unread) -> StoreError {
+fn decode_error(table: &'static str, key: impl ToString, fault: DecodeError) -> StoreError {
     match fault {
-        Unread::Newer(format) => StoreError::Newer { table, key: key.to_string(), format },
-        Unread::Damaged(reason) => damaged(table, key, reason),
+        DecodeError::Newer(format) => StoreError::Newer { table, key: key.to_string(), format },
+        DecodeError::Damaged(reason) => damaged(table, key, reason),
     }
 }
 

@@ -7,81 +7,81 @@ use cairn_gossip::{BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, SignedB
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
-use crate::journal::{Journal, LOG, Writing, batch, decoded, encoded, header, meta, sound};
+use crate::journal::{Journal, LOG, WriteTx, batch, decoded, encoded, header, meta, skip_corrupt};
 
-/// By the text of the stream.
+/// Keyed by the stream's display form.
 const DROPPED: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
-/// By the place that the batch had in the log.
+/// Keyed by the batch's former log offset.
 const DROPPED_KEYS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dropped_keys");
-/// As the batch stood in the log. Not by its place there: a log that is cut gives places again.
-const ASIDE: TableDefinition<'_, AsideKey, &[u8]> = TableDefinition::new("set_aside");
+/// Dead-lettered batches, encoded as in the log. Not keyed by offset, since a truncated log reuses offsets.
+const DEAD_LETTERS: TableDefinition<'_, DeadLetterKey, &[u8]> = TableDefinition::new("set_aside");
 
-/// Where a batch stands among this node's own: epoch and boot of its life, and its first sequence number.
-pub type AsideKey = (u32, u64, u64);
+/// Key of a dead-lettered batch: the epoch and boot of its stream incarnation, and its first sequence number.
+pub type DeadLetterKey = (u32, u64, u64);
 
-/// What is left of a batch, with its place in the log.
+/// The log offset and event keys of an evicted batch.
 type KeysAt = (u64, DroppedKeys);
 
-/// So that readers find every table.
-pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+/// Creates the tables, so that readers find them.
+pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
     tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
-    tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
+    tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
     Ok(())
 }
 
 impl Journal {
-    /// How far lives are known whose first events are not in the log, and the keys of those events in
-    /// its order.
+    /// Returns the positions of the stream incarnations with evicted events, and those events' keys in log
+    /// order.
     pub(crate) fn dropped(&self) -> Result<(Vec<Dropped>, Vec<KeysAt>), StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let (lives, mut keys) = (self.values("dropped", DROPPED)?, Vec::new());
+        let (incarnations, mut keys) = (self.values("dropped", DROPPED)?, Vec::new());
         let table = tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open keys"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {
-            let (place, value) = row.map_err(StoreError::database("read dropped_keys"))?;
-            let kept = decoded::<DroppedKeys>("dropped_keys", "", value.value());
-            keys.extend(sound(kept)?.map(|kept| (place.value(), kept)));
+            let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
+            let entry = decoded::<DroppedKeys>("dropped_keys", "", value.value());
+            keys.extend(skip_corrupt(entry)?.map(|entry| (offset.value(), entry)));
         }
-        Ok((lives, keys))
+        Ok((incarnations, keys))
     }
 
-    /// Batches of the log by their places; those that are not there are left out.
-    pub(crate) fn batches(&self, places: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
+    /// Returns the batches at `offsets`, skipping any that are missing.
+    pub(crate) fn batches(&self, offsets: &[u64]) -> Result<Vec<SignedBatch>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let log = tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        let mut found = Vec::with_capacity(places.len());
-        for place in places {
-            let row = log.get(*place).map_err(StoreError::database("read log"))?;
-            found.extend(row.map(|row| batch(*place, row.value())).transpose()?);
+        let mut found = Vec::with_capacity(offsets.len());
+        for offset in offsets {
+            let row = log.get(*offset).map_err(StoreError::database("read log"))?;
+            found.extend(row.map(|row| batch(*offset, row.value())).transpose()?);
         }
         Ok(found)
     }
 
-    /// The batches that were put aside, the oldest first.
-    pub(crate) fn aside(&self) -> Result<Vec<(AsideKey, SignedBatch)>, StoreError> {
+    /// Returns the dead-lettered batches, oldest first.
+    pub(crate) fn dead_letters(&self) -> Result<Vec<(DeadLetterKey, SignedBatch)>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
-        let table = tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
+        let table = tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
         let mut found = Vec::new();
         for row in table.iter().map_err(StoreError::database("read aside"))? {
             let (key, value) = row.map_err(StoreError::database("read aside"))?;
             let key = key.value();
-            found.extend(sound(batch(key.2, value.value()))?.map(|batch| (key, batch)));
+            found.extend(skip_corrupt(batch(key.2, value.value()))?.map(|batch| (key, batch)));
         }
         Ok(found)
     }
 
-    /// Forgets a batch that was put aside.
-    pub(crate) fn remove_aside(&self, key: AsideKey) -> Result<(), StoreError> {
+    pub(crate) fn remove_dead_letter(&self, key: DeadLetterKey) -> Result<(), StoreError> {
         self.commit(|tx| {
-            let mut table = tx.tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
+            let mut table =
+                tx.tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
             table.remove(key).map_err(StoreError::database("write aside"))?;
             Ok(())
         })
     }
 }
 
-impl Writing<'_> {
-    /// Drops the log before place `first` and keeps its keys, except displaced ones.
+impl WriteTx<'_> {
+    /// Evicts the log before offset `first`. Event keys are retained, except for those in `displaced`.
     pub(crate) fn drop_events(
         &mut self,
         first: u64,
@@ -95,86 +95,88 @@ impl Writing<'_> {
         for positions in displaced.0.iter().filter(|range| !range.is_empty()) {
             let rows = keys.extract_from_if(positions.clone(), |_, _| true);
             for row in rows.map_err(StoreError::database("write dropped_keys"))? {
-                let (place, value) = row.map_err(StoreError::database("write dropped_keys"))?;
-                let row = sound(decoded::<DroppedKeys>("dropped_keys", "", value.value()))?;
-                kept.extend(row.and_then(|row| row.without(place.value(), displaced)));
+                let (offset, value) = row.map_err(StoreError::database("write dropped_keys"))?;
+                let row = skip_corrupt(decoded::<DroppedKeys>("dropped_keys", "", value.value()))?;
+                kept.extend(row.and_then(|row| row.without(offset.value(), displaced)));
             }
         }
         for row in log.range(..first).map_err(StoreError::database("read log"))? {
-            let (place, value) = row.map_err(StoreError::database("read log"))?;
-            let header = sound(header(place.value(), value.value()))?;
+            let (offset, value) = row.map_err(StoreError::database("read log"))?;
+            let header = skip_corrupt(header(offset.value(), value.value()))?;
             let row = header.and_then(|header| DroppedKeys::of(&header, own));
-            kept.extend(row.and_then(|row| row.without(place.value(), displaced)));
+            kept.extend(row.and_then(|row| row.without(offset.value(), displaced)));
         }
-        for (place, row) in kept {
-            let value = encoded("dropped_keys", &place.to_string(), &row)?;
-            keys.insert(place, value.as_slice())
+        for (offset, row) in kept {
+            let value = encoded("dropped_keys", &offset.to_string(), &row)?;
+            keys.insert(offset, value.as_slice())
                 .map_err(StoreError::database("write dropped_keys"))?;
         }
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         Ok(())
     }
 
-    /// The log begins at place `first`: remembers how far lives are known of which it lacks the
-    /// beginning.
-    pub(crate) fn skip(
+    /// Sets the start of the log to `first`, and stores the positions of the stream incarnations whose first
+    /// events are not in the log.
+    pub(crate) fn skip_to(
         &mut self,
         first: u64,
-        lives: &[Dropped],
+        incarnations: &[Dropped],
         lamport: u64,
     ) -> Result<(), StoreError> {
         let mut table =
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
-        for life in lives {
-            let name = life.stream.to_string();
-            let value = encoded("dropped", &name, life)?;
-            let written = table.insert(name.as_str(), value.as_slice());
-            written.map_err(StoreError::database("write dropped"))?;
+        for incarnation in incarnations {
+            let name = incarnation.stream.to_string();
+            let value = encoded("dropped", &name, incarnation)?;
+            let result = table.insert(name.as_str(), value.as_slice());
+            result.map_err(StoreError::database("write dropped"))?;
         }
         meta::set_dropped(self.tx, first, lamport)
     }
 
-    /// Forgets what stayed known of lives in epochs below `floor`.
-    pub(crate) fn forget_dropped(&mut self, floor: u32) -> Result<(), StoreError> {
-        let mut lives =
+    /// Deletes the positions and keys of stream incarnations in epochs below the GC horizon.
+    pub(crate) fn expire_dropped(&mut self, horizon: u32) -> Result<(), StoreError> {
+        let mut incarnations =
             self.tx.open_table(DROPPED).map_err(StoreError::database("open dropped"))?;
-        let stays = |key: &str, value: &[u8]| {
+        let is_retained = |key: &str, value: &[u8]| {
             decoded::<Dropped>("dropped", key, value)
-                .is_ok_and(|life| life.stream.incarnation.epoch >= floor)
+                .is_ok_and(|incarnation| incarnation.stream.incarnation.epoch >= horizon)
         };
-        lives.retain(stays).map_err(StoreError::database("write dropped"))?;
+        incarnations.retain(is_retained).map_err(StoreError::database("write dropped"))?;
         let mut keys =
             self.tx.open_table(DROPPED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
-        // From the beginning, as the log: what stands behind a newer one goes with the next epoch.
-        let mut first = None;
+        // Delete only a prefix, as in the log. Expired rows that follow a newer row go with the next epoch.
+        let mut last_expired = None;
         for row in keys.iter().map_err(StoreError::database("read dropped_keys"))? {
-            let (place, value) = row.map_err(StoreError::database("read dropped_keys"))?;
-            let kept = decoded::<DroppedKeys>("dropped_keys", "", value.value());
-            if kept.is_ok_and(|kept| kept.stream.incarnation.epoch >= floor) {
+            let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
+            let entry = decoded::<DroppedKeys>("dropped_keys", "", value.value());
+            if entry.is_ok_and(|entry| entry.stream.incarnation.epoch >= horizon) {
                 break;
             }
-            first = Some(place.value());
+            last_expired = Some(offset.value());
         }
-        if let Some(last) = first {
+        if let Some(last) = last_expired {
             let dropped = keys.retain_in(..=last, |_, _| false);
             dropped.map_err(StoreError::database("write dropped_keys"))?;
         }
         Ok(())
     }
 
-    /// Puts batches of the log aside.
-    pub(crate) fn set_aside(&mut self, places: &[u64]) -> Result<(), StoreError> {
+    /// Copies the batches at `offsets` from the log to the dead-letter table.
+    pub(crate) fn dead_letter(&mut self, offsets: &[u64]) -> Result<(), StoreError> {
         let log = self.tx.open_table(LOG).map_err(StoreError::database("open log"))?;
-        let mut aside = self.tx.open_table(ASIDE).map_err(StoreError::database("open aside"))?;
-        for place in places {
-            let row = log.get(*place).map_err(StoreError::database("read log"))?;
+        let mut dead_letters =
+            self.tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open aside"))?;
+        for offset in offsets {
+            let row = log.get(*offset).map_err(StoreError::database("read log"))?;
             let Some(row) = row else { continue };
-            let Some(BatchHeader { stream, first_seq, .. }) = sound(header(*place, row.value()))?
+            let Some(BatchHeader { stream, first_seq, .. }) =
+                skip_corrupt(header(*offset, row.value()))?
             else {
                 continue;
             };
             let key = (stream.incarnation.epoch, stream.incarnation.boot, first_seq);
-            aside.insert(key, row.value()).map_err(StoreError::database("write aside"))?;
+            dead_letters.insert(key, row.value()).map_err(StoreError::database("write aside"))?;
         }
         Ok(())
     }

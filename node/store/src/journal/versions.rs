@@ -9,28 +9,28 @@ use redb::{
 use crate::error::StoreError;
 use crate::journal::{HEADS, Journal, decoded, encoded};
 
-/// Rule set and version.
+/// Keyed by rule set and version.
 const VERSIONS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("versions");
 
-/// Most versions that are kept, about 16 MB; later ones are left to the coordinator.
+/// Maximum number of stored versions (about 16 MB). Further versions are recorded only by the coordinator.
 const VERSIONS_MAX: u64 = 65_536;
 
-/// Makes the table, and fills it with the versions whose bundles are here.
-pub(crate) fn begin(tx: &WriteTransaction) -> Result<(), StoreError> {
+/// Creates the table and backfills it from the stored bundle heads.
+pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
     let heads = tx.open_table(HEADS).map_err(StoreError::database("open heads"))?;
     for row in heads.iter().map_err(StoreError::database("read heads"))? {
         let (_, value) = row.map_err(StoreError::database("read heads"))?;
-        // One that the disk changed is told of by whoever needs it.
+        // A corrupt head is reported when it is loaded for use.
         if let Ok(head) = decoded("heads", "", value.value()) {
-            keep(tx, &head)?;
+            insert(tx, &head)?;
         }
     }
     Ok(())
 }
 
-/// Keeps what a version stands for. The first content stays.
-pub(crate) fn keep(tx: &WriteTransaction, head: &BundleHead) -> Result<(), StoreError> {
+/// Binds a version number to its content. The first write wins.
+pub(crate) fn insert(tx: &WriteTransaction, head: &BundleHead) -> Result<(), StoreError> {
     let key = (head.ruleset.as_str(), head.bundle.version.as_str());
     let mut table = tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
     let known = table.get(key).map_err(StoreError::database("read versions"))?.is_some();
@@ -44,7 +44,7 @@ pub(crate) fn keep(tx: &WriteTransaction, head: &BundleHead) -> Result<(), Store
 }
 
 impl Journal {
-    /// What a version stands for.
+    /// Returns the bundle head that a version number is bound to.
     pub(crate) fn version(
         &self,
         ruleset: &str,
@@ -57,7 +57,7 @@ impl Journal {
         found.map(|value| decoded("versions", version, value.value())).transpose()
     }
 
-    /// All versions that are known here. What the disk changed is left out.
+    /// Returns all recorded versions, skipping corrupt rows.
     pub(crate) fn versions(&self) -> Result<Vec<BundleHead>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(VERSIONS).map_err(StoreError::database("open versions"))?;
@@ -69,10 +69,10 @@ impl Journal {
         Ok(found)
     }
 
-    /// Keeps versions that somebody else told.
-    pub(crate) fn keep_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
+    /// Records versions learned from elsewhere in the fleet.
+    pub(crate) fn insert_versions(&self, heads: &[BundleHead]) -> Result<(), StoreError> {
         let tx = self.db.begin_write().map_err(StoreError::database("begin a transaction"))?;
-        heads.iter().try_for_each(|head| keep(&tx, head))?;
+        heads.iter().try_for_each(|head| insert(&tx, head))?;
         tx.commit().map_err(StoreError::database("commit versions"))
     }
 }
@@ -96,18 +96,18 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_known_longer_than_its_bundle_and_keeps_its_first_content() {
+    fn version_outlives_its_bundle_and_first_write_wins() {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeId([1; 16]);
         let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
-        let (first, told) = (head("1.0.0", b"first"), head("0.9.0", b"told"));
+        let (first, remote) = (head("1.0.0", b"first"), head("0.9.0", b"told"));
         journal.commit(|tx| tx.head(&first)).unwrap();
         journal.commit(|tx| tx.remove_head(&first.bundle.digest)).unwrap();
-        journal.keep_versions(&[head("1.0.0", b"second"), told.clone()]).unwrap();
+        journal.insert_versions(&[head("1.0.0", b"second"), remote.clone()]).unwrap();
         drop(journal);
         let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
         assert_eq!(journal.version("hunt", "1.0.0").unwrap(), Some(first.clone()));
-        assert_eq!(journal.versions().unwrap(), [told, first]);
+        assert_eq!(journal.versions().unwrap(), [remote, first]);
         assert_eq!(journal.version("hunt", "1.1.0").unwrap(), None);
     }
 }

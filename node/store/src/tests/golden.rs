@@ -1,4 +1,4 @@
-//! Released database rows, which a downgraded agent must still be able to read.
+//! Golden files of released database rows, which a downgraded agent must still be able to read.
 
 use std::time::Duration;
 
@@ -19,20 +19,20 @@ fn rows<K: Key + 'static>(tx: &ReadTransaction, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn rows_are_still_written_and_recovered() {
+fn rows_match_golden_file_and_are_recovered() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let open_as = |seed: &str| {
         let key = format!("cairn secret key v1\n{}\n", seed.repeat(32));
         StateDir::open(&state)
             .unwrap()
-            .write_whole(&state.join("origin.key"), key.as_bytes())
+            .write_atomic(&state.join("origin.key"), key.as_bytes())
             .unwrap();
         open(&state).unwrap()
     };
     open_as("01").store.retire_key().unwrap();
-    let opened = open_as("02");
-    let stream = Stream { origin: opened.identity.node(), incarnation: Incarnation::default() };
+    let fixture = open_as("02");
+    let stream = Stream { origin: fixture.identity.node(), incarnation: Incarnation::default() };
     let (age, dropped) = (Duration::from_secs(300), Dropped { stream, seq: 4, parent: None });
     let (head, ..) = bundle(b"fragment");
     let live =
@@ -40,9 +40,9 @@ fn rows_are_still_written_and_recovered() {
     let cursor = Cursor::from(&VersionVector::from_iter([(stream, 5)]));
     let notice = Notice { kind: Notice::KILL, body: "notice".into() };
     let batches =
-        [0, 1, 2].map(|position| Write::Batch { position, batch: opened.batch(position * 2 + 1) });
-    opened.write(batches.into(), vec![]);
-    opened.write(
+        [0, 1, 2].map(|position| Write::Batch { position, batch: fixture.batch(position * 2 + 1) });
+    fixture.write(batches.into(), vec![]);
+    fixture.write(
         vec![
             Write::DeadLetter { positions: vec![1] },
             Write::Drop {
@@ -65,14 +65,14 @@ fn rows_are_still_written_and_recovered() {
             cairn_core::Write::Activations { channel: "hunt/prod".into(), records: vec![live] },
         ],
     );
-    drop(opened);
+    drop(fixture);
 
-    let written = {
+    let actual = {
         let database = redb::Database::open(state.join("cairn.redb")).unwrap();
         let tx = database.begin_read().unwrap();
-        let named = ["meta", "channels", "cursors", "consumers_idle_s", "activations", "dropped"];
+        let tables = ["meta", "channels", "cursors", "consumers_idle_s", "activations", "dropped"];
         [
-            named.map(|name| rows::<&str>(&tx, name)).concat(),
+            tables.map(|name| rows::<&str>(&tx, name)).concat(),
             rows::<u64>(&tx, "log"),
             rows::<(u8, &str)>(&tx, "notices"),
             rows::<&[u8; 32]>(&tx, "heads"),
@@ -82,17 +82,17 @@ fn rows_are_still_written_and_recovered() {
         .concat()
     };
     let golden = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/rows.txt"));
-    assert_eq!(written, golden.unwrap().lines().collect::<Vec<_>>());
+    assert_eq!(actual, golden.unwrap().lines().collect::<Vec<_>>());
 
-    let again = open(&state).unwrap();
-    let found = &again.recovered.replica;
+    let reopened = open(&state).unwrap();
+    let found = &reopened.recovered.replica;
     assert_eq!(found.former, [Identity::from_seed([1; 32]).node()]);
     assert_eq!(
         (found.log_first, found.lamport, found.replicated, found.epoch_age),
         (2, 9, Some(1), age)
     );
     assert_eq!((&found.log_ages, &found.dropped), (&vec![(2, age * 2)], &vec![dropped]));
-    assert_eq!(again.store.aside().unwrap(), [((0, 0, 3), again.batch(3))]);
+    assert_eq!(reopened.store.dead_letters().unwrap(), [((0, 0, 3), reopened.batch(3))]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
     open(&state)
         .unwrap()
         .write(writes, vec![cairn_core::Write::Owner { name: "game".into(), owner }]);
-    let written = {
+    let actual = {
         let database = redb::Database::open(state.join("cairn.redb")).unwrap();
         let tx = database.begin_read().unwrap();
         [
@@ -131,14 +131,14 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
         .concat()
     };
     let golden = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/rows-0.6.txt"));
-    assert_eq!(written.join("\n") + "\n", golden.unwrap());
+    assert_eq!(actual.join("\n") + "\n", golden.unwrap());
 
-    let after = |write, core| {
+    let recover_after = |write, core| {
         open(&state).unwrap().write(vec![write], core);
         open(&state).unwrap().recovered
     };
     let displaced = Displaced([0..5, 0..6, 0..0]);
-    let found = after(
+    let found = recover_after(
         Write::Drop { first: 0, streams: vec![], lamport: 0, own: vec![], displaced },
         vec![],
     );
@@ -149,7 +149,7 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
     );
     drop(found);
     let remove = cairn_core::Write::RemoveConsumer { name: "game".into() };
-    let found = after(Write::Expire { first: 0, horizon: 3 }, vec![remove]);
+    let found = recover_after(Write::Expire { first: 0, horizon: 3 }, vec![remove]);
     assert_eq!(
         (found.owners.len(), found.replica.evicted.len(), found.replica.fetched_keys.len()),
         (0, 0, 0)

@@ -267,7 +267,7 @@ impl Archiver {
             return Ok(());
         }
         let bytes: usize = refs.iter().map(|blob| blob.length_bytes as usize).sum();
-        let room = self.store.room_for(envelope.len() + bytes);
+        let room = self.store.check_space(envelope.len() + bytes);
         room.map_err(|full| ArchiveError::Local(full.to_string()))?;
         let mut spool = self.store.spool();
         for blob in refs.iter().copied() {

@@ -213,7 +213,7 @@ impl EventLoop {
             self.io.activator.removed(&removed, &self.core);
             let mut kept = self.io.activator.kept_content(&self.core, &self.shared.verifier);
             kept.extend(self.io.uploads.content());
-            self.shared.store.spare(kept);
+            self.shared.store.pin(kept);
         }
     }
 
