@@ -11,17 +11,17 @@ use crate::{CoordinatorError, NAME_BYTES_MAX, RECORD_BYTES_MAX};
 /// Version of every value's layout.
 pub const FORMAT: u8 = 1;
 
-/// Encode a record, `what` for people.
+/// Encodes a record. `label` names the record in errors.
 ///
 /// # Errors
 /// [`CoordinatorError::TooLarge`] beyond [`RECORD_BYTES_MAX`].
-pub fn encode<T: Serialize>(what: &str, record: &T) -> Result<Vec<u8>, CoordinatorError> {
+pub fn encode<T: Serialize>(label: &str, record: &T) -> Result<Vec<u8>, CoordinatorError> {
     let too_large = |actual_bytes| CoordinatorError::TooLarge {
-        what: what.to_owned(),
+        what: label.to_owned(),
         actual_bytes,
         limit_bytes: RECORD_BYTES_MAX,
     };
-    // Serialising into a vector has no failure of its own left but running out of memory.
+    // Serializing into a vector can fail only by running out of memory.
     let bytes = postcard::to_extend(record, vec![FORMAT]).map_err(|_| too_large(usize::MAX))?;
     if bytes.len() > RECORD_BYTES_MAX {
         return Err(too_large(bytes.len()));
@@ -29,10 +29,7 @@ pub fn encode<T: Serialize>(what: &str, record: &T) -> Result<Vec<u8>, Coordinat
     Ok(bytes)
 }
 
-/// Decode a value.
-///
-/// # Errors
-/// What is wrong with the bytes, for people.
+/// Decodes a value. The error is a human-readable reason.
 pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
     if value.len() > RECORD_BYTES_MAX {
         return Err(format!("{} bytes, limit {RECORD_BYTES_MAX}", value.len()));
@@ -51,33 +48,27 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
     Ok(record)
 }
 
-/// Check one part of a key.
-///
-/// # Errors
-/// [`CoordinatorError::Name`].
-pub fn check_name(what: &'static str, value: &str) -> Result<(), CoordinatorError> {
-    let wrong = |reason: String| CoordinatorError::Name {
-        what,
+/// Validates one component of a key.
+pub fn check_name(kind: &'static str, value: &str) -> Result<(), CoordinatorError> {
+    let invalid = |reason: String| CoordinatorError::Name {
+        what: kind,
         value: value.chars().take(64).collect(),
         reason,
     };
     if value.is_empty() {
-        return Err(wrong("empty".to_owned()));
+        return Err(invalid("empty".to_owned()));
     }
     if value.len() > NAME_BYTES_MAX {
-        return Err(wrong(format!("{} bytes, limit {NAME_BYTES_MAX}", value.len())));
+        return Err(invalid(format!("{} bytes, limit {NAME_BYTES_MAX}", value.len())));
     }
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '+');
     match value.chars().find(|&c| !allowed(c)) {
-        Some(c) => Err(wrong(format!("{c:?} is not allowed"))),
+        Some(c) => Err(invalid(format!("{c:?} is not allowed"))),
         None => Ok(()),
     }
 }
 
-/// Check a channel, `<ruleset>/<name>`.
-///
-/// # Errors
-/// [`CoordinatorError::Name`].
+/// Validates a channel name, `<ruleset>/<name>`.
 pub fn check_channel(channel: &str) -> Result<(), CoordinatorError> {
     match channel.split_once('/') {
         Some((ruleset, name)) => {
@@ -97,25 +88,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_round_trip_and_everything_else_is_named() {
+    fn values_round_trip_and_invalid_bytes_give_a_reason() {
         let bytes = encode("pair", &(7u32, "seven".to_owned())).unwrap();
         assert_eq!(decode::<(u32, String)>(&bytes), Ok((7, "seven".to_owned())));
-        let refuse = |value: &[u8], part: &str| {
+        let rejects = |value: &[u8], part: &str| {
             let reason = decode::<(u32, String)>(value).unwrap_err();
             assert!(reason.contains(part), "{reason}");
         };
-        refuse(&[], "empty");
-        refuse(b"\x02rest", "format 2");
-        refuse(&bytes[..bytes.len() - 1], "not a record");
-        refuse(&[bytes.as_slice(), b"x"].concat(), "1 trailing bytes");
-        refuse(&vec![1; RECORD_BYTES_MAX + 1], "limit 65536");
-        for cut in 0..bytes.len() {
-            assert!(decode::<(u32, String)>(&bytes[..cut]).is_err());
+        rejects(&[], "empty");
+        rejects(b"\x02rest", "format 2");
+        rejects(&bytes[..bytes.len() - 1], "not a record");
+        rejects(&[bytes.as_slice(), b"x"].concat(), "1 trailing bytes");
+        rejects(&vec![1; RECORD_BYTES_MAX + 1], "limit 65536");
+        for length in 0..bytes.len() {
+            assert!(decode::<(u32, String)>(&bytes[..length]).is_err());
         }
     }
 
     #[test]
-    fn a_record_over_the_limit_is_refused_with_its_size() {
+    fn oversized_record_is_rejected_with_its_size() {
         let fits = vec![0u8; RECORD_BYTES_MAX - 4];
         assert_eq!(encode("blob", &fits).map(|bytes| bytes.len()), Ok(RECORD_BYTES_MAX));
         let error = encode("blob", &vec![0u8; RECORD_BYTES_MAX - 3]).unwrap_err();
@@ -123,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn names_cannot_leave_their_place_in_a_key() {
+    fn names_cannot_escape_their_key_segment() {
         for good in ["treasure_hunt/prod", "a/b", "x.y-z/1.2.3+7"] {
             assert_eq!(check_channel(good), Ok(()), "{good}");
         }

@@ -21,30 +21,29 @@ use crate::{
     VersionRecord, WatchEvent,
 };
 
-/// Opens one more handle on the space with this name: same name, same store; other name, nothing
-/// in common.
+/// Opens a handle on the named namespace. Handles with the same name share a store; others are isolated.
 pub type Open<'a> = &'a (dyn Fn(&str) -> Arc<dyn Coordinator> + Sync);
 
-/// Longest wait for something that has to happen.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for an expected event.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Every case, one after another.
+/// Runs every case in sequence.
 ///
 /// # Panics
 /// When a case fails.
 pub async fn suite(open: Open<'_>) {
     versions_are_create_only(open).await;
     channels_change_by_compare_and_swap(open).await;
-    what_cannot_be_a_key_or_a_record_is_refused(open).await;
-    a_watch_begins_with_everything(open).await;
-    two_watchers_see_every_last_state(open).await;
+    invalid_names_and_oversized_records_are_rejected(open).await;
+    watch_starts_with_a_snapshot(open).await;
+    all_watchers_reach_the_latest_state(open).await;
     one_proposer_wins_each_generation(open).await;
-    leadership_passes_on(open).await;
-    a_term_has_one_leader(open).await;
+    leadership_fails_over_on_resignation(open).await;
+    each_term_has_one_leader(open).await;
     registrations_end_with_their_handles(open).await;
 }
 
-/// A record of this generation; `tag` tells proposers apart. Coordinators never look inside.
+/// Builds a fake record, which coordinators treat as opaque. `tag` distinguishes proposers.
 #[must_use]
 pub fn record(generation: u64, tag: &str) -> ChannelRecord {
     let body = Bytes::from(format!("{generation}:{tag}"));
@@ -52,10 +51,7 @@ pub fn record(generation: u64, tag: &str) -> ChannelRecord {
     ChannelRecord { chain: vec![signed] }
 }
 
-/// The generation of a [`record`].
-///
-/// # Panics
-/// When it is not one.
+/// Returns the generation of a [`record`]. Panics on any other record.
 #[must_use]
 pub fn generation_of(record: &ChannelRecord) -> u64 {
     let body = String::from_utf8_lossy(&record.chain[0].body).into_owned();
@@ -63,7 +59,7 @@ pub fn generation_of(record: &ChannelRecord) -> u64 {
     generation.parse().expect("a record of this suite")
 }
 
-/// A version record that differs by `content`.
+/// Builds a version record whose digest depends on `content`.
 #[must_use]
 pub fn version(ruleset: &str, version: &str, content: &[u8]) -> VersionRecord {
     VersionRecord {
@@ -76,32 +72,26 @@ pub fn version(ruleset: &str, version: &str, content: &[u8]) -> VersionRecord {
     }
 }
 
-/// Wait, but not for ever.
-///
-/// # Panics
-/// After 30 s, naming `what`.
-pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match timeout(PATIENCE, future).await {
+/// Awaits `future`. Panics with `label` after 30 s.
+pub async fn with_timeout<T>(label: &str, future: impl Future<Output = T>) -> T {
+    match timeout(TIMEOUT, future).await {
         Ok(value) => value,
-        Err(_) => panic!("{what}: nothing within {PATIENCE:?}"),
+        Err(_) => panic!("{label}: nothing within {TIMEOUT:?}"),
     }
 }
 
-/// The next item that `wanted` accepts; those before are skipped.
-///
-/// # Panics
-/// When the stream ends, or after 30 s, naming `what`.
+/// Returns the first item that `select` accepts. Panics with `label` if the stream ends, or after 30 s.
 pub async fn until<I, T>(
     stream: &mut BoxStream<'static, I>,
-    what: &str,
-    mut wanted: impl FnMut(I) -> Option<T>,
+    label: &str,
+    mut select: impl FnMut(I) -> Option<T>,
 ) -> T {
-    soon(what, async {
+    with_timeout(label, async {
         loop {
-            match stream.next().await.map(&mut wanted) {
+            match stream.next().await.map(&mut select) {
                 Some(Some(found)) => return found,
                 Some(None) => {}
-                None => panic!("{what}: the stream ended"),
+                None => panic!("{label}: the stream ended"),
             }
         }
     })
@@ -121,14 +111,14 @@ async fn versions_are_create_only(open: Open<'_>) {
     assert_eq!(one.register_version(later).await, Ok(Registered::AlreadySame));
     let second = version("hunt", "1.1.0", b"c");
     assert_eq!(two.register_version(second.clone()).await, Ok(Registered::Created));
-    let elsewhere = version("hunt2", "1.0.0", b"d");
-    assert_eq!(two.register_version(elsewhere).await, Ok(Registered::Created));
+    let other_ruleset = version("hunt2", "1.0.0", b"d");
+    assert_eq!(two.register_version(other_ruleset).await, Ok(Registered::Created));
     assert_eq!(one.versions("hunt").await, Ok(vec![first, second]));
     assert_eq!(one.versions("nothing").await, Ok(vec![]));
     assert_eq!(one.has_version("hunt", "1.1.0").await, Ok(true));
     assert_eq!(one.has_version("hunt", "1.1").await, Ok(false));
 
-    // Of many publishers of one version with different content, one creates it.
+    // When publishers race with different content, exactly one creates the version.
     let handles: Vec<_> = (0..8u8).map(|i| (i, open("versions"))).collect();
     let outcomes = join_all(handles.iter().map(|(i, handle)| async move {
         handle.register_version(version("race", "1.0.0", &[*i])).await.expect("reachable")
@@ -145,7 +135,7 @@ async fn channels_change_by_compare_and_swap(open: Open<'_>) {
     let first = one.propose(channel, None, record(1, "one")).await.expect("created");
     assert_eq!(two.channel(channel).await, Ok(Some((record(1, "one"), first))));
 
-    // Created once; the same proposal again is a retry.
+    // Only one create succeeds, but repeating the same proposal counts as a retry.
     let conflict = two.propose(channel, None, record(1, "two")).await;
     assert_conflict(conflict, None, Some(first));
     assert_eq!(one.propose(channel, None, record(1, "one")).await, Ok(first));
@@ -157,12 +147,12 @@ async fn channels_change_by_compare_and_swap(open: Open<'_>) {
     assert_eq!(two.propose(channel, Some(first), record(2, "two")).await, Ok(second), "a retry");
     assert_eq!(one.channel(channel).await, Ok(Some((record(2, "two"), second))));
 
-    // Number and content both count: a restored store may give a number a second time.
+    // Both number and content are compared, because a restored store may reuse numbers.
     let forged = Revision { content: Digest::of(b"other"), ..second };
     let conflict = one.propose(channel, Some(forged), record(3, "one")).await;
     assert_conflict(conflict, Some(forged), Some(second));
 
-    // Expecting a revision where nothing is, is a conflict as well.
+    // Expecting a revision of a missing record also conflicts.
     let conflict = one.propose("hunt/staging", Some(second), record(1, "one")).await;
     assert_conflict(conflict, Some(second), None);
 }
@@ -180,7 +170,7 @@ fn assert_conflict(
     }
 }
 
-async fn what_cannot_be_a_key_or_a_record_is_refused(open: Open<'_>) {
+async fn invalid_names_and_oversized_records_are_rejected(open: Open<'_>) {
     let one = open("refused");
     for channel in ["", "prod", "a/b/c", "a/ b", "../x/y", "hunt/\0"] {
         let result = one.propose(channel, None, record(1, "x")).await;
@@ -195,19 +185,19 @@ async fn what_cannot_be_a_key_or_a_record_is_refused(open: Open<'_>) {
         Err(CoordinatorError::TooLarge { actual_bytes, limit_bytes, .. }) => {
             assert!(actual_bytes > limit_bytes && limit_bytes == RECORD_BYTES_MAX);
         }
-        other => panic!("too large was expected: {other:?}"),
+        other => panic!("expected TooLarge: {other:?}"),
     }
     assert_eq!(one.channel("hunt/prod").await, Ok(None));
 }
 
-async fn a_watch_begins_with_everything(open: Open<'_>) {
+async fn watch_starts_with_a_snapshot(open: Open<'_>) {
     let (writer, reader) = (open("snapshot"), open("snapshot"));
     let mut empty = reader.watch();
-    let first = soon("first event of an empty store", empty.next()).await;
+    let first = with_timeout("first event of an empty store", empty.next()).await;
     assert_eq!(first, Some(WatchEvent::Synced { restored: false }));
 
-    let one = version("hunt", "1.0.0", b"a");
-    writer.register_version(one.clone()).await.expect("reachable");
+    let published = version("hunt", "1.0.0", b"a");
+    writer.register_version(published.clone()).await.expect("reachable");
     let revision = writer.propose("hunt/prod", None, record(1, "x")).await.expect("created");
     let mut watch = reader.watch();
     let mut seen = Vec::new();
@@ -220,26 +210,26 @@ async fn a_watch_begins_with_everything(open: Open<'_>) {
     let channel =
         WatchEvent::Channel { channel: "hunt/prod".to_owned(), record: record(1, "x"), revision };
     let synced = WatchEvent::Synced { restored: false };
-    assert_eq!(seen, [WatchEvent::Version(one.clone()), channel.clone(), synced]);
+    assert_eq!(seen, [WatchEvent::Version(published.clone()), channel.clone(), synced]);
 
-    // The watch that began earlier is told the same as changes.
-    let next = soon("a version", empty.next()).await;
-    assert_eq!(next, Some(WatchEvent::Version(one)));
-    assert_eq!(soon("a channel", empty.next()).await, Some(channel));
+    // The earlier watch receives the same records as changes.
+    let next = with_timeout("a version", empty.next()).await;
+    assert_eq!(next, Some(WatchEvent::Version(published)));
+    assert_eq!(with_timeout("a channel", empty.next()).await, Some(channel));
 
-    // What a watch names can be proposed against.
+    // A revision from a watch is valid for compare-and-swap.
     let swapped = reader.propose("hunt/prod", Some(revision), record(2, "x")).await;
     assert!(swapped.is_ok(), "{swapped:?}");
 }
 
-async fn two_watchers_see_every_last_state(open: Open<'_>) {
+async fn all_watchers_reach_the_latest_state(open: Open<'_>) {
     const LAST: u64 = 20;
     let writer = open("watchers");
     let mut watches = [open("watchers").watch(), open("watchers").watch()];
-    let mut at = None;
+    let mut revision = None;
     for generation in 1..=LAST {
-        let proposed = writer.propose("hunt/prod", at, record(generation, "x")).await;
-        at = Some(proposed.expect("nobody else proposes"));
+        let proposed = writer.propose("hunt/prod", revision, record(generation, "x")).await;
+        revision = Some(proposed.expect("no concurrent proposer"));
     }
     for watch in &mut watches {
         let mut last = 0;
@@ -260,20 +250,20 @@ async fn one_proposer_wins_each_generation(open: Open<'_>) {
     let wins = join_all(proposers.iter().map(|(name, handle)| async move {
         let mut won = Vec::new();
         loop {
-            let now = handle.channel("hunt/prod").await.expect("reachable");
-            let (generation, at) =
-                now.map_or((0, None), |(record, at)| (generation_of(&record), Some(at)));
+            let current = handle.channel("hunt/prod").await.expect("reachable");
+            let (generation, revision) = current
+                .map_or((0, None), |(record, revision)| (generation_of(&record), Some(revision)));
             if generation == LAST {
                 return won;
             }
-            match handle.propose("hunt/prod", at, record(generation + 1, name)).await {
+            match handle.propose("hunt/prod", revision, record(generation + 1, name)).await {
                 Ok(_) => won.push(generation + 1),
                 Err(CoordinatorError::Conflict { .. }) => {}
                 Err(error) => panic!("{error}"),
             }
         }
     }));
-    let wins = soon("the race", wins).await;
+    let wins = with_timeout("the race", wins).await;
     let mut winners: BTreeMap<u64, usize> = BTreeMap::new();
     for generation in wins.into_iter().flatten() {
         *winners.entry(generation).or_default() += 1;
@@ -282,14 +272,14 @@ async fn one_proposer_wins_each_generation(open: Open<'_>) {
     assert_eq!(winners, expected);
 }
 
-async fn leadership_passes_on(open: Open<'_>) {
+async fn leadership_fails_over_on_resignation(open: Open<'_>) {
     let (one, two) = (open("election"), open("election"));
     let mut first = one.campaign("one".to_owned());
-    let led = |event| match event {
+    let leader_term = |event| match event {
         Leadership::Leader { term } => Some(term),
         _ => None,
     };
-    let term = until(&mut first, "one leads", led).await;
+    let term = until(&mut first, "one leads", leader_term).await;
     let mut second = two.campaign("two".to_owned());
     let leader = until(&mut second, "two follows", |event| match event {
         Leadership::Follower { leader } => Some(leader),
@@ -299,9 +289,9 @@ async fn leadership_passes_on(open: Open<'_>) {
     .await;
     assert_eq!(leader, "one");
     drop(first);
-    let next = until(&mut second, "two leads", led).await;
+    let next = until(&mut second, "two leads", leader_term).await;
     assert!(next > term, "term {next} after {term}");
-    // The one that resigned may stand again.
+    // A node that resigned can campaign again.
     let mut again = one.campaign("one".to_owned());
     let leader = until(&mut again, "one follows", |event| match event {
         Leadership::Follower { leader } => Some(leader),
@@ -311,7 +301,7 @@ async fn leadership_passes_on(open: Open<'_>) {
     assert_eq!(leader, "two");
 }
 
-async fn a_term_has_one_leader(open: Open<'_>) {
+async fn each_term_has_one_leader(open: Open<'_>) {
     let candidates = ["a", "b", "c", "d"];
     let terms = join_all(candidates.map(|name| {
         let handle = open("terms");
@@ -364,7 +354,7 @@ async fn registrations_end_with_their_handles(open: Open<'_>) {
     })
     .await;
     assert_eq!(two.nodes().await, Ok(vec![node(2, "127.0.0.1:2")]));
-    // A node that moved registers again; the end of its old registration does not end the new.
+    // A node that changed its address registers again. Dropping the old registration must keep the new one.
     let moved = one.register_node(node(2, "127.0.0.1:22")).await.expect("registered");
     until(&mut watch, "the second moves", |event| match event {
         WatchEvent::Node(node) => {
@@ -375,7 +365,7 @@ async fn registrations_end_with_their_handles(open: Open<'_>) {
     })
     .await;
     drop(second);
-    // Observed through a third: changes are told in order, and no end of node 2 came before it.
+    // A third node serves as a barrier: events are ordered, so a removal of node 2 would arrive first.
     let third = one.register_node(node(3, "127.0.0.1:3")).await.expect("registered");
     until(&mut watch, "the third registers", |event| match event {
         WatchEvent::Node(node) => {

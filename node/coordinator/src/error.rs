@@ -10,88 +10,67 @@ use crate::record::Revision;
 /// A call on a coordinator failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CoordinatorError {
-    /// No endpoint answered in time. A write may have happened: repeat it (all are idempotent or
-    /// compare-and-swap).
+    /// No endpoint responded in time. A write may have been applied, but is safe to retry: all writes are
+    /// idempotent or compare-and-swap.
     #[error("no response for {:.1} s; {endpoint}: {reason}", waited.as_secs_f64())]
     Unreachable {
-        /// The endpoint that was asked last.
+        /// The last endpoint tried.
         endpoint: String,
-        /// How long.
         waited: Duration,
         /// The last failure.
         reason: String,
     },
-    /// Somebody else changed the channel first. Nothing changed.
-    #[error("channel {channel} is at revision {}, expected {}", shown(actual), shown(expected))]
-    Conflict {
-        /// Which channel.
-        channel: String,
-        /// What the caller expected.
-        expected: Option<Revision>,
-        /// What stands there.
-        actual: Option<Revision>,
-    },
-    /// The coordinator answered and said no: credentials, permissions, quota. Nothing changed.
+    /// Another writer changed the channel first. The proposal was not applied.
+    #[error("channel {channel} is at revision {}, expected {}", or_none(actual), or_none(expected))]
+    Conflict { channel: String, expected: Option<Revision>, actual: Option<Revision> },
+    /// The coordinator rejected the request because of credentials, permissions or quota. Nothing changed.
     #[error("coordinator at {endpoint} refused to {what}: {reason}")]
     Refused {
-        /// Who.
         endpoint: String,
-        /// What was asked.
+        /// The attempted operation.
         what: String,
-        /// Its answer.
         reason: String,
     },
-    /// A stored value is not one of ours. It is never used and never deleted by us.
+    /// A stored value does not decode. Cairn neither uses nor deletes it.
     #[error("value of {key} is corrupt: {reason}")]
     Corrupt {
-        /// Its key.
         key: String,
-        /// What a proposal that replaces it has to expect.
+        /// The revision that a proposal must expect in order to replace the value.
         revision: Revision,
-        /// What is wrong with it.
         reason: String,
     },
-    /// Our own record is too large. Nothing was sent.
+    /// The record to be written is too large. Nothing was sent.
     #[error("{what} is {actual_bytes} bytes, limit {limit_bytes}")]
     TooLarge {
-        /// Which record.
+        /// The kind of record.
         what: String,
-        /// Its size.
         actual_bytes: usize,
-        /// What is allowed.
         limit_bytes: usize,
     },
     /// A name cannot be part of a key. Nothing was sent.
     #[error("{what} {value:?} is not a valid name: {reason}")]
     Name {
-        /// What kind of name.
+        /// The kind of name.
         what: &'static str,
-        /// What was given, cut at 64 characters.
+        /// The rejected name, truncated to 64 characters.
         value: String,
-        /// Why not.
         reason: String,
     },
-    /// A setting is missing or wrong. Nothing was opened or sent.
+    /// A setting is missing or invalid. Nothing was opened or sent.
     #[error("setting {setting}: {reason}")]
     Setting {
-        /// Its name, as the user writes it.
+        /// The user-facing name of the setting.
         setting: &'static str,
-        /// What is wrong.
         reason: String,
     },
-    /// The embedded coordinator could not read or write its directory. After a failed write it
-    /// refuses everything until it is opened again: what is on disk is the truth.
+    /// The embedded coordinator could not read or write its directory. After a failed write the state on disk
+    /// is unknown, so all writes fail until the directory is reopened.
     #[error("coordinator file {}: {reason}", path.display())]
-    Storage {
-        /// The file.
-        path: PathBuf,
-        /// The operating system's words.
-        reason: String,
-    },
+    Storage { path: PathBuf, reason: String },
 }
 
 impl CoordinatorError {
-    /// What to do now.
+    /// Returns the suggested fix.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {
@@ -124,6 +103,6 @@ impl CoordinatorError {
     }
 }
 
-fn shown(revision: &Option<Revision>) -> String {
+fn or_none(revision: &Option<Revision>) -> String {
     revision.map_or_else(|| "none".to_owned(), |revision| revision.to_string())
 }

@@ -41,41 +41,39 @@ use cairn_gossip::{ChannelRecord, FleetId};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-/// Largest encoded record that a coordinator stores. Larger ones are refused before any I/O; what
-/// is found to be larger is reported as corrupt. etcd itself stops at 1.5 MB.
+/// Maximum size of an encoded record. Larger records are rejected before any I/O, and larger stored values
+/// are reported as corrupt. etcd's own limit is 1.5 MB.
 pub const RECORD_BYTES_MAX: usize = 64 * 1024;
 
-/// Longest name of a rule set, channel, version or node in a coordinator's key.
+/// Maximum length of a rule set, channel, version or node name in a key.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// Orders directives and versions, and elects the controller.
+/// Orders directives and versions, and elects the leader.
 ///
-/// Every call ends in bounded time: a backend that does not answer is
-/// [`CoordinatorError::Unreachable`]. Calls may be repeated after any error: all are idempotent or
-/// compare-and-swap.
+/// Every call has a timeout, after which it fails with [`CoordinatorError::Unreachable`]. Calls are safe to
+/// retry after any error: all are idempotent or compare-and-swap.
 pub trait Coordinator: Send + Sync {
-    /// Register a version, create-only. The same digest again is [`Registered::AlreadySame`] and
-    /// leaves the first record, whatever else differs.
+    /// Registers a version, create-only. Registering the same digest again returns
+    /// [`Registered::AlreadySame`] and keeps the first record, even if other fields differ.
     fn register_version(
         &self,
         record: VersionRecord,
     ) -> BoxFuture<'_, Result<Registered, CoordinatorError>>;
 
-    /// Whether something stands under a version, readable or not.
+    /// Returns whether a record exists for the version, even a corrupt one.
     fn has_version<'a>(
         &'a self,
         ruleset: &'a str,
         version: &'a str,
     ) -> BoxFuture<'a, Result<bool, CoordinatorError>>;
 
-    /// All versions of a rule set, by version text. Records that do not decode are left out (the
-    /// watch reports them).
+    /// Returns all versions of a rule set, sorted as strings. Skips corrupt records, which the watch reports.
     fn versions<'a>(
         &'a self,
         ruleset: &'a str,
     ) -> BoxFuture<'a, Result<Vec<VersionRecord>, CoordinatorError>>;
 
-    /// The record of channel `<ruleset>/<name>`, with what the next proposal has to expect.
+    /// Returns the record of channel `<ruleset>/<name>` and its revision, for compare-and-swap.
     ///
     /// # Errors
     /// [`CoordinatorError::Corrupt`] carries the revision too, so that a good record can replace
@@ -85,13 +83,13 @@ pub trait Coordinator: Send + Sync {
         channel: &'a str,
     ) -> BoxFuture<'a, Result<Option<(ChannelRecord, Revision)>, CoordinatorError>>;
 
-    /// Replace the record of `channel` if it still is at `expected` (`None`: if there is none).
+    /// Replaces the record of `channel` if its revision is `expected`. `None` expects no record.
     ///
-    /// Returns the new revision. Proposing what already stands there, byte for byte, succeeds with
-    /// its revision: that is a retry whose answer was lost.
+    /// Returns the new revision. Proposing a record identical to the stored one succeeds with the stored
+    /// revision, so that a retry after a lost response is safe.
     ///
     /// # Errors
-    /// [`CoordinatorError::Conflict`] when somebody was faster; nothing changed.
+    /// [`CoordinatorError::Conflict`] if another write came first. The record is unchanged.
     fn propose<'a>(
         &'a self,
         channel: &'a str,
@@ -99,33 +97,33 @@ pub trait Coordinator: Send + Sync {
         record: ChannelRecord,
     ) -> BoxFuture<'a, Result<Revision, CoordinatorError>>;
 
-    /// Where the rest of the fleet's state is stored. An embedded coordinator has no archive: it shares a disk
-    /// with its controller, which stores all of that already.
+    /// Returns the store for the rest of the fleet's state. An embedded coordinator has no archive: it shares
+    /// a disk with its controller, which already stores that state.
     fn archive(&self) -> Option<etcd::Archive>;
 
-    /// An id for a fleet that has none yet.
+    /// Returns an id for a new fleet.
     fn new_fleet_id(&self) -> FleetId;
 
     /// Checks that a write would be accepted now, without changing anything.
     ///
     /// # Errors
-    /// What the write would fail with, such as [`CoordinatorError::Refused`] when the quota is used up.
+    /// The error that a write would get, such as [`CoordinatorError::Refused`] if the quota is exhausted.
     fn probe_write(&self) -> BoxFuture<'_, Result<(), CoordinatorError>>;
 
-    /// Everything that is, then [`WatchEvent::Synced`], then every change. Never ends by itself;
-    /// dropping it ends what serves it. A slow reader slows its own watch only.
+    /// Streams the current state, then [`WatchEvent::Synced`], then every change, until the stream is
+    /// dropped. A slow reader delays only its own watch.
     fn watch(&self) -> BoxStream<'static, WatchEvent>;
 
-    /// Stand for controller under the name `node`, until the stream is dropped (which resigns).
-    /// Never ends by itself: after [`Leadership::Lost`] it stands again.
+    /// Campaigns for leadership under the name `node`, and again after each [`Leadership::Lost`]. Dropping
+    /// the stream resigns.
     fn campaign(&self, node: String) -> BoxStream<'static, Leadership>;
 
-    /// Put a node in the registry until the returned handle is dropped or this process dies.
+    /// Registers a node until the returned handle is dropped or this process exits.
     fn register_node(
         &self,
         node: NodeRecord,
     ) -> BoxFuture<'_, Result<Registration, CoordinatorError>>;
 
-    /// The registered nodes, by id.
+    /// Returns the registered nodes, sorted by id.
     fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeRecord>, CoordinatorError>>;
 }

@@ -10,17 +10,16 @@ use tokio::sync::oneshot;
 /// One published version of a rule set. Create-only.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRecord {
-    /// The rule set.
     pub ruleset: String,
-    /// Its semantic version, as written.
+    /// The semantic version, verbatim.
     pub version: String,
     /// The bundle's digest.
     pub digest: Digest,
-    /// Bytes of the bundle's envelope.
+    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
-    /// When it was published, by the publisher's clock, in milliseconds since the Unix epoch.
+    /// Publication time by the publisher's clock, in milliseconds since the Unix epoch.
     pub published_ms: u64,
-    /// The signed bundle head, encoded by whoever made it; opaque here.
+    /// The encoded, signed bundle head. Opaque to the coordinator.
     pub head: Vec<u8>,
 }
 
@@ -37,25 +36,22 @@ impl From<&BundleHead> for VersionRecord {
     }
 }
 
-/// How a version's registration ended.
+/// The outcome of registering a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Registered {
-    /// It is new.
     Created,
-    /// The very same bundle was registered before; nothing changed.
+    /// The same bundle is already registered; nothing changed.
     AlreadySame,
     /// The version exists with another bundle; nothing changed.
     Conflict {
-        /// The digest on record.
         existing: Digest,
     },
 }
 
-/// Where a channel's record stands: what the next proposal expects.
+/// The revision of a channel's record, for compare-and-swap.
 ///
-/// Opaque, and valid for the coordinator that gave it. It names the stored content beside the
-/// backend's counter, because a coordinator restored from a backup counts the same numbers again
-/// for other content.
+/// Opaque, and valid only for the coordinator that issued it. It combines the backend's counter with a
+/// content digest, because a coordinator restored from a backup reuses numbers for other content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Revision {
     pub(crate) number: u64,
@@ -77,18 +73,17 @@ impl fmt::Display for Revision {
 /// A node that others may dial to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
-    /// Its id.
     pub id: NodeId,
-    /// Its name for people.
+    /// The display name.
     pub name: String,
-    /// Where its gossip is reached, `host:port`.
+    /// The gossip address, `host:port`.
     pub addr: String,
 }
 
-/// What a watch tells.
+/// An event from a watch.
 ///
-/// `Unreachable` and `Reachable` alternate, beginning with `Unreachable` when the first attempt
-/// fails; a watch that has said neither is connected.
+/// `Unreachable` and `Reachable` alternate, starting with `Unreachable`. A watch that has reported neither is
+/// connected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WatchEvent {
     /// A channel's record, when the watch begins and whenever it changes.
@@ -97,84 +92,72 @@ pub enum WatchEvent {
         channel: String,
         /// The record: decoded, **not verified**.
         record: ChannelRecord,
-        /// What a proposal has to expect.
         revision: Revision,
     },
-    /// A channel that was there is not any more: deleted by hand, or absent from the backup that
-    /// the coordinator was restored from. What is live stays live.
+    /// A channel's record was deleted manually, or is missing from the backup that the coordinator was
+    /// restored from. The live version keeps serving.
     ChannelGone {
         /// `<ruleset>/<name>`.
         channel: String,
     },
-    /// A version.
     Version(VersionRecord),
     /// A node registered, or registered again with another address.
     Node(NodeRecord),
     /// A node's registration ended.
     NodeGone {
-        /// Its id.
         id: NodeId,
     },
-    /// All that stands in the coordinator has been told. Comes after the first snapshot and after
-    /// each later comparison with the whole state.
+    /// The whole state has been reported. Follows the initial snapshot and each resync.
     Synced {
-        /// The coordinator's own history went back (it was restored from a backup, or replaced):
-        /// what the fleet knows may be newer than what is stored.
+        /// The coordinator was restored from a backup or replaced, so the fleet's state may be newer.
         restored: bool,
     },
-    /// A value under our prefix is not one of ours. It was skipped; the last good one stands.
+    /// An invalid value under Cairn's prefix was skipped. The last valid value stays in effect.
     Corrupt {
-        /// Its key.
         key: String,
-        /// What is wrong with it.
         reason: String,
     },
     /// A value that was reported as [`WatchEvent::Corrupt`] has been deleted or replaced.
     Repaired {
-        /// Its key.
         key: String,
     },
     /// The connection is lost, or could not be made. The watch keeps trying.
     Unreachable {
-        /// Why.
         reason: String,
     },
     /// The connection is back; changes that were missed follow, then `Synced`.
     Reachable,
 }
 
-/// What a campaign tells.
+/// A candidate's state in the leader election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leadership {
-    /// We lead, until `Lost`.
+    /// This node is the leader, until `Lost`.
     Leader {
-        /// Grows with every new leader of one coordinator's history.
+        /// Increases with every new leader, within one coordinator history.
         term: u64,
     },
-    /// Somebody else leads.
+    /// Another node is the leader.
     Follower {
-        /// Who: the name it campaigns under.
+        /// The leader's candidate name.
         leader: String,
     },
-    /// Nobody is known to lead: we lost it, or the coordinator cannot be reached.
-    Lost {
-        /// Why.
-        reason: String,
-    },
+    /// The leader is unknown: this node lost leadership, or the coordinator is unreachable.
+    Lost { reason: String },
 }
 
-/// Keeps a node in the registry. Dropping it takes the node out.
+/// Keeps a node registered until dropped.
 #[derive(Debug)]
 #[must_use = "dropping a registration ends it"]
 pub struct Registration {
-    /// Dropped with us: whoever keeps the registration alive waits for that.
-    _held: oneshot::Sender<()>,
+    /// Dropping this sender stops the keep-alive task.
+    _guard: oneshot::Sender<()>,
 }
 
 impl Registration {
-    /// A registration, and what resolves (with an error) once it was dropped.
+    /// Returns a registration, and a receiver that resolves (with an error) when it is dropped.
     pub(crate) fn new() -> (Registration, oneshot::Receiver<()>) {
-        let (held, dropped) = oneshot::channel();
-        (Registration { _held: held }, dropped)
+        let (guard, dropped) = oneshot::channel();
+        (Registration { _guard: guard }, dropped)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cairn::coordinator::conformance::{generation_of, record, soon, suite, until, version};
+use cairn::coordinator::conformance::{generation_of, record, suite, until, version, with_timeout};
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, WatchEvent,
@@ -88,7 +88,7 @@ async fn a_watch_survives_a_restart_of_etcd() -> Result<()> {
     server.start_again().await?;
     until_event(&mut watch, "reachable", WatchEvent::Reachable).await;
     // Nothing changed, so nothing is told twice.
-    let next = soon("the comparison's end", watch.next()).await;
+    let next = with_timeout("the comparison's end", watch.next()).await;
     assert_eq!(next, Some(WatchEvent::Synced { restored: false }));
     let second = store.propose(CHANNEL, Some(first), record(2, "x")).await?;
     until_generation(&mut watch, 2).await;

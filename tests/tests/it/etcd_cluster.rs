@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cairn::coordinator::conformance::{generation_of, record, soon, until, version};
+use cairn::coordinator::conformance::{generation_of, record, until, version, with_timeout};
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, NodeRecord, WatchEvent};
 use cairn_chaos::proxy::Proxy;
@@ -213,7 +213,7 @@ async fn a_silent_endpoint_costs_one_request_its_patience_and_no_other() -> Resu
     })?;
     store.register_version(version("hunt", "1.0.0", b"a")).await?;
     used(&proxies)?.pause();
-    soon("thirty requests beside a silent endpoint", async {
+    with_timeout("thirty requests beside a silent endpoint", async {
         for patch in 1..=30 {
             store.register_version(version("hunt", &format!("1.0.{patch}"), b"a")).await?;
         }
@@ -238,7 +238,7 @@ async fn a_quiet_watch_is_left_alone_by_etcd_and_moves_on_without_alarm() -> Res
     let gone = used(&proxies)?;
     gone.pause();
     gone.cut_all();
-    let told = soon("the other endpoint", watch.next()).await;
+    let told = with_timeout("the other endpoint", watch.next()).await;
     ensure!(told == Some(WatchEvent::Synced { restored: false }), "{told:?}");
     Ok(())
 }
@@ -293,7 +293,7 @@ async fn logins_renew_themselves() -> Result<()> {
     // Time passes: logins of now are refused.
     let options = ConnectOptions::new().with_user("root", "first");
     let mut root = Client::connect([server.endpoint()], Some(options)).await?;
-    soon("an expired login", async { while root.get("any", None).await.is_ok() {} }).await;
+    with_timeout("an expired login", async { while root.get("any", None).await.is_ok() {} }).await;
     at = store.propose(CHANNEL, Some(at), record(4, "x")).await?;
     until_generation(&mut watch, 4).await;
 

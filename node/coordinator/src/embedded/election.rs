@@ -8,25 +8,25 @@ use futures::stream::{self, BoxStream};
 use super::Shared;
 use crate::Leadership;
 
-/// A place in the queue; dropping it resigns.
-struct Seat {
+/// An entry in the queue of candidates. Dropping it resigns.
+struct Candidacy {
     shared: Arc<Shared>,
-    number: u64,
+    ticket: u64,
 }
 
-impl Drop for Seat {
+impl Drop for Candidacy {
     fn drop(&mut self) {
-        self.shared.state().withdraw(self.number);
-        self.shared.changed();
+        self.shared.state().withdraw(self.ticket);
+        self.shared.notify();
     }
 }
 
-impl Seat {
-    fn look(&self) -> Leadership {
+impl Candidacy {
+    fn leadership(&self) -> Leadership {
         match self.shared.state().leader() {
-            Some((seat, _, term)) if seat == self.number => Leadership::Leader { term },
+            Some((ticket, _, term)) if ticket == self.ticket => Leadership::Leader { term },
             Some((_, leader, _)) => Leadership::Follower { leader: leader.to_owned() },
-            // Unreachable while our own seat is in the queue; said rather than asserted.
+            // Unreachable while this candidate is queued, but not worth a panic.
             None => Leadership::Lost { reason: "no candidates".to_owned() },
         }
     }
@@ -34,17 +34,17 @@ impl Seat {
 
 pub(super) fn stream(shared: Arc<Shared>, node: String) -> BoxStream<'static, Leadership> {
     let changes = shared.changes.subscribe();
-    let number = shared.state().stand(node);
-    shared.changed();
-    let seat = Seat { shared, number };
-    stream::unfold((seat, changes, None), |(seat, mut changes, last)| async move {
+    let ticket = shared.state().add_candidate(node);
+    shared.notify();
+    let candidacy = Candidacy { shared, ticket };
+    stream::unfold((candidacy, changes, None), |(candidacy, mut changes, last)| async move {
         loop {
             changes.mark_unchanged();
-            let now = seat.look();
-            if last.as_ref() != Some(&now) {
-                return Some((now.clone(), (seat, changes, Some(now))));
+            let current = candidacy.leadership();
+            if last.as_ref() != Some(&current) {
+                return Some((current.clone(), (candidacy, changes, Some(current))));
             }
-            // Our seat holds the sender, so this cannot fail; if it did, the stream would end.
+            // The candidacy keeps the sender alive, so this cannot fail.
             changes.changed().await.ok()?;
         }
     })

@@ -17,22 +17,22 @@ use crate::CoordinatorError;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 1 + 32;
-/// Larger files are damaged or not ours: versions and channels are bounded far below.
+/// Maximum file size. The limits on versions and channels keep a valid file far smaller.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(Debug)]
 pub(super) struct File {
     directory: PathBuf,
     path: PathBuf,
-    /// Locked for as long as we live; the operating system releases it when we die.
+    /// Held until drop. The operating system releases the lock if the process dies.
     _lock: fs::File,
 }
 
 impl File {
     pub(super) fn open(directory: &Path) -> Result<(File, Durable), CoordinatorError> {
-        let mut maker = fs::DirBuilder::new();
-        maker.recursive(true).mode(0o700);
-        maker.create(directory).map_err(|error| storage(directory, &error.to_string()))?;
+        let mut builder = fs::DirBuilder::new();
+        builder.recursive(true).mode(0o700);
+        builder.create(directory).map_err(|error| storage(directory, &error.to_string()))?;
         let lock_path = directory.join("coordinator.lock");
         let lock = create(&lock_path).map_err(|error| storage(&lock_path, &error.to_string()))?;
         lock.try_lock().map_err(|error| match error {
@@ -43,17 +43,17 @@ impl File {
         let durable = match read(&path) {
             Ok(Some(bytes)) => match decode(&bytes) {
                 Ok(durable) => durable,
-                Err(Unread::Newer(reason)) => return Err(storage(&path, &reason)),
-                // The agents tell it again what was decided.
-                Err(Unread::Damaged(reason)) => {
-                    let aside = path.with_extension("state.damaged");
+                Err(DecodeError::Newer(reason)) => return Err(storage(&path, &reason)),
+                // The agents write their records back.
+                Err(DecodeError::Damaged(reason)) => {
+                    let quarantine = path.with_extension("state.damaged");
                     tracing::error!(
                         reason,
-                        aside = %aside.display(),
+                        aside = %quarantine.display(),
                         "embedded coordinator state is corrupt; file quarantined, agents will \
                          restore the state"
                     );
-                    fs::rename(&path, &aside)
+                    fs::rename(&path, &quarantine)
                         .map_err(|error| storage(&path, &error.to_string()))?;
                     Durable::default()
                 }
@@ -64,7 +64,7 @@ impl File {
         Ok((File { directory: directory.to_owned(), path, _lock: lock }, durable))
     }
 
-    /// Make `durable` what the next start finds. On an error either state may be on disk.
+    /// Replaces the file atomically. After an error, either the old or the new state may be on disk.
     pub(super) fn replace(&self, durable: &Durable) -> Result<(), CoordinatorError> {
         let bytes = encode(durable).map_err(|reason| storage(&self.path, &reason))?;
         self.write(&bytes).map_err(|error| storage(&self.path, &error.to_string()))
@@ -81,7 +81,7 @@ impl File {
     }
 }
 
-/// Create or empty a file that only we may read.
+/// Creates or truncates a file with mode 0600.
 fn create(path: &Path) -> io::Result<fs::File> {
     fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
@@ -108,23 +108,22 @@ fn encode(durable: &Durable) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// Why a state is not used.
 #[derive(Debug, PartialEq)]
-enum Unread {
-    /// Of a later release.
+enum DecodeError {
+    /// The file was written by a later release.
     Newer(String),
-    /// The disk changed it.
+    /// The file is corrupt.
     Damaged(String),
 }
 
-fn decode(bytes: &[u8]) -> Result<Durable, Unread> {
-    let damaged = |reason: String| Err(Unread::Damaged(reason));
+fn decode(bytes: &[u8]) -> Result<Durable, DecodeError> {
+    let damaged = |reason: String| Err(DecodeError::Damaged(reason));
     if bytes.len() < HEADER_BYTES {
         return damaged(format!("{} bytes, at least {HEADER_BYTES} expected", bytes.len()));
     }
     let (header, body) = bytes.split_at(HEADER_BYTES);
     if header[0] != FORMAT {
-        return Err(Unread::Newer(format!(
+        return Err(DecodeError::Newer(format!(
             "format {}, but this build supports {FORMAT}",
             header[0]
         )));
@@ -157,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn golden_file_decodes_and_is_still_written() {
+    fn golden_file_round_trips() {
         let golden = include_bytes!("../../../../tests/samples/0.5.1/coordinator.state");
         let durable = decode(golden).unwrap();
         assert_eq!((durable.epoch, durable.versions.len(), durable.channels.len()), (2, 4, 4));
@@ -167,11 +166,11 @@ mod tests {
     }
 
     #[test]
-    fn any_cut_and_any_flipped_bit_is_damage() {
+    fn every_truncation_and_bit_flip_is_detected() {
         let bytes = encode(&sample()).unwrap();
         assert_eq!(decode(&bytes), Ok(sample()));
-        for cut in 0..bytes.len() {
-            assert!(decode(&bytes[..cut]).is_err(), "cut at {cut}");
+        for length in 0..bytes.len() {
+            assert!(decode(&bytes[..length]).is_err(), "truncated to {length}");
         }
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_found_and_a_second_opener_is_refused() {
+    fn open_recovers_state_and_locks_the_directory() {
         let directory = tempfile::tempdir().unwrap();
         let (file, found) = File::open(directory.path()).unwrap();
         assert_eq!(found, Durable::default());

@@ -28,53 +28,53 @@ use crate::{
     VersionRecord, WatchEvent,
 };
 
-/// Most versions of all rule sets that an embedded coordinator keeps; one more is refused. Each
-/// write rewrites the file, so this bounds a write at a few megabytes.
+/// Maximum number of versions across all rule sets; further registrations fail. Each write rewrites the state
+/// file, so this limits a write to a few megabytes.
 pub const VERSIONS_MAX: usize = 4_096;
 
-/// Most channels; one more is refused.
+/// Maximum number of channels; creating another fails.
 pub const CHANNELS_MAX: usize = 256;
 
-/// How this backend names itself in errors.
+/// The name of this backend in errors.
 const ENDPOINT: &str = "embedded";
 
-/// See the [module](self). Clones of the `Arc` are handles on one store.
+/// The in-process coordinator. Clones of the `Arc` share one store.
 pub struct Embedded {
     shared: Arc<Shared>,
-    /// The same for all agents that share this coordinator, so they cannot found two fleets.
+    /// Shared by all agents of this coordinator, so that they cannot create two fleets.
     fleet: FleetId,
 }
 
 struct Shared {
     state: Mutex<State>,
-    /// Held while a write is under way; never together with a wait for anything else.
+    /// Serializes writes. Never held while waiting for anything but the write itself.
     writer: Mutex<Writer>,
-    /// Ticks after every change.
+    /// Incremented after every change.
     changes: signal::Sender<u64>,
 }
 
 struct Writer {
     file: Option<File>,
-    /// A write failed: what is on disk is the truth, and we do not know it any more.
+    /// Set after a failed write, which leaves the state on disk unknown.
     failed: Option<CoordinatorError>,
 }
 
 impl Embedded {
-    /// One that forgets with the process.
+    /// Creates a coordinator without persistence.
     #[must_use]
     pub fn in_memory() -> Arc<Embedded> {
         Embedded::with(State::default(), None)
     }
 
-    /// One that keeps its versions and channels in `directory`, which is created if absent. Only
-    /// one process may have it open.
+    /// Opens a coordinator that persists its versions and channels in `directory`, which is created if
+    /// missing. Only one process may have it open. A corrupt state file is quarantined.
     ///
     /// # Errors
-    /// [`CoordinatorError::Storage`] when the directory cannot be used, another process holds it, or a
-    /// later release wrote the file in it; nothing is changed then. A damaged file is put aside.
+    /// [`CoordinatorError::Storage`] if the directory is unusable, locked by another process, or written by a
+    /// later release. Nothing is changed in that case.
     pub fn open(directory: &Path) -> Result<Arc<Embedded>, CoordinatorError> {
         let (file, mut durable) = File::open(directory)?;
-        // Terms of this process are above all of earlier ones, without a write per election.
+        // Makes this process's terms higher than all earlier terms, without a write per election.
         durable.epoch += 1;
         file.replace(&durable)?;
         Ok(Embedded::with(State::recovered(durable), Some(file)))
@@ -92,18 +92,18 @@ impl Embedded {
         })
     }
 
-    /// Carry out one durable write off the async threads: it may fsync.
+    /// Runs a durable write on a blocking thread, because it may fsync.
     async fn write<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Durable) -> Result<Change<T>, CoordinatorError> + Send + 'static,
     ) -> Result<T, CoordinatorError> {
         let shared = self.shared.clone();
-        let written = tokio::task::spawn_blocking(move || shared.write(change)).await;
-        written.unwrap_or_else(|error| Err(refused("write", error.to_string())))
+        let result = tokio::task::spawn_blocking(move || shared.write(change)).await;
+        result.unwrap_or_else(|error| Err(refused("write", error.to_string())))
     }
 }
 
-/// What a write came to.
+/// The outcome of a write.
 enum Change<T> {
     /// The state was changed and has to be made durable.
     Made(T),
@@ -113,11 +113,11 @@ enum Change<T> {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // Every change of the state is one assignment, so a panicking holder leaves it whole.
+        // Every state change is a single assignment, so a panic cannot leave the state inconsistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn changed(&self) {
+    fn notify(&self) {
         self.changes.send_modify(|count| *count += 1);
     }
 
@@ -130,11 +130,11 @@ impl Shared {
             return Err(error.clone());
         }
         let mut next = self.state().durable.clone();
-        let answer = match change(&mut next)? {
-            Change::None(answer) => return Ok(answer),
-            Change::Made(answer) => answer,
+        let output = match change(&mut next)? {
+            Change::None(output) => return Ok(output),
+            Change::Made(output) => output,
         };
-        // Durable first, visible second: nobody acts on what a power cut could take back.
+        // Persist before publishing, so that no reader acts on state that a power failure could lose.
         if let Some(file) = &writer.file
             && let Err(error) = file.replace(&next)
         {
@@ -142,13 +142,13 @@ impl Shared {
             return Err(error);
         }
         self.state().durable = next;
-        self.changed();
-        Ok(answer)
+        self.notify();
+        Ok(output)
     }
 }
 
-fn refused(what: &str, reason: String) -> CoordinatorError {
-    CoordinatorError::Refused { endpoint: ENDPOINT.to_owned(), what: what.to_owned(), reason }
+fn refused(operation: &str, reason: String) -> CoordinatorError {
+    CoordinatorError::Refused { endpoint: ENDPOINT.to_owned(), what: operation.to_owned(), reason }
 }
 
 impl Coordinator for Embedded {
@@ -280,14 +280,14 @@ impl Coordinator for Embedded {
     ) -> BoxFuture<'_, Result<Registration, CoordinatorError>> {
         async move {
             encode("node record", &node)?;
-            let seat = self.shared.state().register(node);
-            self.shared.changed();
+            let ticket = self.shared.state().register(node);
+            self.shared.notify();
             let (registration, dropped) = Registration::new();
             let shared = self.shared.clone();
             tokio::spawn(async move {
                 let _ = dropped.await;
-                shared.state().unregister(seat);
-                shared.changed();
+                shared.state().unregister(ticket);
+                shared.notify();
             });
             Ok(registration)
         }

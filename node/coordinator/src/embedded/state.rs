@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::decode;
 use crate::{CoordinatorError, NodeRecord, Revision};
 
-/// A value with the number of the write that put it there.
+/// A value with the sequence number of the write that stored it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stored {
     pub(super) number: u64,
@@ -30,39 +30,39 @@ impl Stored {
     }
 }
 
-/// What survives a restart.
+/// The state that survives a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Durable {
-    /// How often the directory has been opened.
+    /// Number of times that the directory has been opened.
     pub(super) epoch: u32,
-    /// Number of the last write.
+    /// Sequence number of the last write.
     pub(super) number: u64,
-    /// By (rule set, version).
+    /// Keyed by rule set and version.
     pub(super) versions: BTreeMap<(String, String), Stored>,
-    /// By `<ruleset>/<name>`.
+    /// Keyed by `<ruleset>/<name>`.
     pub(super) channels: BTreeMap<String, Stored>,
 }
 
 impl Durable {
-    /// Give `value` the next number.
+    /// Assigns the next sequence number to `value`.
     pub(super) fn store(&mut self, value: Vec<u8>) -> Stored {
         self.number += 1;
         Stored { number: self.number, value }
     }
 }
 
-/// Everything.
+/// The durable state, plus the in-memory registry and election.
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) durable: Durable,
-    /// By id: the newest registration of a node wins, an older one's end does not end it.
+    /// The latest registration of each node, with its ticket. Dropping an older registration has no effect.
     nodes: BTreeMap<NodeId, (u64, NodeRecord)>,
-    /// Who stands for controller, in order of arrival; the first leads.
+    /// Tickets and names of the candidates, in arrival order. The first is the leader.
     candidates: VecDeque<(u64, String)>,
-    /// Leaders so far in this process.
+    /// Number of leaders elected in this process.
     leaders_count: u32,
-    /// Last number given to a registration or a candidate.
-    seat: u64,
+    /// The last ticket issued to a registration or a candidate.
+    last_ticket: u64,
 }
 
 impl State {
@@ -70,46 +70,46 @@ impl State {
         State { durable, ..State::default() }
     }
 
-    fn next_seat(&mut self) -> u64 {
-        self.seat += 1;
-        self.seat
+    fn next_ticket(&mut self) -> u64 {
+        self.last_ticket += 1;
+        self.last_ticket
     }
 
     pub(super) fn register(&mut self, node: NodeRecord) -> u64 {
-        let seat = self.next_seat();
-        self.nodes.insert(node.id, (seat, node));
-        seat
+        let ticket = self.next_ticket();
+        self.nodes.insert(node.id, (ticket, node));
+        ticket
     }
 
-    pub(super) fn unregister(&mut self, seat: u64) {
-        self.nodes.retain(|_, (held, _)| *held != seat);
+    pub(super) fn unregister(&mut self, ticket: u64) {
+        self.nodes.retain(|_, (other, _)| *other != ticket);
     }
 
     pub(super) fn nodes(&self) -> Vec<NodeRecord> {
         self.nodes.values().map(|(_, node)| node.clone()).collect()
     }
 
-    pub(super) fn stand(&mut self, name: String) -> u64 {
-        let seat = self.next_seat();
-        self.candidates.push_back((seat, name));
+    pub(super) fn add_candidate(&mut self, name: String) -> u64 {
+        let ticket = self.next_ticket();
+        self.candidates.push_back((ticket, name));
         if self.candidates.len() == 1 {
             self.leaders_count += 1;
         }
-        seat
+        ticket
     }
 
-    pub(super) fn withdraw(&mut self, seat: u64) {
-        let led = self.candidates.front().is_some_and(|(first, _)| *first == seat);
-        self.candidates.retain(|(held, _)| *held != seat);
-        if led && !self.candidates.is_empty() {
+    pub(super) fn withdraw(&mut self, ticket: u64) {
+        let was_leader = self.candidates.front().is_some_and(|(first, _)| *first == ticket);
+        self.candidates.retain(|(other, _)| *other != ticket);
+        if was_leader && !self.candidates.is_empty() {
             self.leaders_count += 1;
         }
     }
 
-    /// Who leads: seat, name and term.
+    /// Returns the leader's ticket, name and term.
     pub(super) fn leader(&self) -> Option<(u64, &str, u64)> {
-        let (seat, name) = self.candidates.front()?;
+        let (ticket, name) = self.candidates.front()?;
         let term = (u64::from(self.durable.epoch) << 32) | u64::from(self.leaders_count);
-        Some((*seat, name, term))
+        Some((*ticket, name, term))
     }
 }

@@ -19,8 +19,8 @@ use crate::{NodeRecord, WatchEvent};
 struct Watcher {
     shared: Arc<Shared>,
     changes: signal::Receiver<u64>,
-    /// Number of the last write told.
-    told: u64,
+    /// Sequence number of the last reported write.
+    reported: u64,
     nodes: BTreeMap<NodeId, NodeRecord>,
     pending: VecDeque<WatchEvent>,
     synced: bool,
@@ -31,7 +31,7 @@ pub(super) fn stream(shared: Arc<Shared>) -> BoxStream<'static, WatchEvent> {
     let watcher = Watcher {
         shared,
         changes,
-        told: 0,
+        reported: 0,
         nodes: BTreeMap::new(),
         pending: VecDeque::new(),
         synced: false,
@@ -45,17 +45,17 @@ pub(super) fn stream(shared: Arc<Shared>) -> BoxStream<'static, WatchEvent> {
                 watcher.changes.changed().await.ok()?;
             }
             watcher.changes.mark_unchanged();
-            watcher.look();
+            watcher.queue_changes();
         }
     })
     .boxed()
 }
 
 impl Watcher {
-    fn look(&mut self) {
+    fn queue_changes(&mut self) {
         let shared = self.shared.clone();
         let state = shared.state();
-        self.records(&state);
+        self.queue_records(&state);
         let nodes = state.nodes().into_iter().map(|node| (node.id, node)).collect();
         drop(state);
         self.compare_nodes(nodes);
@@ -65,26 +65,26 @@ impl Watcher {
         }
     }
 
-    fn records(&mut self, state: &State) {
+    fn queue_records(&mut self, state: &State) {
         let durable = &state.durable;
         let mut fresh: Vec<(u64, WatchEvent)> = Vec::new();
         for ((ruleset, version), stored) in &durable.versions {
-            if stored.number > self.told {
+            if stored.number > self.reported {
                 let key = format!("{ruleset}/{version}");
                 fresh.push((stored.number, event(&key, stored, WatchEvent::Version)));
             }
         }
         for (channel, stored) in &durable.channels {
-            if stored.number > self.told {
+            if stored.number > self.reported {
                 let revision = stored.revision();
                 let name = channel.clone();
-                let told = |record| WatchEvent::Channel { channel: name, record, revision };
-                fresh.push((stored.number, event(channel, stored, told)));
+                let to_event = |record| WatchEvent::Channel { channel: name, record, revision };
+                fresh.push((stored.number, event(channel, stored, to_event)));
             }
         }
         fresh.sort_by_key(|(number, _)| *number);
         self.pending.extend(fresh.into_iter().map(|(_, event)| event));
-        self.told = durable.number;
+        self.reported = durable.number;
     }
 
     fn compare_nodes(&mut self, nodes: BTreeMap<NodeId, NodeRecord>) {
@@ -103,10 +103,10 @@ impl Watcher {
 fn event<T: serde::de::DeserializeOwned>(
     key: &str,
     stored: &Stored,
-    told: impl FnOnce(T) -> WatchEvent,
+    to_event: impl FnOnce(T) -> WatchEvent,
 ) -> WatchEvent {
     match crate::codec::decode(&stored.value) {
-        Ok(record) => told(record),
+        Ok(record) => to_event(record),
         Err(reason) => WatchEvent::Corrupt { key: key.to_owned(), reason },
     }
 }

@@ -23,7 +23,7 @@ const FENCE: &str = "fence";
 const PAGE_VALUES: i64 = 8;
 const PAGE_KEYS: i64 = 4_096;
 
-/// Values that are read at a time for a [`Mirror`].
+/// Maximum number of concurrent reads for a [`Mirror`].
 const READS_MAX: usize = 8;
 
 /// The limits of one transaction, below etcd's defaults of 128 operations and 1.5 MiB.
@@ -37,12 +37,12 @@ pub struct Archive {
     root: String,
 }
 
-/// Optimistic concurrency control: writes under a fence fail once anybody else has written under one.
+/// A token for optimistic concurrency control. Any other fenced write invalidates it.
 #[derive(Debug)]
 pub struct Fence(i64);
 
-/// Entries that were read before, each with its revision. Only for keys that name their content: a restored
-/// etcd uses the same revisions again.
+/// A cache of entries and their revisions. Safe only for content-addressed keys, because a restored etcd
+/// reuses revisions.
 #[derive(Debug, Default)]
 pub struct Mirror(BTreeMap<String, (i64, Bytes)>);
 
@@ -67,28 +67,19 @@ impl Archive {
         Ok(response.await?.take_kvs().pop())
     }
 
-    /// The value of a key.
-    ///
-    /// # Errors
-    /// If etcd is unreachable or refuses, as for all methods here.
+    /// Returns the value of a key.
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, CoordinatorError> {
         Ok(self.find(key).await?.map(|kv| kv.into_key_value().1.into()))
     }
 
-    /// The entries under a prefix that ends in `/`, at one revision.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
+    /// Returns the entries under a prefix that ends in `/`, all at one revision.
     pub async fn list(&self, prefix: &str) -> Result<Vec<(String, Bytes)>, CoordinatorError> {
         let entries = self.range(prefix, GetOptions::new().with_limit(PAGE_VALUES)).await?;
         Ok(entries.into_iter().map(|(key, kv)| (key, kv.into_key_value().1.into())).collect())
     }
 
-    /// The entries under a prefix, reading only the values that have changed since `mirror` was last used. Values
-    /// are cut one byte after `bytes_max`.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
+    /// Returns the entries under a prefix, reading only the values that have changed since `mirror` was last
+    /// used. Values are truncated to `bytes_max + 1` bytes.
     pub async fn list_changed(
         &self,
         prefix: &str,
@@ -107,7 +98,7 @@ impl Archive {
         let read = |key: String| async move { self.find(&key).await.map(|kv| (key, kv)) };
         let mut values = futures::stream::iter(changed).map(read).buffer_unordered(READS_MAX);
         while let Some((key, kv)) = values.try_next().await? {
-            // It was superseded meanwhile. Its successor must not be missing from the result.
+            // The entry was superseded concurrently. Start over, so that the result includes its successor.
             let Some(kv) = kv else {
                 drop(values);
                 return Box::pin(self.list_changed(prefix, bytes_max, mirror)).await;
@@ -121,10 +112,7 @@ impl Archive {
             .collect())
     }
 
-    /// The keys under a prefix.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
+    /// Returns the keys under a prefix.
     pub async fn keys(&self, prefix: &str) -> Result<Vec<String>, CoordinatorError> {
         let entries =
             self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;
@@ -157,7 +145,7 @@ impl Archive {
             }
             for kv in page.take_kvs() {
                 start = [kv.key(), &[0]].concat();
-                // A key that is not text cannot be one of ours.
+                // Cairn writes only UTF-8 keys.
                 let relative = kv.key_str().ok().and_then(|key| key.strip_prefix(&self.root));
                 found.extend(relative.map(str::to_owned).map(|key| (key, kv)));
             }
@@ -168,9 +156,6 @@ impl Archive {
     }
 
     /// Stores an entry unless its key exists.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
     pub async fn create(&self, key: &str, value: &[u8]) -> Result<(), CoordinatorError> {
         let key = self.key(key);
         let absent = Compare::version(key.as_str(), CompareOp::Equal, 0);
@@ -180,9 +165,6 @@ impl Archive {
     }
 
     /// Puts or deletes entries, in order. After an error the first few may have been applied.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
     pub async fn write(&self, writes: &[(String, Option<Bytes>)]) -> Result<(), CoordinatorError> {
         for operations in self.transactions(writes) {
             self.commit(Txn::new().and_then(operations)).await?;
@@ -190,18 +172,12 @@ impl Archive {
         Ok(())
     }
 
-    /// Takes a fence. Do so before reading what the writes depend on.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
+    /// Takes a fence. Call this before reading the data that the writes depend on.
     pub async fn fence(&self) -> Result<Fence, CoordinatorError> {
         Ok(Fence(self.find(FENCE).await?.map_or(0, |kv| kv.mod_revision())))
     }
 
-    /// As [`Archive::write`], but returns false as soon as somebody else has written under a fence.
-    ///
-    /// # Errors
-    /// See [`Archive::get`].
+    /// Like [`Archive::write`], but stops and returns false if another fenced write has invalidated `fence`.
     pub async fn write_fenced(
         &self,
         fence: &mut Fence,
@@ -241,7 +217,7 @@ impl Archive {
         all
     }
 
-    /// The revision after a transaction, if its condition held.
+    /// Runs a transaction, and returns the new revision if its condition held.
     async fn commit(&self, transaction: Txn) -> Result<Option<i64>, CoordinatorError> {
         let response = self.link.request(WRITE, |mut client| {
             let transaction = transaction.clone();

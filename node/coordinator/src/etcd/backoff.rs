@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-/// How long to wait next.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Backoff {
     min: Duration,
@@ -15,14 +14,14 @@ impl Backoff {
         Backoff { min, max, next: min }
     }
 
-    /// The pause that is due. The one after it is twice as long, up to the longest.
+    /// Returns the current delay and doubles the next one, up to `max`.
     pub(super) fn take(&mut self) -> Duration {
-        let due = self.next;
-        self.next = (due * 2).min(self.max);
-        due
+        let delay = self.next;
+        self.next = (delay * 2).min(self.max);
+        delay
     }
 
-    /// Begin with the shortest one again: something worked.
+    /// Resets the delay to `min`, after a success.
     pub(super) fn reset(&mut self) {
         self.next = self.min;
     }
@@ -33,11 +32,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_the_longest_and_begin_anew() {
+    fn delay_doubles_up_to_max_and_resets() {
         let seconds = Duration::from_secs;
-        let mut pause = Backoff::between(seconds(1), seconds(5));
-        assert_eq!([(); 5].map(|()| pause.take()), [1, 2, 4, 5, 5].map(seconds));
-        pause.reset();
-        assert_eq!(pause.take(), seconds(1));
+        let mut backoff = Backoff::between(seconds(1), seconds(5));
+        assert_eq!([(); 5].map(|()| backoff.take()), [1, 2, 4, 5, 5].map(seconds));
+        backoff.reset();
+        assert_eq!(backoff.take(), seconds(1));
     }
 }

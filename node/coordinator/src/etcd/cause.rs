@@ -8,62 +8,61 @@ use std::io;
 
 use etcd_client::Error;
 
-/// Why something failed.
+/// The cause of a failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cause {
-    /// It may pass: no connection, no leader, too slow, credentials that have to be renewed.
-    /// Otherwise the server understood and said no.
-    pub(super) passes: bool,
+    /// Whether a retry may succeed: no connection, no leader, a timeout or expired credentials. Otherwise the
+    /// server rejected the request.
+    pub(super) is_transient: bool,
     text: String,
 }
 
-/// When asking again may help.
-enum Passes {
+/// The condition under which a retry may succeed.
+enum Retry {
     Always,
     Never,
-    /// On a new connection, which presents its credentials anew: if there are any, and they were not
-    /// refused just now.
+    /// After reconnecting and authenticating again, if there are credentials and they were not just rejected.
     WithNewCredentials,
 }
 
-/// What etcd says, what it means, and whether it passes. The codes beside these texts mislead: that
-/// the users changed arrives as an invalid argument.
-const SAID: [(&str, &str, Passes); 11] = [
+/// Known etcd messages, each with an explanation and a retry class. Their gRPC codes are misleading: for
+/// example, a change to the users is reported as an invalid argument.
+const KNOWN_ERRORS: [(&str, &str, Retry); 11] = [
     (
         "no leader",
         "etcd has no leader: a majority of its members are down or partitioned",
-        Passes::Always,
+        Retry::Always,
     ),
-    ("leader changed", "the etcd leader changed during the request", Passes::Always),
-    ("request timed out", "etcd timed out waiting for a quorum", Passes::Always),
-    ("too many requests", "etcd is overloaded: too many requests", Passes::Always),
+    ("leader changed", "the etcd leader changed during the request", Retry::Always),
+    ("request timed out", "etcd timed out waiting for a quorum", Retry::Always),
+    ("too many requests", "etcd is overloaded: too many requests", Retry::Always),
     (
         "revision of auth store is old",
         "etcd users or roles changed during the request",
-        Passes::Always,
+        Retry::Always,
     ),
-    ("invalid auth token", "the authentication token expired", Passes::WithNewCredentials),
+    ("invalid auth token", "the authentication token expired", Retry::WithNewCredentials),
     (
         "authentication failed",
         "authentication failed: invalid user or password",
-        Passes::WithNewCredentials,
+        Retry::WithNewCredentials,
     ),
-    ("user name is empty", "etcd requires a user and a password", Passes::WithNewCredentials),
+    ("user name is empty", "etcd requires a user and a password", Retry::WithNewCredentials),
     (
         "permission denied",
         "permission denied: the user needs readwrite on the whole prefix",
-        Passes::Never,
+        Retry::Never,
     ),
     (
         "database space exceeded",
         "the etcd space quota is exhausted: compact and defragment, then disarm the alarm",
-        Passes::Never,
+        Retry::Never,
     ),
-    ("lease not found", "the lease has expired or was revoked", Passes::Never),
+    ("lease not found", "the lease has expired or was revoked", Retry::Never),
 ];
 
-/// The gRPC codes of other answers that repeating does not change, with their names.
-const FINAL: [(i32, &str); 7] = [
+/// The gRPC codes of other permanent errors, with their names.
+const PERMANENT_CODES: [(i32, &str); 7] = [
     (3, "invalid argument"),
     (6, "already exists"),
     (7, "permission denied"),
@@ -74,53 +73,55 @@ const FINAL: [(i32, &str); 7] = [
 ];
 
 impl Cause {
-    /// Something that may pass.
-    pub(super) fn passing(text: impl Into<String>) -> Cause {
-        Cause { passes: true, text: text.into() }
+    pub(super) fn transient(text: impl Into<String>) -> Cause {
+        Cause { is_transient: true, text: text.into() }
     }
 
-    /// What an error means. `renews`: the credentials were good once, and a new connection presents
-    /// them anew.
-    pub(super) fn of(error: &Error, renews: bool) -> Cause {
-        let said = match error {
+    /// Classifies an error. `can_reauth` means that the credentials were accepted before, and that a new
+    /// connection will present them again.
+    pub(super) fn of(error: &Error, can_reauth: bool) -> Cause {
+        let message = match error {
             Error::GRpcStatus(status) if std::error::Error::source(status).is_some() => {
-                return Cause::passing(innermost(status));
+                return Cause::transient(innermost(status));
             }
             Error::GRpcStatus(status) => status.message(),
-            Error::TransportError(error) => return Cause::passing(innermost(error)),
-            Error::LeaseKeepAliveError(said) => said.as_str(),
+            Error::TransportError(error) => return Cause::transient(innermost(error)),
+            Error::LeaseKeepAliveError(message) => message.as_str(),
             Error::InvalidArgs(_) | Error::InvalidUri(_) | Error::InvalidMetadataValue(_) => {
-                return Cause { passes: false, text: limited(&error.to_string()) };
+                return Cause { is_transient: false, text: truncated(&error.to_string()) };
             }
-            other => return Cause::passing(limited(&other.to_string())),
+            other => return Cause::transient(truncated(&other.to_string())),
         };
-        if let Some(known) = Cause::known(said, renews) {
+        if let Some(known) = Cause::known(message, can_reauth) {
             return known;
         }
         let code = match error {
             Error::GRpcStatus(status) => status.code() as i32,
             _ => 0,
         };
-        match FINAL.iter().find(|(known, _)| *known == code) {
-            Some((_, name)) => Cause { passes: false, text: format!("{name}: {}", limited(said)) },
-            None => Cause::passing(limited(said)),
+        match PERMANENT_CODES.iter().find(|(known, _)| *known == code) {
+            Some((_, name)) => {
+                Cause { is_transient: false, text: format!("{name}: {}", truncated(message)) }
+            }
+            None => Cause::transient(truncated(message)),
         }
     }
 
-    /// Why the server ended a watch.
-    pub(super) fn of_cancelled_watch(said: &str) -> Cause {
-        let text = Cause::known(said, true).map_or_else(|| limited(said), |cause| cause.text);
-        Cause::passing(format!("etcd cancelled the watch: {text}"))
+    /// Explains why the server canceled a watch.
+    pub(super) fn of_cancelled_watch(message: &str) -> Cause {
+        let text =
+            Cause::known(message, true).map_or_else(|| truncated(message), |cause| cause.text);
+        Cause::transient(format!("etcd cancelled the watch: {text}"))
     }
 
-    fn known(said: &str, renews: bool) -> Option<Cause> {
-        let (_, text, passes) = SAID.iter().find(|(part, ..)| said.contains(part))?;
-        let passes = match passes {
-            Passes::Always => true,
-            Passes::Never => false,
-            Passes::WithNewCredentials => renews,
+    fn known(message: &str, can_reauth: bool) -> Option<Cause> {
+        let (_, text, retry) = KNOWN_ERRORS.iter().find(|(part, ..)| message.contains(part))?;
+        let is_transient = match retry {
+            Retry::Always => true,
+            Retry::Never => false,
+            Retry::WithNewCredentials => can_reauth,
         };
-        Some(Cause { passes, text: (*text).to_owned() })
+        Some(Cause { is_transient, text: (*text).to_owned() })
     }
 }
 
@@ -139,12 +140,12 @@ fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
         Some(io::ErrorKind::ConnectionRefused) => {
             "connection refused: nothing is listening on that address".to_owned()
         }
-        _ => limited(&cause.to_string()),
+        _ => truncated(&cause.to_string()),
     }
 }
 
-/// What the other side says, at most 200 characters of it.
-pub(super) fn limited(text: &str) -> String {
+/// Truncates a server message to 200 characters.
+pub(super) fn truncated(text: &str) -> String {
     text.chars().take(200).collect()
 }
 
@@ -153,11 +154,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_tried_again_once_they_were_good() {
-        let check = |said: &str, renewed: bool, fresh: bool| {
-            for (renews, expect) in [(true, renewed), (false, fresh)] {
-                let error = Error::LeaseKeepAliveError(format!("etcdserver: {said}"));
-                assert_eq!(Cause::of(&error, renews).passes, expect, "{said}, renews: {renews}");
+    fn auth_errors_are_transient_only_after_a_successful_login() {
+        let check = |message: &str, renewed: bool, fresh: bool| {
+            for (can_reauth, expect) in [(true, renewed), (false, fresh)] {
+                let error = Error::LeaseKeepAliveError(format!("etcdserver: {message}"));
+                assert_eq!(
+                    Cause::of(&error, can_reauth).is_transient,
+                    expect,
+                    "{message}, can_reauth: {can_reauth}"
+                );
             }
         };
         check("no leader", true, true);
@@ -170,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_is_the_innermost_one() {
+    fn cause_is_the_innermost_error() {
         let refused = io::Error::from(io::ErrorKind::ConnectionRefused);
         assert_eq!(innermost(&refused), "connection refused: nothing is listening on that address");
         let wrapped = io::Error::other(io::Error::other("invalid peer certificate: Expired"));

@@ -10,52 +10,50 @@ use zeroize::Zeroizing;
 use crate::CoordinatorError;
 use crate::codec::check_name;
 
-/// How often an open stream is pinged. etcd hangs up on whoever pings more often than each 5 s, or
-/// without a stream.
-const PING_EVERY: Duration = Duration::from_secs(6);
-/// How long the answer to a ping may take.
+/// Keep-alive ping interval for open streams. etcd disconnects clients that ping more often than every 5 s,
+/// or without a stream.
+const PING_INTERVAL: Duration = Duration::from_secs(6);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The settings of an etcd coordinator.
 ///
-/// Settings are named in errors as the environment names them. Whatever is present must be whole:
-/// an empty or half-given credential is an error, never a silent anonymous connection.
+/// Errors name settings by their environment variables. An empty or partial credential is an error, and never
+/// falls back to an anonymous connection.
 #[derive(Clone)]
 pub struct EtcdConfig {
     /// `http://host:port` or `https://host:port`, at least one (`CAIRN_ETCD_ENDPOINTS`).
     pub endpoints: Vec<String>,
-    /// First part of every key, such as `/cairn` (`CAIRN_ETCD_PREFIX`). Fleets that share an etcd
-    /// differ here.
+    /// Prefix of every key, such as `/cairn` (`CAIRN_ETCD_PREFIX`). Fleets that share an etcd use different
+    /// prefixes.
     pub prefix: String,
     /// User for password authentication (`CAIRN_ETCD_USER`).
     pub user: Option<String>,
-    /// Its password (`CAIRN_ETCD_PASSWORD`).
+    /// The user's password (`CAIRN_ETCD_PASSWORD`).
     pub password: Option<Zeroizing<String>>,
-    /// A file with its password (`CAIRN_ETCD_PASSWORD_FILE`), instead. Read for each connection, as
-    /// the certificates below are.
+    /// A file to use instead of `password` (`CAIRN_ETCD_PASSWORD_FILE`). Reread for each connection, like the
+    /// certificates.
     pub password_file: Option<PathBuf>,
-    /// Certificate authority of the servers, PEM (`CAIRN_ETCD_CA_FILE`). Needed for https: the
-    /// system's list of authorities is not used.
+    /// The servers' CA, PEM (`CAIRN_ETCD_CA_FILE`). Required for https: the system trust store is not used.
     pub ca_file: Option<PathBuf>,
-    /// Our certificate, PEM (`CAIRN_ETCD_CERT_FILE`), together with `key_file`.
+    /// The client certificate, PEM (`CAIRN_ETCD_CERT_FILE`). Requires `key_file`.
     pub cert_file: Option<PathBuf>,
-    /// Its key, PEM (`CAIRN_ETCD_KEY_FILE`).
+    /// The client's private key, PEM (`CAIRN_ETCD_KEY_FILE`).
     pub key_file: Option<PathBuf>,
-    /// For making one connection. Default 2 s: a local network answers in milliseconds.
+    /// Timeout for connecting. Default 2 s: a local network responds in milliseconds.
     pub connect_timeout: Duration,
-    /// For one attempt of one request. Default 2 s.
+    /// Timeout for one attempt of a request. Default 2 s.
     pub attempt_timeout: Duration,
-    /// For a request with all its attempts; after it the coordinator is unreachable. Default 6 s:
-    /// long enough for an etcd election (1 to 2 s) and a restart, short enough for a person.
+    /// Timeout for a request including retries, after which the coordinator counts as unreachable. Default 6
+    /// s: long enough for an etcd election (1 to 2 s) and a restart, short enough for interactive use.
     pub request_timeout: Duration,
-    /// Life of our leases: how long a dead controller blocks the next one, and a dead node stays
-    /// registered. Whole seconds, 2 to 60; etcd itself raises anything below about 2 s. Default
-    /// 3 s: shorter fails over sooner, longer survives slower disks under etcd.
+    /// Lease TTL, which bounds how long a dead leader delays failover and a dead node stays registered. Whole
+    /// seconds, 2 to 60; etcd itself raises anything below about 2 s. Default 3 s: shorter fails over sooner,
+    /// longer tolerates slower etcd disks.
     pub lease_ttl: Duration,
 }
 
 impl EtcdConfig {
-    /// Defaults for `endpoints`, no credentials.
+    /// Returns the default settings for `endpoints`, without credentials.
     #[must_use]
     pub fn new(endpoints: Vec<String>) -> EtcdConfig {
         EtcdConfig {
@@ -74,8 +72,8 @@ impl EtcdConfig {
         }
     }
 
-    /// Check every setting and read the files, before any socket is opened. `with_user`: whether the
-    /// connection presents the user, if there is one.
+    /// Validates the settings and reads the credential files, without opening a socket. The options include
+    /// the user and password only if `with_user` is set.
     ///
     /// # Errors
     /// [`CoordinatorError::Setting`] naming the setting, [`CoordinatorError::Name`] for the prefix.
@@ -89,10 +87,10 @@ impl EtcdConfig {
         }
         let mut options = ConnectOptions::new()
             .with_connect_timeout(self.connect_timeout)
-            // Without pings a frozen server hangs a watch for minutes.
-            .with_keep_alive(PING_EVERY, PING_TIMEOUT)
+            // Without pings, an unresponsive server stalls a watch for minutes.
+            .with_keep_alive(PING_INTERVAL, PING_TIMEOUT)
             .with_keep_alive_while_idle(false)
-            // Without it a member that lost its leader leaves a watch silent.
+            // Otherwise a watch stalls silently on a member that has lost its leader.
             .with_require_leader(true)
             .with_auto_token_refresh(true);
         if let Some((user, password)) = self.credentials()?.filter(|_| with_user) {
@@ -104,7 +102,7 @@ impl EtcdConfig {
         Ok(options)
     }
 
-    /// Whether the endpoints are https; all or none.
+    /// Validates the endpoints and returns whether they use https. Schemes cannot be mixed.
     fn check_endpoints(&self) -> Result<bool, CoordinatorError> {
         if self.endpoints.is_empty() {
             return Err(setting("CAIRN_ETCD_ENDPOINTS", "no endpoint given".to_owned()));
@@ -113,7 +111,7 @@ impl EtcdConfig {
             let rest = endpoint.strip_prefix("https://").or(endpoint.strip_prefix("http://"));
             let host = rest.map(|rest| rest.trim_end_matches('/'));
             if host.is_some_and(|host| host.contains('@')) {
-                // Not shown: endpoints stand in logs and errors.
+                // Endpoints appear in logs and errors, so reject this one without echoing it.
                 let reason = "an endpoint contains credentials; use CAIRN_ETCD_USER and \
                               CAIRN_ETCD_PASSWORD instead";
                 return Err(setting("CAIRN_ETCD_ENDPOINTS", reason.to_owned()));
@@ -131,7 +129,7 @@ impl EtcdConfig {
         ];
         if secure == 0 {
             return match files.iter().find(|(_, file)| file.is_some()) {
-                // Certificates that would silently not be used are a mistake, not a preference.
+                // Certificates that would be silently ignored indicate a misconfiguration.
                 Some((name, _)) => Err(setting(name, "set, but no endpoint uses https".to_owned())),
                 None => Ok(false),
             };
@@ -172,8 +170,8 @@ impl EtcdConfig {
             let reason = "required with https endpoints".to_owned();
             return Err(setting("CAIRN_ETCD_CA_FILE", reason));
         };
-        let authority = pem("CAIRN_ETCD_CA_FILE", ca_file)?;
-        let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(authority));
+        let ca = pem("CAIRN_ETCD_CA_FILE", ca_file)?;
+        let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(ca));
         match (&self.cert_file, &self.key_file) {
             (None, None) => Ok(tls),
             (Some(cert), Some(key)) => {
@@ -192,7 +190,7 @@ impl EtcdConfig {
 }
 
 impl fmt::Debug for EtcdConfig {
-    /// Without the password.
+    /// Omits the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("EtcdConfig")
             .field("endpoints", &self.endpoints)
@@ -202,14 +200,12 @@ impl fmt::Debug for EtcdConfig {
     }
 }
 
-/// Most bytes of a PEM file.
 const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// Most bytes of a password file.
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 
 fn pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
-    let bytes = bounded(name, path, PEM_BYTES_MAX)?;
+    let bytes = read_bounded(name, path, PEM_BYTES_MAX)?;
     if !bytes.windows(11).any(|window| window == b"-----BEGIN ") {
         return Err(setting(name, format!("{}: no PEM block found", path.display())));
     }
@@ -218,20 +214,20 @@ fn pem(name: &'static str, path: &Path) -> Result<Vec<u8>, CoordinatorError> {
 
 fn password(path: &Path) -> Result<Zeroizing<String>, CoordinatorError> {
     const NAME: &str = "CAIRN_ETCD_PASSWORD_FILE";
-    let bytes = Zeroizing::new(bounded(NAME, path, PASSWORD_BYTES_MAX)?);
+    let bytes = Zeroizing::new(read_bounded(NAME, path, PASSWORD_BYTES_MAX)?);
     let text = std::str::from_utf8(&bytes)
         .map_err(|_| setting(NAME, format!("{}: not valid UTF-8", path.display())))?;
-    // Editors end a file with a line break; no password does.
+    // Strip the trailing newline that editors add.
     Ok(Zeroizing::new(text.trim_end_matches(['\r', '\n']).to_owned()))
 }
 
-fn bounded(name: &'static str, path: &Path, limit: u64) -> Result<Vec<u8>, CoordinatorError> {
-    let wrong = |reason: String| setting(name, format!("{}: {reason}", path.display()));
-    let length = std::fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
+fn read_bounded(name: &'static str, path: &Path, limit: u64) -> Result<Vec<u8>, CoordinatorError> {
+    let invalid = |reason: String| setting(name, format!("{}: {reason}", path.display()));
+    let length = std::fs::metadata(path).map_err(|error| invalid(error.to_string()))?.len();
     if length > limit {
-        return Err(wrong(format!("{length} bytes, limit {limit}")));
+        return Err(invalid(format!("{length} bytes, limit {limit}")));
     }
-    std::fs::read(path).map_err(|error| wrong(error.to_string()))
+    std::fs::read(path).map_err(|error| invalid(error.to_string()))
 }
 
 fn setting(setting: &'static str, reason: String) -> CoordinatorError {
@@ -254,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn every_wrong_setting_is_named() {
+    fn errors_name_the_invalid_setting() {
         let secret = |text: &str| Some(Zeroizing::new(text.to_owned()));
         check(|_| {}, "");
         check(|c| c.endpoints.clear(), "CAIRN_ETCD_ENDPOINTS: no endpoint");
@@ -292,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_shows_no_password() {
+    fn debug_omits_the_password() {
         let mut config = EtcdConfig::new(vec![]);
         config.password = Some(Zeroizing::new("hunter2".to_owned()));
         assert!(!format!("{config:?}").contains("hunter2"));

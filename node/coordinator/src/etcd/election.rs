@@ -14,133 +14,135 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::backoff::Backoff;
-use super::cause::limited;
+use super::cause::truncated;
 use super::lease::Lease;
 use super::link::Link;
-use super::watch::changes_of_key;
+use super::watch::wait_for_change;
 use crate::{CoordinatorError, Leadership, NAME_BYTES_MAX};
 
-/// Between a lost leadership and the next attempt.
-const PAUSE: Backoff = Backoff::between(Duration::from_millis(250), Duration::from_secs(5));
+/// Backoff between campaigns.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(250), Duration::from_secs(5));
 
-/// How long a follower trusts its watch of the leader key before it looks again.
-const FOLLOW_MAX: Duration = Duration::from_secs(10);
+/// Maximum time that a follower relies on its watch before it rereads the leader key.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Tells leadership changes and notices when nobody listens any more.
-struct Teller {
-    tell: mpsc::Sender<Leadership>,
+/// Sends leadership changes, skipping duplicates.
+struct Notifier {
+    tx: mpsc::Sender<Leadership>,
     last: Option<Leadership>,
 }
 
-impl Teller {
-    async fn tell(&mut self, now: Leadership) {
-        let both_lost =
-            matches!((&self.last, &now), (Some(Leadership::Lost { .. }), Leadership::Lost { .. }));
-        if both_lost || self.last.as_ref() == Some(&now) {
+impl Notifier {
+    async fn notify(&mut self, state: Leadership) {
+        let both_lost = matches!(
+            (&self.last, &state),
+            (Some(Leadership::Lost { .. }), Leadership::Lost { .. })
+        );
+        if both_lost || self.last.as_ref() == Some(&state) {
             return;
         }
-        self.last = Some(now.clone());
+        self.last = Some(state.clone());
         // A closed channel is noticed by `run`.
-        let _ = self.tell.send(now).await;
+        let _ = self.tx.send(state).await;
     }
 }
 
-/// Stand until nobody listens; then resign.
-pub(super) async fn run(link: Arc<Link>, node: String, tell: mpsc::Sender<Leadership>) {
-    let listening = tell.clone();
-    let mut teller = Teller { tell, last: None };
-    let mut pause = PAUSE;
-    while !listening.is_closed() {
+/// Campaigns until the receiver is dropped, then resigns.
+pub(super) async fn run(link: Arc<Link>, node: String, tx: mpsc::Sender<Leadership>) {
+    let subscriber = tx.clone();
+    let mut notifier = Notifier { tx, last: None };
+    let mut backoff = BACKOFF;
+    while !subscriber.is_closed() {
         let granted = tokio::select! {
             granted = Lease::grant(&link) => granted,
-            () = listening.closed() => return,
+            () = subscriber.closed() => return,
         };
         let reason = match granted {
             Err(error) => error.to_string(),
             Ok(lease) => {
                 let reason = tokio::select! {
-                    reason = lease.hold(&link) => Some(reason),
-                    reason = stand(&link, &node, lease.id, &mut teller) => Some(reason),
-                    () = listening.closed() => None,
+                    reason = lease.keep_alive(&link) => Some(reason),
+                    reason = campaign(&link, &node, lease.id, &mut notifier) => Some(reason),
+                    () = subscriber.closed() => None,
                 };
-                if !matches!(teller.last, None | Some(Leadership::Lost { .. })) {
-                    pause.reset();
+                if !matches!(notifier.last, None | Some(Leadership::Lost { .. })) {
+                    backoff.reset();
                 }
-                // Told before anything else is awaited: the next leader may begin at any moment.
+                // Report the loss before awaiting anything else: the next leader may start at any moment.
                 if let Some(reason) = reason.clone() {
-                    teller.tell(Leadership::Lost { reason }).await;
+                    notifier.notify(Leadership::Lost { reason }).await;
                 }
-                // Takes our key with it, so that the next leader need not wait for the expiry.
+                // Revoking deletes the leader key, so the next leader need not wait for the lease to expire.
                 lease.revoke(&link).await;
                 let Some(reason) = reason else { return };
                 reason
             }
         };
-        teller.tell(Leadership::Lost { reason }).await;
+        notifier.notify(Leadership::Lost { reason }).await;
         tokio::select! {
-            () = sleep(pause.take()) => {}
-            () = listening.closed() => return,
+            () = sleep(backoff.take()) => {}
+            () = subscriber.closed() => return,
         }
     }
 }
 
-/// Stand on a lease that somebody else holds. Returns why it has to be given up.
-async fn stand(link: &Link, node: &str, lease: i64, teller: &mut Teller) -> String {
+/// Campaigns on a lease that the caller keeps alive. Returns the reason why the candidacy ended.
+async fn campaign(link: &Link, node: &str, lease: i64, notifier: &mut Notifier) -> String {
     loop {
-        let seen = match take_or_look(link, node, lease).await {
-            Ok(seen) => seen,
+        let current = match try_acquire(link, node, lease).await {
+            Ok(current) => current,
             Err(error) => return error.to_string(),
         };
-        let Some(holder) = seen.holder else {
-            // Gone between the two requests: stand again.
+        let Some(holder) = current.holder else {
+            // The key was deleted between the two requests: retry.
             continue;
         };
         if holder.lease() == lease {
             let term = u64::try_from(holder.create_revision()).unwrap_or(0);
-            teller.tell(Leadership::Leader { term }).await;
-            return match changes_of_key(link, &link.keys.leader(), seen.revision + 1).await {
+            notifier.notify(Leadership::Leader { term }).await;
+            return match wait_for_change(link, &link.keys.leader(), current.revision + 1).await {
                 Ok(()) => "the leader key was changed by another client".to_owned(),
                 Err(reason) => reason,
             };
         }
         let name = String::from_utf8_lossy(holder.value());
         let leader = name.chars().take(NAME_BYTES_MAX).collect();
-        teller.tell(Leadership::Follower { leader }).await;
+        notifier.notify(Leadership::Follower { leader }).await;
         let key = link.keys.leader();
-        match timeout(FOLLOW_MAX, changes_of_key(link, &key, seen.revision + 1)).await {
-            // Changed, or long enough: look again.
+        match timeout(RECHECK_INTERVAL, wait_for_change(link, &key, current.revision + 1)).await {
+            // The key changed or the interval elapsed: reread it.
             Ok(Ok(())) | Err(_) => {}
             Ok(Err(reason)) => return reason,
         }
     }
 }
 
-struct Seen {
+struct LeaderKey {
     revision: i64,
     holder: Option<KeyValue>,
 }
 
-/// Create the leader key if there is none, and say what stands there then.
-async fn take_or_look(link: &Link, node: &str, lease: i64) -> Result<Seen, CoordinatorError> {
+/// Creates the leader key if it is absent, and returns its current state.
+async fn try_acquire(link: &Link, node: &str, lease: i64) -> Result<LeaderKey, CoordinatorError> {
     let key = link.keys.leader();
     let (key, node) = (key.as_str(), node);
     link.request("campaign", |mut client| async move {
         let absent = Compare::version(key, CompareOp::Equal, 0);
         put_if(&mut client, absent, key, node, lease).await?;
-        let seen = look(&mut client, key).await?;
-        match &seen.holder {
-            // No controller writes the key without a lease: it would block elections for ever.
+        let current = read_leader(&mut client, key).await?;
+        match &current.holder {
+            // Controllers always attach a lease. A key without one would block elections forever.
             Some(holder) if holder.lease() == 0 => {
                 tracing::warn!(
                     key,
-                    value = limited(&String::from_utf8_lossy(holder.value())),
+                    value = truncated(&String::from_utf8_lossy(holder.value())),
                     "leader key without a lease was not written by a controller; replacing it"
                 );
                 let same = Compare::mod_revision(key, CompareOp::Equal, holder.mod_revision());
                 put_if(&mut client, same, key, node, lease).await?;
-                look(&mut client, key).await
+                read_leader(&mut client, key).await
             }
-            _ => Ok(seen),
+            _ => Ok(current),
         }
     })
     .await
@@ -157,8 +159,8 @@ async fn put_if(
     client.txn(Txn::new().when([condition]).and_then([put])).await.map(|_| ())
 }
 
-async fn look(client: &mut Client, key: &str) -> Result<Seen, Error> {
+async fn read_leader(client: &mut Client, key: &str) -> Result<LeaderKey, Error> {
     let mut response = client.get(key, None).await?;
     let revision = response.header().map_or(0, |header| header.revision());
-    Ok(Seen { revision, holder: response.take_kvs().pop() })
+    Ok(LeaderKey { revision, holder: response.take_kvs().pop() })
 }

@@ -9,21 +9,20 @@
 
 use cairn_gossip::NodeId;
 
-/// Builds and reads keys under one prefix.
+/// Builds and parses keys under one prefix.
 #[derive(Debug, Clone)]
 pub(super) struct Keys {
     root: String,
 }
 
-/// What a key is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum KeyKind {
     Version,
     /// `<ruleset>/<name>`.
     Channel(String),
     Node(NodeId),
     Leader,
-    /// Not one of ours.
+    /// Not a Cairn key.
     Unknown,
 }
 
@@ -32,7 +31,7 @@ impl Keys {
         Keys { root: format!("{prefix}/v1/") }
     }
 
-    /// What all keys begin with.
+    /// Returns the common prefix of all keys.
     pub(super) fn root(&self) -> &str {
         &self.root
     }
@@ -61,28 +60,28 @@ impl Keys {
         format!("{}leader", self.root)
     }
 
-    /// What `key` is about. Keys are untrusted bytes like values.
-    pub(super) fn place(&self, key: &[u8]) -> Place {
+    /// Classifies `key`, which is untrusted input.
+    pub(super) fn kind(&self, key: &[u8]) -> KeyKind {
         let key = std::str::from_utf8(key).ok();
         let Some(rest) = key.and_then(|key| key.strip_prefix(self.root.as_str())) else {
-            return Place::Unknown;
+            return KeyKind::Unknown;
         };
         if rest == "leader" {
-            return Place::Leader;
+            return KeyKind::Leader;
         }
         match rest.split_once('/') {
-            Some(("version", rest)) if rest.split('/').count() == 2 => Place::Version,
+            Some(("version", rest)) if rest.split('/').count() == 2 => KeyKind::Version,
             Some(("channel", channel)) if crate::codec::check_channel(channel).is_ok() => {
-                Place::Channel(channel.to_owned())
+                KeyKind::Channel(channel.to_owned())
             }
-            Some(("node", id)) => id.parse().map_or(Place::Unknown, Place::Node),
-            _ => Place::Unknown,
+            Some(("node", id)) => id.parse().map_or(KeyKind::Unknown, KeyKind::Node),
+            _ => KeyKind::Unknown,
         }
     }
 }
 
-/// A key for people: at most 160 characters, whatever its bytes are.
-pub(super) fn shown(key: &[u8]) -> String {
+/// Formats a key for display: lossy UTF-8, at most 160 characters.
+pub(super) fn display_key(key: &[u8]) -> String {
     String::from_utf8_lossy(key).chars().take(160).collect()
 }
 
@@ -91,20 +90,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_read_back_as_what_they_were_built_for() {
+    fn keys_parse_to_their_kind() {
         let keys = Keys::new("/cairn");
         let id = NodeId([7; 16]);
-        let check =
-            |key: &str, place: Place| assert_eq!(keys.place(key.as_bytes()), place, "{key}");
-        check(&keys.version("hunt", "1.2.3"), Place::Version);
-        check(&keys.channel("hunt/prod"), Place::Channel("hunt/prod".to_owned()));
-        check(&keys.node(id), Place::Node(id));
-        check(&keys.leader(), Place::Leader);
-        for strange in
+        let check = |key: &str, kind: KeyKind| assert_eq!(keys.kind(key.as_bytes()), kind, "{key}");
+        check(&keys.version("hunt", "1.2.3"), KeyKind::Version);
+        check(&keys.channel("hunt/prod"), KeyKind::Channel("hunt/prod".to_owned()));
+        check(&keys.node(id), KeyKind::Node(id));
+        check(&keys.leader(), KeyKind::Leader);
+        for unknown in
             ["", "/cairn/v1/", "/cairn/v1/channel/prod", "/cairn/v1/node/zz", "/cairn/v2/leader"]
         {
-            check(strange, Place::Unknown);
+            check(unknown, KeyKind::Unknown);
         }
-        assert_eq!(keys.place(&[0xff, 0xfe]), Place::Unknown);
+        assert_eq!(keys.kind(&[0xff, 0xfe]), KeyKind::Unknown);
     }
 }

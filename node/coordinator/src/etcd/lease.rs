@@ -12,83 +12,85 @@ use crate::CoordinatorError;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lease {
     pub(super) id: i64,
-    /// Until when it surely lives, by our own clock: counted from before the request was sent.
-    good_until: Instant,
+    /// The earliest possible expiry by the local clock, measured from before the request was sent.
+    valid_until: Instant,
     ttl: Duration,
 }
 
 impl Lease {
     pub(super) async fn grant(link: &Link) -> Result<Lease, CoordinatorError> {
         let seconds = i64::try_from(link.config.lease_ttl.as_secs()).unwrap_or(60);
-        let (asked, response) = link
+        let (sent_at, response) = link
             .request("grant a lease", |mut client| async move {
-                let asked = Instant::now();
-                Ok((asked, client.lease_grant(seconds, None).await?))
+                let sent_at = Instant::now();
+                Ok((sent_at, client.lease_grant(seconds, None).await?))
             })
             .await?;
         let ttl = Duration::from_secs(u64::try_from(response.ttl()).unwrap_or(0).max(1));
-        Ok(Lease { id: response.id(), good_until: asked + ttl, ttl })
+        Ok(Lease { id: response.id(), valid_until: sent_at + ttl, ttl })
     }
 
-    /// Keep the lease alive. Returns why it is lost: the server does not know it any more, or no
-    /// answer came while it surely lived. Whatever stands on it must be given up then.
-    pub(super) async fn hold(mut self, link: &Link) -> String {
+    /// Keeps the lease alive, and returns the reason once it is lost: it expired at the server, or was not
+    /// renewed before `valid_until`. The caller must then give up everything that depends on the lease.
+    pub(super) async fn keep_alive(mut self, link: &Link) -> String {
         loop {
             let reason = match self.renew(link).await {
-                Renewal::Gone => return "lease expired at the server".to_owned(),
-                Renewal::Broken(reason) => reason,
+                RenewError::Gone => return "lease expired at the server".to_owned(),
+                RenewError::Broken(reason) => reason,
             };
-            // The stream broke while the lease may still live: try again until it surely does not.
+            // The stream broke, but the lease may still be valid: retry until `valid_until`.
             let next = Instant::now() + self.ttl / 12;
-            if next >= self.good_until {
+            if next >= self.valid_until {
                 return format!("lease expired: {reason}");
             }
             sleep_until(next).await;
         }
     }
 
-    /// Renew until something is wrong. Never waits beyond the time that the lease surely lives.
-    async fn renew(&mut self, link: &Link) -> Renewal {
-        let (asked, id) = (Instant::now(), self.id);
-        let opened = link.open(self.patience(asked) - asked, |mut client| async move {
+    /// Renews the lease until an error occurs. Never waits for a response beyond `valid_until`.
+    async fn renew(&mut self, link: &Link) -> RenewError {
+        let (sent_at, id) = (Instant::now(), self.id);
+        let opened = link.open(self.deadline(sent_at) - sent_at, |mut client| async move {
             client.lease_keep_alive(id).await
         });
-        let ((mut keeper, mut answers), connection) = match opened.await {
+        let ((mut keeper, mut responses), connection) = match opened.await {
             Ok(opened) => opened,
-            Err(failure) if failure.cause.passes => return Renewal::Broken(failure.to_string()),
-            Err(_) => return Renewal::Gone,
+            Err(failure) if failure.cause.is_transient => {
+                return RenewError::Broken(failure.to_string());
+            }
+            Err(_) => return RenewError::Gone,
         };
-        self.good_until = asked + self.ttl;
+        self.valid_until = sent_at + self.ttl;
         loop {
-            // A third of its life: two renewals may be lost.
+            // Renew every third of the TTL, which tolerates two lost renewals.
             sleep_until(Instant::now() + self.ttl / 3).await;
-            let asked = Instant::now();
-            let answer = async {
-                // Fails when the stream is closed, and why is what comes out of it.
+            let sent_at = Instant::now();
+            let response = async {
+                // If the stream is closed, the read below returns the cause.
                 let _ = keeper.keep_alive().await;
-                answers.message().await
+                responses.message().await
             };
-            let cause = match timeout_at(self.patience(asked), answer).await {
-                // An expired lease is answered Ok with a ttl of 0.
-                Ok(Ok(Some(answer))) if answer.ttl() <= 0 => return Renewal::Gone,
+            let cause = match timeout_at(self.deadline(sent_at), response).await {
+                // For an expired lease, etcd responds with success and a TTL of 0.
+                Ok(Ok(Some(response))) if response.ttl() <= 0 => return RenewError::Gone,
                 Ok(Ok(Some(_))) => {
-                    self.good_until = asked + self.ttl;
+                    self.valid_until = sent_at + self.ttl;
                     continue;
                 }
-                Ok(Ok(None)) => Cause::passing("etcd closed the keep-alive stream"),
+                Ok(Ok(None)) => Cause::transient("etcd closed the keep-alive stream"),
                 Ok(Err(error)) => Cause::of(&error, true),
-                Err(_) => Cause::passing("no response to a lease keep-alive"),
+                Err(_) => Cause::transient("no response to a lease keep-alive"),
             };
-            return Renewal::Broken(link.failed(&connection, cause).to_string());
+            return RenewError::Broken(link.failed(&connection, cause).to_string());
         }
     }
 
-    /// How long to wait for the answer to a renewal.
-    fn patience(&self, asked: Instant) -> Instant {
-        (asked + self.ttl / 3).min(self.good_until)
+    /// Returns the deadline for the response to a renewal.
+    fn deadline(&self, sent_at: Instant) -> Instant {
+        (sent_at + self.ttl / 3).min(self.valid_until)
     }
 
-    /// End the lease and every key on it, if the server answers soon; otherwise it expires.
+    /// Revokes the lease and deletes its keys. Makes one attempt; if that fails, the lease expires instead.
     pub(super) async fn revoke(self, link: &Link) {
         let revoked = link.attempt(|mut client| async move { client.lease_revoke(self.id).await });
         if revoked.await.is_err() {
@@ -97,9 +99,9 @@ impl Lease {
     }
 }
 
-enum Renewal {
+enum RenewError {
     /// The server does not know the lease.
     Gone,
-    /// We could not ask, and why.
+    /// The renewal failed with a transient error.
     Broken(String),
 }

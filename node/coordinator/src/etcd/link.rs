@@ -24,20 +24,20 @@ use super::cause::Cause;
 use super::keys::Keys;
 use crate::CoordinatorError;
 
-/// Between attempts of one request.
-const PAUSE: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
+/// Backoff between the attempts of one request.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
 
-/// The way to etcd and how it is used.
+/// An etcd client with retries and failover.
 pub(super) struct Link {
     pub(super) config: EtcdConfig,
     pub(super) keys: Keys,
-    /// What new requests and streams go to.
+    /// The connection for new requests and streams.
     current: Mutex<Arc<Connection>>,
 }
 
-/// A connection to one endpoint, made on first use: etcd may be away.
+/// A connection to one endpoint. It is established lazily, because etcd may be unavailable.
 pub(super) struct Connection {
-    /// Its place in the settings.
+    /// Index into the configured endpoints.
     endpoint: usize,
     client: OnceCell<Client>,
 }
@@ -48,7 +48,7 @@ impl Connection {
     }
 }
 
-/// Why an attempt failed, and where.
+/// A failed attempt.
 #[derive(Debug)]
 pub(super) struct Failure {
     endpoint: String,
@@ -62,11 +62,11 @@ impl fmt::Display for Failure {
 }
 
 impl Link {
-    /// Check the settings; nothing is opened.
+    /// Validates the settings without connecting.
     pub(super) fn new(config: EtcdConfig) -> Result<Link, CoordinatorError> {
         config.options(true)?;
         let keys = Keys::new(&config.prefix);
-        // By chance, so that a fleet is spread over the members.
+        // Start at a random endpoint, to spread the fleet over the members.
         let first = rand::random_range(0..config.endpoints.len());
         Ok(Link { config, keys, current: Mutex::new(Connection::to(first)) })
     }
@@ -79,10 +79,10 @@ impl Link {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Something on `connection` failed. If that may pass, what comes next goes to the next endpoint.
+    /// Records a failure on `connection`. A transient failure switches to the next endpoint.
     pub(super) fn failed(&self, connection: &Arc<Connection>, cause: Cause) -> Failure {
         let endpoints = &self.config.endpoints;
-        if cause.passes {
+        if cause.is_transient {
             let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
             if Arc::ptr_eq(&current, connection) {
                 *current = Connection::to((connection.endpoint + 1) % endpoints.len());
@@ -93,7 +93,7 @@ impl Link {
 
     async fn connect(&self, connection: &Connection) -> Result<Client, Cause> {
         let connected = match self.dial(connection, true).await? {
-            // Its users are not switched on yet, or went with its data.
+            // Authentication is not enabled yet, or was lost with etcd's data.
             Err(Error::GRpcStatus(status)) if status.message().contains("is not enabled") => {
                 self.dial(connection, false).await?
             }
@@ -107,73 +107,77 @@ impl Link {
         connection: &Connection,
         with_user: bool,
     ) -> Result<Result<Client, Error>, Cause> {
-        // Files that are being replaced do not fit each other for a moment.
+        // Transient, because the certificate and key may briefly mismatch during rotation.
         let options = self.config.options(with_user);
-        let options = options.map_err(|error| Cause::passing(error.to_string()))?;
+        let options = options.map_err(|error| Cause::transient(error.to_string()))?;
         let endpoint = self.config.endpoints[connection.endpoint].as_str();
         Ok(Client::connect([endpoint], Some(options)).await)
     }
 
-    /// One attempt, and the connection that it was made on. A stream that is opened so says with
-    /// [`Link::failed`] that it broke.
+    /// Makes one attempt, and returns the response and the connection used. A caller that opens a stream must
+    /// report its failure with [`Link::failed`].
     pub(super) async fn open<T, F>(
         &self,
         within: Duration,
-        ask: impl FnOnce(Client) -> F,
+        call: impl FnOnce(Client) -> F,
     ) -> Result<(T, Arc<Connection>), Failure>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let connection = self.current();
-        let asked = async {
+        let request = async {
             let client = connection.client.get_or_try_init(|| self.connect(&connection)).await?;
-            let answer = ask(client.clone()).await;
-            answer.map_err(|error| Cause::of(&error, self.config.user.is_some()))
+            let response = call(client.clone()).await;
+            response.map_err(|error| Cause::of(&error, self.config.user.is_some()))
         };
-        let answer = timeout(within, asked).await;
-        let late = |_| Err(Cause::passing(format!("no response within {within:?}")));
-        match answer.unwrap_or_else(late) {
-            Ok(answer) => Ok((answer, connection)),
+        let response = timeout(within, request).await;
+        let timed_out = |_| Err(Cause::transient(format!("no response within {within:?}")));
+        match response.unwrap_or_else(timed_out) {
+            Ok(response) => Ok((response, connection)),
             Err(cause) => Err(self.failed(&connection, cause)),
         }
     }
 
-    /// One attempt, bounded by the attempt timeout.
-    pub(super) async fn attempt<T, F>(&self, ask: impl FnOnce(Client) -> F) -> Result<T, Failure>
+    /// Makes one attempt, bounded by the attempt timeout.
+    pub(super) async fn attempt<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        Ok(self.open(self.config.attempt_timeout, ask).await?.0)
+        Ok(self.open(self.config.attempt_timeout, call).await?.0)
     }
 
-    /// Ask until an answer, a refusal, or the end of the request's time. `what` completes
+    /// Retries `call` until success, a permanent error or the request timeout. `action` completes the message
     /// "refused to …".
     pub(super) async fn request<T, F>(
         &self,
-        what: &str,
-        mut ask: impl FnMut(Client) -> F,
+        action: &str,
+        mut call: impl FnMut(Client) -> F,
     ) -> Result<T, CoordinatorError>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let started = Instant::now();
         let deadline = started + self.config.request_timeout;
-        let mut pause = PAUSE;
+        let mut backoff = BACKOFF;
         loop {
-            let Failure { endpoint, cause } = match self.attempt(&mut ask).await {
-                Ok(answer) => return Ok(answer),
+            let Failure { endpoint, cause } = match self.attempt(&mut call).await {
+                Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
             let reason = cause.to_string();
-            if !cause.passes {
-                return Err(CoordinatorError::Refused { endpoint, what: what.to_owned(), reason });
+            if !cause.is_transient {
+                return Err(CoordinatorError::Refused {
+                    endpoint,
+                    what: action.to_owned(),
+                    reason,
+                });
             }
-            let pause = pause.take();
-            if Instant::now() + pause >= deadline {
+            let delay = backoff.take();
+            if Instant::now() + delay >= deadline {
                 let waited = started.elapsed();
                 return Err(CoordinatorError::Unreachable { endpoint, waited, reason });
             }
-            sleep(pause).await;
+            sleep(delay).await;
         }
     }
 }

@@ -26,7 +26,7 @@ use futures::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use self::keys::shown;
+use self::keys::display_key;
 use self::link::Link;
 use self::watch::{MESSAGE_BYTES_MAX, range_end, revision_of};
 use crate::codec::{check_channel, check_name, decode, encode};
@@ -38,19 +38,19 @@ use crate::{
 pub use self::archive::{Archive, Fence, Mirror};
 pub use self::config::EtcdConfig;
 
-/// Events that wait for a slow watcher before its watch stops reading.
+/// Capacity of a watch's event queue. The watch stops reading from etcd while the queue is full.
 const WATCH_QUEUE_MAX: usize = 256;
 
-/// How often a create that found the key neither absent nor present is repeated.
+/// Maximum attempts to create a key that is being created and deleted concurrently.
 const CREATE_ATTEMPTS_MAX: usize = 8;
 
-/// See the [module](self).
+/// The etcd-backed coordinator.
 pub struct Etcd {
     link: Arc<Link>,
 }
 
 impl Etcd {
-    /// Check the settings and read their files. Connects on first use: etcd may be away.
+    /// Validates the settings and reads the credential files. Connects lazily, since etcd may be unavailable.
     ///
     /// # Errors
     /// [`CoordinatorError::Setting`] or [`CoordinatorError::Name`]; no socket was opened.
@@ -58,11 +58,10 @@ impl Etcd {
         Ok(Arc::new(Etcd { link: Arc::new(Link::new(config)?) }))
     }
 
-    /// The value of one key.
-    async fn get(&self, what: &str, key: &str) -> Result<Option<KeyValue>, CoordinatorError> {
+    async fn get(&self, action: &str, key: &str) -> Result<Option<KeyValue>, CoordinatorError> {
         let response = self
             .link
-            .request(what, |client| async move {
+            .request(action, |client| async move {
                 let mut kv = client.kv_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
                 kv.get(key, None).await
             })
@@ -70,17 +69,17 @@ impl Etcd {
         Ok(response?.take_kvs().pop())
     }
 
-    /// Put `value` if the condition holds; the revision of the write, or `None`.
+    /// Puts `value` if `condition` holds, and returns the revision of the write.
     async fn put_if(
         &self,
-        what: &str,
+        action: &str,
         condition: &Compare,
         key: &str,
         value: &[u8],
     ) -> Result<Option<u64>, CoordinatorError> {
         let response = self
             .link
-            .request(what, |mut client| {
+            .request(action, |mut client| {
                 let put = TxnOp::put(key, value, None);
                 let transaction = Txn::new().when([condition.clone()]).and_then([put]);
                 async move { client.txn(transaction).await }
@@ -90,17 +89,17 @@ impl Etcd {
         Ok(response.succeeded().then(|| u64::try_from(revision).unwrap_or(0)))
     }
 
-    /// All values whose keys begin with `prefix`, those that do not decode left out.
+    /// Returns all values under `prefix`, skipping any that do not decode.
     async fn list<T: DeserializeOwned>(
         &self,
-        what: &str,
+        action: &str,
         prefix: &str,
     ) -> Result<Vec<T>, CoordinatorError> {
         let mut found = Vec::new();
         let mut start = prefix.as_bytes().to_vec();
         loop {
             let from = &start;
-            let response = self.link.request(what, |client| async move {
+            let response = self.link.request(action, |client| async move {
                 let options = GetOptions::new().with_range(range_end(prefix)).with_limit(32);
                 let mut kv = client.kv_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
                 kv.get(from.clone(), Some(options)).await
@@ -112,7 +111,7 @@ impl Etcd {
                 match decode(kv.value()) {
                     Ok(record) => found.push(record),
                     Err(reason) => {
-                        let key = shown(kv.key());
+                        let key = display_key(kv.key());
                         tracing::warn!(key, reason, "invalid value in etcd skipped");
                     }
                 }
@@ -126,7 +125,7 @@ impl Etcd {
 
 fn read<T: DeserializeOwned>(kv: &KeyValue) -> Result<T, CoordinatorError> {
     decode(kv.value()).map_err(|reason| CoordinatorError::Corrupt {
-        key: shown(kv.key()),
+        key: display_key(kv.key()),
         revision: revision_of(kv),
         reason,
     })
@@ -138,20 +137,20 @@ impl Coordinator for Etcd {
         record: VersionRecord,
     ) -> BoxFuture<'_, Result<Registered, CoordinatorError>> {
         async move {
-            const WHAT: &str = "register a version";
+            const ACTION: &str = "register a version";
             check_name("rule set", &record.ruleset)?;
             check_name("version", &record.version)?;
             let value = encode("version record", &record)?;
             let key = self.link.keys.version(&record.ruleset, &record.version);
             let absent = Compare::version(key.as_str(), CompareOp::Equal, 0);
             for _ in 0..CREATE_ATTEMPTS_MAX {
-                if self.put_if(WHAT, &absent, &key, &value).await?.is_some() {
+                if self.put_if(ACTION, &absent, &key, &value).await?.is_some() {
                     return Ok(Registered::Created);
                 }
-                // Deleted by hand between the two requests: try again.
-                let Some(kv) = self.get(WHAT, &key).await? else { continue };
+                // The key was deleted manually between the two requests: retry.
+                let Some(kv) = self.get(ACTION, &key).await? else { continue };
                 let existing: VersionRecord = read(&kv)?;
-                // After a lost answer our own first attempt is found here: the same, already.
+                // After a lost response, this finds our own first attempt.
                 return Ok(if existing.digest == record.digest {
                     Registered::AlreadySame
                 } else {
@@ -160,7 +159,7 @@ impl Coordinator for Etcd {
             }
             Err(CoordinatorError::Refused {
                 endpoint: self.link.endpoint(),
-                what: WHAT.to_owned(),
+                what: ACTION.to_owned(),
                 reason: format!("{key} is being created and deleted concurrently"),
             })
         }
@@ -211,7 +210,7 @@ impl Coordinator for Etcd {
         record: ChannelRecord,
     ) -> BoxFuture<'a, Result<Revision, CoordinatorError>> {
         async move {
-            const WHAT: &str = "change a channel";
+            const ACTION: &str = "change a channel";
             check_channel(channel)?;
             let value = encode("channel record", &record)?;
             let key = self.link.keys.channel(channel);
@@ -223,12 +222,12 @@ impl Coordinator for Etcd {
             let condition = match expected {
                 None => Compare::version(key.as_str(), CompareOp::Equal, 0),
                 Some(expected) => {
-                    // The revision number alone may name another value in a restored etcd, so the
-                    // content is compared too; what changes in between fails on the number.
-                    let found = self.get(WHAT, &key).await?;
+                    // A restored etcd may reuse the revision number for another value, so compare the content
+                    // too. The transaction's revision check catches any later change.
+                    let found = self.get(ACTION, &key).await?;
                     let actual = found.as_ref().map(revision_of);
                     match found {
-                        // Proposed before, and the answer was lost.
+                        // A retry of a proposal whose response was lost.
                         Some(kv) if kv.value() == value => return Ok(revision_of(&kv)),
                         _ if actual != Some(expected) => return Err(conflict(actual)),
                         _ => {}
@@ -237,11 +236,11 @@ impl Coordinator for Etcd {
                     Compare::mod_revision(key.as_str(), CompareOp::Equal, number)
                 }
             };
-            if let Some(number) = self.put_if(WHAT, &condition, &key, &value).await? {
+            if let Some(number) = self.put_if(ACTION, &condition, &key, &value).await? {
                 return Ok(Revision::new(number, &value));
             }
-            match self.get(WHAT, &key).await? {
-                // Our own write, whose answer was lost.
+            match self.get(ACTION, &key).await? {
+                // Our own write, whose response was lost.
                 Some(kv) if kv.value() == value => Ok(revision_of(&kv)),
                 found => Err(conflict(found.map(|kv| revision_of(&kv)))),
             }
@@ -268,15 +267,15 @@ impl Coordinator for Etcd {
     }
 
     fn watch(&self) -> BoxStream<'static, WatchEvent> {
-        let (tell, told) = mpsc::channel(WATCH_QUEUE_MAX);
-        tokio::spawn(watch::Watch::new(self.link.clone(), tell).run());
-        stream::unfold(told, |mut told| async move { Some((told.recv().await?, told)) }).boxed()
+        let (tx, rx) = mpsc::channel(WATCH_QUEUE_MAX);
+        tokio::spawn(watch::Watch::new(self.link.clone(), tx).run());
+        stream::unfold(rx, |mut rx| async move { Some((rx.recv().await?, rx)) }).boxed()
     }
 
     fn campaign(&self, node: String) -> BoxStream<'static, Leadership> {
-        let (tell, told) = mpsc::channel(8);
-        tokio::spawn(election::run(self.link.clone(), node, tell));
-        stream::unfold(told, |mut told| async move { Some((told.recv().await?, told)) }).boxed()
+        let (tx, rx) = mpsc::channel(8);
+        tokio::spawn(election::run(self.link.clone(), node, tx));
+        stream::unfold(rx, |mut rx| async move { Some((rx.recv().await?, rx)) }).boxed()
     }
 
     fn register_node(

@@ -12,22 +12,22 @@ use super::lease::Lease;
 use super::link::Link;
 use crate::{CoordinatorError, Registration};
 
-/// Between attempts to register.
-const PAUSE: Backoff = Backoff::between(Duration::from_millis(500), Duration::from_secs(10));
+/// Backoff between registration attempts.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(500), Duration::from_secs(10));
 
-/// Put the record in place and keep it there, until the registration is dropped. Returns after the
-/// first attempt, however that ended: an agent starts without etcd.
+/// Writes the record and keeps it alive until the registration is dropped. Returns after the first attempt,
+/// even if it failed, so that an agent can start without etcd.
 pub(super) async fn register(link: Arc<Link>, key: String, value: Vec<u8>) -> Registration {
     let lease = put(&link, &key, &value).await;
     let lease = lease.inspect_err(|error| {
         tracing::warn!(%error, hint = error.hint(), "node registration failed; retrying");
     });
     let (registration, dropped) = Registration::new();
-    tokio::spawn(keep(link, key, value, lease.ok(), dropped));
+    tokio::spawn(maintain(link, key, value, lease.ok(), dropped));
     registration
 }
 
-/// Put the record in place on a new lease.
+/// Writes the record on a new lease.
 async fn put(link: &Link, key: &str, value: &[u8]) -> Result<Lease, CoordinatorError> {
     let lease = Lease::grant(link).await?;
     let put = link
@@ -44,33 +44,33 @@ async fn put(link: &Link, key: &str, value: &[u8]) -> Result<Lease, CoordinatorE
     }
 }
 
-/// Keep the record in place, on new leases when one is lost, until `dropped` resolves.
-async fn keep(
+/// Keeps the record alive, replacing lost leases, until `dropped` resolves.
+async fn maintain(
     link: Arc<Link>,
     key: String,
     value: Vec<u8>,
     mut lease: Option<Lease>,
     mut dropped: oneshot::Receiver<()>,
 ) {
-    let mut pause = PAUSE;
+    let mut backoff = BACKOFF;
     loop {
-        if let Some(held) = lease.take() {
-            pause.reset();
+        if let Some(current) = lease.take() {
+            backoff.reset();
             tokio::select! {
-                reason = held.hold(&link) => {
+                reason = current.keep_alive(&link) => {
                     tracing::warn!(key, reason, "node registration lost; registering again");
                 }
                 _ = &mut dropped => {
-                    held.revoke(&link).await;
+                    current.revoke(&link).await;
                     return;
                 }
             }
         }
         tokio::select! {
-            () = sleep(pause.take()) => {}
+            () = sleep(backoff.take()) => {}
             _ = &mut dropped => return,
         }
-        // Finished even when dropped meanwhile, so that a lease just granted is revoked.
+        // Not canceled by `dropped`, so that a newly granted lease is always revoked.
         lease = put(&link, &key, &value)
             .await
             .inspect_err(|error| tracing::debug!(key, %error, "node registration failed; retrying"))

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::backoff::Backoff;
 use super::cause::Cause;
-use super::keys::{Place, shown};
+use super::keys::{KeyKind, display_key};
 use super::link::{Connection, Link};
 use crate::codec::decode;
 use crate::{Revision, WatchEvent};
@@ -32,14 +32,14 @@ const PAGE_KEYS: i64 = 32;
 /// Largest message accepted from etcd.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// Between attempts to reach etcd again.
-const PAUSE: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(2));
+/// Backoff between reconnection attempts.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(2));
 
-/// A watch that stood for so long was well: when it breaks, another member is asked before anybody is
-/// told.
-const WELL_AFTER: Duration = Duration::from_secs(2);
+/// A watch that lasted this long counts as stable: when it breaks, another member is tried before an outage
+/// is reported.
+const STABLE_AFTER: Duration = Duration::from_secs(2);
 
-/// Where etcd's history stood when it last spoke.
+/// A position in etcd's history, from a response header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct History {
     cluster: u64,
@@ -56,34 +56,34 @@ impl History {
         })
     }
 
-    /// Whether `self` cannot be a later state of `before`: another cluster, or one that was
-    /// restored from a backup (it counts revisions from there and raft terms from the start).
-    fn went_back(&self, before: &History) -> bool {
+    /// Returns whether `self` cannot follow `before`: the cluster was replaced, or restored from a backup,
+    /// which rewinds the revision and resets the Raft term.
+    fn regressed(&self, before: &History) -> bool {
         self.cluster != before.cluster
             || self.revision < before.revision
             || self.raft_term < before.raft_term
     }
 }
 
-/// What was told about one key.
+/// The last reported state of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Told {
+struct Reported {
     revision: i64,
     content: Digest,
 }
 
-/// One watch. Ends when nobody listens.
+/// A watch task, which ends when its receiver is dropped.
 pub(super) struct Watch {
     link: Arc<Link>,
-    tell: mpsc::Sender<WatchEvent>,
-    told: BTreeMap<Vec<u8>, Told>,
+    tx: mpsc::Sender<WatchEvent>,
+    reported: BTreeMap<Vec<u8>, Reported>,
     /// The keys whose values were reported as corrupt.
     corrupt: BTreeSet<Vec<u8>>,
     history: Option<History>,
     reachable: bool,
 }
 
-/// Nobody listens any more.
+/// The receiver was dropped.
 struct Closed;
 
 impl From<mpsc::error::SendError<WatchEvent>> for Closed {
@@ -93,11 +93,11 @@ impl From<mpsc::error::SendError<WatchEvent>> for Closed {
 }
 
 impl Watch {
-    pub(super) fn new(link: Arc<Link>, tell: mpsc::Sender<WatchEvent>) -> Watch {
+    pub(super) fn new(link: Arc<Link>, tx: mpsc::Sender<WatchEvent>) -> Watch {
         Watch {
             link,
-            tell,
-            told: BTreeMap::new(),
+            tx,
+            reported: BTreeMap::new(),
             corrupt: BTreeSet::new(),
             history: None,
             reachable: true,
@@ -105,44 +105,44 @@ impl Watch {
     }
 
     pub(super) async fn run(mut self) {
-        let listening = self.tell.clone();
+        let subscriber = self.tx.clone();
         tokio::select! {
             _ = self.serve() => {}
-            () = listening.closed() => {}
+            () = subscriber.closed() => {}
         }
     }
 
     async fn serve(&mut self) -> Result<(), Closed> {
-        let mut pause = PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             let began = Instant::now();
-            let reason = match self.round().await? {
+            let reason = match self.list_and_watch().await? {
                 Ended::Compacted => continue,
-                Ended::Broken(_) if began.elapsed() >= WELL_AFTER => {
-                    pause.reset();
+                Ended::Broken(_) if began.elapsed() >= STABLE_AFTER => {
+                    backoff.reset();
                     continue;
                 }
-                Ended::Broken(reason) | Ended::Away(reason) => reason,
+                Ended::Broken(reason) | Ended::Unavailable(reason) => reason,
             };
             if self.reachable {
                 self.reachable = false;
-                self.tell.send(WatchEvent::Unreachable { reason }).await?;
+                self.tx.send(WatchEvent::Unreachable { reason }).await?;
             }
-            sleep(pause.take()).await;
+            sleep(backoff.take()).await;
         }
     }
 
-    /// Read everything, tell the differences, then tell changes until something breaks.
-    async fn round(&mut self) -> Result<Ended, Closed> {
+    /// Lists all keys and reports the differences, then streams changes until the watch breaks.
+    async fn list_and_watch(&mut self) -> Result<Ended, Closed> {
         let (snapshot, history) = match self.list().await {
             Ok(listed) => listed,
-            Err(reason) => return Ok(Ended::Away(reason)),
+            Err(reason) => return Ok(Ended::Unavailable(reason)),
         };
         if !self.reachable {
             self.reachable = true;
-            self.tell.send(WatchEvent::Reachable).await?;
+            self.tx.send(WatchEvent::Reachable).await?;
         }
-        let restored = self.history.is_some_and(|before| history.went_back(&before));
+        let restored = self.history.is_some_and(|before| history.regressed(&before));
         if restored {
             tracing::warn!(
                 ?history,
@@ -152,24 +152,24 @@ impl Watch {
         }
         self.compare(snapshot).await?;
         self.history = Some(history);
-        self.tell.send(WatchEvent::Synced { restored }).await?;
+        self.tx.send(WatchEvent::Synced { restored }).await?;
         let link = self.link.clone();
         let options = WatchOptions::new().with_prefix();
-        match Following::open(&link, link.keys.root(), options, history.revision + 1).await {
-            Ok(following) => self.follow(following).await,
-            Err(reason) => Ok(Ended::Away(reason)),
+        match MemberWatch::open(&link, link.keys.root(), options, history.revision + 1).await {
+            Ok(watch) => self.follow(watch).await,
+            Err(reason) => Ok(Ended::Unavailable(reason)),
         }
     }
 
-    /// All keys under our prefix, at one revision.
+    /// Returns all keys under the prefix, at one revision.
     async fn list(&self) -> Result<(BTreeMap<Vec<u8>, KeyValue>, History), String> {
         let root = self.link.keys.root();
         let end = range_end(root);
         let mut found = BTreeMap::new();
         let mut start = root.as_bytes().to_vec();
-        let mut at: Option<History> = None;
+        let mut pinned: Option<History> = None;
         loop {
-            let revision = at.map_or(0, |history| history.revision);
+            let revision = pinned.map_or(0, |history| history.revision);
             let options = GetOptions::new()
                 .with_range(end.clone())
                 .with_limit(PAGE_KEYS)
@@ -180,7 +180,7 @@ impl Watch {
                 kv.get(from, Some(options)).await
             });
             let mut page = page.await.map_err(|failure| failure.to_string())?;
-            let history = *at.get_or_insert_with(|| History::of(page.header()));
+            let history = *pinned.get_or_insert_with(|| History::of(page.header()));
             let more = page.more();
             for kv in page.take_kvs() {
                 start = [kv.key(), &[0]].concat();
@@ -192,32 +192,32 @@ impl Watch {
         }
     }
 
-    /// Tell how `snapshot` differs from what was told.
+    /// Reports the differences between `snapshot` and the last reported state.
     async fn compare(&mut self, snapshot: BTreeMap<Vec<u8>, KeyValue>) -> Result<(), Closed> {
         let gone: Vec<_> =
-            self.told.keys().filter(|key| !snapshot.contains_key(*key)).cloned().collect();
+            self.reported.keys().filter(|key| !snapshot.contains_key(*key)).cloned().collect();
         for key in gone {
-            self.gone(&key).await?;
+            self.on_delete(&key).await?;
         }
         let mut present: Vec<_> = snapshot.into_values().collect();
         present.sort_by_key(KeyValue::mod_revision);
         for kv in present {
-            self.present(&kv).await?;
+            self.on_put(&kv).await?;
         }
         Ok(())
     }
 
-    async fn follow(&mut self, mut following: Following<'_>) -> Result<Ended, Closed> {
+    async fn follow(&mut self, mut watch: MemberWatch<'_>) -> Result<Ended, Closed> {
         loop {
-            let response = match following.next().await {
+            let response = match watch.next().await {
                 Ok(response) => response,
                 Err(ended) => return Ok(ended),
             };
             for event in response.events() {
                 let Some(kv) = event.kv() else { continue };
                 match event.event_type() {
-                    EventType::Put => self.present(kv).await?,
-                    EventType::Delete => self.gone(kv.key()).await?,
+                    EventType::Put => self.on_put(kv).await?,
+                    EventType::Delete => self.on_delete(kv.key()).await?,
                 }
             }
             if let Some(header) = response.header() {
@@ -226,53 +226,53 @@ impl Watch {
         }
     }
 
-    async fn present(&mut self, kv: &KeyValue) -> Result<(), Closed> {
-        let told = Told { revision: kv.mod_revision(), content: Digest::of(kv.value()) };
-        if self.told.insert(kv.key().to_vec(), told) == Some(told) {
+    async fn on_put(&mut self, kv: &KeyValue) -> Result<(), Closed> {
+        let state = Reported { revision: kv.mod_revision(), content: Digest::of(kv.value()) };
+        if self.reported.insert(kv.key().to_vec(), state) == Some(state) {
             return Ok(());
         }
         let value = kv.value();
-        let event = match self.link.keys.place(kv.key()) {
-            Place::Leader => return Ok(()),
-            Place::Unknown => Err("not a Cairn key".to_owned()),
-            Place::Version => decode(value).map(WatchEvent::Version),
-            Place::Channel(channel) => decode(value).map(|record| WatchEvent::Channel {
+        let event = match self.link.keys.kind(kv.key()) {
+            KeyKind::Leader => return Ok(()),
+            KeyKind::Unknown => Err("not a Cairn key".to_owned()),
+            KeyKind::Version => decode(value).map(WatchEvent::Version),
+            KeyKind::Channel(channel) => decode(value).map(|record| WatchEvent::Channel {
                 channel,
                 record,
                 revision: revision_of(kv),
             }),
-            Place::Node(_) => decode(value).map(WatchEvent::Node),
+            KeyKind::Node(_) => decode(value).map(WatchEvent::Node),
         };
         match event {
             Ok(_) => self.repaired(kv.key()).await?,
             Err(_) => drop(self.corrupt.insert(kv.key().to_vec())),
         }
         let event = event.unwrap_or_else(|reason| {
-            let key = shown(kv.key());
+            let key = display_key(kv.key());
             tracing::warn!(key, reason, "invalid value in etcd skipped");
             WatchEvent::Corrupt { key, reason }
         });
-        Ok(self.tell.send(event).await?)
+        Ok(self.tx.send(event).await?)
     }
 
     async fn repaired(&mut self, key: &[u8]) -> Result<(), Closed> {
         if self.corrupt.remove(key) {
-            self.tell.send(WatchEvent::Repaired { key: shown(key) }).await?;
+            self.tx.send(WatchEvent::Repaired { key: display_key(key) }).await?;
         }
         Ok(())
     }
 
-    async fn gone(&mut self, key: &[u8]) -> Result<(), Closed> {
+    async fn on_delete(&mut self, key: &[u8]) -> Result<(), Closed> {
         self.repaired(key).await?;
-        if self.told.remove(key).is_none() {
+        if self.reported.remove(key).is_none() {
             return Ok(());
         }
-        let event = match self.link.keys.place(key) {
-            Place::Channel(channel) => WatchEvent::ChannelGone { channel },
-            Place::Node(id) => node_gone(id),
-            Place::Version | Place::Leader | Place::Unknown => return Ok(()),
+        let event = match self.link.keys.kind(key) {
+            KeyKind::Channel(channel) => WatchEvent::ChannelGone { channel },
+            KeyKind::Node(id) => node_gone(id),
+            KeyKind::Version | KeyKind::Leader | KeyKind::Unknown => return Ok(()),
         };
-        Ok(self.tell.send(event).await?)
+        Ok(self.tx.send(event).await?)
     }
 }
 
@@ -280,37 +280,37 @@ fn node_gone(id: NodeId) -> WatchEvent {
     WatchEvent::NodeGone { id }
 }
 
-/// How a watch at the server ended.
+/// The reason why a server-side watch ended.
 enum Ended {
-    /// What we wanted to see next is compacted away: read everything again.
+    /// The next revision was compacted, so a full list is needed.
     Compacted,
-    /// It stood, and broke.
+    /// An established watch failed.
     Broken(String),
-    /// It could not be opened.
-    Away(String),
+    /// The watch could not be opened.
+    Unavailable(String),
 }
 
-/// A watch at one member of etcd. Without a leader there it breaks instead of falling silent.
-struct Following<'a> {
+/// A watch on one etcd member. It fails instead of stalling if the member has no leader.
+struct MemberWatch<'a> {
     link: &'a Link,
     connection: Arc<Connection>,
     stream: WatchStream,
 }
 
-impl Following<'_> {
+impl MemberWatch<'_> {
     async fn open<'a>(
         link: &'a Link,
         key: &str,
         options: WatchOptions,
         revision: i64,
-    ) -> Result<Following<'a>, String> {
+    ) -> Result<MemberWatch<'a>, String> {
         let options = options.with_start_revision(revision);
         let opened = link.open(link.config.attempt_timeout, |client| async move {
             let mut watch = client.watch_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
             watch.watch(key, Some(options)).await
         });
         let (stream, connection) = opened.await.map_err(|failure| failure.to_string())?;
-        Ok(Following { link, connection, stream })
+        Ok(MemberWatch { link, connection, stream })
     }
 
     async fn next(&mut self) -> Result<WatchResponse, Ended> {
@@ -320,35 +320,31 @@ impl Following<'_> {
                 Cause::of_cancelled_watch(response.cancel_reason())
             }
             Ok(Some(response)) => return Ok(response),
-            Ok(None) => Cause::passing("etcd closed the watch"),
+            Ok(None) => Cause::transient("etcd closed the watch"),
             Err(error) => Cause::of(&error, true),
         };
         Err(Ended::Broken(self.link.failed(&self.connection, cause).to_string()))
     }
 }
 
-/// The revision of a stored value.
 pub(super) fn revision_of(kv: &KeyValue) -> Revision {
     Revision::new(u64::try_from(kv.mod_revision()).unwrap_or(0), kv.value())
 }
 
-/// Resolves when `key` changed at or after `revision`.
-///
-/// # Errors
-/// Why that cannot be known any more.
-pub(super) async fn changes_of_key(link: &Link, key: &str, revision: i64) -> Result<(), String> {
-    let mut following = Following::open(link, key, WatchOptions::new(), revision).await?;
+/// Resolves when `key` changes at or after `revision`. Fails if the watch breaks.
+pub(super) async fn wait_for_change(link: &Link, key: &str, revision: i64) -> Result<(), String> {
+    let mut watch = MemberWatch::open(link, key, WatchOptions::new(), revision).await?;
     loop {
-        match following.next().await {
+        match watch.next().await {
             Ok(response) if response.events().is_empty() => {}
-            // Compacted: it may well have changed.
+            // After a compaction, assume that the key changed.
             Ok(_) | Err(Ended::Compacted) => return Ok(()),
-            Err(Ended::Broken(reason) | Ended::Away(reason)) => return Err(reason),
+            Err(Ended::Broken(reason) | Ended::Unavailable(reason)) => return Err(reason),
         }
     }
 }
 
-/// The key after all keys that begin with `prefix`.
+/// Returns the exclusive end of the range of keys that start with `prefix`.
 pub(super) fn range_end(prefix: &str) -> Vec<u8> {
     let mut end = prefix.as_bytes().to_vec();
     // Our prefixes end in '/', so the last byte always has a successor.
@@ -363,11 +359,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_history_goes_back_when_any_of_its_counts_does() {
+    fn history_regresses_on_new_cluster_or_lower_counter() {
         let before = History { cluster: 1, raft_term: 5, revision: 100 };
         let check = |cluster, raft_term, revision, expect| {
             let now = History { cluster, raft_term, revision };
-            assert_eq!(now.went_back(&before), expect, "{now:?}");
+            assert_eq!(now.regressed(&before), expect, "{now:?}");
         };
         check(1, 5, 100, false);
         check(1, 6, 101, false);
