@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_client::address::Address;
 use cairn_client::{Client, Https, keys};
 use cairn_trust::directory;
-use cairn_trust::tls::{CredentialFiles, Credentials, HttpsClient, SecureError};
+use cairn_trust::tls::{CredentialError, CredentialFiles, Credentials, HttpsClient};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -79,7 +79,7 @@ impl NodeArgs {
     }
 
     fn tls(&self) -> Result<HttpsClient, Failure> {
-        let failed = |error: SecureError| Failure::usage(error.to_string()).hint(error.hint());
+        let failed = |error: CredentialError| Failure::usage(error.to_string()).hint(error.hint());
         if let Some(path) = &self.ca {
             return HttpsClient::of_authority(path).map_err(failed);
         }

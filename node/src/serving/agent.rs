@@ -22,7 +22,8 @@ use cairn_runtime::stage::Compile;
 use cairn_store::{KEYS_LIST, StoreError};
 use cairn_trust::directory;
 use cairn_trust::tls::{
-    CertificateFiles, CredentialFiles, Credentials, HttpsServer, NamePattern, PkiFiles, SecureError,
+    CertificateFiles, CredentialError, CredentialFiles, Credentials, HttpsServer, NamePattern,
+    PkiFiles,
 };
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -542,7 +543,7 @@ fn https(
     listen: SocketAddr,
     files: Option<(PathBuf, PathBuf)>,
     cluster: CredentialFiles,
-) -> Result<Option<HttpsServer>, SecureError> {
+) -> Result<Option<HttpsServer>, CredentialError> {
     if let Some((certificate, key)) = files {
         return Ok(Some(HttpsServer::Files(Arc::new(CertificateFiles::open(certificate, key)?))));
     }

@@ -10,8 +10,8 @@ use crate::identity::{Signed, Verifier};
 
 /// A kind of record.
 pub(crate) struct Kind {
-    /// Its name in errors.
-    pub(crate) what: &'static str,
+    /// The name of the record kind in errors.
+    pub(crate) label: &'static str,
     pub(crate) domain: &'static str,
 }
 
@@ -25,20 +25,20 @@ impl Kind {
     /// Decodes the envelope without checking its signature.
     pub(crate) fn open(&self, bytes: &[u8]) -> Result<notice::Signed, Fault> {
         let read = postcard::take_from_bytes::<notice::Signed>(bytes);
-        read.map(|(signed, _later)| signed).map_err(|error| Fault::malformed(self.what, &error))
+        read.map(|(signed, _rest)| signed).map_err(|error| Fault::malformed(self.label, &error))
     }
 
     /// Returns the body, if a controller has signed it.
     pub(crate) fn verify(&self, verifier: &Verifier, bytes: &[u8]) -> Result<Bytes, Fault> {
         let signed = self.open(bytes)?;
         let record = Signed {
-            what: self.what,
+            what: self.label,
             domain: self.domain,
             bytes: &signed.body,
-            by: &signed.key,
+            signer: &signed.key,
             signature: &signed.signature,
         };
-        verifier.role(Role::Controller, &record, &Digest::of(&signed.body))?;
+        verifier.verify_role(Role::Controller, &record, &Digest::of(&signed.body))?;
         Ok(signed.body)
     }
 }

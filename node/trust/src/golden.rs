@@ -10,13 +10,13 @@ use cairn_merkle::Digest;
 use crate::identity::{
     Identity, LinkSide, Package, epoch_age, epoch_revocations, proves_link, sign_epoch,
 };
-use crate::timer_checkpoint::Handled;
+use crate::timer_checkpoint::TimerCheckpoint;
 
-/// Reads a golden file, which must equal `written`.
+/// Reads a golden file, which must equal `actual`.
 #[track_caller]
-fn golden(name: &str, written: &[u8]) -> Vec<u8> {
+fn golden(name: &str, actual: &[u8]) -> Vec<u8> {
     let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    assert_eq!(written, bytes, "{name}");
+    assert_eq!(actual, bytes, "{name}");
     bytes
 }
 
@@ -48,19 +48,19 @@ fn handshake_proof() {
 #[test]
 fn epoch_with_start_time_and_revocations() {
     let (start, age) = (UNIX_EPOCH + Duration::from_secs(1_800_000_000), Duration::from_secs(60));
-    let written = sign_epoch(Epoch { number: 12, horizon: 8 }, 2, &key(), start);
-    let notice = Notice { kind: 1, body: golden("epoch.bin", &written.body).into() };
-    assert_eq!(notice, written);
+    let actual = sign_epoch(Epoch { number: 12, horizon: 8 }, 2, &key(), start);
+    let notice = Notice { kind: 1, body: golden("epoch.bin", &actual.body).into() };
+    assert_eq!(notice, actual);
     assert_eq!((epoch_age(&notice, start + age), epoch_revocations(&notice)), (Some(age), 2));
 }
 
 #[test]
 fn signed_timer_checkpoint() {
-    let checkpoint = Handled { channel: "hunt/prod".into(), until_ms: 1_800_000_000_000 };
-    let written = checkpoint.sign(&key());
-    let notice = Notice { kind: 4, body: golden("timer-checkpoint.bin", &written.body).into() };
-    assert_eq!(notice, written);
-    assert_eq!(Handled::taken(&notice), Some(checkpoint));
+    let checkpoint = TimerCheckpoint { channel: "hunt/prod".into(), until_ms: 1_800_000_000_000 };
+    let actual = checkpoint.sign(&key());
+    let notice = Notice { kind: 4, body: golden("timer-checkpoint.bin", &actual.body).into() };
+    assert_eq!(notice, actual);
+    assert_eq!(TimerCheckpoint::from_verified(&notice), Some(checkpoint));
 }
 
 #[test]

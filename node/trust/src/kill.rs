@@ -7,10 +7,7 @@ use cairn_gossip::{Fault, Notice, Signature};
 
 use crate::identity::KILL_DOMAIN;
 
-/// Signs a record.
-///
-/// # Errors
-/// See [`Kill::encode`].
+/// Signs a kill switch record. Fails if [`Kill::encode`] does.
 pub fn sign(kill: &Kill, key: &SecretKey) -> Result<Notice, Fault> {
     let body = kill.encode()?;
     let signature = Signature(key.sign(KILL_DOMAIN, &body).bytes);
@@ -57,15 +54,15 @@ mod tests {
     }
 
     #[test]
-    fn operators_switch_and_a_controller_ends_what_had_a_time() {
+    fn operators_sign_kills_and_controllers_only_expire_timed_ones() {
         let verifier = verifier();
         let denied = |notice: &Notice| {
-            let refused = verifier.notice(notice);
-            assert!(matches!(refused, Err(Fault::KeyNotAllowed { .. })), "{refused:?}");
+            let result = verifier.notice(notice);
+            assert!(matches!(result, Err(Fault::KeyNotAllowed { .. })), "{result:?}");
         };
         let timed = sign(&kill(3, true), &key(2)).unwrap();
-        let noted = verifier.notice(&timed).unwrap();
-        assert_eq!((noted.name.as_str(), noted.order), ("hunt/prod crypt_drop", 7));
+        let verified = verifier.notice(&timed).unwrap();
+        assert_eq!((verified.name.as_str(), verified.order), ("hunt/prod crypt_drop", 7));
         denied(&sign(&kill(3, true), &key(3)).unwrap());
         denied(&sign(&kill(3, false), &key(3)).unwrap());
         denied(&sign(&kill(3, true), &key(4)).unwrap());
@@ -76,18 +73,18 @@ mod tests {
         assert_eq!(verifier.notice(&ended).unwrap().order, 8);
         assert_eq!([&timed, &ended].map(|one| verifier.kill(one).unwrap().signed().len()), [1, 2]);
         denied(&sign(&end, &key(2)).unwrap());
-        let other = |change: fn(&mut Kill)| {
+        let denied_with = |change: fn(&mut Kill)| {
             let mut end = end.clone();
             change(&mut end);
             denied(&sign(&end, &key(3)).unwrap());
         };
-        other(|end| end.off = true);
-        other(|end| end.counter += 1);
-        other(|end| end.rule = "dragon_night".to_owned());
-        other(|end| end.channel = "hunt/test".to_owned());
-        // For good is for good.
-        let lasting = Kill { duration_ms: None, ..kill(3, true) };
-        let signed = sign(&lasting, &key(2)).unwrap();
+        denied_with(|end| end.off = true);
+        denied_with(|end| end.counter += 1);
+        denied_with(|end| end.rule = "dragon_night".to_owned());
+        denied_with(|end| end.channel = "hunt/test".to_owned());
+        // A controller cannot expire a permanent kill.
+        let permanent = Kill { duration_ms: None, ..kill(3, true) };
+        let signed = sign(&permanent, &key(2)).unwrap();
         denied(
             &sign(&verifier.kill(&signed).unwrap().latest().expiry("node-1", 9), &key(3)).unwrap(),
         );

@@ -1,4 +1,4 @@
-//! Keys, signatures, certificates and tokens: who a node is and what it trusts.
+//! Node identity and trust: keys, signatures, certificates and tokens.
 //!
 //! | module | contents |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The signature on a rollout's evidence in etcd. Write access to etcd must neither fail nor pass a canary.
+//! Signs a rollout's evidence in etcd, so that write access to etcd is not enough to pass or fail a canary.
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
@@ -9,7 +9,7 @@ use crate::controller_record::Kind;
 use crate::identity::Verifier;
 
 const KIND: Kind =
-    Kind { what: "evidence of a rollout", domain: "cairn 2026 rollout evidence signature v1" };
+    Kind { label: "evidence of a rollout", domain: "cairn 2026 rollout evidence signature v1" };
 
 /// Signs the result of [`Evidence::encode`].
 pub fn sign(encoded: Vec<u8>, controller: &SecretKey) -> Bytes {
@@ -17,12 +17,9 @@ pub fn sign(encoded: Vec<u8>, controller: &SecretKey) -> Bytes {
 }
 
 impl Verifier {
-    /// Reads a value of [`sign`].
-    ///
-    /// # Errors
-    /// If it is not a controller's evidence for this channel.
+    /// Decodes the output of [`sign`], and verifies that a controller signed it for `channel`.
     pub fn rollout_evidence(&self, channel: &str, value: &[u8]) -> Result<Evidence, Fault> {
         Evidence::decode(channel, &KIND.verify(self, value)?)
-            .map_err(|reason| Fault::Malformed { subject: KIND.what, reason })
+            .map_err(|reason| Fault::Malformed { subject: KIND.label, reason })
     }
 }

@@ -22,103 +22,100 @@ use serde::{Deserialize, Serialize};
 use crate::controller_record::Kind;
 use crate::identity::Verifier;
 
-const HANDLED: Kind = Kind { what: WHAT, domain: "cairn 2026 handled timers signature v1" };
-const PROGRESS: Kind = Kind { what: WHAT, domain: "cairn 2026 timer progress signature v1" };
+const CHECKPOINT: Kind = Kind { label: LABEL, domain: "cairn 2026 handled timers signature v1" };
+const PROGRESS: Kind = Kind { label: LABEL, domain: "cairn 2026 timer progress signature v1" };
 const PROGRESS_FORMAT: u8 = 1;
-const WHAT: &str = "record of handled timers";
+const LABEL: &str = "record of handled timers";
 
 /// The format that this release writes, and the only one it reads.
-pub const HANDLED_FORMAT: u8 = 1;
+pub const CHECKPOINT_FORMAT: u8 = 1;
 
-/// See the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handled {
+pub struct TimerCheckpoint {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Every instant up to here was fired, or left out on the record. Milliseconds since the Unix epoch.
-    /// The later one wins.
+    /// All timers up to this instant were fired or recorded as skipped. In milliseconds since the Unix epoch.
+    /// The later checkpoint wins.
     pub until_ms: i64,
 }
 
-impl Handled {
-    /// A format byte, then postcard.
+impl TimerCheckpoint {
+    /// Encodes the checkpoint as a format byte followed by postcard.
     fn encode(&self) -> Bytes {
-        // Serialising into memory has no failure of its own left but running out of it.
-        Bytes::from(postcard::to_extend(self, vec![HANDLED_FORMAT]).unwrap_or_default())
+        // Serializing into memory cannot fail.
+        Bytes::from(postcard::to_extend(self, vec![CHECKPOINT_FORMAT]).unwrap_or_default())
     }
 
-    /// Reads a record; who signed it is another question. What a later release added at the end is
-    /// skipped.
-    fn decode(bytes: &[u8]) -> Result<Handled, Fault> {
-        let handled: Handled = match bytes.split_first() {
-            Some((&HANDLED_FORMAT, body)) => {
+    /// Decodes a checkpoint without verifying it. Ignores trailing fields added by later releases.
+    fn decode(bytes: &[u8]) -> Result<TimerCheckpoint, Fault> {
+        let checkpoint: TimerCheckpoint = match bytes.split_first() {
+            Some((&CHECKPOINT_FORMAT, body)) => {
                 let read = postcard::take_from_bytes(body);
-                read.map(|(read, _later)| read).map_err(|error| Fault::malformed(WHAT, &error))?
+                read.map(|(read, _rest)| read).map_err(|error| Fault::malformed(LABEL, &error))?
             }
             Some((format, _)) => {
-                let (actual, supported) = (u16::from(*format), u16::from(HANDLED_FORMAT));
-                return Err(Fault::UnknownFormat { subject: WHAT, actual, supported });
+                let (actual, supported) = (u16::from(*format), u16::from(CHECKPOINT_FORMAT));
+                return Err(Fault::UnknownFormat { subject: LABEL, actual, supported });
             }
             None => {
-                return Err(Fault::Malformed { subject: WHAT, reason: "it is empty".to_owned() });
+                return Err(Fault::Malformed { subject: LABEL, reason: "it is empty".to_owned() });
             }
         };
-        let named = handled.channel.len();
-        if named > CHANNEL_BYTES_MAX {
-            let (actual, max) = (named as u64, CHANNEL_BYTES_MAX as u64);
+        let length = checkpoint.channel.len();
+        if length > CHANNEL_BYTES_MAX {
+            let (actual, max) = (length as u64, CHANNEL_BYTES_MAX as u64);
             return Err(Fault::OverLimit { subject: "channel bytes", actual, max });
         }
-        Ok(handled)
+        Ok(checkpoint)
     }
 
-    /// Signs it as whoever leads.
+    /// Signs the checkpoint with the leader's controller key.
     pub fn sign(&self, controller: &SecretKey) -> Notice {
-        Notice { kind: Notice::TIMERS, body: HANDLED.sign(self.encode(), controller) }
+        Notice { kind: Notice::TIMERS, body: CHECKPOINT.sign(self.encode(), controller) }
     }
 
-    /// What a notice says that this node has taken before: its signature is not checked again.
-    pub fn taken(notice: &Notice) -> Option<Handled> {
-        Handled::decode(&HANDLED.open(&notice.body).ok()?.body).ok()
+    /// Decodes a notice that this node has already verified, without checking its signature again.
+    pub fn from_verified(notice: &Notice) -> Option<TimerCheckpoint> {
+        TimerCheckpoint::decode(&CHECKPOINT.open(&notice.body).ok()?.body).ok()
     }
 }
 
-/// The value of a channel's checkpoint in etcd.
+/// Encodes and signs a channel's checkpoint for etcd.
 pub fn sign_progress(channel: &str, progress: &Progress, controller: &SecretKey) -> Bytes {
     let body = postcard::to_extend(&(channel, progress), vec![PROGRESS_FORMAT]).unwrap_or_default();
     PROGRESS.sign(body.into(), controller)
 }
 
 impl Verifier {
-    /// Reads a notice of the kind [`Notice::TIMERS`], if a controller signed it.
-    ///
-    /// # Errors
-    /// The fault of whoever sent it.
-    pub fn handled(&self, notice: &Notice) -> Result<Handled, Fault> {
-        Handled::decode(&HANDLED.verify(self, &notice.body)?)
+    /// Decodes a [`Notice::TIMERS`] notice, and verifies that a controller signed it.
+    pub fn timer_checkpoint(&self, notice: &Notice) -> Result<TimerCheckpoint, Fault> {
+        TimerCheckpoint::decode(&CHECKPOINT.verify(self, &notice.body)?)
     }
 
-    /// Reads a value of [`sign_progress`]. Fields of later releases are skipped.
-    ///
-    /// # Errors
-    /// If it is not a controller's checkpoint of this channel.
+    /// Decodes the output of [`sign_progress`], and verifies that a controller signed it for `channel`.
+    /// Ignores trailing fields added by later releases.
     pub fn timer_progress(&self, channel: &str, value: Bytes) -> Result<Progress, Fault> {
         let body = PROGRESS.verify(self, &value)?;
         match postcard::take_from_bytes::<(u8, &str, Progress)>(&body) {
-            Ok(((PROGRESS_FORMAT, of, progress), _later)) if of == channel => Ok(progress),
+            Ok(((PROGRESS_FORMAT, name, progress), _rest)) if name == channel => Ok(progress),
             _ => {
                 let reason = format!("not a record of format {PROGRESS_FORMAT} for {channel}");
-                Err(Fault::Malformed { subject: WHAT, reason })
+                Err(Fault::Malformed { subject: LABEL, reason })
             }
         }
     }
 }
 
-impl From<&Handled> for NoticeInfo {
-    fn from(handled: &Handled) -> NoticeInfo {
-        let order = u64::try_from(handled.until_ms).unwrap_or(0);
-        NoticeInfo { name: handled.channel.clone(), order, epoch: None }
+impl From<&TimerCheckpoint> for NoticeInfo {
+    fn from(checkpoint: &TimerCheckpoint) -> NoticeInfo {
+        let order = u64::try_from(checkpoint.until_ms).unwrap_or(0);
+        NoticeInfo { name: checkpoint.channel.clone(), order, epoch: None }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::TimerCheckpoint as Handled;
 
 #[cfg(test)]
 mod tests {
@@ -131,29 +128,32 @@ mod tests {
         SecretKey::from_seed([seed; 32])
     }
 
-    fn handled() -> Handled {
-        Handled { channel: "hunt/prod".to_owned(), until_ms: 1_700_000_000_000 }
+    fn checkpoint() -> TimerCheckpoint {
+        TimerCheckpoint { channel: "hunt/prod".to_owned(), until_ms: 1_700_000_000_000 }
     }
 
-    /// As the first version that had this record wrote it.
-    const FROZEN: &[u8] = b"\x01\x09hunt/prod\x80\xa0\xab\xfe\xf9\x62";
+    /// The record as first released.
+    const GOLDEN: &[u8] = b"\x01\x09hunt/prod\x80\xa0\xab\xfe\xf9\x62";
 
     #[test]
-    fn the_frozen_record_reads_and_is_still_written() {
-        assert_eq!(Handled::decode(FROZEN), Ok(handled()));
-        assert_eq!(handled().encode(), FROZEN);
-        assert_eq!(Handled::decode(&[FROZEN, b"later"].concat()), Ok(handled()));
-        for end in 0..FROZEN.len() {
-            assert!(Handled::decode(&FROZEN[..end]).is_err(), "{end}");
+    fn golden_record_round_trips() {
+        assert_eq!(TimerCheckpoint::decode(GOLDEN), Ok(checkpoint()));
+        assert_eq!(checkpoint().encode(), GOLDEN);
+        assert_eq!(TimerCheckpoint::decode(&[GOLDEN, b"later"].concat()), Ok(checkpoint()));
+        for end in 0..GOLDEN.len() {
+            assert!(TimerCheckpoint::decode(&GOLDEN[..end]).is_err(), "{end}");
         }
-        let newer = [b"\x02", &FROZEN[1..]].concat();
-        assert!(matches!(Handled::decode(&newer), Err(Fault::UnknownFormat { actual: 2, .. })));
-        let long = Handled { channel: "c".repeat(CHANNEL_BYTES_MAX + 1), ..handled() };
-        assert!(matches!(Handled::decode(&long.encode()), Err(Fault::OverLimit { .. })));
+        let newer = [b"\x02", &GOLDEN[1..]].concat();
+        assert!(matches!(
+            TimerCheckpoint::decode(&newer),
+            Err(Fault::UnknownFormat { actual: 2, .. })
+        ));
+        let long = TimerCheckpoint { channel: "c".repeat(CHANNEL_BYTES_MAX + 1), ..checkpoint() };
+        assert!(matches!(TimerCheckpoint::decode(&long.encode()), Err(Fault::OverLimit { .. })));
     }
 
     #[test]
-    fn a_controller_signs_it_and_nobody_changes_it() {
+    fn checkpoint_requires_an_intact_controller_signature() {
         let roles = [(2, Role::Operator), (3, Role::Controller)];
         let entries = roles.map(|(seed, role)| KeyEntry {
             key: key(seed).public(),
@@ -163,23 +163,23 @@ mod tests {
         let list = SignedKeyList::sign(&key(1), &KeyList::new(1, entries.into())).unwrap();
         let verifier = Verifier::new(Keyring::open(&key(1).public(), &list).unwrap());
 
-        let notice = handled().sign(&key(3));
-        assert_eq!(verifier.handled(&notice), Ok(handled()));
-        // Any other key, such as a node's own, decides nothing for whoever leads.
+        let notice = checkpoint().sign(&key(3));
+        assert_eq!(verifier.timer_checkpoint(&notice), Ok(checkpoint()));
+        // Any other key, such as a node key, is rejected.
         for other in [2, 7] {
-            let refused = verifier.notice(&handled().sign(&key(other)));
-            assert!(matches!(refused, Err(Fault::KeyNotAllowed { .. })), "{other}: {refused:?}");
+            let result = verifier.notice(&checkpoint().sign(&key(other)));
+            assert!(matches!(result, Err(Fault::KeyNotAllowed { .. })), "{other}: {result:?}");
         }
-        // No counter that one record could use up: the later instant wins.
-        let noted = verifier.notice(&notice).unwrap();
-        assert_eq!((noted.name.as_str(), noted.order), ("hunt/prod", 1_700_000_000_000));
-        let before_1970 = Handled { until_ms: -1, ..handled() };
+        // Checkpoints are ordered by time, so there is no counter that one record could exhaust.
+        let verified = verifier.notice(&notice).unwrap();
+        assert_eq!((verified.name.as_str(), verified.order), ("hunt/prod", 1_700_000_000_000));
+        let before_1970 = TimerCheckpoint { until_ms: -1, ..checkpoint() };
         assert_eq!(NoticeInfo::from(&before_1970).order, 0);
         for at in 0..notice.body.len() {
             let mut forged = notice.body.to_vec();
             forged[at] ^= 1;
             let forged = Notice { kind: Notice::TIMERS, body: forged.into() };
-            assert!(verifier.handled(&forged).is_err(), "{at}");
+            assert!(verifier.timer_checkpoint(&forged).is_err(), "{at}");
         }
     }
 }

@@ -14,17 +14,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::Verifier;
 
-/// Longest time that a token is good for: one that leaked ends by itself.
+/// Maximum lifetime of a token, which limits the damage of a leak.
 pub const TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// How far the clock of whoever signs may be ahead.
+/// Maximum time by which the issuer's clock may be ahead.
 const SKEW_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// Longest text that is read as a token. Ours have about 300 characters.
+/// Maximum length of a token. Cairn's tokens have about 300 characters.
 const CHARS_MAX: usize = 2048;
 
 const ALGORITHM: &str = "EdDSA";
 
-/// What a token lets its holder do. The later role may do all that the earlier one may.
+/// The permissions that a token grants. Each role includes the preceding ones.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
 )]
@@ -32,7 +32,7 @@ const ALGORITHM: &str = "EdDSA";
 pub enum TokenRole {
     /// Read, evaluate, consume events
     Reader,
-    /// The same, publish events, upload versions
+    /// As reader, and also publish events and upload versions
     Publisher,
 }
 
@@ -45,46 +45,27 @@ impl fmt::Display for TokenRole {
     }
 }
 
-/// A token that opens nothing here.
+/// The reason why a token is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// It is something else.
     #[error("it is not a token created by `cairn token`")]
     Malformed,
-    /// Another cluster's.
     #[error("it is for cluster {theirs}, but this agent belongs to cluster {ours}")]
-    Foreign {
-        /// The cluster that it names.
-        theirs: String,
-        /// The agent's own.
-        ours: String,
-    },
-    /// No operator of this cluster signed it.
+    Foreign { theirs: String, ours: String },
+    /// No operator of this cluster signed the token.
     #[error(
         "key {key} is not an operator key in this agent's key list, or its signature is invalid"
     )]
-    Untrusted {
-        /// The key that it names.
-        key: String,
-    },
-    /// Its time is over.
+    Untrusted { key: String },
     #[error("it expired at {end}, and the time on this agent is {now}")]
-    Expired {
-        /// When.
-        end: String,
-        /// The time here.
-        now: String,
-    },
-    /// It would be good for longer than any token may be.
+    Expired { end: String, now: String },
+    /// The lifetime exceeds [`TTL_MAX`].
     #[error("it is valid for {hours} hours, limit 24")]
-    TooLong {
-        /// Its time.
-        hours: u64,
-    },
+    TooLong { hours: u64 },
 }
 
 impl TokenError {
-    /// A stable word for programs and figures.
+    /// Returns a stable error code for API clients and metrics.
     pub fn code(&self) -> &'static str {
         match self {
             TokenError::Malformed => "token-malformed",
@@ -111,7 +92,7 @@ struct Claims {
     exp: u64,
 }
 
-/// Makes a token for the cluster with this id.
+/// Issues a token for the cluster with this id.
 pub fn issue(
     operator: &SecretKey,
     cluster: &Digest,
@@ -123,15 +104,11 @@ pub fn issue(
     let header = Header { alg: ALGORITHM.to_owned(), typ: "JWT".to_owned(), kid };
     let iat = seconds(now);
     let claims = Claims { aud: cluster.to_string(), role, iat, exp: iat + ttl.as_secs() };
-    let signed = format!("{}.{}", part(&header), part(&claims));
+    let signed = format!("{}.{}", encode_part(&header), encode_part(&claims));
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(operator.sign_token(&signed)))
 }
 
-/// What a token lets its holder do, if an operator whom `verifier` believes signed it for this
-/// cluster and its time is not over.
-///
-/// # Errors
-/// Why it opens nothing.
+/// Returns a token's role, if a trusted operator signed it for this cluster and it has not expired.
 pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenRole, TokenError> {
     let (header, claims, signed, signature) = read(token).ok_or(TokenError::Malformed)?;
     let cluster = verifier.cluster();
@@ -145,13 +122,13 @@ pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenR
     }
     let now = seconds(now);
     if claims.exp <= now {
-        return Err(TokenError::Expired { end: text(claims.exp), now: text(now) });
+        return Err(TokenError::Expired { end: format_time(claims.exp), now: format_time(now) });
     }
     // A clock that is ahead must not make a token last longer.
-    let begins = claims.iat.min(now.saturating_add(SKEW_MAX.as_secs()));
-    let lasts = claims.exp.saturating_sub(begins);
-    if lasts > TTL_MAX.as_secs() {
-        return Err(TokenError::TooLong { hours: lasts / 3600 });
+    let start = claims.iat.min(now.saturating_add(SKEW_MAX.as_secs()));
+    let lifetime = claims.exp.saturating_sub(start);
+    if lifetime > TTL_MAX.as_secs() {
+        return Err(TokenError::TooLong { hours: lifetime / 3600 });
     }
     Ok(claims.role)
 }
@@ -162,16 +139,21 @@ fn read(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
     }
     let (signed, signature) = token.rsplit_once('.')?;
     let (header, claims) = signed.split_once('.')?;
-    let header: Header = json(header).filter(|header: &Header| header.alg == ALGORITHM)?;
-    Some((header, json(claims)?, signed, URL_SAFE_NO_PAD.decode(signature).ok()?.try_into().ok()?))
+    let header: Header = decode_part(header).filter(|header: &Header| header.alg == ALGORITHM)?;
+    Some((
+        header,
+        decode_part(claims)?,
+        signed,
+        URL_SAFE_NO_PAD.decode(signature).ok()?.try_into().ok()?,
+    ))
 }
 
-fn part(value: &impl Serialize) -> String {
-    // Two structures of texts and numbers: they have no way to fail.
+fn encode_part(value: &impl Serialize) -> String {
+    // Serializing structs of strings and numbers cannot fail.
     URL_SAFE_NO_PAD.encode(serde_json::to_vec(value).unwrap_or_default())
 }
 
-fn json<T: DeserializeOwned>(part: &str) -> Option<T> {
+fn decode_part<T: DeserializeOwned>(part: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
@@ -179,7 +161,7 @@ fn seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-fn text(seconds: u64) -> String {
+fn format_time(seconds: u64) -> String {
     instant_text(i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1000))
 }
 
@@ -203,32 +185,32 @@ mod tests {
     }
 
     #[test]
-    fn only_an_operators_token_for_this_cluster_counts_until_it_ends() {
+    fn token_must_be_operator_signed_for_this_cluster_and_unexpired() {
         let (own, other) = (cluster(1), cluster(9));
         let now = UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let hour = Duration::from_secs(3600);
-        let by = |seed, ttl| {
+        let signed_by = |seed, ttl| {
             let key = SecretKey::from_seed([seed; 32]);
             issue(&key, &own.cluster(), TokenRole::Reader, ttl, now)
         };
         let code = |token: &str, verifier, now| check(token, verifier, now).map_err(|e| e.code());
-        let token = by(2, hour);
+        let token = signed_by(2, hour);
         assert_eq!(code(&token, &own, now), Ok(TokenRole::Reader));
         assert_eq!(code(&token, &own, now + hour), Err("token-expired"));
         assert_eq!(code(&token, &other, now), Err("token-foreign"));
-        assert_eq!(code(&by(3, hour), &own, now), Err("token-untrusted"));
-        assert_eq!(code(&by(2, TTL_MAX + hour), &own, now), Err("token-too-long"));
+        assert_eq!(code(&signed_by(3, hour), &own, now), Err("token-untrusted"));
+        assert_eq!(code(&signed_by(2, TTL_MAX + hour), &own, now), Err("token-too-long"));
         // Signed by a machine whose clock is ahead.
-        assert_eq!(code(&by(2, TTL_MAX), &own, now - SKEW_MAX), Ok(TokenRole::Reader));
+        assert_eq!(code(&signed_by(2, TTL_MAX), &own, now - SKEW_MAX), Ok(TokenRole::Reader));
         assert_eq!(code(&token, &own, now - 2 * TTL_MAX), Err("token-too-long"));
 
-        // Nothing in it can be changed, and nothing else is taken for one.
+        // Tampered and malformed tokens are rejected.
         let (signed, signature) = token.rsplit_once('.').unwrap();
         let (header, claims) = signed.split_once('.').unwrap();
         let claims = String::from_utf8(URL_SAFE_NO_PAD.decode(claims).unwrap()).unwrap();
-        let more = URL_SAFE_NO_PAD.encode(claims.replace("reader", "publisher").as_bytes());
-        let more = format!("{header}.{more}.{signature}");
-        assert_eq!(code(&more, &own, now), Err("token-untrusted"));
+        let escalated = URL_SAFE_NO_PAD.encode(claims.replace("reader", "publisher").as_bytes());
+        let escalated = format!("{header}.{escalated}.{signature}");
+        assert_eq!(code(&escalated, &own, now), Err("token-untrusted"));
         let none = URL_SAFE_NO_PAD.encode(br#"{"alg":"none","typ":"JWT","kid":""}"#);
         let none = format!("{none}.{}.", URL_SAFE_NO_PAD.encode(claims.as_bytes()));
         for text in ["", "..", "a.b.c", &none, &token[1..], &"a".repeat(CHARS_MAX + 1)] {

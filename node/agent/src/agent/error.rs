@@ -43,7 +43,7 @@ pub enum StartError {
     },
     /// What is to prove membership cannot be used.
     #[error(transparent)]
-    Credentials(#[from] cairn_trust::tls::SecureError),
+    Credentials(#[from] cairn_trust::tls::CredentialError),
     /// Peers cannot dial every address at once.
     #[error(
         "gossip listens on {bound}, and the address to advertise to peers cannot be determined"

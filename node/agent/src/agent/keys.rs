@@ -14,7 +14,7 @@ use cairn_trust::directory;
 use cairn_trust::identity::{
     Verifier, epoch_age, epoch_revocations, sign_directive_body, sign_epoch,
 };
-use cairn_trust::timer_checkpoint::Handled;
+use cairn_trust::timer_checkpoint::TimerCheckpoint;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::status::KeysStatus;
 use cairn_types::text::with_sources;
@@ -130,7 +130,7 @@ impl Keys {
             cluster: keyring.cluster(),
             root: keyring.root().id().to_string(),
             serial: keyring.list().serial,
-            refused: self.verifier.refused(),
+            refused: self.verifier.rejection(),
             controller: self.controller().map(|key| key.public().id().to_string()),
         }
     }
@@ -176,7 +176,7 @@ impl Keys {
     }
 
     /// Without `controller.key` no checkpoint is written, and the keys of events deduplicate instead.
-    pub(super) fn sign_checkpoint(&self, checkpoint: &Handled, fx: &mut Fx) {
+    pub(super) fn sign_checkpoint(&self, checkpoint: &TimerCheckpoint, fx: &mut Fx) {
         if let Some(key) = self.controller() {
             fx.input(Input::Notice(checkpoint.sign(key)));
         }

@@ -2,7 +2,7 @@
 
 use cairn_gossip::{ChannelRecord, Notice, Replica};
 use cairn_sdk::Kills;
-use cairn_trust::timer_checkpoint::Handled;
+use cairn_trust::timer_checkpoint::TimerCheckpoint;
 
 /// What whoever leads sees.
 #[derive(Debug, Clone)]
@@ -51,5 +51,6 @@ impl TimedChannels {
 
 /// The instant up to which a channel's timers have been handled.
 pub(super) fn handled_ms(replica: &Replica, channel: &str) -> Option<i64> {
-    Handled::taken(replica.notice(Notice::TIMERS, channel)?).map(|handled| handled.until_ms)
+    TimerCheckpoint::from_verified(replica.notice(Notice::TIMERS, channel)?)
+        .map(|handled| handled.until_ms)
 }

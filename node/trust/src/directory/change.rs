@@ -12,90 +12,82 @@ use super::{
     CLUSTER_KEY, KEYS_LIST, ROOT_PUB, TrustDirError, create_key, files, open_with, read_key,
 };
 
-/// Most root keys in one directory: a cluster has no more changes of its root than that.
+/// Maximum number of root key files in a directory, derived from the limit on root rotations.
 const ROOT_FILES_MAX: usize = cairn_bundle::trust::ROOT_CHANGES_MAX + 2;
 
-/// A key directory that is being changed. Nobody else can change it until this is dropped.
+/// A pending change to a key directory. Holds an exclusive lock until dropped.
 pub struct Change {
     dir: PathBuf,
     keyring: Keyring,
-    _held: File,
+    _lock: File,
 }
 
 impl Change {
-    /// Opens the directory for a change.
+    /// Locks the directory and reads its key list.
     ///
     /// # Errors
     /// `Busy`, or as [`super::open_with`].
     pub fn begin(dir: &Path) -> Result<Change, TrustDirError> {
-        let held = files::lock(dir)?;
-        Ok(Change { dir: dir.to_owned(), keyring: open_with(dir, None)?, _held: held })
+        let lock = files::lock(dir)?;
+        Ok(Change { dir: dir.to_owned(), keyring: open_with(dir, None)?, _lock: lock })
     }
 
-    /// What the directory holds now.
+    /// Returns the current key list.
     pub fn keyring(&self) -> &Keyring {
         &self.keyring
     }
 
-    /// The present root's secret key, from one of the files `elsewhere` or from the directory.
-    ///
-    /// # Errors
-    /// `NoRoot` when it is in none of them.
-    pub fn root(&self, elsewhere: &[PathBuf]) -> Result<SecretKey, TrustDirError> {
+    /// Finds the current root's secret key in `extra_files` or in the directory, or fails with `NoRoot`.
+    pub fn root(&self, extra_files: &[PathBuf]) -> Result<SecretKey, TrustDirError> {
         let root = self.keyring.root();
-        let whose = format!("the root key {}", root.id());
-        self.find(elsewhere, &digest_of(&root), &whose)
+        let description = format!("the root key {}", root.id());
+        self.find(extra_files, &digest_of(&root), &description)
     }
 
-    /// The announced next root's secret key, none when no next root is announced.
-    ///
-    /// # Errors
-    /// As [`Change::root`].
-    pub fn next_root(&self, elsewhere: &[PathBuf]) -> Result<Option<SecretKey>, TrustDirError> {
+    /// Like [`Change::root`], for the announced next root. Returns `None` if none is announced.
+    pub fn next_root(&self, extra_files: &[PathBuf]) -> Result<Option<SecretKey>, TrustDirError> {
         let announced = self.keyring.next_root();
-        let find = |next| self.find(elsewhere, &next, "the announced next root");
+        let find = |next| self.find(extra_files, &next, "the announced next root");
         announced.map(find).transpose()
     }
 
-    /// Recognises a root by its key, not by its file's name: people rename what they put away.
+    /// Finds a root key by digest rather than file name, because users rename archived keys.
     fn find(
         &self,
-        elsewhere: &[PathBuf],
-        wanted: &Digest,
-        whose: &str,
+        extra_files: &[PathBuf],
+        digest: &Digest,
+        description: &str,
     ) -> Result<SecretKey, TrustDirError> {
-        let is_wanted = |key: &SecretKey| digest_of(&key.public()) == *wanted;
-        for path in elsewhere {
+        let is_match = |key: &SecretKey| digest_of(&key.public()) == *digest;
+        for path in extra_files {
             let key = read_key(path)?;
-            if is_wanted(&key) {
+            if is_match(&key) {
                 return Ok(key);
             }
         }
         let mut unreadable = None;
         for path in key_files(&self.dir)? {
             match read_key(&path) {
-                Ok(key) if is_wanted(&key) => return Ok(key),
+                Ok(key) if is_match(&key) => return Ok(key),
                 Ok(_) => {}
-                // It may be the one that is wanted.
+                // The unreadable file may hold the requested key.
                 Err(error) => unreadable = unreadable.or(Some(error)),
             }
         }
-        let absent = || TrustDirError::NoRoot { path: self.dir.clone(), whose: whose.to_owned() };
+        let absent =
+            || TrustDirError::NoRoot { path: self.dir.clone(), root: description.to_owned() };
         Err(unreadable.unwrap_or_else(absent))
     }
 
-    /// Makes the key of a root after the announced one, in the first free file `root-N.key`.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Generates a future root key in the first unused `root-N.key`.
     pub fn create_next_root(&self) -> Result<(PathBuf, SecretKey), TrustDirError> {
         create_next_root(&self.dir)
     }
 
-    /// Signs the draft and puts it in place of the present list. Of two moments a crash leaves one.
+    /// Signs the draft and atomically replaces the current list.
     ///
     /// # Errors
-    /// `Content` when the list breaks a rule, or what the system says.
+    /// `Content` if the list is invalid, or an I/O error.
     pub fn commit(self, draft: &Draft, root: &SecretKey) -> Result<Keyring, TrustDirError> {
         let path = self.dir.join(KEYS_LIST);
         let list = draft.sign(root).map_err(|error| content(&path, &error))?;
@@ -103,17 +95,14 @@ impl Change {
             Keyring::open(&self.keyring.root(), &list).map_err(|error| content(&path, &error))?;
         files::replace(&path, &list.encode())?;
         if keyring.root() != self.keyring.root() {
-            // Until it is there, the list itself leads from the former root to this one.
+            // A crash before this write is safe: the list chains from the former root to the new one.
             files::replace(&self.dir.join(ROOT_PUB), keyring.root().to_file().as_bytes())?;
         }
         Ok(keyring)
     }
 }
 
-/// The files with secret signing keys in a directory, by name.
-///
-/// # Errors
-/// `File` when it cannot be listed.
+/// Returns the secret signing key files in `dir`, sorted by name.
 pub fn key_files(dir: &Path) -> Result<Vec<PathBuf>, TrustDirError> {
     let failed = |error: std::io::Error| file(dir, &error);
     let mut found = Vec::new();
@@ -133,7 +122,7 @@ pub(super) fn create_next_root(dir: &Path) -> Result<(PathBuf, SecretKey), Trust
         let path = dir.join(format!("root-{number}.key"));
         match create_key(&path) {
             Err(TrustDirError::Exists { .. }) => {}
-            made => return made.map(|key| (path, key)),
+            result => return result.map(|key| (path, key)),
         }
     }
     Err(content(dir, &format!("the limit of {ROOT_FILES_MAX} root keys is reached")))

@@ -3,70 +3,46 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why a trust directory cannot be used. Nothing was changed, but files that were written before
-/// the failing one stay.
+/// A failed operation on a trust directory. Files written before the failure remain; nothing else is changed.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustDirError {
     /// A file is missing, unreadable or cannot be written.
     #[error("{}: {reason}", path.display())]
-    File {
-        /// Which.
-        path: PathBuf,
-        /// The system's words.
-        reason: String,
-    },
-    /// A file does not hold what it should.
+    File { path: PathBuf, reason: String },
+    /// A file has invalid content.
     #[error("{}: {reason}", path.display())]
     Content {
-        /// Which.
         path: PathBuf,
-        /// What is wrong, without a byte of a key.
+        /// Never contains key material.
         reason: String,
     },
-    /// A secret that others on this machine can read.
+    /// A secret key file is readable by other users.
     #[error("{} {}: others can read this secret key", path.display(), permissions.found)]
-    Exposed {
-        /// Which.
-        path: PathBuf,
-        /// Its permissions.
-        permissions: cairn_platform::BadPermissions,
-    },
-    /// The directory for new keys has something in it.
+    Exposed { path: PathBuf, permissions: cairn_platform::BadPermissions },
+    /// The directory for new keys is not empty.
     #[error("{} is not empty", path.display())]
-    NotEmpty {
-        /// Which.
-        path: PathBuf,
-    },
-    /// The file for a new key is there already.
+    NotEmpty { path: PathBuf },
+    /// The file for a new key already exists.
     #[error("{} already exists", path.display())]
-    Exists {
-        /// Which.
-        path: PathBuf,
-    },
-    /// Nothing may be written there, as in a secret that Kubernetes mounts.
+    Exists { path: PathBuf },
+    /// The directory is read-only, such as a mounted Kubernetes Secret.
     #[error("{} is read-only", path.display())]
-    ReadOnly {
-        /// Which directory.
-        path: PathBuf,
-    },
-    /// Another process changes the directory at this moment.
+    ReadOnly { path: PathBuf },
+    /// Another process holds the directory's lock.
     #[error("{} is being changed by another process", path.display())]
-    Busy {
-        /// Which.
-        path: PathBuf,
-    },
-    /// A root key that is needed lies elsewhere: offline, as it should.
-    #[error("{} does not hold the secret key of {whose}", path.display())]
+    Busy { path: PathBuf },
+    /// A required root key was not found. It is normally stored offline.
+    #[error("{} does not hold the secret key of {root}", path.display())]
     NoRoot {
         /// The directory that was searched.
         path: PathBuf,
-        /// The root that has to sign, and how to recognise it.
-        whose: String,
+        /// Describes the root key that must sign.
+        root: String,
     },
 }
 
 impl TrustDirError {
-    /// What to do about it.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> String {
         match self {
             TrustDirError::File { .. } => {

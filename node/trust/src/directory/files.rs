@@ -10,24 +10,18 @@ use zeroize::Zeroizing;
 use super::TrustDirError;
 use super::error::{content, file};
 
-/// Largest file that is read from a trust directory.
+/// Maximum size of a file in a trust directory.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
-/// The content of a file that is no secret.
-///
-/// # Errors
-/// `File`, or `Content` when it is longer than 64 KiB.
+/// Reads a non-secret file of at most 64 KiB.
 pub fn read(path: &Path) -> Result<Vec<u8>, TrustDirError> {
     read_from(File::open(path).map_err(|error| file(path, &error))?, path)
 }
 
-/// The content of a file that only its owner may read.
-///
-/// # Errors
-/// `File`, `Exposed`, or `Content` when it is longer than 64 KiB.
+/// Reads a secret file of at most 64 KiB. Fails with `Exposed` if other users can read it.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, TrustDirError> {
     let source = File::open(path).map_err(|error| file(path, &error))?;
-    // Of the file that is read, whatever the path names by now.
+    // Check the open handle, because the path may name another file by now.
     let exposed = cairn_platform::exposed_secret(&source, path);
     if let Some(permissions) = exposed.map_err(|error| file(path, &error))? {
         return Err(TrustDirError::Exposed { path: path.to_owned(), permissions });
@@ -36,8 +30,8 @@ pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, TrustDirError> {
 }
 
 fn read_from(source: File, path: &Path) -> Result<Vec<u8>, TrustDirError> {
-    // Into its final size: a vector that grows leaves copies of a secret behind.
-    let length = source.metadata().map_or(0, |about| about.len()).min(FILE_BYTES_MAX);
+    // Allocate the final size up front: reallocation would leave copies of a secret in memory.
+    let length = source.metadata().map_or(0, |meta| meta.len()).min(FILE_BYTES_MAX);
     let mut bytes = Vec::with_capacity(usize::try_from(length).unwrap_or(0) + 1);
     let read = source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
     read.map_err(|error| file(path, &error))?;
@@ -53,15 +47,15 @@ pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
         .and_then(|mut target| target.write_all(bytes).and_then(|()| target.sync_all()))
         .map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists => TrustDirError::Exists { path: path.to_owned() },
-            _ => refused(path, &error),
+            _ => write_error(path, &error),
         })
 }
 
-/// Gives a file other bytes: whoever reads it sees the old ones or the new ones, also after a
-/// crash. On Unix it keeps its owner and its mode; otherwise, or if it was not there, it is private.
+/// Replaces a file atomically and durably. On Unix an existing file keeps its owner and mode; otherwise the
+/// new file is private.
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
-    let failed = |error: io::Error| refused(path, &error);
-    // The file itself, where the name is a link to it.
+    let failed = |error: io::Error| write_error(path, &error);
+    // Replace the target of a symlink, not the link.
     let real = match path.canonicalize() {
         Err(error) if error.kind() == ErrorKind::NotFound => path.to_owned(),
         real => real.map_err(failed)?,
@@ -72,7 +66,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
     target.write_all(bytes).map_err(failed)?;
     if let Ok(before) = fs::metadata(&real) {
         cairn_platform::copy_owner(&before, target.as_file()).map_err(failed)?;
-        // After the owner: changing that one takes permissions away.
+        // Set the mode last, because changing the owner can clear permission bits.
         target.as_file().set_permissions(before.permissions()).map_err(failed)?;
     }
     target.as_file().sync_all().map_err(failed)?;
@@ -80,18 +74,18 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
     sync(folder)
 }
 
-/// Makes the names in a directory durable.
+/// Fsyncs a directory.
 pub(super) fn sync(dir: &Path) -> Result<(), TrustDirError> {
     cairn_platform::sync_dir(dir).map_err(|error| file(dir, &error))
 }
 
-/// Keeps other processes from changing the directory until it is dropped.
+/// Takes an exclusive lock on the directory, until the returned file is dropped.
 pub(super) fn lock(dir: &Path) -> Result<File, TrustDirError> {
-    let held = cairn_platform::try_lock_dir(dir).map_err(|error| file(dir, &error))?;
-    held.ok_or_else(|| TrustDirError::Busy { path: dir.to_owned() })
+    let guard = cairn_platform::try_lock_dir(dir).map_err(|error| file(dir, &error))?;
+    guard.ok_or_else(|| TrustDirError::Busy { path: dir.to_owned() })
 }
 
-fn refused(path: &Path, error: &io::Error) -> TrustDirError {
+fn write_error(path: &Path, error: &io::Error) -> TrustDirError {
     match error.kind() {
         ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied => {
             let dir = path.parent().unwrap_or(path);

@@ -31,7 +31,7 @@ pub use change::{Change, key_files};
 pub use error::TrustDirError;
 pub use files::{read, read_secret};
 pub use list::open_with;
-pub(crate) use secrets::secrets_in;
+pub(crate) use secrets::parse_secrets;
 pub use secrets::{ClusterSecrets, new_cluster_key};
 
 const ROOT_PUB: &str = "root.pub";
@@ -39,7 +39,7 @@ const ROOT_KEY: &str = "root.key";
 const KEYS_LIST: &str = "keys.list";
 const CLUSTER_KEY: &str = "cluster.key";
 
-/// A secret key by what it may do.
+/// Returns the file name of a role's secret key.
 pub fn key_file(role: Role) -> &'static str {
     match role {
         Role::Publisher => "publisher.key",
@@ -49,11 +49,8 @@ pub fn key_file(role: Role) -> &'static str {
     }
 }
 
-/// Makes a root key and the one that is to follow it, one key per role, the signed list and the
-/// cluster's secret, in a directory of mode 0700 that is empty or does not exist.
-///
-/// # Errors
-/// `NotEmpty`, or the file that could not be written.
+/// Generates a root key and its successor, one key per role, the signed key list and the cluster secret.
+/// `dir` must be empty or absent, and is created with mode 0700.
 pub fn create(dir: &Path) -> Result<Keyring, TrustDirError> {
     let failed = |error: std::io::Error| file(dir, &error);
     cairn_platform::create_private_dir(dir).map_err(failed)?;
@@ -79,7 +76,7 @@ pub fn create(dir: &Path) -> Result<Keyring, TrustDirError> {
     Keyring::open(&root.public(), &list).map_err(|error| content(&path, &error))
 }
 
-/// Draws a secret key and writes it into a new file of mode 0600.
+/// Generates a secret key and writes it to a new file with mode 0600.
 ///
 /// # Errors
 /// `Exists`: a key is never overwritten.
@@ -89,18 +86,12 @@ pub fn create_key(path: &Path) -> Result<SecretKey, TrustDirError> {
     Ok(key)
 }
 
-/// Writes a public key into a new file.
-///
-/// # Errors
-/// `Exists`, or what the system says.
+/// Writes a public key to a new file. Fails if the file exists.
 pub fn create_public(path: &Path, key: &PublicKey) -> Result<(), TrustDirError> {
     files::create(path, key.to_file().as_bytes())
 }
 
-/// Reads a public key, also from the file of a secret one.
-///
-/// # Errors
-/// `File`, or `Content` when it holds something else.
+/// Reads a public key from a public or secret key file.
 pub fn read_public(path: &Path) -> Result<PublicKey, TrustDirError> {
     let bytes = Zeroizing::new(files::read(path)?);
     let text = std::str::from_utf8(&bytes).map_err(|error| content(path, &error))?;
@@ -108,18 +99,12 @@ pub fn read_public(path: &Path) -> Result<PublicKey, TrustDirError> {
     PublicKey::from_file(text).or_else(|error| secret().map_err(|_| content(path, &error)))
 }
 
-/// Reads the secret key of a role. A file that others can read is refused.
-///
-/// # Errors
-/// Any [`TrustDirError`]; none carries a part of the key.
+/// Reads the secret key of a role with [`read_key`].
 pub fn secret(dir: &Path, role: Role) -> Result<SecretKey, TrustDirError> {
     read_key(&dir.join(key_file(role)))
 }
 
-/// Reads a secret key. A file that others can read is refused.
-///
-/// # Errors
-/// Any [`TrustDirError`]; none carries a part of the key.
+/// Reads a secret key. Rejects a file that other users can read. Errors never contain key material.
 pub fn read_key(path: &Path) -> Result<SecretKey, TrustDirError> {
     let bytes = files::read_secret(path)?;
     let text = std::str::from_utf8(&bytes).map_err(|error| content(path, &error))?;
@@ -136,11 +121,11 @@ mod tests {
     fn new_keys_are_private_listed_and_never_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("keys");
-        let made = create(&dir).unwrap();
-        assert_eq!(open_with(&dir, None).unwrap().signed(), made.signed());
+        let created = create(&dir).unwrap();
+        assert_eq!(open_with(&dir, None).unwrap().signed(), created.signed());
         for role in [Role::Publisher, Role::Operator, Role::Controller] {
             let key = secret(&dir, role).unwrap();
-            let entry = made.list().entries.iter().find(|entry| entry.key == key.public());
+            let entry = created.list().entries.iter().find(|entry| entry.key == key.public());
             assert_eq!(entry.unwrap().roles, [role]);
         }
         for entry in fs::read_dir(&dir).unwrap() {
@@ -151,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exposed_key_and_a_foreign_list_are_refused() {
+    fn exposed_key_and_foreign_list_are_rejected() {
         let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         create(one.path()).unwrap();
         create(two.path()).unwrap();
@@ -163,7 +148,7 @@ mod tests {
         assert!(matches!(open_with(one.path(), None), Err(TrustDirError::Content { .. })));
     }
 
-    /// The next list of a directory, with one key fewer.
+    /// Returns a successor of the directory's key list, with one key removed.
     fn next_list(dir: &Path) -> Vec<u8> {
         let mut draft = open_with(dir, None).unwrap().draft();
         draft.list.entries.pop();
@@ -171,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_list_replaces_the_file_and_keeps_its_mode() {
+    fn commit_replaces_the_list_and_keeps_its_mode() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("keys");
         create(&dir).unwrap();
@@ -189,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_lists_a_damaged_one_or_one_of_another_cluster_does_not_count() {
+    fn open_ignores_a_corrupt_or_foreign_list() {
         let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         create(one.path()).unwrap();
         create(two.path()).unwrap();

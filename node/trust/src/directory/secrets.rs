@@ -1,7 +1,7 @@
 //! `cluster.key`: the secrets that let a machine join the cluster.
 //!
-//! Text: a header line, then one secret a line, 64 hex digits each. The first is presented to other
-//! nodes, all are accepted.
+//! The file has a header line, then one secret of 64 hex digits per line. The first secret authenticates this
+//! node; peers may use any of them.
 
 use std::path::{Path, PathBuf};
 
@@ -14,56 +14,51 @@ use super::{CLUSTER_KEY, TrustDirError, files};
 /// First line of `cluster.key`.
 const HEADER: &str = "cairn cluster secret v1";
 
-/// Secrets that one file may hold. A rotation needs two; a file with more than eight was appended
-/// to by something that never removes.
+/// Maximum number of secrets per file. A rotation needs two; more than eight suggests a tool that only
+/// appends.
 const SECRETS_MAX: usize = 8;
 
-/// The text of a new `cluster.key` with one secret. Whoever writes it sets mode 0600.
+/// Returns the text of a new `cluster.key` with one secret. The caller must write it with mode 0600.
 #[must_use]
 pub fn new_cluster_key() -> Zeroizing<String> {
-    text(&[draw()])
+    text(&[generate()])
 }
 
-/// The secrets of a `cluster.key`, in its order.
+/// The secrets of a `cluster.key`, in file order.
 pub struct ClusterSecrets {
     path: PathBuf,
-    /// Hex digits, as they stand in the file.
+    /// Hex-encoded, as in the file.
     secrets: Vec<Zeroizing<String>>,
 }
 
 impl ClusterSecrets {
-    /// Makes a `cluster.key` with one new secret.
-    ///
-    /// # Errors
-    /// `Exists`, or what the system says.
+    /// Creates a `cluster.key` with one new secret. Fails if the file exists.
     pub fn create(dir: &Path) -> Result<ClusterSecrets, TrustDirError> {
         let path = dir.join(CLUSTER_KEY);
-        let made = new_cluster_key();
-        files::create(&path, made.as_bytes())?;
+        let contents = new_cluster_key();
+        files::create(&path, contents.as_bytes())?;
         files::sync(dir)?;
-        ClusterSecrets::parse(path, &made)
+        ClusterSecrets::parse(path, &contents)
     }
 
-    /// Reads them; none when the directory has no `cluster.key`, as one of the first release.
-    ///
-    /// # Errors
-    /// `Exposed`, or `Content` when the file holds something else.
+    /// Reads `cluster.key`, which must be private. Returns `None` if the file is missing, as in a directory
+    /// from the initial 0.1.0 build.
     pub fn open(dir: &Path) -> Result<Option<ClusterSecrets>, TrustDirError> {
         let path = dir.join(CLUSTER_KEY);
         if !path.exists() {
             return Ok(None);
         }
         let bytes = files::read_secret(&path)?;
-        // What is not UTF-8 does not begin with the header either.
+        // Invalid UTF-8 is reported as a missing header.
         ClusterSecrets::parse(path, std::str::from_utf8(&bytes).unwrap_or_default()).map(Some)
     }
 
     fn parse(path: PathBuf, text: &str) -> Result<ClusterSecrets, TrustDirError> {
-        let secrets = secrets_in(text).map_err(|reason| content(&path, &reason))?;
+        let secrets = parse_secrets(text).map_err(|reason| content(&path, &reason))?;
         Ok(ClusterSecrets { path, secrets })
     }
 
-    /// A name for each secret, in order, that tells nothing about it.
+    /// Returns a one-way fingerprint of each secret, in order.
     pub fn fingerprints(&self) -> Vec<String> {
         let name = |secret: &Zeroizing<String>| {
             Digest::derive("cairn 2026 cluster secret name v1", &[secret.as_bytes()]).short()
@@ -71,10 +66,7 @@ impl ClusterSecrets {
         self.secrets.iter().map(name).collect()
     }
 
-    /// Adds a new secret, accepted from then on and not presented yet.
-    ///
-    /// # Errors
-    /// `Content` when there is no room for it, or what the system says.
+    /// Adds a new secret, which is accepted but not yet presented. Fails if the file is at its limit.
     pub fn add(&mut self) -> Result<(), TrustDirError> {
         if self.secrets.len() == SECRETS_MAX {
             return Err(content(
@@ -82,15 +74,12 @@ impl ClusterSecrets {
                 &format!("the limit of {SECRETS_MAX} secrets is reached"),
             ));
         }
-        self.secrets.push(draw());
+        self.secrets.push(generate());
         self.write()
     }
 
-    /// Presents the secret with this fingerprint; the others are accepted still. Says whether there
-    /// is such a secret.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Makes the secret with this fingerprint the one presented to peers; the others are still accepted.
+    /// Returns whether the secret exists.
     pub fn present(&mut self, fingerprint: &str) -> Result<bool, TrustDirError> {
         let Some(at) = self.fingerprints().iter().position(|name| name == fingerprint) else {
             return Ok(false);
@@ -100,9 +89,6 @@ impl ClusterSecrets {
     }
 
     /// Removes every secret but the one that is presented.
-    ///
-    /// # Errors
-    /// What the system says.
     pub fn remove_old(&mut self) -> Result<(), TrustDirError> {
         self.secrets.truncate(1);
         self.write()
@@ -113,11 +99,10 @@ impl ClusterSecrets {
     }
 }
 
-/// The secrets in the text of a `cluster.key`, as hex digits. The error tells no digit of one.
+/// Parses the hex-encoded secrets of a `cluster.key`. Errors never contain secret material.
 ///
-/// Blank lines, Windows' line ends and its byte order mark say nothing: the file was mailed, or
-/// saved by an editor.
-pub(crate) fn secrets_in(text: &str) -> Result<Vec<Zeroizing<String>>, String> {
+/// Ignores blank lines, CRLF line endings and a byte order mark, which mail clients and editors may add.
+pub(crate) fn parse_secrets(text: &str) -> Result<Vec<Zeroizing<String>>, String> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let lines = text.lines().map(str::trim).enumerate();
     let mut lines = lines.filter(|(_, line)| !line.is_empty());
@@ -142,7 +127,7 @@ pub(crate) fn secrets_in(text: &str) -> Result<Vec<Zeroizing<String>>, String> {
 }
 
 fn text(secrets: &[Zeroizing<String>]) -> Zeroizing<String> {
-    // Written into its final size: a string that grows leaves copies behind.
+    // Allocate the final size up front: reallocation would leave copies of the secrets in memory.
     let length = HEADER.len() + 1 + secrets.len() * 65;
     let mut text = Zeroizing::new(String::with_capacity(length));
     text.push_str(HEADER);
@@ -154,7 +139,7 @@ fn text(secrets: &[Zeroizing<String>]) -> Zeroizing<String> {
     text
 }
 
-fn draw() -> Zeroizing<String> {
+fn generate() -> Zeroizing<String> {
     let mut bytes: [u8; 32] = rand::random();
     let mut text = Zeroizing::new(String::with_capacity(64));
     for byte in bytes {

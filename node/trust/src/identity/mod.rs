@@ -41,7 +41,7 @@ pub(crate) const KILL_DOMAIN: &str = "cairn 2026 kill signature v1";
 pub(crate) const RECEIPT_DOMAIN: &str = "cairn 2026 receipt signature v1";
 const POLICY_DOMAIN: &str = "cairn 2026 policy signature v1";
 
-/// The key that is this node, kept in `STATE/origin.key`. Clones share it.
+/// The key that identifies this node, stored in `STATE/origin.key`. Clones share it.
 #[derive(Clone)]
 pub struct Identity {
     secret: Arc<SecretKey>,
@@ -49,38 +49,36 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The identity that `secret` signs for.
     pub fn new(secret: SecretKey) -> Identity {
         Identity { public: secret.public().to_bytes(), secret: Arc::new(secret) }
     }
 
-    /// The identity of a fixed seed, for tests.
+    /// Derives an identity from a fixed seed, for tests.
     pub fn from_seed(seed: [u8; 32]) -> Identity {
         Identity::new(SecretKey::from_seed(seed))
     }
 
-    /// The node that this key is.
+    /// Returns the node id derived from the public key.
     pub fn node(&self) -> NodeId {
         NodeId::of_key(&self.public)
     }
 
-    /// Proves this key on one connection, from one side: see [`proves_link`].
+    /// Signs a connection's TLS channel binding, to prove possession of this key. See [`proves_link`].
     pub fn prove_link(&self, side: LinkSide, binding: &[u8; 32]) -> Signature {
-        Signature(self.secret.sign(LINK_DOMAIN, &side.signed(binding)).bytes)
+        Signature(self.secret.sign(LINK_DOMAIN, &side.signed_bytes(binding)).bytes)
     }
 }
 
-/// The two ends of a connection. Each signs its own, or what one says could be said back to it.
+/// A side of a connection. It is part of the signed data, which prevents reflection attacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkSide {
-    /// The one that dialled.
+    /// The side that opened the connection.
     Dialler,
-    /// The one that was dialled.
+    /// The side that accepted the connection.
     Dialled,
 }
 
 impl LinkSide {
-    /// The other end.
     pub fn other(self) -> LinkSide {
         match self {
             LinkSide::Dialler => LinkSide::Dialled,
@@ -88,17 +86,17 @@ impl LinkSide {
         }
     }
 
-    fn signed(self, binding: &[u8; 32]) -> [u8; 33] {
+    fn signed_bytes(self, binding: &[u8; 32]) -> [u8; 33] {
         let mut bytes = [self as u8; 33];
         bytes[1..].copy_from_slice(binding);
         bytes
     }
 }
 
-/// Whether the owner of `key` speaks at `side` of the connection with this binding.
+/// Returns whether `proof` shows that the owner of `key` is on `side` of the connection with this binding.
 pub fn proves_link(key: &[u8; 32], side: LinkSide, binding: &[u8; 32], proof: &Signature) -> bool {
     PublicKey::from_bytes(key)
-        .is_ok_and(|key| key.verify(LINK_DOMAIN, &side.signed(binding), &proof.0))
+        .is_ok_and(|key| key.verify(LINK_DOMAIN, &side.signed_bytes(binding), &proof.0))
 }
 
 impl Sign for Identity {
@@ -114,7 +112,7 @@ impl Sign for Identity {
 /// Signs an epoch that begins now. `revoked` is [`Verifier::revoked_controllers`].
 pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: SystemTime) -> Notice {
     let began_s = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    // Serialising into memory has no failure of its own left but running out of it.
+    // Serializing into memory cannot fail.
     let body = Bytes::from(postcard::to_stdvec(&(epoch, began_s, revoked)).unwrap_or_default());
     let signature = Signature(controller.sign(EPOCH_DOMAIN, &body).bytes);
     let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
@@ -122,14 +120,15 @@ pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: Sys
     Notice { kind: Notice::EPOCH, body }
 }
 
-/// How long ago an epoch began by the clocks of its signer and of this machine, which may differ.
+/// Returns the time since an epoch began. The result includes any clock skew between its signer and this
+/// host.
 pub fn epoch_age(notice: &Notice, now: SystemTime) -> Option<Duration> {
     let signed: notice::Signed = postcard::from_bytes(&notice.body).ok()?;
     let ((_, began_s), _) = postcard::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
     now.duration_since(UNIX_EPOCH + Duration::from_secs(began_s)).ok()
 }
 
-/// How many controller keys had been revoked when an epoch was signed; 0 for epochs from before release 0.3.
+/// Returns the number of revoked controller keys when an epoch was signed; 0 for epochs from before 0.3.
 pub fn epoch_revocations(notice: &Notice) -> usize {
     let signed = postcard::from_bytes::<notice::Signed>(&notice.body).ok();
     let fields = signed.and_then(|signed| {
@@ -138,17 +137,14 @@ pub fn epoch_revocations(notice: &Notice) -> usize {
     fields.map_or(0, |(.., revoked)| revoked)
 }
 
-/// The digest and the fragments of an envelope, without verifying its signatures.
-///
-/// # Errors
-/// The decoding error.
+/// Returns the digest and the fragments of an envelope, without verifying its signatures.
 pub fn read_envelope(bytes: &[u8]) -> Result<(Digest, Vec<BlobRef>), String> {
     let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
     let manifest = Manifest::decode(&envelope.manifest).map_err(|error| error.to_string())?;
     Ok((envelope.digest(), blobs_of(&manifest)))
 }
 
-/// The fragments of a bundle as the replica fetches them: each content once.
+/// Returns the blobs that the replica must fetch for a bundle: its fragments, sorted and deduplicated.
 pub fn blobs_of(manifest: &Manifest) -> Vec<BlobRef> {
     let mut blobs: Vec<_> = manifest
         .fragments
@@ -160,7 +156,7 @@ pub fn blobs_of(manifest: &Manifest) -> Vec<BlobRef> {
     blobs
 }
 
-/// A publisher's announcement of a bundle.
+/// Builds and signs the head with which a publisher announces a bundle.
 pub fn seal_head(
     envelope: &Envelope,
     manifest: &Manifest,
@@ -171,7 +167,7 @@ pub fn seal_head(
     let bundle = BundleRef {
         digest: envelope.digest(),
         version: manifest.version.clone(),
-        // An envelope is a little over 1 MiB at most: its own limits say so.
+        // The envelope's own limits cap it at a little over 1 MiB.
         envelope_bytes: u32::try_from(length).unwrap_or(u32::MAX),
     };
     let mut head = BundleHead {
@@ -185,10 +181,8 @@ pub fn seal_head(
     head
 }
 
-/// A directive, signed: by an operator, or by a controller along an operator's plan.
-///
-/// # Errors
-/// The directive's own limits.
+/// Signs a directive, as an operator or as a controller that follows an operator's plan. Fails if the
+/// directive exceeds its limits.
 pub fn sign_directive(directive: &Directive, key: &SecretKey) -> Result<SignedDirective, Fault> {
     Ok(sign_directive_body(directive.encode()?, key))
 }
@@ -199,10 +193,7 @@ pub fn sign_directive_body(body: Bytes, key: &SecretKey) -> SignedDirective {
     SignedDirective { body, key: key.public().to_bytes(), signature }
 }
 
-/// A policy, signed by an operator.
-///
-/// # Errors
-/// The policy's own limits.
+/// Signs a policy as an operator. Fails if the policy exceeds its limits.
 pub fn sign_policy(policy: &Policy, operator: &SecretKey) -> Result<notice::Signed, Fault> {
     let body = policy.encode()?;
     let signature = Signature(operator.sign(POLICY_DOMAIN, &body).bytes);
@@ -266,21 +257,21 @@ mod tests {
     }
 
     #[test]
-    fn each_role_signs_its_own_kind_and_no_other() {
+    fn bundle_head_requires_a_publisher_signature() {
         let (publisher, operator) = (SecretKey::from_seed([2; 32]), SecretKey::from_seed([3; 32]));
         let verifier = verifier(&publisher, &operator);
         assert_eq!(verifier.head(&head(&publisher)), Ok(()));
         assert!(matches!(verifier.head(&head(&operator)), Err(Fault::KeyNotAllowed { .. })));
-        let stranger = SecretKey::from_seed([4; 32]);
-        assert!(matches!(verifier.head(&head(&stranger)), Err(Fault::KeyNotAllowed { .. })));
-        let later = BundleHead { published_ms: 2, ..head(&publisher) };
-        assert!(matches!(verifier.head(&later), Err(Fault::BadSignature { .. })));
+        let unlisted = SecretKey::from_seed([4; 32]);
+        assert!(matches!(verifier.head(&head(&unlisted)), Err(Fault::KeyNotAllowed { .. })));
+        let tampered = BundleHead { published_ms: 2, ..head(&publisher) };
+        assert!(matches!(verifier.head(&tampered), Err(Fault::BadSignature { .. })));
         let weak = BundleHead { key: [0; 32], ..head(&publisher) };
         assert!(matches!(verifier.head(&weak), Err(Fault::KeyNotAllowed { .. })));
     }
 
     #[test]
-    fn whoever_leads_signs_along_an_operators_plan_and_nothing_else() {
+    fn controller_may_sign_only_steps_of_an_operator_plan() {
         let (publisher, operator) = (SecretKey::from_seed([2; 32]), SecretKey::from_seed([3; 32]));
         let verifier = verifier(&publisher, &operator);
         let bundle = |n: u8| BundleRef {
@@ -322,26 +313,26 @@ mod tests {
         };
         let signed = sign_directive(&plan, &operator).unwrap();
         assert_eq!(verifier.directive(&signed), Ok(plan.clone()));
-        let refused = |directive: &Directive, key: &SecretKey| {
+        let rejected = |directive: &Directive, key: &SecretKey| {
             let verified = verifier.directive(&sign_directive(directive, key).unwrap());
             assert!(matches!(verified, Err(Fault::KeyNotAllowed { .. })), "{verified:?}");
         };
-        refused(&plan, &controller());
-        for way in [RolloutAction::Advance, RolloutAction::RollBack] {
-            let next = plan.successor(&signed, way, "because".to_owned(), 1).unwrap();
+        rejected(&plan, &controller());
+        for direction in [RolloutAction::Advance, RolloutAction::RollBack] {
+            let next = plan.successor(&signed, direction, "because".to_owned(), 1).unwrap();
             let by_leader = sign_directive(&next, &controller()).unwrap();
             assert_eq!(verifier.directive(&by_leader), Ok(next.clone()));
-            refused(&next, &publisher);
-            refused(&Directive { target: bundle(3), ..next.clone() }, &controller());
-            refused(&Directive { plan: None, ..next.clone() }, &controller());
-            // A plan that the leader made itself.
+            rejected(&next, &publisher);
+            rejected(&Directive { target: bundle(3), ..next.clone() }, &controller());
+            rejected(&Directive { plan: None, ..next.clone() }, &controller());
+            // A plan that the controller signed itself.
             let own = Box::new(sign_directive(&plan, &controller()).unwrap());
-            refused(&Directive { plan: Some(own), ..next }, &controller());
+            rejected(&Directive { plan: Some(own), ..next }, &controller());
         }
     }
 
     #[test]
-    fn a_bridge_signs_what_an_operators_policy_allows_and_nothing_else() {
+    fn bridge_may_sign_only_directives_within_its_policy() {
         let keys = [1, 2, 3, 4, 5].map(|seed| SecretKey::from_seed([seed; 32]));
         let [root, publisher, operator, bridge, other] = &keys;
         let roles = [Role::Publisher, Role::Operator, Role::Bridge, Role::Publisher];
@@ -351,7 +342,7 @@ mod tests {
             roles: vec![role],
         });
         let list = KeyList::new(1, entries.collect());
-        assert!(SignedKeyList::sign(root, &list).is_err(), "older agents read no such list");
+        assert!(SignedKeyList::sign(root, &list).is_err(), "the old format has no bridge role");
         let list = Draft::of(root.public(), list).sign(root).unwrap();
         let verifier = Verifier::new(Keyring::open(&root.public(), &list).unwrap());
 
@@ -362,7 +353,7 @@ mod tests {
             publishers: vec![publisher.public().to_bytes()],
             strategy: None,
         };
-        let directive = |policy: &Policy, by: &SecretKey, head: BundleHead| Directive {
+        let directive = |policy: &Policy, signer: &SecretKey, head: BundleHead| Directive {
             format: cairn_gossip::directive::DELEGATED_FORMAT,
             channel: "hunt/prod".to_owned(),
             generation: 1,
@@ -379,7 +370,7 @@ mod tests {
             quarantined: Vec::new(),
             plan: None,
             delegation: Some(Box::new(DelegationProof {
-                policy: sign_policy(policy, by).unwrap(),
+                policy: sign_policy(policy, signer).unwrap(),
                 head,
             })),
             deleted: false,
@@ -388,23 +379,23 @@ mod tests {
         let allowed = directive(&policy, operator, head(publisher));
         let signed = sign_directive(&allowed, bridge).unwrap();
         assert_eq!(verifier.directive(&signed), Ok(allowed.clone()));
-        let refused = |directive: &Directive, by: &SecretKey| {
-            let verified = verifier.directive(&sign_directive(directive, by).unwrap());
+        let rejected = |directive: &Directive, signer: &SecretKey| {
+            let verified = verifier.directive(&sign_directive(directive, signer).unwrap());
             assert!(matches!(verified, Err(Fault::KeyNotAllowed { .. })), "{verified:?}");
         };
-        refused(&allowed, operator);
-        refused(&Directive { channel: "hunters/prod".to_owned(), ..allowed.clone() }, bridge);
-        refused(&Directive { break_glass: true, ..allowed.clone() }, bridge);
-        refused(&directive(&policy, bridge, head(publisher)), bridge);
-        refused(&directive(&policy, operator, head(other)), bridge);
-        let anothers = Policy { key: other.public().to_bytes(), ..policy };
-        refused(&directive(&anothers, operator, head(publisher)), bridge);
-        let unsigned = Directive { format: DIRECTIVE_FORMAT, delegation: None, ..allowed };
-        refused(&unsigned, bridge);
+        rejected(&allowed, operator);
+        rejected(&Directive { channel: "hunters/prod".to_owned(), ..allowed.clone() }, bridge);
+        rejected(&Directive { break_glass: true, ..allowed.clone() }, bridge);
+        rejected(&directive(&policy, bridge, head(publisher)), bridge);
+        rejected(&directive(&policy, operator, head(other)), bridge);
+        let foreign = Policy { key: other.public().to_bytes(), ..policy };
+        rejected(&directive(&foreign, operator, head(publisher)), bridge);
+        let undelegated = Directive { format: DIRECTIVE_FORMAT, delegation: None, ..allowed };
+        rejected(&undelegated, bridge);
     }
 
     #[test]
-    fn a_running_verifier_takes_a_new_list_and_every_clone_sees_it() {
+    fn key_list_update_applies_to_all_verifier_clones() {
         let (root, publisher) = (SecretKey::from_seed([1; 32]), SecretKey::from_seed([2; 32]));
         let operator = SecretKey::from_seed([3; 32]);
         let verifier = verifier(&publisher, &operator);
@@ -434,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_its_origins_alone() {
+    fn batch_must_be_signed_by_its_origin() {
         let (own, other) = (Identity::from_seed([5; 32]), Identity::from_seed([6; 32]));
         let verifier = verifier(&SecretKey::from_seed([2; 32]), &SecretKey::from_seed([3; 32]));
         let stream = Stream { origin: own.node(), incarnation: Incarnation::default() };
@@ -450,47 +441,47 @@ mod tests {
         let (first_seq, lamport, events) = (1, 1, vec![event]);
         let batch = Batch { stream, first_seq, continues: None, lamport, deps, events };
         let body = batch.encode().unwrap();
-        let by = |signer: &Identity| SignedBatch {
+        let signed_by = |signer: &Identity| SignedBatch {
             format: BATCH_FORMAT,
             body: body.clone(),
             key: signer.key(),
             signature: signer.batch(&body),
         };
-        assert_eq!(verifier.batch(&by(&own)), Ok(batch));
-        assert_eq!(verifier.batch(&by(&other)), Err(Fault::WrongOrigin { stream }));
-        let stolen = SignedBatch { key: own.key(), ..by(&other) };
+        assert_eq!(verifier.batch(&signed_by(&own)), Ok(batch));
+        assert_eq!(verifier.batch(&signed_by(&other)), Err(Fault::WrongOrigin { stream }));
+        let stolen = SignedBatch { key: own.key(), ..signed_by(&other) };
         assert!(matches!(verifier.batch(&stolen), Err(Fault::BadSignature { .. })));
     }
 
     #[test]
-    fn a_key_speaks_for_its_own_side_of_its_own_connection() {
+    fn link_proof_is_bound_to_side_and_connection() {
         let own = Identity::from_seed([5; 32]);
         let proof = own.prove_link(LinkSide::Dialler, &[1; 32]);
         let proves = |key: &[u8; 32], side, byte| proves_link(key, side, &[byte; 32], &proof);
         assert!(proves(&own.key(), LinkSide::Dialler, 1));
-        assert!(!proves(&own.key(), LinkSide::Dialled, 1), "said back");
+        assert!(!proves(&own.key(), LinkSide::Dialled, 1), "reflected");
         assert!(!proves(&own.key(), LinkSide::Dialler, 2), "relayed");
         assert!(!proves(&[7; 32], LinkSide::Dialler, 1));
     }
 
     #[test]
-    fn an_epoch_is_a_controllers() {
+    fn epoch_requires_a_controller_signature() {
         let (publisher, operator) = (SecretKey::from_seed([2; 32]), SecretKey::from_seed([3; 32]));
         let verifier = verifier(&publisher, &operator);
         let epoch = Epoch { number: 7, horizon: 3 };
         let (began, day) = (UNIX_EPOCH + Duration::from_secs(99), Duration::from_secs(86_400));
         let notice = sign_epoch(epoch, 0, &controller(), began);
         assert_eq!(epoch_age(&notice, began + day), Some(day));
-        let noted = verifier.notice(&sign_epoch(epoch, 0, &controller(), began)).unwrap();
-        assert_eq!((noted.order, noted.epoch), (7, Some(epoch)));
-        let greedy = Epoch { horizon: 4, ..epoch };
-        assert!(verifier.notice(&sign_epoch(greedy, 0, &controller(), began)).is_err());
-        let refused = verifier.notice(&sign_epoch(epoch, 0, &operator, began));
-        assert!(matches!(refused, Err(Fault::KeyNotAllowed { .. })), "{refused:?}");
+        let verified = verifier.notice(&sign_epoch(epoch, 0, &controller(), began)).unwrap();
+        assert_eq!((verified.order, verified.epoch), (7, Some(epoch)));
+        let expires_early = Epoch { horizon: 4, ..epoch };
+        assert!(verifier.notice(&sign_epoch(expires_early, 0, &controller(), began)).is_err());
+        let rejected = verifier.notice(&sign_epoch(epoch, 0, &operator, began));
+        assert!(matches!(rejected, Err(Fault::KeyNotAllowed { .. })), "{rejected:?}");
     }
 
     #[test]
-    fn a_package_is_refused_at_every_cut() {
+    fn truncated_or_malformed_package_is_rejected() {
         let head = head(&SecretKey::from_seed([2; 32]));
         let package = Package { head, upload: Bytes::from_static(b"upload") };
         let bytes = package.encode();

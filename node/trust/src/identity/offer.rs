@@ -7,8 +7,8 @@
 //! | that many | the [`Offer`], in postcard |
 //! | the rest | for each included fragment, a length as above and that many bytes |
 //!
-//! A fragment is raw DEFLATE if it is shorter than its manifest says. Controllers before 0.5 read only a
-//! [`super::Package`].
+//! A fragment is raw DEFLATE if it is shorter than its length in the manifest. Controllers before 0.5 read
+//! only a [`super::Package`].
 
 use bytes::Bytes;
 use cairn_bundle::envelope::ENVELOPE_BYTES_MAX;
@@ -18,32 +18,28 @@ use serde::{Deserialize, Serialize};
 /// The first byte of a streamed upload.
 pub const OFFER_FORMAT: u8 = 2;
 
-/// Largest encoded [`Offer`].
+/// Maximum size of an encoded [`Offer`].
 pub const OFFER_BYTES_MAX: usize = ENVELOPE_BYTES_MAX + (32 << 10);
 
 /// The start of a streamed upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// The announcement.
     pub head: BundleHead,
     /// The encoded envelope.
     pub envelope: Bytes,
-    /// The fragments that follow, as ascending positions in [`super::blobs_of`] the manifest.
+    /// The fragments that follow, as ascending indexes into the result of [`super::blobs_of`].
     pub included: Vec<u16>,
 }
 
 impl Offer {
-    /// The upload up to its first fragment.
+    /// Encodes the part of the upload that precedes the fragments.
     pub fn encode(&self) -> Vec<u8> {
-        // Serialising into memory cannot fail.
+        // Serializing into memory cannot fail.
         let offer = postcard::to_stdvec(self).unwrap_or_default();
         [&[OFFER_FORMAT][..], &(offer.len() as u32).to_le_bytes(), &offer].concat()
     }
 
-    /// Reads the bytes after the format and the length. Verifies no signature.
-    ///
-    /// # Errors
-    /// If they are not exactly one offer.
+    /// Decodes exactly one offer from the bytes after the format and length. Does not verify signatures.
     pub fn decode(bytes: &[u8]) -> Result<Offer, Fault> {
         let subject = "bundle upload";
         let (offer, rest) = postcard::take_from_bytes::<Offer>(bytes)
@@ -69,15 +65,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_encoding_is_frozen() {
+    fn encoding_matches_golden_file() {
         let bundle =
             BundleRef { digest: Digest([3; 32]), version: "1.0.0".into(), envelope_bytes: 8 };
         let (key, signature) = ([0x11; 32], Signature([0x22; 64]));
         let head = BundleHead { bundle, ruleset: "hunt".into(), published_ms: 9, key, signature };
         let offer = Offer { head, envelope: "envelope".into(), included: vec![0, 300] };
-        let sample = include_bytes!("frozen/offer-2.bin");
-        assert_eq!(offer.encode(), sample);
-        assert_eq!(Offer::decode(&sample[5..]).as_ref(), Ok(&offer));
+        let golden = include_bytes!("frozen/offer-2.bin");
+        assert_eq!(offer.encode(), golden);
+        assert_eq!(Offer::decode(&golden[5..]).as_ref(), Ok(&offer));
         assert!(Offer::decode(&Offer { included: vec![1, 1], ..offer }.encode()[5..]).is_err());
     }
 }

@@ -8,27 +8,23 @@ use serde::{Deserialize, Serialize};
 /// The format of a [`Package`] that this build writes, and the only one it reads.
 pub const PACKAGE_FORMAT: u8 = 1;
 
-/// What a publisher uploads: the signed head, then the bundle as `cairn_ruleset` packs it.
+/// A publisher's upload: the signed head, then the bundle as `cairn_ruleset` packs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Package {
-    /// The announcement.
     pub head: BundleHead,
     /// The packed envelope and fragments.
     pub upload: Bytes,
 }
 
 impl Package {
-    /// A version byte, then postcard.
+    /// Encodes the package as a format byte followed by postcard.
     pub fn encode(&self) -> Vec<u8> {
-        // Serialising into memory has no failure of its own left but running out of it.
+        // Serializing into memory cannot fail.
         postcard::to_extend(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
     }
 
-    /// Reads what [`Package::encode`] wrote; believes nothing yet. The caller has bounded the
-    /// length of `bytes`.
-    ///
-    /// # Errors
-    /// What is wrong with the bytes. Never panics.
+    /// Decodes a package without verifying signatures. The caller must bound the length of `bytes`. Never
+    /// panics.
     pub fn decode(bytes: &[u8]) -> Result<Package, Fault> {
         let subject = "bundle upload";
         let Some((&format, body)) = bytes.split_first() else {

@@ -9,35 +9,35 @@ use cairn_merkle::Digest;
 
 use super::Signed;
 
-/// Most that are remembered. When full, all are forgotten.
-const BELIEVED_MAX: usize = 1_024;
+/// Capacity of the cache, which is cleared when full.
+const ENTRIES_MAX: usize = 1_024;
 
-/// What one key list lets believe: another one begins anew.
+/// The signatures verified under one key list. A new key list invalidates the cache.
 #[derive(Default)]
-pub(super) struct Believed(Mutex<Option<(Arc<Keyring>, BTreeSet<Digest>)>>);
+pub(super) struct SignatureCache(Mutex<Option<(Arc<Keyring>, BTreeSet<Digest>)>>);
 
-/// Everything that decides whether a signature holds under a key list.
-pub(super) fn claim(role: Role, signed: &Signed<'_>, digest: &Digest) -> Digest {
+/// Hashes every input that determines whether a signature is valid under a key list.
+pub(super) fn cache_key(role: Role, signed: &Signed<'_>, digest: &Digest) -> Digest {
     let (domain, signature) = (signed.domain.as_bytes(), &signed.signature.0);
-    let parts = [&[role as u8][..], domain, signed.by, signature, signed.bytes, &digest.0];
+    let parts = [&[role as u8][..], domain, signed.signer, signature, signed.bytes, &digest.0];
     Digest::derive("cairn 2026 believed signature v1", &parts)
 }
 
-impl Believed {
-    pub(super) fn holds(&self, keyring: &Arc<Keyring>, claim: &Digest) -> bool {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known
+impl SignatureCache {
+    pub(super) fn contains(&self, keyring: &Arc<Keyring>, key: &Digest) -> bool {
+        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache
             .as_ref()
-            .is_some_and(|(list, held)| Arc::ptr_eq(list, keyring) && held.contains(claim))
+            .is_some_and(|(list, entries)| Arc::ptr_eq(list, keyring) && entries.contains(key))
     }
 
-    pub(super) fn remember(&self, keyring: &Arc<Keyring>, claim: Digest) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match known.as_mut() {
-            Some((list, held)) if Arc::ptr_eq(list, keyring) && held.len() < BELIEVED_MAX => {
-                held.insert(claim);
+    pub(super) fn insert(&self, keyring: &Arc<Keyring>, key: Digest) {
+        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match cache.as_mut() {
+            Some((list, entries)) if Arc::ptr_eq(list, keyring) && entries.len() < ENTRIES_MAX => {
+                entries.insert(key);
             }
-            _ => *known = Some((keyring.clone(), BTreeSet::from([claim]))),
+            _ => *cache = Some((keyring.clone(), BTreeSet::from([key]))),
         }
     }
 }

@@ -20,50 +20,51 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 use cairn_types::keys::KeyListOutcome;
 
-use super::signature_cache::{self, Believed};
+use super::signature_cache::{self, SignatureCache};
 use super::{
     BATCH_DOMAIN, BATCH_DOMAIN_1, DIRECTIVE_DOMAIN, EPOCH_DOMAIN, EPOCHS_KEPT, HEAD_DOMAIN,
     KILL_DOMAIN, POLICY_DOMAIN, RECEIPT_DOMAIN,
 };
 
-/// Whom this node believes. Clones share it: all of them see a new key list at once. Reading it
-/// takes no lock.
+/// Verifies signatures against the current key list. Clones share the list and see updates immediately.
+/// Reading the list is lock-free.
 #[derive(Clone)]
 pub struct Verifier {
     keyring: Arc<ArcSwap<Keyring>>,
-    /// Why the latest list of another root was refused, since the last one that was not.
-    refused: Arc<ArcSwapOption<String>>,
-    believed: Arc<Believed>,
-    /// Whether revoked keys count too: see [`Verifier::historic`].
+    /// The reason for the last rejection of a key list from another root. Cleared by a new or current valid
+    /// list.
+    rejection: Arc<ArcSwapOption<String>>,
+    cache: Arc<SignatureCache>,
+    /// Whether revoked keys are accepted: see [`Verifier::historic`].
     accepts_revoked: bool,
 }
 
 impl Verifier {
-    /// Believe a key list, until a later one comes.
+    /// Creates a verifier that trusts `keyring` until a newer list replaces it.
     pub fn new(keyring: Keyring) -> Verifier {
         let keyring = Arc::new(ArcSwap::from_pointee(keyring));
         Verifier {
             keyring,
-            refused: Arc::default(),
-            believed: Arc::default(),
+            rejection: Arc::default(),
+            cache: Arc::default(),
             accepts_revoked: false,
         }
     }
 
-    /// A view of the same key list that also accepts revoked keys. It tells this cluster's records from foreign
-    /// ones, and must never decide what is applied.
+    /// Returns a view of the same key list that also accepts revoked keys. It distinguishes this cluster's
+    /// records from foreign ones, and must never authorize a change.
     #[must_use]
     pub fn historic(&self) -> Verifier {
         let keyring = self.keyring.clone();
         Verifier {
             keyring,
-            refused: Arc::default(),
-            believed: Arc::default(),
+            rejection: Arc::default(),
+            cache: Arc::default(),
             accepts_revoked: true,
         }
     }
 
-    /// How many keys with the role `controller` have been revoked.
+    /// Returns the number of revoked controller keys.
     pub fn revoked_controllers(&self) -> usize {
         self.keyring
             .load()
@@ -73,67 +74,65 @@ impl Verifier {
             .count()
     }
 
-    /// Why a key list that somebody follows is not believed here.
-    pub fn refused(&self) -> Option<String> {
-        self.refused.load().as_deref().cloned()
+    /// Returns the reason why a key list from another root was last rejected.
+    pub fn rejection(&self) -> Option<String> {
+        self.rejection.load().as_deref().cloned()
     }
 
-    fn refuse(&self, refusal: &Refusal) {
-        let of_another_root = match refusal {
+    fn record_rejection(&self, refusal: &Refusal) {
+        let is_foreign = match refusal {
             Refusal::OtherCluster { .. } | Refusal::Forked => true,
             Refusal::Untrusted(error) => matches!(error, TrustError::UnknownKey { .. }),
         };
         let reason = refusal.to_string();
-        // Peers say it again and again.
-        if of_another_root && self.refused.load().as_deref() != Some(&reason) {
+        // Peers resend the list, so log each reason only once.
+        if is_foreign && self.rejection.load().as_deref() != Some(&reason) {
             tracing::warn!(reason, "key list rejected");
-            self.refused.store(Some(Arc::new(reason)));
+            self.rejection.store(Some(Arc::new(reason)));
         }
     }
 
-    /// The key list in force.
+    /// Returns the current key list.
     pub fn keyring(&self) -> Arc<Keyring> {
         self.keyring.load_full()
     }
 
-    /// The key list in force as it was signed, for peers.
+    /// Returns the current key list in its signed encoding, for peers.
     pub fn list_bytes(&self) -> Bytes {
         self.keyring.load().signed().encode().into()
     }
 
-    /// Take a key list if it succeeds the one in force. Checks some signatures, at most a few
-    /// milliseconds of work.
-    ///
-    /// # Errors
-    /// Why the list is not to be believed; the one in force stays.
+    /// Installs `list` if it is a successor of the current key list. Verification takes at most a few
+    /// milliseconds. On error, the current list stays in effect.
     pub fn renew(&self, list: &[u8]) -> Result<KeyListOutcome, Refusal> {
         let list = SignedKeyList::decode(list)?;
         loop {
-            let present = self.keyring.load();
-            match succession(&present, &list) {
+            let current = self.keyring.load();
+            match succession(&current, &list) {
                 Succession::Accept(keyring) => {
-                    let before = self.keyring.compare_and_swap(&*present, Arc::from(keyring));
-                    // Otherwise another list came in between: a later one, so this ends.
-                    if Arc::ptr_eq(&before, &present) {
-                        self.refused.store(None);
+                    let before = self.keyring.compare_and_swap(&*current, Arc::from(keyring));
+                    // The swap fails only if a newer list was installed concurrently, so the loop terminates.
+                    if Arc::ptr_eq(&before, &current) {
+                        self.rejection.store(None);
                         return Ok(KeyListOutcome::Taken);
                     }
                 }
-                Succession::Older if *present.signed() == list => {
-                    self.refused.store(None);
+                Succession::Older if *current.signed() == list => {
+                    self.rejection.store(None);
                     return Ok(KeyListOutcome::Known);
                 }
                 Succession::Older => return Ok(KeyListOutcome::Older),
                 Succession::Refused(refusal) => {
-                    self.refuse(&refusal);
+                    self.record_rejection(&refusal);
                     return Err(refusal);
                 }
             }
         }
     }
 
-    /// `digest` names what is signed in the list of what stays valid of revoked keys.
-    pub(crate) fn role(
+    /// Verifies a signature by a key with `role`. `digest` identifies the record in the key list's
+    /// exemptions, which stay valid after their key is revoked.
+    pub(crate) fn verify_role(
         &self,
         role: Role,
         signed: &Signed<'_>,
@@ -142,11 +141,12 @@ impl Verifier {
         let subject = signed.what;
         let denied = |reason: String| Fault::KeyNotAllowed { subject, reason };
         let keyring = self.keyring.load();
-        let claim = signature_cache::claim(role, signed, digest);
-        if self.believed.holds(&keyring, &claim) {
+        let cache_key = signature_cache::cache_key(role, signed, digest);
+        if self.cache.contains(&keyring, &cache_key) {
             return Ok(());
         }
-        let key = PublicKey::from_bytes(signed.by).map_err(|error| denied(error.to_string()))?;
+        let key =
+            PublicKey::from_bytes(signed.signer).map_err(|error| denied(error.to_string()))?;
         let signature = [key::Signature { key: key.id(), bytes: signed.signature.0 }];
         let is_revoked = || {
             keyring
@@ -163,24 +163,21 @@ impl Verifier {
             TrustError::BadSignature { .. } => Fault::BadSignature { subject },
             other => denied(other.to_string()),
         })?;
-        self.believed.remember(&keyring, claim);
+        self.cache.insert(&keyring, cache_key);
         Ok(())
     }
 
     /// Verifies and decodes a notice of the kind [`Notice::KILL`].
-    ///
-    /// # Errors
-    /// The fault of its sender.
     pub fn kill(&self, notice: &Notice) -> Result<Register, Fault> {
         authority::kill(self, notice)
     }
 
-    /// The id of the cluster that this node belongs to.
+    /// Returns the id of this node's cluster.
     pub fn cluster(&self) -> Digest {
         self.keyring.load().cluster()
     }
 
-    /// The key with this id, if it is an operator's.
+    /// Returns the operator key with this id.
     pub fn operator(&self, id: &str) -> Option<PublicKey> {
         let keyring = self.keyring.load();
         let listed = keyring.list().entries.iter();
@@ -188,11 +185,7 @@ impl Verifier {
         operators.find(|entry| entry.key.id().to_string() == id).map(|entry| entry.key)
     }
 
-    /// Open an envelope that claims to be the bundle `digest`: its digest, its signatures, its
-    /// manifest. Says what the bundle consists of beside the envelope.
-    ///
-    /// # Errors
-    /// Why it is not to be believed, for people.
+    /// Verifies the digest and signatures of an encoded envelope, and returns its manifest.
     pub fn open_envelope(&self, digest: &Digest, bytes: &[u8]) -> Result<Manifest, String> {
         let envelope = Envelope::decode(bytes).map_err(|error| error.to_string())?;
         let actual = envelope.digest();
@@ -202,21 +195,21 @@ impl Verifier {
         self.open(&envelope).map_err(|error| error.to_string())
     }
 
-    /// Verify an envelope's signatures and read its manifest.
+    /// Verifies an envelope's signatures and returns its manifest.
     ///
     /// # Errors
-    /// `Untrusted`, or what is wrong with the manifest: a newer format, a limit.
+    /// `Untrusted`, or a manifest error such as a newer format or an exceeded limit.
     pub fn open(&self, envelope: &Envelope) -> Result<Manifest, BundleError> {
         envelope.open_in(&self.keyring.load())
     }
 }
 
-/// Bytes that somebody signed outside a bundle's manifest.
+/// A signed record other than a bundle's manifest.
 pub(crate) struct Signed<'a> {
     pub(crate) what: &'static str,
     pub(crate) domain: &'static str,
     pub(crate) bytes: &'a [u8],
-    pub(crate) by: &'a [u8; 32],
+    pub(crate) signer: &'a [u8; 32],
     pub(crate) signature: &'a Signature,
 }
 
@@ -235,9 +228,9 @@ impl Keys for Verifier {
             Document::Receipt => RECEIPT_DOMAIN,
         };
         let notice::Signed { body, key, signature } = signed;
-        self.role(
+        self.verify_role(
             role,
-            &Signed { what: document.name(), domain, bytes: body, by: key, signature },
+            &Signed { what: document.name(), domain, bytes: body, signer: key, signature },
             digest,
         )
     }
@@ -267,10 +260,10 @@ impl Verify for Verifier {
             what: "bundle head",
             domain: HEAD_DOMAIN,
             bytes: &head.signed_bytes(),
-            by: &head.key,
+            signer: &head.key,
             signature: &head.signature,
         };
-        self.role(Role::Publisher, &signed, &head.bundle.digest)
+        self.verify_role(Role::Publisher, &signed, &head.bundle.digest)
     }
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
@@ -307,12 +300,12 @@ impl Verify for Verifier {
                     what: "epoch",
                     domain: EPOCH_DOMAIN,
                     bytes: &signed.body,
-                    by: &signed.key,
+                    signer: &signed.key,
                     signature: &signed.signature,
                 };
-                self.role(Role::Controller, &epoch, &Digest::of(&signed.body))?;
-                // What follows was added by a later release and may be skipped.
-                let (epoch, _later) =
+                self.verify_role(Role::Controller, &epoch, &Digest::of(&signed.body))?;
+                // Ignore trailing fields added by later releases.
+                let (epoch, _rest) =
                     postcard::take_from_bytes::<Epoch>(&signed.body).map_err(malformed)?;
                 let max = epoch.number.saturating_sub(EPOCHS_KEPT);
                 if epoch.horizon > max {
@@ -332,16 +325,16 @@ impl Verify for Verifier {
                 let denied = |reason: String| Fault::KeyNotAllowed { subject: "key list", reason };
                 let list =
                     SignedKeyList::decode(&notice.body).map_err(|e| denied(e.to_string()))?;
-                let present = self.keyring.load();
-                if let Succession::Refused(refusal) = succession(&present, &list) {
-                    self.refuse(&refusal);
+                let current = self.keyring.load();
+                if let Succession::Refused(refusal) = succession(&current, &list) {
+                    self.record_rejection(&refusal);
                     return Err(denied(refusal.to_string()));
                 }
-                let order = place(&present, &list).map_err(|e| denied(e.to_string()))?;
+                let order = place(&current, &list).map_err(|e| denied(e.to_string()))?;
                 Ok(NoticeInfo { name: String::new(), order, epoch: None })
             }
             Notice::KILL => self.kill(notice).map(|register| NoticeInfo::from(&register)),
-            Notice::TIMERS => self.handled(notice).map(|handled| NoticeInfo::from(&handled)),
+            Notice::TIMERS => self.timer_checkpoint(notice).map(|record| NoticeInfo::from(&record)),
             Notice::RECEIPT => authority::receipt(self, notice),
             kind => Err(Fault::Malformed { subject, reason: format!("unknown kind {kind}") }),
         }

@@ -28,13 +28,13 @@ const AUTHORITY_DOMAIN: &str = "cairn 2026 cluster authority v1";
 const ROOT_DOMAIN: &str = "cairn 2026 loopback secret v1";
 const CLUSTER_DOMAIN: &str = "cairn 2026 cluster secret name v1";
 
-/// Bytes of the digest that names a secret.
+/// Length of a secret's fingerprint.
 const CLUSTER_BYTES: usize = 6;
-/// The authority's name has a character of this block for each of them. A dialler names the authorities
-/// that it accepts before anything is encrypted, so the name is nothing that one could read.
+/// Start of the Unicode Braille block. The CA's name has one such character per fingerprint byte. A client
+/// sends its accepted CA names unencrypted, so the name is deliberately not readable text.
 const BRAILLE: u32 = 0x2800;
 
-/// The authority of one secret.
+/// The CA derived from one secret.
 pub(super) struct Authority {
     key: Key,
     params: CertificateParams,
@@ -43,7 +43,7 @@ pub(super) struct Authority {
 
 struct Key {
     secret: SigningKey,
-    /// As X.509 has it: the uncompressed point.
+    /// The uncompressed point, as in X.509.
     public: Vec<u8>,
 }
 
@@ -65,49 +65,49 @@ impl rcgen::SigningKey for Key {
     }
 }
 
-/// The secret of a cluster that has none: everybody can derive it who may read `root.pub`.
+/// Derives the fallback secret of a cluster without `cluster.key`. Any reader of `root.pub` can derive it.
 pub(super) fn loopback_secret(cluster: &Digest) -> Secret {
     Zeroizing::new(Digest::derive(ROOT_DOMAIN, &[&cluster.0]).0)
 }
 
 impl Authority {
     pub(super) fn of(secret: &Secret) -> Authority {
-        // Of the digits as they stand in the file.
+        // The fingerprint covers the hex encoding, as in the file.
         let digits = Zeroizing::new(Digest(**secret).to_string());
         let cluster = Digest::derive(CLUSTER_DOMAIN, &[digits.as_bytes()]);
-        let shown = cluster.0[..CLUSTER_BYTES].iter().map(|byte| BRAILLE + u32::from(*byte));
-        let shown: String = shown.filter_map(char::from_u32).collect();
-        // One in 2³² digests is no scalar of the curve: then the next one is taken.
+        let name = cluster.0[..CLUSTER_BYTES].iter().map(|byte| BRAILLE + u32::from(*byte));
+        let name: String = name.filter_map(char::from_u32).collect();
+        // About one digest in 2³² is not a valid P-256 scalar; try the next one in that case.
         let secret = (0u8..=u8::MAX)
             .find_map(|attempt| {
                 let seed = Digest::derive(AUTHORITY_DOMAIN, &[&secret[..], &[attempt]]);
                 let seed = Zeroizing::new(seed.0);
                 SigningKey::from_slice(&seed[..]).ok()
             })
-            .expect("256 digests in a row are no scalar with a chance of 2^-8192");
+            .expect("256 invalid scalars in a row have probability 2^-8192");
         let public = secret.verifying_key().to_sec1_point(false).as_bytes().to_vec();
 
-        let mut params = params(&shown);
+        let mut params = params(&name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         Authority { key: Key { secret, public }, params, cluster: cluster.short() }
     }
 
-    /// Names the secret without telling it: 12 hex digits.
+    /// Returns the secret's fingerprint: 12 hex digits.
     pub(super) fn cluster(&self) -> &str {
         &self.cluster
     }
 
-    /// What verifies the authority's certificates, and one of them for a new key of this process.
+    /// Returns the CA's trust anchor, and a certificate for a newly generated key.
     pub(super) fn issue(
         &self,
         provider: &CryptoProvider,
     ) -> Result<(TrustAnchor<'static>, CertifiedKey), String> {
-        self.issued(provider)
+        self.try_issue(provider)
             .map_err(|error| format!("cannot derive a certificate from it: {error}"))
     }
 
-    fn issued(
+    fn try_issue(
         &self,
         provider: &CryptoProvider,
     ) -> Result<(TrustAnchor<'static>, CertifiedKey), Box<dyn std::error::Error>> {
@@ -125,9 +125,9 @@ impl Authority {
     }
 }
 
-/// Valid for ever. An end would protect nothing: whoever could use an expired certificate holds the
-/// secret, and with it makes a new one; who is put out is put out by a new secret. But it would shut
-/// out a machine whose clock is wrong, which at boot is every machine without a battery.
+/// Returns parameters for a certificate that never expires. Expiry would add no security, because any holder
+/// of the secret can issue a new certificate; hosts are removed by rotating the secret. It would, however,
+/// lock out hosts with a wrong clock, such as any that boot without a battery-backed one.
 fn params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -137,9 +137,9 @@ fn params(name: &str) -> CertificateParams {
     params
 }
 
-/// The cluster in an issuer's name (DER) when a cluster's authority has that name.
+/// Extracts the secret's fingerprint from a DER issuer name, if the issuer is a cluster CA.
 pub(super) fn cluster_of(issuer: &[u8]) -> Option<String> {
-    // The name is the last of it.
+    // The common name is at the end of the encoding.
     let name = issuer.get(issuer.len().checked_sub(3 * CLUSTER_BYTES)?..)?;
     let byte = |character: char| u8::try_from(u32::from(character).checked_sub(BRAILLE)?).ok();
     std::str::from_utf8(name).ok()?.chars().map(|c| Some(format!("{:02x}", byte(c)?))).collect()
@@ -150,11 +150,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_gives_one_authority_for_good() {
+    fn ca_derivation_is_stable() {
         let authority = Authority::of(&Zeroizing::new([7; 32]));
         let other = Authority::of(&Zeroizing::new([8; 32]));
         assert_ne!(authority.cluster(), other.cluster());
-        // Agents of every release derive the same.
+        // Every release must derive these values.
         assert_eq!(authority.cluster(), "ed0ccbca9525");
         assert_eq!(Digest::of(&authority.key.public).short(), "a43120813475");
         let name = authority.params.self_signed(&authority.key).unwrap();

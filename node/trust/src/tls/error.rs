@@ -8,59 +8,51 @@ use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 use super::verify::CertificateFault;
 use crate::directory::TrustDirError;
 
-/// Credentials that cannot be used. Those that were in force stay in force.
+/// An error loading credentials. The previous credentials stay in effect.
 #[derive(Debug, thiserror::Error)]
-pub enum SecureError {
-    /// A file cannot be read, or others can read a secret one.
+pub enum CredentialError {
+    /// A file is unreadable, or a secret file is readable by other users.
     #[error(transparent)]
     File(#[from] TrustDirError),
-    /// The file of the cluster's secrets was there and is gone, or holds something else.
+    /// `cluster.key` was removed or is invalid.
     #[error("{}: {reason}", path.display())]
     Secret {
-        /// Which.
         path: PathBuf,
-        /// What is wrong, without a digit of a secret.
+        /// Never contains secret material.
         reason: String,
     },
     /// A PEM file cannot be used.
     #[error("{}: {reason}", path.display())]
-    Pem {
-        /// Which.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
-    /// Peers with the same settings would refuse the own certificate.
+    Pem { path: PathBuf, reason: String },
+    /// Peers with the same settings would reject this node's certificate.
     #[error("the certificate in {}: {fault}", path.display())]
-    Certificate {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        fault: CertificateFault,
-    },
-    /// Agents' names are not given, and an authority signs more than agents.
+    Certificate { path: PathBuf, fault: CertificateFault },
+    /// No agent name patterns are configured. They are required, because the CA may also certify other
+    /// services.
     #[error("no agent name pattern is configured for the certificates of {}", authority.display())]
     NoNames {
-        /// The authorities' file.
+        /// The CA file.
         authority: PathBuf,
     },
 }
 
-impl SecureError {
-    /// What to do about it.
+impl CredentialError {
+    /// Returns the suggested fix.
     pub fn hint(&self) -> String {
         let hint = match self {
-            SecureError::File(TrustDirError::File { .. }) => {
+            CredentialError::File(TrustDirError::File { .. }) => {
                 "specify a path that exists and that this user can read"
             }
-            SecureError::File(error) => return error.hint(),
-            SecureError::Secret { .. } => "copy cluster.key from another machine of the cluster",
-            SecureError::Pem { .. } => {
+            CredentialError::File(error) => return error.hint(),
+            CredentialError::Secret { .. } => {
+                "copy cluster.key from another machine of the cluster"
+            }
+            CredentialError::Pem { .. } => {
                 "provide PEM files: this node's certificate followed by its issuers, its \
                  unencrypted private key, and the CAs that issue agent certificates"
             }
-            SecureError::Certificate { fault, .. } => fault.hint(),
-            SecureError::NoNames { .. } => {
+            CredentialError::Certificate { fault, .. } => fault.hint(),
+            CredentialError::NoNames { .. } => {
                 "specify the agents' names, for example *.cairn.game.example: the CA also issues \
                  certificates to others"
             }
@@ -69,28 +61,26 @@ impl SecureError {
     }
 }
 
-/// A connection that did not become a link. It is closed.
+/// A failed TLS handshake. The connection is closed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The connection broke, or the peer closed it.
     #[error("the connection failed during the TLS handshake: {0}")]
     Broken(#[source] io::Error),
-    /// What answers or dials is something else, or an agent of a release that spoke no TLS.
+    /// The peer is not an agent, or runs a release without TLS.
     #[error("the peer does not use TLS, or is not an agent")]
     NotAgent,
-    /// We refuse the peer's certificate.
     #[error("the peer's certificate was rejected: {0}")]
     Refused(CertificateFault),
-    /// The peer refuses ours.
     #[error("the peer rejected this node's certificate")]
     RefusedByPeer,
-    /// The two ends found no common way.
+    /// Any other TLS error, such as a failed negotiation.
     #[error("the TLS handshake failed: {0}")]
     Tls(#[from] Error),
 }
 
 impl From<io::Error> for HandshakeError {
-    /// The library puts its own errors into those of the connection, and ours into its own.
+    /// Unwraps the nested error: an I/O error may hold a rustls error, which may hold a [`CertificateFault`].
     fn from(error: io::Error) -> HandshakeError {
         let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
             return HandshakeError::Broken(error);
@@ -117,7 +107,7 @@ impl From<io::Error> for HandshakeError {
 }
 
 impl HandshakeError {
-    /// What to do about it.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             HandshakeError::Tls(Error::InvalidCertificate(_)) => {

@@ -7,36 +7,36 @@ use std::path::PathBuf;
 use cairn_merkle::Digest;
 use zeroize::Zeroizing;
 
-use super::error::SecureError;
+use super::error::CredentialError;
 use super::name::NamePattern;
 use crate::directory;
 
-/// Where to find what proves membership.
+/// The paths of the credential files.
 #[derive(Clone, Debug)]
 pub struct CredentialFiles {
-    /// The cluster's secrets, `cluster.key`. There may be none.
+    /// The path of `cluster.key`, which need not exist.
     pub secret: PathBuf,
-    /// Certificates of a company's own authority, shown rather than the secret's. Both are accepted,
-    /// so that a cluster can move from one to the other.
+    /// Certificates from an external CA, presented in preference to those derived from the secret. Both kinds
+    /// are accepted, so that a cluster can migrate between them.
     pub pki: Option<PkiFiles>,
-    /// The cluster's id. Without a secret and a PKI it stands in for the secret.
+    /// The cluster id, from which a fallback secret is derived if there is neither a secret nor a PKI.
     pub cluster: Digest,
 }
 
-/// PEM files that a company's authority (cert-manager, SPIFFE, files) made.
+/// PEM files from an external CA, such as cert-manager or SPIFFE.
 #[derive(Clone, Debug)]
 pub struct PkiFiles {
-    /// This node's certificate, then its issuers up to the authority.
+    /// This node's certificate, followed by its intermediates.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// The authorities that sign agents.
+    /// The CAs that issue agent certificates.
     pub authority: PathBuf,
-    /// Which names are agents': an authority signs more than agents.
+    /// Patterns for agent names, since the CAs may also certify other services.
     pub names: Vec<NamePattern>,
 }
 
-/// What the files held.
+/// The contents of the credential files.
 pub(super) struct Contents {
     pub(super) secrets: Option<Zeroizing<Vec<u8>>>,
     pub(super) pki: Option<PkiContents>,
@@ -49,7 +49,7 @@ pub(super) struct PkiContents {
 }
 
 impl Contents {
-    pub(super) fn read(files: &CredentialFiles) -> Result<Contents, SecureError> {
+    pub(super) fn read(files: &CredentialFiles) -> Result<Contents, CredentialError> {
         let secrets = match fs::metadata(&files.secret) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             _ => Some(directory::read_secret(&files.secret)?),
@@ -65,7 +65,7 @@ impl Contents {
         Ok(Contents { secrets, pki })
     }
 
-    /// Tells whether files changed, without keeping them.
+    /// Returns a digest for detecting changes without retaining the contents.
     pub(super) fn digest(&self) -> Digest {
         let secrets: &[u8] = self.secrets.as_deref().map_or(&[], |secrets| secrets);
         let mut parts = vec![secrets];

@@ -15,25 +15,24 @@ use rustls::{
 };
 use webpki::EndEntityCert;
 
-use super::verify::{Accepted, Side};
+use super::verify::{PeerVerifier, Side};
 
-/// Keeps a connection that was meant for the local API, whose certificates may come from the same
-/// authority, from being taken for one between agents.
+/// Distinguishes gossip connections from API connections, whose certificates may come from the same CA.
 pub(super) const ALPN: &[u8] = b"cairn-gossip";
 
-// Nothing is resumed on either side: a resumed session does not verify the client's certificate
-// again, and then a removed secret would still let in whoever had it.
+// Session resumption is disabled on both sides. A resumed session skips client certificate verification, so
+// the holder of a removed secret could still connect.
 
 pub(super) fn client(
     provider: Arc<CryptoProvider>,
-    accepted: Arc<Accepted>,
-    own: Arc<Own>,
+    verifier: Arc<PeerVerifier>,
+    resolver: Arc<CertResolver>,
 ) -> Result<ClientConfig, Error> {
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(accepted)
-        .with_client_cert_resolver(own);
+        .with_custom_certificate_verifier(verifier)
+        .with_client_cert_resolver(resolver);
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     config.alpn_protocols = vec![ALPN.to_vec()];
@@ -42,47 +41,47 @@ pub(super) fn client(
 
 pub(super) fn server(
     provider: Arc<CryptoProvider>,
-    accepted: Arc<Accepted>,
-    own: Arc<Own>,
+    verifier: Arc<PeerVerifier>,
+    resolver: Arc<CertResolver>,
 ) -> Result<ServerConfig, Error> {
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
-        .with_client_cert_verifier(accepted)
-        .with_cert_resolver(own);
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(resolver);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![ALPN.to_vec()];
     Ok(config)
 }
 
-/// The certificates of this node with their keys: the company's, then one a secret.
+/// This node's certificates and keys: the external certificate first, then one per secret.
 ///
-/// Both ends tell which authorities they accept. So a node that knows an old secret and a new one
-/// shows each peer one that it knows, and a cluster changes its secret, or moves to a company's
-/// authority, without a moment in which two nodes cannot speak.
+/// Both sides advertise the CAs that they accept, and each presents a certificate that the other trusts. A
+/// cluster can therefore rotate its secret, or migrate to an external CA, without losing connectivity.
 #[derive(Debug)]
-pub(super) struct Own(pub(super) Vec<Arc<CertifiedKey>>);
+pub(super) struct CertResolver(pub(super) Vec<Arc<CertifiedKey>>);
 
-impl Own {
-    /// The first that the peer accepts, or else the first: then its refusal says what we have.
+impl CertResolver {
+    /// Returns the first certificate that the peer accepts. Falls back to the first, so that the peer's error
+    /// identifies this node's issuer.
     fn choose(&self, accepted: &[&[u8]]) -> Option<Arc<CertifiedKey>> {
-        let fits = |own: &&Arc<CertifiedKey>| {
-            own.cert.iter().filter_map(|one| EndEntityCert::try_from(one).ok()).any(|one| {
-                accepted.contains(&DistinguishedName::in_sequence(one.issuer()).as_ref())
+        let is_accepted = |own: &&Arc<CertifiedKey>| {
+            own.cert.iter().filter_map(|cert| EndEntityCert::try_from(cert).ok()).any(|cert| {
+                accepted.contains(&DistinguishedName::in_sequence(cert.issuer()).as_ref())
             })
         };
-        self.0.iter().find(fits).or(self.0.first()).cloned()
+        self.0.iter().find(is_accepted).or(self.0.first()).cloned()
     }
 }
 
-impl ResolvesServerCert for Own {
+impl ResolvesServerCert for CertResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let accepted = hello.certificate_authorities().unwrap_or_default();
         self.choose(&accepted.iter().map(AsRef::as_ref).collect::<Vec<_>>())
     }
 }
 
-impl ResolvesClientCert for Own {
+impl ResolvesClientCert for CertResolver {
     fn resolve(&self, accepted: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         self.choose(accepted)
     }
@@ -92,8 +91,8 @@ impl ResolvesClientCert for Own {
     }
 }
 
-impl Accepted {
-    fn judge(
+impl PeerVerifier {
+    fn verify_peer(
         &self,
         side: Side,
         end_entity: &CertificateDer<'_>,
@@ -106,17 +105,17 @@ impl Accepted {
     }
 }
 
-impl ServerCertVerifier for Accepted {
+impl ServerCertVerifier for PeerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        // An address is only where to dial: who answers is said by its certificate and its key.
+        // Peers are identified by certificate and node key, not by the dialed address.
         _: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge(Side::Server, end_entity, intermediates, now)?;
+        self.verify_peer(Side::Server, end_entity, intermediates, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -147,7 +146,7 @@ impl ServerCertVerifier for Accepted {
     }
 }
 
-impl ClientCertVerifier for Accepted {
+impl ClientCertVerifier for PeerVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.hints
     }
@@ -158,7 +157,7 @@ impl ClientCertVerifier for Accepted {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.judge(Side::Client, end_entity, intermediates, now)?;
+        self.verify_peer(Side::Client, end_entity, intermediates, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -13,36 +13,33 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use zeroize::Zeroizing;
 
 use super::Credentials;
-use super::error::{HandshakeError, SecureError};
-use super::handshake::Own;
+use super::error::{CredentialError, HandshakeError};
+use super::handshake::CertResolver;
 use super::loaded::{certificates, certified};
-use super::verify::Accepted;
+use super::verify::PeerVerifier;
 use crate::directory;
 
-/// Keeps a connection that was meant for the gossip port from being taken for one to the API.
+/// Distinguishes API connections from gossip connections.
 const ALPN: &[u8] = b"http/1.1";
 
-/// The certificate that the API shows.
+/// The certificate that the API presents.
 #[derive(Clone)]
 pub enum HttpsServer {
-    /// That which the agent shows to its peers.
+    /// The agent's gossip certificate.
     Cluster(Arc<Credentials>),
-    /// One of its own.
+    /// A dedicated certificate.
     Files(Arc<CertificateFiles>),
 }
 
 impl HttpsServer {
-    /// The TLS of a connection. Has no time-out of its own.
-    ///
-    /// # Errors
-    /// When the client does not speak it, or does not believe the certificate.
+    /// Performs the server side of the TLS handshake. The caller must apply a timeout.
     pub async fn accept(
         &self,
         stream: TcpStream,
     ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
         let config = match self {
             HttpsServer::Cluster(credentials) => {
-                // Microseconds when nothing changed.
+                // Reloading takes microseconds if nothing changed.
                 if let Err(error) = credentials.reload() {
                     tracing::warn!(%error, "reload failed; the API keeps its certificate");
                 }
@@ -54,117 +51,112 @@ impl HttpsServer {
     }
 }
 
-/// A certificate in PEM files, read again when they change.
+/// A certificate and key in PEM files, reloaded when they change.
 pub struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
-    present: ArcSwap<Present>,
+    cached: ArcSwap<CachedConfig>,
 }
 
-struct Present {
-    /// Of what was read last, usable or not.
+struct CachedConfig {
+    /// Digest of the last read, even if its contents were invalid.
     digest: Digest,
     config: Arc<ServerConfig>,
 }
 
 impl CertificateFiles {
-    /// Reads them: the certificate with its issuers, and its key.
-    ///
-    /// # Errors
-    /// Which file cannot be used, and why.
-    pub fn open(certificate: PathBuf, key: PathBuf) -> Result<CertificateFiles, SecureError> {
-        let read = Read::of(&certificate, &key);
-        let present = Present { digest: Read::digest(&read), config: read?.config()? };
-        Ok(CertificateFiles { certificate, key, present: ArcSwap::from_pointee(present) })
+    /// Loads the certificate chain and its private key.
+    pub fn open(certificate: PathBuf, key: PathBuf) -> Result<CertificateFiles, CredentialError> {
+        let pem = PemContents::read(&certificate, &key);
+        let cached = CachedConfig { digest: PemContents::digest(&pem), config: pem?.config()? };
+        Ok(CertificateFiles { certificate, key, cached: ArcSwap::from_pointee(cached) })
     }
 
-    /// Reads the files each time: some microseconds beside the handshake that follows.
+    /// Returns the current configuration. Rereads the files, which takes microseconds: far less than a
+    /// handshake.
     fn config(&self) -> Arc<ServerConfig> {
-        let present = self.present.load();
-        let read = Read::of(&self.certificate, &self.key);
-        let digest = Read::digest(&read);
-        if digest == present.digest {
-            return present.config.clone();
+        let cached = self.cached.load();
+        let pem = PemContents::read(&self.certificate, &self.key);
+        let digest = PemContents::digest(&pem);
+        if digest == cached.digest {
+            return cached.config.clone();
         }
-        let config = read.and_then(|read| read.config()).unwrap_or_else(|error| {
+        let config = pem.and_then(|pem| pem.config()).unwrap_or_else(|error| {
             tracing::warn!(%error, "reload failed; the API keeps its certificate");
-            present.config.clone()
+            cached.config.clone()
         });
-        self.present.store(Arc::new(Present { digest, config: config.clone() }));
+        self.cached.store(Arc::new(CachedConfig { digest, config: config.clone() }));
         config
     }
 }
 
-struct Read<'a> {
+struct PemContents<'a> {
     certificate: (&'a Path, Vec<u8>),
     key: (&'a Path, Zeroizing<Vec<u8>>),
 }
 
-impl Read<'_> {
-    fn of<'a>(certificate: &'a Path, key: &'a Path) -> Result<Read<'a>, SecureError> {
+impl PemContents<'_> {
+    fn read<'a>(certificate: &'a Path, key: &'a Path) -> Result<PemContents<'a>, CredentialError> {
         let chain = directory::read(certificate)?;
-        Ok(Read { certificate: (certificate, chain), key: (key, directory::read_secret(key)?) })
+        Ok(PemContents {
+            certificate: (certificate, chain),
+            key: (key, directory::read_secret(key)?),
+        })
     }
 
-    /// A failure has one too: it is told once.
-    fn digest(read: &Result<Read<'_>, SecureError>) -> Digest {
+    /// Hashes the contents or the error, so that a repeated failure is logged only once.
+    fn digest(pem: &Result<PemContents<'_>, CredentialError>) -> Digest {
         const DOMAIN: &str = "cairn 2026 certificate files v1";
-        match read {
-            Ok(read) => Digest::derive(DOMAIN, &[&read.certificate.1, &read.key.1]),
+        match pem {
+            Ok(pem) => Digest::derive(DOMAIN, &[&pem.certificate.1, &pem.key.1]),
             Err(error) => Digest::derive(DOMAIN, &[error.to_string().as_bytes()]),
         }
     }
 
-    fn config(&self) -> Result<Arc<ServerConfig>, SecureError> {
+    fn config(&self) -> Result<Arc<ServerConfig>, CredentialError> {
         let certificate = (self.certificate.0, &*self.certificate.1);
         let key = certified(certificate, (self.key.0, &**self.key.1), &default_provider())?;
-        server(Arc::new(Own(vec![Arc::new(key)]))).map_err(|error| SecureError::Pem {
+        server(Arc::new(CertResolver(vec![Arc::new(key)]))).map_err(|error| CredentialError::Pem {
             path: self.certificate.0.to_owned(),
             reason: error.to_string(),
         })
     }
 }
 
-/// Settings of a server that shows `own`.
-pub(super) fn server(own: Arc<Own>) -> Result<Arc<ServerConfig>, Error> {
+/// Builds a server configuration without client authentication.
+pub(super) fn server(resolver: Arc<CertResolver>) -> Result<Arc<ServerConfig>, Error> {
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
-        .with_cert_resolver(own);
+        .with_cert_resolver(resolver);
     config.alpn_protocols = vec![ALPN.to_vec()];
     Ok(Arc::new(config))
 }
 
-/// A client of the API that knows which agents to believe.
+/// A TLS connector for clients of the API.
 #[derive(Clone)]
 pub struct HttpsClient(TlsConnector);
 
 impl HttpsClient {
-    /// Believes every agent that has a secret of the cluster, whatever its address.
-    ///
-    /// # Errors
-    /// None that a caller can cause.
+    /// Trusts any agent that holds a cluster secret, regardless of its address.
     pub fn of_cluster(credentials: &Credentials) -> Result<HttpsClient, HandshakeError> {
-        let accepted: Arc<Accepted> = credentials.loaded.load().accepted.clone();
+        let verifier: Arc<PeerVerifier> = credentials.loaded.load().verifier.clone();
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])?;
-        let verified = builder.dangerous().with_custom_certificate_verifier(accepted);
+        let verified = builder.dangerous().with_custom_certificate_verifier(verifier);
         Ok(HttpsClient::new(verified.with_no_client_auth()))
     }
 
-    /// Believes a certificate of these authorities (a PEM file) for the name that is dialled.
-    ///
-    /// # Errors
-    /// When the file cannot be used.
-    pub fn of_authority(path: &Path) -> Result<HttpsClient, SecureError> {
-        let wrong = |reason| SecureError::Pem { path: path.to_owned(), reason };
-        // The list of a whole system fits, which is more than a trust directory's files may have.
-        let pem = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
+    /// Trusts certificates for the dialed name that are issued by the CAs in a PEM file.
+    pub fn of_authority(path: &Path) -> Result<HttpsClient, CredentialError> {
+        let invalid = |reason| CredentialError::Pem { path: path.to_owned(), reason };
+        // No size limit, because a system CA bundle exceeds the limit for trust directory files.
+        let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&pem, path)?);
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| wrong(error.to_string()))?;
+            .map_err(|error| invalid(error.to_string()))?;
         Ok(HttpsClient::new(builder.with_root_certificates(roots).with_no_client_auth()))
     }
 
@@ -173,10 +165,7 @@ impl HttpsClient {
         HttpsClient(TlsConnector::from(Arc::new(config)))
     }
 
-    /// The TLS of a connection to `host`, a name or an address without its port.
-    ///
-    /// # Errors
-    /// When the other end speaks no TLS or is not believed.
+    /// Performs the TLS handshake with `host`, a DNS name or IP address without a port.
     pub async fn connect(
         &self,
         host: &str,

@@ -44,7 +44,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-pub use error::{HandshakeError, SecureError};
+pub use error::{CredentialError, HandshakeError};
 use files::Contents;
 pub use files::{CredentialFiles, PkiFiles};
 pub use https::{CertificateFiles, HttpsClient, HttpsServer};
@@ -54,87 +54,73 @@ pub use stream::{Proof, SecureStream};
 pub use verify::CertificateFault;
 use verify::{Side, unix};
 
-/// RFC 5705 leaves labels that begin like this to everybody.
+/// TLS exporter label. RFC 5705 reserves the `EXPERIMENTAL` prefix for private use.
 const BINDING_LABEL: &[u8] = b"EXPERIMENTAL-cairn-node-key-v1";
 
-/// What an accepting node sends first. With TLS 1.3 a client is done before the server has looked at
-/// its certificate: only this byte, or the refusal in its place, tells.
+/// The first byte that the server sends. A TLS 1.3 client finishes its handshake before the server has
+/// verified its certificate, so it waits for this byte or an alert to learn the result.
 const WELCOME: u8 = 1;
 
-/// What proves that this node belongs here, and who else does.
+/// This node's TLS certificates, and the trust anchors for its peers.
 pub struct Credentials {
     files: CredentialFiles,
     loaded: ArcSwap<Loaded>,
 }
 
 impl Credentials {
-    /// Reads the files.
+    /// Loads the credential files.
     ///
-    /// A company's certificate that has ended, or whose time is to come, is no error here but one of
-    /// [`Credentials::check`]: clocks are wrong at boot, and a node that cannot speak to others
-    /// still serves its own machine.
-    ///
-    /// # Errors
-    /// The first file that cannot be used, and why.
-    pub fn open(files: CredentialFiles) -> Result<Arc<Credentials>, SecureError> {
+    /// An expired or not yet valid certificate is reported only by [`Credentials::check`]: clocks may be
+    /// wrong at boot, and a node that cannot connect to peers still serves its own host.
+    pub fn open(files: CredentialFiles) -> Result<Arc<Credentials>, CredentialError> {
         let loaded = load(&Contents::read(&files)?, &files)?;
         Ok(Arc::new(Credentials { files, loaded: ArcSwap::from_pointee(loaded) }))
     }
 
-    /// Reads the files again; says whether anything changed. Afterwards ask
-    /// [`Credentials::still_accepts`] for each link that stands. Reads the disk: microseconds when
-    /// nothing changed, else a millisecond.
-    ///
-    /// # Errors
-    /// Why the new files cannot be used. The old credentials stay in force.
-    pub fn reload(&self) -> Result<bool, SecureError> {
+    /// Reloads the files and returns whether they changed. The caller should then check each open link with
+    /// [`Credentials::still_accepts`]. Blocks for microseconds if nothing changed, and about a millisecond
+    /// otherwise. On error, the old credentials stay in effect.
+    pub fn reload(&self) -> Result<bool, CredentialError> {
         let (old, contents) = (self.loaded.load(), Contents::read(&self.files)?);
         if old.digest == contents.digest() {
             return Ok(false);
         }
-        // A node that falls back to what is good for loopback alone would drop out of its cluster.
+        // Falling back to loopback-only credentials would disconnect the node from its cluster.
         if old.has_secrets && contents.secrets.is_none() && contents.pki.is_none() {
             let (path, reason) = (self.files.secret.clone(), "the file was removed".to_owned());
-            return Err(SecureError::Secret { path, reason });
+            return Err(CredentialError::Secret { path, reason });
         }
         self.loaded.store(Arc::new(load(&contents, &self.files)?));
         Ok(true)
     }
 
-    /// Whether there is neither a secret nor a company's certificate. Such credentials are derived
-    /// from `root.pub`, which is no secret: use them on loopback only, dialling included.
+    /// Returns whether there is neither a cluster secret nor an external certificate. The credentials then
+    /// derive from the public `root.pub`, so use them only on loopback, for both listening and dialing.
     #[must_use]
     pub fn is_loopback_only(&self) -> bool {
         !self.loaded.load().has_secrets && self.files.pki.is_none()
     }
 
-    /// Whether peers with the same settings take this node's certificate at this time. Only a
-    /// company's certificate can fail: a secret's has no end.
-    ///
-    /// # Errors
-    /// What they will refuse, with the file.
-    pub fn check(&self, now: SystemTime) -> Result<(), SecureError> {
+    /// Checks that peers with the same settings would accept this node's certificate at `now`. Only a
+    /// certificate from an external CA can fail, because those derived from a secret never expire.
+    pub fn check(&self, now: SystemTime) -> Result<(), CredentialError> {
         self.loaded.load().check(&self.files, now)
     }
 
-    /// The validity of this node's certificate, if it is one that expires.
+    /// Returns the validity period of this node's certificate, if it expires.
     #[must_use]
     pub fn validity(&self) -> Option<cairn_control::Certificate> {
         self.loaded.load().validity
     }
 
-    /// Whether what proved a peer when its link was made would do so now. If not, close the link and
-    /// dial again.
+    /// Returns whether a connected peer's certificate chain is still valid. If not, the caller should
+    /// reconnect.
     #[must_use]
     pub fn still_accepts(&self, proof: &Proof, now: SystemTime) -> bool {
-        self.loaded.load().accepted.verify(proof.side, &proof.chain, unix(now)).is_ok()
+        self.loaded.load().verifier.verify(proof.side, &proof.chain, unix(now)).is_ok()
     }
 
-    /// The TLS of a connection that a peer dialled. Has no time-out of its own: a peer that says
-    /// nothing holds it for ever.
-    ///
-    /// # Errors
-    /// Who refused whom, and why.
+    /// Performs the server side of the TLS handshake. The caller must apply a timeout.
     pub async fn accept(&self, stream: TcpStream) -> Result<SecureStream, HandshakeError> {
         let acceptor = TlsAcceptor::from(self.loaded.load().server.clone());
         let tls = acceptor.accept(stream::buffered(stream)?).await?;
@@ -145,13 +131,10 @@ impl Credentials {
         Ok(stream)
     }
 
-    /// The TLS of a connection that we dialled. Has no time-out of its own either.
-    ///
-    /// # Errors
-    /// Who refused whom, and why.
+    /// Performs the client side of the TLS handshake. The caller must apply a timeout.
     pub async fn connect(&self, stream: TcpStream) -> Result<SecureStream, HandshakeError> {
         let connector = TlsConnector::from(self.loaded.load().client.clone());
-        // Never sent, never checked: the library wants one.
+        // rustls requires a server name, but it is neither sent nor checked.
         let name = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());
         let tls = connector.connect(name, stream::buffered(stream)?).await?;
         let binding = tls.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)?;
@@ -163,25 +146,25 @@ impl Credentials {
     }
 }
 
-/// Only the clock may be against the own certificate.
-fn load(contents: &Contents, files: &CredentialFiles) -> Result<Loaded, SecureError> {
+/// Builds the credentials and checks this node's certificate, except for its validity period.
+fn load(contents: &Contents, files: &CredentialFiles) -> Result<Loaded, CredentialError> {
     let loaded = Loaded::of(contents, files)?;
     match loaded.check(files, SystemTime::now()) {
-        Ok(()) | Err(SecureError::Certificate { fault: CertificateFault::Time { .. }, .. }) => {
+        Ok(()) | Err(CredentialError::Certificate { fault: CertificateFault::Time { .. }, .. }) => {
             Ok(loaded)
         }
         Err(error) => Err(error),
     }
 }
 
-/// A connection after its handshake, in which the peer on `side` was verified.
+/// Wraps a connection whose handshake has verified the peer on `side`.
 fn established(
     tls: TlsStream<BufReader<TcpStream>>,
     binding: [u8; 32],
     side: Side,
 ) -> Result<SecureStream, HandshakeError> {
     let session = tls.get_ref().1;
-    // An end that names no protocol at all is let through by the library.
+    // rustls accepts a peer that offers no ALPN protocol.
     if session.alpn_protocol() != Some(handshake::ALPN) {
         return Err(HandshakeError::NotAgent);
     }
@@ -191,6 +174,10 @@ fn established(
 
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Credentials({})", self.loaded.load().accepted)
+        write!(f, "Credentials({})", self.loaded.load().verifier)
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::CredentialError as SecureError;

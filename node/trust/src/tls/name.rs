@@ -5,14 +5,14 @@ use std::str::FromStr;
 
 const SPIFFE: &str = "spiffe://";
 
-/// A name in which `*` stands for one whole part: `*.cairn.game.example` (DNS) or
+/// A name in which `*` matches one whole segment: `*.cairn.game.example` (DNS) or
 /// `spiffe://game/ns/*/sa/cairn`.
 ///
-/// A wildcard certificate speaks for many names, so it fits only where the pattern has a `*` too.
+/// A wildcard certificate covers many names, so its `*` matches only a `*` in the pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern(String);
 
-/// Text that is no pattern of names.
+/// An invalid name pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid agent name pattern: {reason}")]
 pub struct PatternError {
@@ -21,14 +21,14 @@ pub struct PatternError {
 }
 
 impl PatternError {
-    /// What to write instead.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         "use a DNS name such as *.cairn.game.example or a SPIFFE id such as \
          spiffe://game/ns/*/sa/cairn, where * matches one whole segment"
     }
 }
 
-/// The parts of a name. DNS is compared without case, a SPIFFE id as it is.
+/// Returns whether `name` is a SPIFFE id, and its segments.
 fn parts(name: &str) -> (bool, impl Iterator<Item = &str>) {
     let (spiffe, rest) = match name.strip_prefix(SPIFFE) {
         Some(rest) => (true, rest),
@@ -38,9 +38,9 @@ fn parts(name: &str) -> (bool, impl Iterator<Item = &str>) {
 }
 
 impl NamePattern {
-    /// Whether `name`, as a certificate has it, is one of these.
+    /// Returns whether a certificate's `name` matches. DNS names are case-insensitive; SPIFFE ids are not.
     #[must_use]
-    pub fn fits(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         let ((spiffe, mut own), (other, mut theirs)) = (parts(&self.0), parts(name));
         spiffe == other
             && loop {
@@ -59,26 +59,26 @@ impl FromStr for NamePattern {
     type Err = PatternError;
 
     fn from_str(text: &str) -> Result<NamePattern, PatternError> {
-        let wrong = |reason| PatternError { text: text.chars().take(100).collect(), reason };
+        let invalid = |reason| PatternError { text: text.chars().take(100).collect(), reason };
         let (spiffe, all) = parts(text);
         if !spiffe && text.contains([':', '/', '@']) {
-            return Err(wrong("it is neither a DNS name nor a SPIFFE id"));
+            return Err(invalid("it is neither a DNS name nor a SPIFFE id"));
         }
-        let mut is_open = true;
+        let mut matches_all = true;
         for part in all {
             if part.is_empty() {
-                return Err(wrong("it has an empty segment"));
+                return Err(invalid("it has an empty segment"));
             }
             if part != "*" && part.contains('*') {
-                return Err(wrong("a * must be a whole segment, not part of one"));
+                return Err(invalid("a * must be a whole segment, not part of one"));
             }
             if !part.bytes().all(|byte| byte.is_ascii_graphic()) {
-                return Err(wrong("it contains a space or a non-ASCII character"));
+                return Err(invalid("it contains a space or a non-ASCII character"));
             }
-            is_open &= part == "*";
+            matches_all &= part == "*";
         }
-        if is_open {
-            return Err(wrong("it matches every name that the CA certifies"));
+        if matches_all {
+            return Err(invalid("it matches every name that the CA certifies"));
         }
         Ok(NamePattern(text.to_owned()))
     }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_is_one_whole_part() {
+    fn wildcard_matches_one_whole_segment() {
         for (pattern, name, expected) in [
             ("*.cairn.example", "a.cairn.example", true),
             ("*.cairn.example", "A.Cairn.Example", true),
@@ -113,12 +113,12 @@ mod tests {
             ("spiffe://game/cairn", "game", false),
         ] {
             let pattern: NamePattern = pattern.parse().unwrap();
-            assert_eq!(pattern.fits(name), expected, "{pattern} {name}");
+            assert_eq!(pattern.matches(name), expected, "{pattern} {name}");
         }
     }
 
     #[test]
-    fn what_fits_everybody_or_nobody_is_no_pattern() {
+    fn malformed_and_match_all_patterns_are_rejected() {
         for text in [
             "",
             "*",

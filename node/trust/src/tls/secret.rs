@@ -3,12 +3,12 @@
 use cairn_merkle::Digest;
 use zeroize::{Zeroize as _, Zeroizing};
 
-use crate::directory::secrets_in;
+use crate::directory::parse_secrets;
 
-/// 32 random bytes that all members share. Overwritten when dropped.
+/// 32 random bytes that all members share. Zeroized on drop.
 pub(super) type Secret = Zeroizing<[u8; 32]>;
 
-/// Reads the secrets in their order. The error tells no digit of one.
+/// Parses the secrets in file order. Errors never contain secret material.
 pub(super) fn parse(text: &str) -> Result<Vec<Secret>, String> {
     let bytes = |digits: Zeroizing<String>| {
         let mut bytes = digits.parse::<Digest>().map_err(|_| "it contains no hex digits")?;
@@ -16,7 +16,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Secret>, String> {
         bytes.0.zeroize();
         Ok(secret)
     };
-    secrets_in(text)?.into_iter().map(bytes).collect()
+    parse_secrets(text)?.into_iter().map(bytes).collect()
 }
 
 #[cfg(test)]
@@ -26,7 +26,7 @@ mod tests {
     const HEADER: &str = "cairn cluster secret v1";
 
     #[test]
-    fn secrets_keep_their_order_and_what_is_none_is_named_by_its_line() {
+    fn parse_keeps_order_and_reports_invalid_lines() {
         let (one, two) = ("1f".repeat(32), "a0".repeat(32));
         let expected = [[0x1f; 32], [0xa0; 32]].map(Zeroizing::new);
         assert_eq!(parse(&format!("{HEADER}\n{one}\n{two}\n")).as_deref(), Ok(&expected[..]));

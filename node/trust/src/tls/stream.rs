@@ -11,25 +11,25 @@ use tokio_rustls::TlsStream;
 
 use super::verify::Side;
 
-/// The library reads 4 KiB at a time: from memory, not by a system call each. It also empties the
-/// socket before a refusal closes it, and only then does the peer read why.
+/// Size of the read buffer. rustls reads 4 KiB at a time, so buffering saves system calls. It also drains the
+/// socket before a rejection closes it; otherwise the peer would not receive the alert.
 const READ_BYTES: usize = 16 << 10;
 
-/// What is written leaves at once: waiting for more to coalesce is the writer's decision.
+/// Adds a read buffer and sets `TCP_NODELAY`, leaving write coalescing to the caller.
 pub(super) fn buffered(stream: TcpStream) -> io::Result<BufReader<TcpStream>> {
     stream.set_nodelay(true)?;
     Ok(BufReader::with_capacity(READ_BYTES, stream))
 }
 
-/// What proved that a peer belongs here. Ask [`super::Credentials::still_accepts`] with it after a
-/// reload, and now and then, since certificates end.
+/// The certificate chain that authenticated a peer. Recheck it with [`super::Credentials::still_accepts`]
+/// after a reload, and periodically, since certificates expire.
 #[derive(Clone, Debug)]
 pub struct Proof {
     pub(super) side: Side,
     pub(super) chain: Vec<CertificateDer<'static>>,
 }
 
-/// TLS over TCP, in both directions. How to write to it is said in [`super`].
+/// A TLS stream over TCP. See [`super`] for how to write to it efficiently.
 #[derive(Debug)]
 pub struct SecureStream {
     pub(super) tls: TlsStream<BufReader<TcpStream>>,
@@ -38,21 +38,20 @@ pub struct SecureStream {
 }
 
 impl SecureStream {
-    /// A value that only the two ends of this very connection know, equal on both (RFC 5705). Who
-    /// signs it with its node's key, together with the side that it is, proves that the key speaks
-    /// here and is not relayed.
+    /// Returns the channel binding (RFC 5705), which only the two ends of this connection know. A node signs
+    /// it together with its side, to prove that its handshake is not relayed from another connection.
     #[must_use]
     pub fn binding(&self) -> [u8; 32] {
         self.binding
     }
 
-    /// What proved the peer.
+    /// Returns the peer's certificate chain.
     #[must_use]
     pub fn proof(&self) -> &Proof {
         &self.proof
     }
 
-    /// The connection below, for its addresses and options.
+    /// Returns the underlying socket.
     #[must_use]
     pub fn tcp(&self) -> &TcpStream {
         self.tls.get_ref().0.get_ref()

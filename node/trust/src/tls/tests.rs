@@ -19,7 +19,7 @@ use super::*;
 const OLD: &str = "1f";
 const NEW: &str = "a0";
 
-/// A machine with a folder of its own.
+/// A simulated host with its own credential directory.
 struct Machine {
     dir: TempDir,
     names: Vec<NamePattern>,
@@ -36,23 +36,23 @@ impl Machine {
         fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
     }
 
-    /// Its `cluster.key` holds these secrets, each a byte repeated.
+    /// Writes `cluster.key`. Each secret is one hex byte, repeated.
     fn secrets(self, secrets: &[&str]) -> Machine {
         let lines: String = secrets.iter().map(|byte| byte.repeat(32) + "\n").collect();
         self.write("cluster.key", &format!("cairn cluster secret v1\n{lines}"));
         self
     }
 
-    fn pki(mut self, company: &Company, leaf: &Leaf<'_>, names: &[&str]) -> Machine {
-        let (certificate, key) = company.issue(leaf);
+    fn pki(mut self, ca: &ExternalCa, leaf: &Leaf<'_>, names: &[&str]) -> Machine {
+        let (certificate, key) = ca.issue(leaf);
         self.write("tls.crt", &certificate);
         self.write("tls.key", &key);
-        self.write("ca.crt", &company.pem);
+        self.write("ca.crt", &ca.pem);
         self.names = names.iter().map(|name| name.parse().unwrap()).collect();
         self
     }
 
-    fn open(&self) -> Result<Arc<Credentials>, SecureError> {
+    fn open(&self) -> Result<Arc<Credentials>, CredentialError> {
         let path = |name| self.dir.path().join(name);
         let pki = path("ca.crt").exists().then(|| PkiFiles {
             certificate: path("tls.crt"),
@@ -65,30 +65,30 @@ impl Machine {
     }
 }
 
-/// An authority that signs more than agents.
-struct Company {
+/// An external CA, which also certifies services other than agents.
+struct ExternalCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
 struct Leaf<'a> {
     name: &'a str,
-    until: i32,
+    expiry_year: i32,
     usages: Vec<ExtendedKeyUsagePurpose>,
 }
 
 fn leaf(name: &str) -> Leaf<'_> {
     let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    Leaf { name, until: 2999, usages }
+    Leaf { name, expiry_year: 2999, usages }
 }
 
-impl Company {
-    fn new() -> Company {
+impl ExternalCa {
+    fn new() -> ExternalCa {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let pem = params.self_signed(&key).unwrap().pem();
-        Company { issuer: Issuer::new(params, key), pem }
+        ExternalCa { issuer: Issuer::new(params, key), pem }
     }
 
     fn issue(&self, leaf: &Leaf<'_>) -> (String, String) {
@@ -100,7 +100,7 @@ impl Company {
             false => SanType::DnsName(name),
         }];
         params.not_before = date_time_ymd(2000, 1, 1);
-        params.not_after = date_time_ymd(leaf.until, 1, 1);
+        params.not_after = date_time_ymd(leaf.expiry_year, 1, 1);
         params.extended_key_usages = leaf.usages.clone();
         (params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem())
     }
@@ -112,23 +112,23 @@ async fn tcp() -> (TcpStream, TcpStream) {
     (dialled, listener.accept().await.unwrap().0)
 }
 
-type Met = Result<SecureStream, HandshakeError>;
+type Handshake = Result<SecureStream, HandshakeError>;
 
-/// What the dialling and the accepting end see. Neither may hang.
-async fn meet(client: &Credentials, server: &Credentials) -> (Met, Met) {
+/// Runs a handshake with a timeout, and returns the client's and the server's result.
+async fn connect(client: &Credentials, server: &Credentials) -> (Handshake, Handshake) {
     let (dialled, accepted) = tcp().await;
     let both = async { tokio::join!(client.connect(dialled), server.accept(accepted)) };
-    timeout(Duration::from_secs(20), both).await.expect("a handshake ends by itself")
+    timeout(Duration::from_secs(20), both).await.expect("handshake timed out")
 }
 
 #[tokio::test]
-async fn one_secret_joins_two_machines() {
+async fn shared_secret_authenticates_both_sides() {
     let [a, b] = [0, 1].map(|_| Machine::new().secrets(&[OLD]).open().unwrap());
     assert!(!a.is_loopback_only());
-    let (client, server) = meet(&a, &b).await;
+    let (client, server) = connect(&a, &b).await;
     let (mut client, mut server) = (client.unwrap(), server.unwrap());
     assert_eq!(client.binding(), server.binding());
-    assert_ne!(client.binding(), meet(&a, &b).await.0.unwrap().binding());
+    assert_ne!(client.binding(), connect(&a, &b).await.0.unwrap().binding());
 
     let frames = vec![vec![7u8; 300]; 64];
     let slices: Vec<IoSlice<'_>> = frames.iter().map(|frame| IoSlice::new(frame)).collect();
@@ -144,10 +144,10 @@ async fn one_secret_joins_two_machines() {
 }
 
 #[tokio::test]
-async fn another_secret_is_refused_and_both_ends_say_why() {
+async fn mismatched_secrets_fail_with_a_reason_on_both_sides() {
     let a = Machine::new().secrets(&[OLD]).open().unwrap();
     let b = Machine::new().secrets(&[NEW]).open().unwrap();
-    let (client, server) = meet(&a, &b).await;
+    let (client, server) = connect(&a, &b).await;
     let (client, server) = (client.unwrap_err(), server.unwrap_err());
     let HandshakeError::Refused(CertificateFault::OtherCluster { cluster, accepted }) = &client
     else {
@@ -158,12 +158,12 @@ async fn another_secret_is_refused_and_both_ends_say_why() {
 }
 
 #[tokio::test]
-async fn a_secret_changes_without_a_moment_apart() {
+async fn secret_rotation_preserves_connectivity() {
     let states = [&[OLD][..], &[OLD, NEW], &[NEW, OLD], &[NEW]];
     let machines = states.map(|secrets| Machine::new().secrets(secrets).open().unwrap());
     for (i, a) in machines.iter().enumerate() {
         for (j, b) in machines.iter().enumerate() {
-            let (client, server) = meet(a, b).await;
+            let (client, server) = connect(a, b).await;
             let expected = states[i].iter().any(|secret| states[j].contains(secret));
             assert_eq!((client.is_ok(), server.is_ok()), (expected, expected), "{i} {j}");
         }
@@ -171,113 +171,109 @@ async fn a_secret_changes_without_a_moment_apart() {
 }
 
 #[tokio::test]
-async fn a_removed_secret_no_longer_proves_a_link() {
+async fn removing_a_secret_invalidates_its_links() {
     let machine = Machine::new().secrets(&[OLD]);
     let (own, peer) = (machine.open().unwrap(), Machine::new().secrets(&[OLD]).open().unwrap());
-    let proof = meet(&own, &peer).await.0.unwrap().proof().clone();
-    let never_set = SystemTime::UNIX_EPOCH - Duration::from_secs(9);
-    assert!(!own.reload().unwrap() && own.still_accepts(&proof, never_set));
+    let proof = connect(&own, &peer).await.0.unwrap().proof().clone();
+    let unset_clock = SystemTime::UNIX_EPOCH - Duration::from_secs(9);
+    assert!(!own.reload().unwrap() && own.still_accepts(&proof, unset_clock));
 
     machine.write("cluster.key", "cairn cluster secret v1\nnonsense\n");
     let error = own.reload().unwrap_err();
     assert!(error.to_string().contains("cluster.key: line 2"), "{error}");
     fs::remove_file(machine.dir.path().join("cluster.key")).unwrap();
-    assert!(matches!(own.reload(), Err(SecureError::Secret { .. })));
+    assert!(matches!(own.reload(), Err(CredentialError::Secret { .. })));
     assert!(own.still_accepts(&proof, SystemTime::now()) && !own.is_loopback_only());
 
     let machine = machine.secrets(&[NEW, OLD]);
     assert!(own.reload().unwrap() && own.still_accepts(&proof, SystemTime::now()));
     let _machine = machine.secrets(&[NEW]);
     assert!(own.reload().unwrap() && !own.still_accepts(&proof, SystemTime::now()));
-    assert!(meet(&own, &peer).await.0.is_err());
+    assert!(connect(&own, &peer).await.0.is_err());
 }
 
 #[tokio::test]
-async fn without_a_secret_there_is_only_loopback() {
+async fn credentials_without_a_secret_are_loopback_only() {
     let machine = Machine::new();
     let (a, b) = (machine.open().unwrap(), Machine::new().open().unwrap());
-    assert!(a.is_loopback_only() && meet(&a, &b).await.0.is_ok());
+    assert!(a.is_loopback_only() && connect(&a, &b).await.0.is_ok());
     let _machine = machine.secrets(&[OLD]);
     assert!(a.reload().unwrap() && !a.is_loopback_only());
-    assert!(meet(&a, &b).await.0.is_err() && meet(&b, &a).await.1.is_err());
+    assert!(connect(&a, &b).await.0.is_err() && connect(&b, &a).await.1.is_err());
 }
 
 #[tokio::test]
-async fn a_cluster_moves_from_a_secret_to_a_company() {
-    let company = Company::new();
+async fn cluster_migrates_from_a_secret_to_an_external_ca() {
+    let ca = ExternalCa::new();
     let names = &["*.cairn.example", "spiffe://game/ns/*/sa/cairn"];
     let machines = [
         Machine::new().secrets(&[OLD]),
-        Machine::new().secrets(&[OLD]).pki(&company, &leaf("a.cairn.example"), names),
-        Machine::new().pki(&company, &leaf("spiffe://game/ns/eu/sa/cairn"), names),
+        Machine::new().secrets(&[OLD]).pki(&ca, &leaf("a.cairn.example"), names),
+        Machine::new().pki(&ca, &leaf("spiffe://game/ns/eu/sa/cairn"), names),
     ]
     .map(|machine| machine.open().unwrap());
     for (i, a) in machines.iter().enumerate() {
         for (j, b) in machines.iter().enumerate() {
-            let (client, server) = meet(a, b).await;
+            let (client, server) = connect(a, b).await;
             let expected = i.abs_diff(j) < 2;
             assert_eq!((client.is_ok(), server.is_ok()), (expected, expected), "{i} {j}");
         }
     }
-    let proof = meet(&machines[1], &machines[2]).await.0.unwrap().proof().clone();
+    let proof = connect(&machines[1], &machines[2]).await.0.unwrap().proof().clone();
     assert!(machines[1].still_accepts(&proof, SystemTime::now()));
     let end = SystemTime::UNIX_EPOCH + Duration::from_secs(1100 * 365 * 86400);
     assert!(!machines[1].still_accepts(&proof, end));
 }
 
 #[tokio::test]
-async fn the_companys_other_machines_are_no_agents() {
-    let (company, names) = (Company::new(), &["*.cairn.example"]);
-    let agent = Machine::new().pki(&company, &leaf("a.cairn.example"), names).open().unwrap();
+async fn certificate_without_an_agent_name_is_rejected() {
+    let (ca, names) = (ExternalCa::new(), &["*.cairn.example"]);
+    let agent = Machine::new().pki(&ca, &leaf("a.cairn.example"), names).open().unwrap();
     let wide = &["*.cairn.example", "*.web.example"];
-    let other = Machine::new().pki(&company, &leaf("b.web.example"), wide).open().unwrap();
-    let (client, server) = meet(&other, &agent).await;
-    let refused = server.unwrap_err();
-    assert!(matches!(refused, HandshakeError::Refused(CertificateFault::Name { .. })));
-    assert!(refused.to_string().contains("b.web.example"), "{refused}");
+    let other = Machine::new().pki(&ca, &leaf("b.web.example"), wide).open().unwrap();
+    let (client, server) = connect(&other, &agent).await;
+    let error = server.unwrap_err();
+    assert!(matches!(error, HandshakeError::Refused(CertificateFault::Name { .. })));
+    assert!(error.to_string().contains("b.web.example"), "{error}");
     assert!(matches!(client, Err(HandshakeError::RefusedByPeer)));
-    assert!(matches!(meet(&agent, &other).await.0, Err(HandshakeError::Refused(_))));
+    assert!(matches!(connect(&agent, &other).await.0, Err(HandshakeError::Refused(_))));
 }
 
 #[tokio::test]
-async fn a_certificate_that_ended_is_named_and_a_new_one_read() {
-    let (company, names) = (Company::new(), &["*.cairn.example"]);
-    let ended = Leaf { until: 2020, ..leaf("a.cairn.example") };
-    let machine = Machine::new().pki(&company, &ended, names);
+async fn expired_certificate_is_reported_and_renewal_is_reloaded() {
+    let (ca, names) = (ExternalCa::new(), &["*.cairn.example"]);
+    let expired = Leaf { expiry_year: 2020, ..leaf("a.cairn.example") };
+    let machine = Machine::new().pki(&ca, &expired, names);
     let own = machine.open().unwrap();
     let error = own.check(SystemTime::now()).unwrap_err().to_string();
     assert!(error.contains("tls.crt") && error.contains("2020-01-01"), "{error}");
     assert!(matches!(
-        meet(&own, &own).await.0,
+        connect(&own, &own).await.0,
         Err(HandshakeError::Refused(CertificateFault::Time { .. }))
     ));
-    let _machine = machine.pki(&company, &leaf("a.cairn.example"), names);
+    let _machine = machine.pki(&ca, &leaf("a.cairn.example"), names);
     assert!(own.reload().unwrap() && own.check(SystemTime::now()).is_ok());
-    assert!(meet(&own, &own).await.0.is_ok());
+    assert!(connect(&own, &own).await.0.is_ok());
 }
 
 #[test]
-fn a_bad_file_is_named_with_the_reason() {
-    let company = Company::new();
+fn invalid_file_errors_give_path_and_reason() {
+    let ca = ExternalCa::new();
     let good = || {
         let agent = leaf("a.cairn.example");
-        Machine::new().pki(&company, &agent, &["*.cairn.example"])
+        Machine::new().pki(&ca, &agent, &["*.cairn.example"])
     };
-    let (certificate, key) = company.issue(&leaf("b.cairn.example"));
+    let (certificate, key) = ca.issue(&leaf("b.cairn.example"));
     let server_only =
         Leaf { usages: vec![ExtendedKeyUsagePurpose::ServerAuth], ..leaf("a.cairn.example") };
-    type Spoil<'a> = &'a dyn Fn(&mut Machine);
-    let cases: [(&str, Spoil<'_>, &[&str]); 9] = [
+    type Corruption<'a> = &'a dyn Fn(&mut Machine);
+    let cases: [(&str, Corruption<'_>, &[&str]); 9] = [
         ("other key", &|m| m.write("tls.key", &key), &["tls.key", "tls.crt"]),
         ("no key", &|m| m.write("tls.key", &certificate), &["tls.key", "private key"]),
         ("no certificate", &|m| m.write("tls.crt", "\n"), &["tls.crt", "no certificate"]),
-        ("no authority", &|m| m.write("ca.crt", &key), &["ca.crt", "no certificate"]),
-        ("cut", &|m| m.write("ca.crt", &company.pem[..200]), &["ca.crt"]),
-        (
-            "other authority",
-            &|m| m.write("ca.crt", &Company::new().pem),
-            &["tls.crt", "trusted CA"],
-        ),
+        ("no CA", &|m| m.write("ca.crt", &key), &["ca.crt", "no certificate"]),
+        ("truncated", &|m| m.write("ca.crt", &ca.pem[..200]), &["ca.crt"]),
+        ("other CA", &|m| m.write("ca.crt", &ExternalCa::new().pem), &["tls.crt", "trusted CA"]),
         ("no pattern", &|m| m.names.clear(), &["ca.crt", "pattern"]),
         (
             "other pattern",
@@ -287,20 +283,20 @@ fn a_bad_file_is_named_with_the_reason() {
         (
             "server only",
             &|m| {
-                let (certificate, key) = company.issue(&server_only);
+                let (certificate, key) = ca.issue(&server_only);
                 m.write("tls.crt", &certificate);
                 m.write("tls.key", &key);
             },
             &["tls.crt", "client auth"],
         ),
     ];
-    for (what, spoil, expected) in cases {
+    for (case, corrupt, expected) in cases {
         let mut machine = good();
         machine.open().unwrap();
-        spoil(&mut machine);
+        corrupt(&mut machine);
         let error = machine.open().unwrap_err();
         let text = error.to_string();
-        assert!(expected.iter().all(|part| text.contains(part)), "{what}: {text}");
+        assert!(expected.iter().all(|part| text.contains(part)), "{case}: {text}");
         assert!(!error.hint().is_empty());
     }
     let machine = good().secrets(&[OLD]);
@@ -310,24 +306,24 @@ fn a_bad_file_is_named_with_the_reason() {
 }
 
 #[tokio::test]
-async fn what_is_no_agent_is_an_error_and_no_hang() {
+async fn non_tls_peer_fails_without_hanging() {
     let own = Machine::new().secrets(&[OLD]).open().unwrap();
-    let says = |bytes: &'static [u8], dials: bool| {
+    let handshake_error = |bytes: &'static [u8], dials: bool| {
         let own = own.clone();
         async move {
             let (mut dialled, mut accepted) = tcp().await;
             let other = if dials { &mut dialled } else { &mut accepted };
             other.write_all(bytes).await.unwrap();
-            let met = match dials {
+            let result = match dials {
                 true => timeout(Duration::from_secs(20), own.accept(accepted)).await,
                 false => timeout(Duration::from_secs(20), own.connect(dialled)).await,
             };
-            met.expect("garbage ends a handshake").unwrap_err()
+            result.expect("handshake timed out").unwrap_err()
         }
     };
     for dials in [true, false] {
         for garbage in [&b"GET / HTTP/1.1\r\nhost: a\r\n\r\n"[..], &[0xff; 64], &[0; 64]] {
-            let error = says(garbage, dials).await;
+            let error = handshake_error(garbage, dials).await;
             assert!(matches!(error, HandshakeError::NotAgent), "{garbage:?}: {error:?}");
         }
     }

@@ -13,63 +13,54 @@ use webpki::{EndEntityCert, KeyUsage};
 use super::authority::cluster_of;
 use super::name::NamePattern;
 
-/// Letters of a certificate's names that an error shows.
+/// Maximum number of characters of a certificate's names in an error.
 const NAMES_SHOWN_MAX: usize = 200;
 
-/// Which end of a connection showed a certificate.
+/// The side of a connection that presented a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
-    /// The one that dialled.
     Client,
-    /// The one that was dialled.
     Server,
 }
 
-/// Why a certificate is not accepted.
+/// The reason why a certificate is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateFault {
-    /// Another secret made it.
+    /// The certificate derives from another cluster secret.
     #[error("it belongs to cluster {cluster}; accepted: {accepted}")]
     OtherCluster {
-        /// The name of that secret.
+        /// The fingerprint of the other secret.
         cluster: String,
-        /// What would be accepted.
+        /// The accepted clusters and name patterns.
         accepted: String,
     },
-    /// None of the accepted authorities issued it.
+    /// No trusted CA issued the certificate.
     #[error("it was not issued by a trusted CA (names: {names}); accepted: {accepted}")]
     OtherAuthority {
-        /// The names in it.
         names: String,
-        /// What would be accepted.
+        /// The accepted clusters and name patterns.
         accepted: String,
     },
-    /// The authority is accepted, the name is not an agent's.
+    /// The CA is trusted, but no name matches an agent name pattern.
     #[error("its names ({names}) match none of the agent name patterns: {patterns}")]
-    Name {
-        /// The names in it.
-        names: String,
-        /// The accepted ones.
-        patterns: String,
-    },
-    /// Its time is over, or has not come.
+    Name { names: String, patterns: String },
+    /// The certificate is expired or not yet valid.
     #[error("{bound}, and the time on this machine is {now}")]
     Time {
-        /// Its end or its begin.
+        /// Describes the violated validity bound.
         bound: String,
-        /// The time here.
         now: String,
     },
-    /// It may not be used for both ends of a connection, and agents dial each other.
+    /// The certificate must allow both client and server authentication, because agents dial each other.
     #[error("its extended key usage lacks {0}")]
     Usage(&'static str),
-    /// It is no certificate, or one that breaks a rule.
+    /// The certificate is malformed or otherwise invalid.
     #[error("it is invalid: {0}")]
     Invalid(String),
 }
 
 impl CertificateFault {
-    /// What to do about it.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             CertificateFault::OtherCluster { .. } => {
@@ -91,27 +82,27 @@ impl CertificateFault {
     }
 }
 
-/// The authorities of a company, and which of the names that they certify are agents'.
+/// External CAs, and the patterns that identify agents among the names that they certify.
 #[derive(Debug)]
 pub(super) struct Pki {
     pub(super) anchors: Vec<TrustAnchor<'static>>,
     pub(super) names: Vec<NamePattern>,
 }
 
-/// All that is accepted.
+/// Verifies peer certificates against the cluster secrets and external CAs.
 #[derive(Debug)]
-pub(super) struct Accepted {
+pub(super) struct PeerVerifier {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// One authority a secret, with the cluster's name.
+    /// The CA and the fingerprint of each secret.
     pub(super) secrets: Vec<(TrustAnchor<'static>, String)>,
     pub(super) pki: Option<Pki>,
-    /// The authorities' names, told to the peer so that it can show a certificate that fits.
+    /// The CAs' names, sent to the peer so that it can select a matching certificate.
     pub(super) hints: Vec<DistinguishedName>,
 }
 
-impl Accepted {
-    /// The validity period of a certificate. webpki has no accessor for it, but names the bound that a time
-    /// violates, and checks the time before the issuer.
+impl PeerVerifier {
+    /// Returns the validity period of a certificate. webpki has no accessor for it, but reports the bound
+    /// that a time violates, and checks the time before the issuer.
     pub(super) fn validity(&self, certificate: &CertificateDer<'_>) -> Option<Certificate> {
         let certificate = EndEntityCert::try_from(certificate).ok()?;
         let bound = |seconds| {
@@ -136,17 +127,17 @@ impl Accepted {
         Some(Certificate { not_before: bound(0).unwrap_or(0), not_after: bound(u64::MAX)? })
     }
 
-    /// Whether a certificate proves that its holder belongs here. `chain` begins with it.
+    /// Verifies that `chain`, leaf first, proves cluster membership.
     pub(super) fn verify(
         &self,
         side: Side,
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), CertificateFault> {
-        let Some((own, others)) = chain.split_first() else {
+        let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(CertificateFault::Invalid("no certificate was presented".to_owned()));
         };
-        let certificate = EndEntityCert::try_from(own).map_err(|error| invalid(&error))?;
+        let certificate = EndEntityCert::try_from(leaf).map_err(|error| invalid(&error))?;
         let (usage, usage_text) = match side {
             Side::Client => (KeyUsage::client_auth(), "client auth"),
             Side::Server => (KeyUsage::server_auth(), "server auth"),
@@ -154,14 +145,15 @@ impl Accepted {
         let verify = |anchors: &[TrustAnchor<'static>], now| {
             let algorithms = self.algorithms.all;
             certificate
-                .verify_for_usage(algorithms, anchors, others, now, usage, None, None)
+                .verify_for_usage(algorithms, anchors, intermediates, now, usage, None, None)
                 .map(|_| ())
         };
-        // No clock: a secret's certificates are valid for ever.
-        let always = UnixTime::since_unix_epoch(Duration::from_secs(1 << 30));
-        let is_of =
-            |anchor: &TrustAnchor<'static>| verify(std::slice::from_ref(anchor), always).is_ok();
-        if self.secrets.iter().any(|(anchor, _)| is_of(anchor)) {
+        // Use a fixed time, because certificates derived from a secret never expire.
+        let fixed_time = UnixTime::since_unix_epoch(Duration::from_secs(1 << 30));
+        let is_issued_by = |anchor: &TrustAnchor<'static>| {
+            verify(std::slice::from_ref(anchor), fixed_time).is_ok()
+        };
+        if self.secrets.iter().any(|(anchor, _)| is_issued_by(anchor)) {
             return Ok(());
         }
         if let Some(cluster) = cluster_of(certificate.issuer()) {
@@ -169,34 +161,34 @@ impl Accepted {
         }
         let names: Vec<&str> =
             certificate.valid_dns_names().chain(certificate.valid_uri_names()).collect();
-        let shown = || names.join(", ").escape_debug().take(NAMES_SHOWN_MAX).collect();
+        let name_list = || names.join(", ").escape_debug().take(NAMES_SHOWN_MAX).collect();
         let foreign =
-            || CertificateFault::OtherAuthority { names: shown(), accepted: self.to_string() };
+            || CertificateFault::OtherAuthority { names: name_list(), accepted: self.to_string() };
         let pki = self.pki.as_ref().ok_or_else(foreign)?;
         verify(&pki.anchors, now).map_err(|error| match error {
-            // The second: an authority of the same name with another key, as one that was made anew.
+            // A bad signature means a CA with the same name but another key, such as a recreated CA.
             webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => foreign(),
             webpki::Error::CertExpired { time, not_after } => CertificateFault::Time {
-                bound: format!("it expired at {}", text(not_after)),
-                now: text(time),
+                bound: format!("it expired at {}", format_time(not_after)),
+                now: format_time(time),
             },
             webpki::Error::CertNotValidYet { time, not_before } => CertificateFault::Time {
-                bound: format!("it is not valid before {}", text(not_before)),
-                now: text(time),
+                bound: format!("it is not valid before {}", format_time(not_before)),
+                now: format_time(time),
             },
             webpki::Error::RequiredEkuNotFoundContext(_) => CertificateFault::Usage(usage_text),
             other => invalid(&other),
         })?;
-        // The library's own check compares a certificate with one name that is known beforehand.
-        // Here it is the other way round: a pattern is known, and any name that fits it will do.
-        if !names.iter().any(|name| pki.names.iter().any(|pattern| pattern.fits(name))) {
-            return Err(CertificateFault::Name { names: shown(), patterns: list(&pki.names) });
+        // webpki can only check for one known name, whereas any name that matches a pattern is acceptable
+        // here.
+        if !names.iter().any(|name| pki.names.iter().any(|pattern| pattern.matches(name))) {
+            return Err(CertificateFault::Name { names: name_list(), patterns: list(&pki.names) });
         }
         Ok(())
     }
 }
 
-impl fmt::Display for Accepted {
+impl fmt::Display for PeerVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clusters = self.secrets.iter().map(|(_, cluster)| format!("cluster {cluster}"));
         let pki = self.pki.iter().map(|pki| list(&pki.names));
@@ -204,12 +196,12 @@ impl fmt::Display for Accepted {
     }
 }
 
-/// A clock before 1970 is one that was never set.
+/// Converts a system time. Times before 1970, from an unset clock, become 0.
 pub(super) fn unix(time: SystemTime) -> UnixTime {
     UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-fn text(time: UnixTime) -> String {
+fn format_time(time: UnixTime) -> String {
     instant_text(i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000))
 }
 

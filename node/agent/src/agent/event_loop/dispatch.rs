@@ -3,7 +3,7 @@
 use cairn_control::election;
 use cairn_coordinator::{Leadership, WatchEvent};
 use cairn_gossip::{BundleHead, Input, Notice};
-use cairn_trust::timer_checkpoint::Handled;
+use cairn_trust::timer_checkpoint::TimerCheckpoint;
 use cairn_types::events::Consumers;
 
 use super::EventLoop;
@@ -152,7 +152,7 @@ impl EventLoop {
             }
             Request::TimersHandled { channel, until_ms } => {
                 if handled_ms(replica, &channel).is_none_or(|handled_ms| handled_ms < until_ms) {
-                    io.keys.sign_checkpoint(&Handled { channel, until_ms }, fx);
+                    io.keys.sign_checkpoint(&TimerCheckpoint { channel, until_ms }, fx);
                 }
             }
             Request::Kill { record, reply } => {
