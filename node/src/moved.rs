@@ -18,7 +18,7 @@ pub mod agent {
 }
 pub mod api {
     pub use cairn_api::*;
-    pub use cairn_runtime::live::given as value;
+    pub use cairn_runtime::live::input_value as value;
     pub use cairn_types::{host, number, problem, query};
 }
 pub use crate::authoring::{compile, diagnostics, github, sarif};

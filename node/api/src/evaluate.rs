@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use cairn_runtime::live::json::{borrowed, refused};
+use cairn_runtime::live::json::{borrow_request, eval_problem};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::evaluate::{Batch, BatchResponse, Payload, batch_items};
 use cairn_types::problem::Problem;
@@ -57,7 +57,7 @@ pub async fn evaluate(
     let mut all: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
     let (mut requests, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
     for ((index, request), answer) in given.into_iter().enumerate().zip(&mut all) {
-        match borrowed(request) {
+        match borrow_request(request) {
             Ok(request) => {
                 requests.push(request);
                 places.push(index);
@@ -69,10 +69,10 @@ pub async fn evaluate(
         }
     }
     let encoded =
-        live.evaluate_and(&requests, |one| to_raw_value(&one.into_body::<Payload<'_>, _>()));
+        live.evaluate_with(&requests, |one| to_raw_value(&one.into_body::<Payload<'_>, _>()));
     for (index, result) in places.into_iter().zip(encoded) {
         let result = result.map_err(|error| {
-            let problem = refused(&error);
+            let problem = eval_problem(&error);
             let field = problem.location.field.as_deref().unwrap_or_default();
             let place = format!("requests[{index}]{field}");
             problem.field(place)

@@ -15,7 +15,7 @@ use cairn_bundle::ir::On;
 use cairn_bundle::rng::name_hash;
 use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
-use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, ParamInfo, Place};
+use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, Location, ParamInfo};
 use cairn_sdk::Scope;
 use cairn_sdk::report::Read;
 use cairn_types::bits::{Player, Seed};
@@ -145,7 +145,7 @@ impl Circumstances {
             // So that chance differs from player to player, and a flag stays what it is.
             seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
             now_ms: now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX)),
-            place: Place { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
+            location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
             ..EvalRequest::default()
         };
         Ok(Circumstances { channel: text("cairn.channel")?, request, attributes })
@@ -194,7 +194,7 @@ pub async fn one(
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;
-        let scope = live.scope(&at.request.place);
+        let scope = live.scope(&at.request.location);
         let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
         let flag = match live.param(&key, &scope) {
             Some(param) => Ok(of_param(param, metadata(&live))),
@@ -219,7 +219,7 @@ pub async fn all(State(api): State<Api>, headers: HeaderMap, body: Body) -> Resp
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
         let at = Circumstances::read(&bytes)?;
         let live = at.live(&api)?;
-        let scope = live.scope(&at.request.place);
+        let scope = live.scope(&at.request.location);
         let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
         Ok::<_, Failure>(flags(&live, &scope, &at))
     };
@@ -267,7 +267,7 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
     let evaluated = match is_off {
         true => Evaluated {
             fired: Vec::new(),
-            off: vec![name],
+            disabled: vec![name],
             outcomes: Vec::new(),
             pity: PityMap::new(),
             unknown_pity: Vec::new(),
@@ -323,7 +323,7 @@ fn flags(live: &Live, scope: &Scope, at: &Circumstances) -> Vec<Flag> {
             }
             let has = |names: &[&str]| names.contains(&name);
             let fires = has(&evaluated.fired);
-            let (reason, variant) = reason(has(&evaluated.off), fires);
+            let (reason, variant) = reason(has(&evaluated.disabled), fires);
             let (key, value) = (name.to_owned(), Decided::Fired(fires));
             flags.push(Flag { key, value, reason, variant, metadata: metadata.clone() });
         }

@@ -6,8 +6,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{Live, ParamInfo, Place};
+use cairn_runtime::live::json::eval_problem;
+use cairn_runtime::live::{Live, Location, ParamInfo};
 use cairn_sdk::report;
 use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
@@ -144,11 +144,11 @@ async fn answer(
 ) -> Result<Response, Problem> {
     let hold = wait::parse(which.wait.as_deref())?;
     let channel = which.channel.as_deref();
-    let place = Place { zone: which.zone.clone(), shard: which.shard.clone() };
+    let place = Location { zone: which.zone.clone(), shard: which.shard.clone() };
     let scope = |live: &Live| match live.scope(&place) {
         Ok(scope) => Ok(scope.into_owned()),
         Err(error) => {
-            let mut problem = refused(&error);
+            let mut problem = eval_problem(&error);
             // In the query there is no request around it.
             problem.location.field = error.field().map(|field| field.replacen('.', "", 1));
             Err(problem)

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use cairn_runtime::live::RollRequest;
-use cairn_runtime::live::json::refused;
+use cairn_runtime::live::json::eval_problem;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -32,6 +32,6 @@ pub async fn roll(
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
-    let result = live.roll(&request).map_err(|error| refused(&error))?.into();
+    let result = live.roll(&request).map_err(|error| eval_problem(&error))?.into();
     Ok(Json(RollResponse { served: live.served(), table, seed, result }).into_response())
 }

@@ -5,7 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use cairn_runtime::live::Signaller;
+use cairn_runtime::live::SignalSource;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -72,6 +72,6 @@ pub async fn tell(
             .field("version"));
     }
     let reason = (!signal.ok).then(|| reason.chars().take(REASON_CHARS_MAX).collect());
-    live.figures().signal(Signaller::Client(signal.game), reason);
+    live.gate_metrics().signal(SignalSource::Client(signal.game), reason);
     Ok(Json(live.served()).into_response())
 }

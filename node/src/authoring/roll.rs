@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use cairn_client::escape;
 use cairn_ruleset::value::instant_text;
-use cairn_runtime::live::json::refused;
+use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{Live, RollRequest};
 use cairn_types::bits;
 use cairn_types::body::from_json;
@@ -151,7 +151,8 @@ fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
-    let fallen: RollResult = live.roll(&request).map_err(|error| problem(refused(&error)))?.into();
+    let fallen: RollResult =
+        live.roll(&request).map_err(|error| problem(eval_problem(&error)))?.into();
     let mut answer = serde_json::json!({
         "ruleset": live.ruleset(),
         "version": live.version(),

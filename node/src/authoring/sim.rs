@@ -19,8 +19,8 @@ use cairn_ruleset::sim::odds::{self, Declared};
 use cairn_ruleset::sim::plot::{self, Bar};
 use cairn_ruleset::sim::{self, Plan, ROLLS_PER_PLAYER, ROLLS_PER_PLAYER_MAX, RUNS_MAX, Tally};
 use cairn_ruleset::{rng, value};
-use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{EvalRequest, LeftOut};
+use cairn_runtime::live::json::eval_problem;
+use cairn_runtime::live::{EvalRequest, Exclusion};
 use cairn_sdk::ImageBytes;
 use cairn_types::bits;
 use cairn_types::body::from_json;
@@ -228,20 +228,20 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let trigger = args.trigger.as_deref();
     let read = trigger.and_then(|trigger| opened.reads_of_table(trigger, table.name));
     let reads = |field| read.as_ref().is_none_or(|read| read.fields.contains(&field));
-    let eligible = live.eligible_reading(&request(args, judged_at_ms)?, &reads);
-    let eligible = eligible.map_err(|error| problem(refused(&error)))?;
-    let absent = |out: LeftOut| Absent {
+    let eligible = live.eligible_partial(&request(args, judged_at_ms)?, &reads);
+    let eligible = eligible.map_err(|error| problem(eval_problem(&error)))?;
+    let absent = |out: Exclusion| Absent {
         when: opened.condition(&out.table, &out.entry).map(str::to_owned),
         reads: trigger.and_then(|trigger| opened.reads(trigger, &out.table, &out.entry)),
-        judged: out.judged,
+        judged: out.evaluated,
         entry: match out.table == table.name {
             true => out.entry,
             false => format!("{}.{}", out.table, out.entry),
         },
     };
-    let judged_at_ms = judged_at_ms.filter(|_| live.judges(table.index, &eligible));
+    let judged_at_ms = judged_at_ms.filter(|_| live.evaluates_conditions(table.index, &eligible));
     let left_out: Vec<Absent> =
-        live.left_out(table.index, &eligible).into_iter().map(absent).collect();
+        live.excluded(table.index, &eligible).into_iter().map(absent).collect();
     let masks = eligible.iter().map(|one| one.mask).collect();
     let plan = Plan {
         table: table.index,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn::live::{EvalRequest, Live, Place};
+use cairn::live::{EvalRequest, Live, Location};
 use cairn_merkle::Digest;
 use cairn_ruleset::ir::Type;
 use cairn_ruleset::lang::Source;
@@ -82,13 +82,13 @@ impl Doors {
     }
 
     fn by_api(&self, asked: &Asked) -> Answer {
-        let level = cairn::live::Given::Number(asked.level.to_string());
+        let level = cairn::live::InputValue::Number(asked.level.to_string());
         let request = EvalRequest {
             trigger: Some("kill".to_owned()),
             context: [("level".to_owned(), level)].into(),
             seed: asked.seed,
             now_ms: Some(asked.now_ms),
-            place: Place { zone: asked.zone.map(str::to_owned), shard: None },
+            location: Location { zone: asked.zone.map(str::to_owned), shard: None },
             active: asked
                 .evening
                 .map(|active| ("evening".to_owned(), active))

@@ -8,7 +8,7 @@ use cairn_control::kill::Kills;
 use cairn_core::{ActivationRecord, Agent, Input, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
-use cairn_runtime::live::{LiveTable, read_by_older_games};
+use cairn_runtime::live::{LiveTable, used_by_older_sdks};
 use cairn_runtime::stage::{StageError, Staged, Stager};
 use cairn_store::Store;
 use cairn_trust::identity::{Verifier, blobs_of};
@@ -90,7 +90,7 @@ impl Activator {
         // What was superseded during staging was neither activated nor rejected.
         self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
         let files = self.files.staging(&channel, digest, core);
-        if files.is_none() && self.staged.get(&digest).is_some_and(Staged::is_whole) {
+        if files.is_none() && self.staged.get(&digest).is_some_and(Staged::is_compiled) {
             return fx.input(Input::Staged { channel, generation, digest, result: Ok(()) });
         }
         self.staging_since.insert((channel.clone(), generation), Instant::now());
@@ -104,7 +104,7 @@ impl Activator {
         fx: &mut Fx,
     ) {
         let (span, stager) = (self.stage_span(&channel, generation, &digest), self.stager.clone());
-        let known = self.staged.get(&digest).filter(|staged| staged.is_whole()).cloned();
+        let known = self.staged.get(&digest).filter(|staged| staged.is_compiled()).cloned();
         let staging = async move {
             let staged = match known {
                 Some(staged) => Ok(staged),
@@ -142,7 +142,7 @@ impl Activator {
                 self.staged.insert(digest, staged);
                 None
             }
-            Err(error) if error.passes() => {
+            Err(error) if error.is_transient() => {
                 return self.put_off(&channel, generation, goal, &error, fx);
             }
             Err(error) => Some(error.fault()),
@@ -243,7 +243,7 @@ impl Activator {
             channel, generation, version = record.version, digest = %record.digest, "active"
         );
         self.retries.settled(&channel, generation);
-        if !staged.is_whole() {
+        if !staged.is_compiled() {
             self.retries.soon(&channel, generation, Goal::Serve(record), fx.now());
         }
         self.forget_staged(core);
@@ -285,7 +285,7 @@ impl Activator {
             }
             match goal {
                 Goal::Serve(record)
-                    if self.staged.get(&record.digest).is_some_and(Staged::is_whole) =>
+                    if self.staged.get(&record.digest).is_some_and(Staged::is_compiled) =>
                 {
                     self.activate(channel, record, core, kills, fx);
                 }
@@ -379,7 +379,7 @@ impl Activator {
         let channels = core.channels();
         let kept = channels.iter().flat_map(|one| one.kept.iter().chain(&one.candidate));
         let dir = self.store.dir();
-        let older = self.channels.iter().flat_map(|channel| read_by_older_games(channel, dir));
+        let older = self.channels.iter().flat_map(|channel| used_by_older_sdks(channel, dir));
         for digest in kept.map(|record| record.digest).chain(older) {
             if core.replica().bundle(&digest).is_some() {
                 continue;

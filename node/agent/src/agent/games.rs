@@ -77,7 +77,7 @@ impl Games {
                     if !copied {
                         changes.mark_changed();
                     }
-                    let stale_ms = live.heard().staleness_ms();
+                    let stale_ms = live.contact().staleness_ms();
                     // One page of a file that is there: no thread for that.
                     self.beat(&Beat { run: self.run, count, stale_ms })
                 }

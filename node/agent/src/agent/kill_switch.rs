@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_control::kill::{Disabled, Kill, Kills, Record, Register};
 use cairn_gossip::{Input, Notice, Time};
-use cairn_runtime::live::{LiveTable, Switched};
+use cairn_runtime::live::{KillState, LiveTable};
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
@@ -34,8 +34,8 @@ pub(super) struct KillSwitches {
 }
 
 /// What to disable in a version; `is_in` tells whether it has a rule in a fragment.
-pub(super) fn switched(disabled: &Disabled, is_in: impl Fn(&str, &str) -> bool) -> Switched {
-    Switched { kills: cairn_sdk::Kills::new(disabled.names(is_in)), changes: disabled.changes }
+pub(super) fn switched(disabled: &Disabled, is_in: impl Fn(&str, &str) -> bool) -> KillState {
+    KillState { kills: cairn_sdk::Kills::new(disabled.names(is_in)), changes: disabled.changes }
 }
 
 impl KillSwitches {
@@ -131,7 +131,7 @@ impl KillSwitches {
         let Some(live) = self.live.load(channel) else { return };
         let switched =
             switched(&kills.disabled(channel), |rule, fragment| live.has_rule_in(rule, fragment));
-        let Err(error) = self.live.switch(channel, &switched, self.store.dir()) else {
+        let Err(error) = self.live.set_kills(channel, &switched, self.store.dir()) else {
             self.unwritten.remove(channel);
             return;
         };

@@ -88,7 +88,7 @@ impl Socket {
                     if let Err(error) = read(stream, &live, &worked, &mut presence).await {
                         let kind = error.kind();
                         if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
-                            presence.iter().for_each(Presence::dismiss);
+                            presence.iter().for_each(Presence::close);
                         }
                         tracing::debug!(%error, "a game's report connection ended");
                     }
@@ -141,7 +141,7 @@ fn take(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
             presence.report(activity);
         }
     }
-    live.take_report(report);
+    live.record_report(report);
 }
 
 /// Runs `work` in turn with all other connections. The lock is fair, so a flood delays nobody by more than a turn.

@@ -12,7 +12,7 @@ use cairn_control::timers::{Instant, LiveVersion, Skipped, View};
 use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, Dot, EventKey, Level, Replication};
 use cairn_merkle::Digest;
-use cairn_runtime::live::{EvalRequest, Live, Place};
+use cairn_runtime::live::{EvalRequest, Live, Location};
 use cairn_sdk::Kills;
 use cairn_types::evaluate::PityMap;
 use cairn_types::value::JsonValue;
@@ -108,7 +108,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         seed: seed(&instant.digest, &instant.timer, instant.at_ms),
         player: 0,
         // Whoever leads, wherever it runs: the whole fleet gets the same broadcast.
-        place: Place::nowhere(),
+        location: Location::unscoped(),
         now_ms: Some(instant.at_ms),
         counters: BTreeMap::new(),
         active: BTreeMap::new(),
@@ -230,7 +230,7 @@ impl Host for AgentHost {
                 ));
             };
             let kills = self.kills().get(&instant.channel).cloned().unwrap_or_default();
-            broadcasts(&live.under(&kills), instant)
+            broadcasts(&live.with_kills(&kills), instant)
         }
         .boxed()
     }

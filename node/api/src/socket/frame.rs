@@ -4,7 +4,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use cairn_bundle::ir::On;
 use cairn_bundle::layout::context_bytes;
 use cairn_bundle::loot::Drop;
-use cairn_runtime::live::{Answers, EvalError, Packed};
+use cairn_runtime::live::{EvalError, Packed, ResultSink};
 use cairn_sdk::report::{Activity, Read};
 use cairn_sdk::{Decision, Emission};
 use cairn_types::body::BODY_BYTES_MAX;
@@ -261,7 +261,7 @@ impl<'a> Writer<'a> {
     /// What fell.
     pub fn loot(&mut self, drops: &[Drop<'_>]) {
         self.drops = self.count();
-        drops.iter().for_each(|drop| self.fell(*drop));
+        drops.iter().for_each(|drop| self.dropped(*drop));
     }
 
     /// A player's misses, but for those that are 0.
@@ -315,7 +315,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl Answers for Writer<'_> {
+impl ResultSink for Writer<'_> {
     #[inline(always)]
     fn begin(&mut self, decision: &Decision<'_>) {
         self.open(DECIDED);
@@ -338,7 +338,7 @@ impl Answers for Writer<'_> {
     }
 
     #[inline(always)]
-    fn fell(&mut self, Drop { item, count, .. }: Drop<'_>) {
+    fn dropped(&mut self, Drop { item, count, .. }: Drop<'_>) {
         // A bundle's names have 128 bytes at most.
         self.lowest::<6>(u64::from(count) | (item.len() as u64) << 32);
         self.bytes(item.as_bytes());
@@ -351,7 +351,7 @@ impl Answers for Writer<'_> {
         self.close();
     }
 
-    fn refuse(&mut self, why: &EvalError) {
+    fn fail(&mut self, why: &EvalError) {
         self.outbox.truncate(self.answer);
         self.open(NOT_DECIDED);
         self.bytes(&serde_json::to_vec(&problem_of(why)).unwrap_or_default());
@@ -375,7 +375,7 @@ mod tests {
                     writer.open(DECIDED);
                     writer.loot(&[Drop { table: 0, entry: 1, item: "gold", count: 5 }]);
                 }
-                writer.refuse(&why);
+                writer.fail(&why);
                 writer.open(DECIDED);
                 writer.end(&[]);
             }

@@ -18,8 +18,8 @@ use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::BytesMut;
-use cairn_runtime::live::json::refused;
-use cairn_runtime::live::{Caller, ChannelUsage, EvalError, Game, Live, Place, Presence};
+use cairn_runtime::live::json::eval_problem;
+use cairn_runtime::live::{ChannelUsage, EvalError, EvalSession, Game, Live, Location, Presence};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use futures::future::OptionFuture;
@@ -70,7 +70,7 @@ pub async fn open(
             .hint("docs/socket.md describes the upgrade; the Go and Node packages perform it"));
     }
     let live = api.live(which.channel.as_deref())?;
-    let place = Place { zone: which.zone, shard: which.shard };
+    let place = Location { zone: which.zone, shard: which.shard };
     live.scope(&place).map_err(|error| problem_of(&error))?;
     let usage = USAGE.try_with(Arc::clone).map_err(|_| {
         // Every connection of the server has one.
@@ -130,11 +130,11 @@ enum Next {
 /// One client, from its first frame to its last.
 struct Conversation {
     api: Api,
-    place: Place,
+    place: Location,
     /// The newest version that this connection knows of.
     live: Arc<Live>,
     /// Evaluates on the last version that was announced; `None` before the first.
-    caller: Option<Caller>,
+    caller: Option<EvalSession>,
     feed: Option<Feed>,
     presence: Option<Presence>,
     outbox: Vec<u8>,
@@ -187,7 +187,7 @@ impl Conversation {
                 () = &mut ends => break,
             }
         }
-        self.presence.iter().for_each(Presence::dismiss);
+        self.presence.iter().for_each(Presence::close);
         io.shutdown().await
     }
 
@@ -250,7 +250,7 @@ impl Conversation {
 
 /// Answers one frame.
 fn one(
-    caller: &mut Caller,
+    caller: &mut EvalSession,
     presence: Option<&Presence>,
     outbox: &mut Vec<u8>,
     kind: u32,
@@ -265,11 +265,11 @@ fn one(
             writer.finish();
         }
         Asked::Failed(trigger, count, message) => {
-            caller.live().take_errors(trigger, count, &message)
+            caller.live().record_errors(trigger, count, &message)
         }
         Asked::Progress { activity, reads, version, message } => {
             if version == caller.live().version() {
-                caller.live().take_reads(reads, &message);
+                caller.live().record_reads(reads, &message);
             }
             if let Some((presence, activity)) = presence.zip(activity) {
                 presence.report(activity);
@@ -290,13 +290,19 @@ fn one(
 }
 
 /// Tells a version, for whoever asks it from now on.
-fn meet(live: Arc<Live>, place: &Place, listing: Option<&Listing>, outbox: &mut Vec<u8>) -> Caller {
+fn meet(
+    live: Arc<Live>,
+    place: &Location,
+    listing: Option<&Listing>,
+    outbox: &mut Vec<u8>,
+) -> EvalSession {
     // It fitted when the connection was opened, and a version has no say in it.
-    let scope = live.scope(place).map_or_else(|_| live.home().clone(), |scope| scope.into_owned());
+    let scope =
+        live.scope(place).map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
     let mut writer = Writer::new(outbox, frame::VERSION);
     writer.bytes(&serde_json::to_vec(&Described::of(&live, &scope, listing)).unwrap_or_default());
     writer.finish();
-    Caller::new(live, scope)
+    EvalSession::new(live, scope)
 }
 
 fn refuse(outbox: &mut Vec<u8>, problem: &Problem) {
@@ -307,7 +313,7 @@ fn refuse(outbox: &mut Vec<u8>, problem: &Problem) {
 
 /// Without a request around it, a field has no dot before it.
 fn problem_of(error: &EvalError) -> Problem {
-    let mut problem = refused(error);
+    let mut problem = eval_problem(error);
     let field = problem.location.field.take();
     problem.location.field = field.map(|field| field.trim_start_matches('.').to_owned());
     problem

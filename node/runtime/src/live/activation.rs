@@ -12,39 +12,39 @@ use cairn_sdk::kills::{encode, kills_path};
 use cairn_sdk::live::{LiveRecord, format_record_path, generation_path, word};
 use cairn_store::{StateDir, StoreError};
 
-use super::{Figures, Live, LiveTable, Switched, traffic};
+use super::{GateMetrics, KillState, Live, LiveTable, traffic};
 use crate::stage::{StageError, Staged};
 
 impl LiveTable {
-    /// Make a staged version live. Readers of the files see it first, then, with one atomic
-    /// store, readers of this process. When the files cannot be written both go on with what they
-    /// have; only where nothing answers yet, this process does.
+    /// Activates a staged version: first in the files that games read, then atomically in this process. If
+    /// the files cannot be written, this process switches only if it has no live version yet or the disk is
+    /// full.
     pub fn activate(
         &self,
         channel: &str,
         record: &ActivationRecord,
         staged: &Staged,
-        switched: &Switched,
+        disabled: &KillState,
         dir: &StateDir,
     ) -> Result<(), StageError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
         let format = staged.loaded.version().image().format();
-        let write = || write_files(channel, record, format, switched, dir);
-        let written = dir.write_urgent(write);
-        // A full disk may stay so for long: who asks this agent is not kept on the version before.
-        if written.as_ref().is_err_and(|error| !error.is_full()) && slot.load().is_some() {
-            return Ok(written?);
+        let write = || write_files(channel, record, format, disabled, dir);
+        let result = dir.write_urgent(write);
+        // A disk may stay full for a long time, and API clients should not be held on the old version.
+        if result.as_ref().is_err_and(|error| !error.is_full()) && slot.load().is_some() {
+            return Ok(result?);
         }
-        let figures = slot.load().as_ref().map_or_else(Figures::default, |before| {
-            Figures::after(before.figures(), before.digest(), record.digest)
+        let metrics = slot.load().as_ref().map_or_else(GateMetrics::default, |previous| {
+            GateMetrics::after(previous.gate_metrics(), previous.digest(), record.digest)
         });
         let live = Live {
             channel: channel.to_owned(),
             record: record.clone(),
-            heard: self.heard.clone(),
+            contact: self.contact.clone(),
             latency: self.latency.clone(),
-            figures: Arc::new(figures),
-            kills: switched.kills.clone(),
+            metrics: Arc::new(metrics),
+            kills: disabled.kills.clone(),
             loaded: staged.loaded.clone(),
             digests: Arc::default(),
             traffic: self
@@ -52,58 +52,60 @@ impl LiveTable {
                 .get(channel)
                 .map(|usage| Arc::new(traffic::Traffic::new(usage.clone()))),
         };
-        slot.load().iter().for_each(|before| live.succeed(before));
-        let before = slot.swap(Some(Arc::new(live)));
-        if let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.loaded, &staged.loaded)) {
-            if before.loaded.is_awake() {
+        slot.load().iter().for_each(|previous| live.prune_usage(previous));
+        let previous = slot.swap(Some(Arc::new(live)));
+        if let Some(previous) =
+            previous.filter(|previous| !Arc::ptr_eq(&previous.loaded, &staged.loaded))
+        {
+            if previous.loaded.is_warm() {
                 let next = staged.loaded.clone();
-                tokio::task::spawn_blocking(move || next.wake());
+                tokio::task::spawn_blocking(move || next.warm_up());
             }
-            before.loaded.rest();
+            previous.loaded.unload();
         }
         self.changes.send_modify(|count| *count += 1);
-        Ok(written?)
+        Ok(result?)
     }
 
-    /// Switch off exactly these on a channel. Who reads in this process obeys at once, also when the
-    /// files for the others could not be written.
-    pub fn switch(
+    /// Replaces a channel's kill switches. They take effect in this process immediately, even if the files
+    /// for games cannot be written.
+    pub fn set_kills(
         &self,
         channel: &str,
-        switched: &Switched,
+        disabled: &KillState,
         dir: &StateDir,
     ) -> Result<(), StoreError> {
         let Some(slot) = self.slots.get(channel) else { return Ok(()) };
-        // What goes live later is told what is off when it does.
+        // A later activation supplies the kill switches itself.
         let Some(live) = slot.load_full() else { return Ok(()) };
-        if *live.kills() != switched.kills {
-            slot.store(Some(Arc::new(live.under(&switched.kills))));
+        if *live.kills() != disabled.kills {
+            slot.store(Some(Arc::new(live.with_kills(&disabled.kills))));
         }
-        let written = dir.write_urgent(|| {
-            write_kills(channel, switched, dir)?;
-            write_word(channel, live.generation(), switched, dir)
+        let result = dir.write_urgent(|| {
+            write_kills(channel, disabled, dir)?;
+            write_marker(channel, live.generation(), disabled, dir)
         });
-        // After the files: games of other users read copies of them.
+        // Notify after writing, because games of other users read copies of these files.
         self.changes.send_modify(|count| *count += 1);
-        written
+        result
     }
 }
 
-/// The names, by rename. Where nothing was ever switched off there is no file.
-fn write_kills(channel: &str, switched: &Switched, dir: &StateDir) -> Result<(), StoreError> {
+/// Atomically writes the disabled names. A channel that never had a kill switch has no file.
+fn write_kills(channel: &str, disabled: &KillState, dir: &StateDir) -> Result<(), StoreError> {
     let path = kills_path(dir.root(), channel);
-    // One may be left of kills that are not believed any more.
-    if *switched == Switched::default() && !path.exists() {
+    // An existing file may list kill switches that are no longer trusted, and must be overwritten.
+    if *disabled == KillState::default() && !path.exists() {
         return Ok(());
     }
-    let bytes = encode(channel, &switched.kills);
+    let bytes = encode(channel, &disabled.kills);
     match std::fs::read(&path).is_ok_and(|found| found == bytes) {
         true => Ok(()),
         false => dir.write_cached(&path, &bytes),
     }
 }
 
-/// A restart finds what it left: nothing is written again.
+/// Skips the write if the file is unchanged, as it is after a restart.
 fn write_changed(path: &Path, bytes: &[u8], dir: &StateDir) -> Result<(), StoreError> {
     if std::fs::read(path).is_ok_and(|found| found == bytes) {
         return Ok(());
@@ -111,34 +113,35 @@ fn write_changed(path: &Path, bytes: &[u8], dir: &StateDir) -> Result<(), StoreE
     dir.write_cached(path, bytes)
 }
 
-/// The word that makes readers look, after what they are to see.
-fn write_word(
+/// Updates the mapped 64-bit change marker that readers poll. Must be called after the other files are
+/// written.
+fn write_marker(
     channel: &str,
     generation: u64,
-    switched: &Switched,
+    disabled: &KillState,
     dir: &StateDir,
 ) -> Result<(), StoreError> {
     let path = generation_path(dir.root(), channel);
-    let word = word(generation, switched.changes).to_le_bytes();
+    let word = word(generation, disabled.changes).to_le_bytes();
     match OpenOptions::new().write(true).open(&path) {
         // In place: readers have it mapped, and a rename would leave them on the old file.
-        Ok(file) if file.metadata().is_ok_and(|about| about.len() == word.len() as u64) => {
+        Ok(file) if file.metadata().is_ok_and(|metadata| metadata.len() == word.len() as u64) => {
             file.write_all_at(&word, 0).map_err(StoreError::io("write", &path))
         }
         _ => dir.write_cached(&path, &word),
     }
 }
 
-/// What readers on this machine map: what is switched off, before the version that it is off of, and
-/// the word that makes them look.
+/// Writes the files for local readers, in order: the kill switches, the version that they apply to, and the
+/// change marker.
 fn write_files(
     channel: &str,
     record: &ActivationRecord,
     format: u32,
-    switched: &Switched,
+    disabled: &KillState,
     dir: &StateDir,
 ) -> Result<(), StoreError> {
-    write_kills(channel, switched, dir)?;
+    write_kills(channel, disabled, dir)?;
     let live = LiveRecord {
         channel: channel.to_owned(),
         generation: record.generation,
@@ -146,14 +149,14 @@ fn write_files(
         version: record.version.clone(),
         image: format!("{}.img", record.digest),
     };
-    // Games that cannot read this image keep the record of the last one that they can.
+    // Each image format has its own record, so older games keep the last version that they can read.
     write_changed(&format_record_path(dir.root(), channel, format), &live.encode(), dir)?;
-    write_word(channel, record.generation, switched, dir)
+    write_marker(channel, record.generation, disabled, dir)
 }
 
-/// What games on this machine read that are linked with an older SDK: the live version, or the last one
-/// before it whose image they can read.
-pub fn read_by_older_games(channel: &str, dir: &StateDir) -> Vec<Digest> {
+/// Returns the versions that local games with older SDKs use: for each SDK, the latest activated version
+/// whose image it can read.
+pub fn used_by_older_sdks(channel: &str, dir: &StateDir) -> Vec<Digest> {
     let mut records: Vec<LiveRecord> = Vec::new();
     for format in IMAGE_FORMAT..IMAGE_FORMAT_NEWEST {
         let bytes = std::fs::read(format_record_path(dir.root(), channel, format));
@@ -185,7 +188,7 @@ rule "cheer" {
 "#;
 
     #[tokio::test]
-    async fn only_a_version_that_is_asked_is_ready_to_evaluate_and_the_next_one_then_is_too() {
+    async fn sandboxes_load_lazily_and_successor_is_prewarmed() {
         let folder = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&folder.path().join("state")).unwrap();
         let channel = "hunt/prod".to_owned();
@@ -206,26 +209,26 @@ rule "cheer" {
             let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
             let record = ActivationRecord { generation, digest, version };
             table
-                .activate(&channel, &record, &Staged { loaded }, &Switched::default(), &dir)
+                .activate(&channel, &record, &Staged { loaded }, &KillState::default(), &dir)
                 .unwrap();
             table.load(&channel).unwrap()
         };
         let kill = || EvalRequest { trigger: Some("kill".to_owned()), ..EvalRequest::default() };
         let (first, second) = (staged(1), staged(2));
-        assert!(!first.loaded.is_awake() && !second.loaded.is_awake());
+        assert!(!first.loaded.is_warm() && !second.loaded.is_warm());
         assert_eq!(second.evaluate(&[kill()])[0].as_ref().unwrap().fired, ["cheer"]);
-        assert!(second.loaded.is_awake());
+        assert!(second.loaded.is_warm());
         let third = staged(3);
-        assert!(!second.loaded.is_awake());
-        while !third.loaded.is_awake() {
+        assert!(!second.loaded.is_warm());
+        while !third.loaded.is_warm() {
             tokio::task::yield_now().await;
         }
-        // Whoever still holds it is answered.
+        // A replaced version still evaluates for callers that hold it.
         assert_eq!(second.evaluate(&[kill()])[0].as_ref().unwrap().fired, ["cheer"]);
     }
 
     #[test]
-    fn games_that_cannot_read_an_image_keep_the_record_of_the_last_one_that_they_can() {
+    fn older_sdks_keep_last_readable_record() {
         let folder = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&folder.path().join("state")).unwrap();
         let channel = "hunt/prod";
@@ -242,11 +245,11 @@ rule "cheer" {
         ] {
             let (digest, version) = (digest_of(&generation), "1.0.0".to_owned());
             let record = ActivationRecord { generation, digest, version };
-            write_files(channel, &record, format, &Switched::default(), &dir).unwrap();
-            let path = |ending| dir.root().join(format!("live/hunt_prod.{ending}"));
+            write_files(channel, &record, format, &KillState::default(), &dir).unwrap();
+            let path = |extension| dir.root().join(format!("live/hunt_prod.{extension}"));
             assert_eq!(["live", "live4", "live5"].map(path).map(read), seen);
             let kept: Vec<Digest> = kept.iter().map(digest_of).collect();
-            assert_eq!(read_by_older_games(channel, &dir), kept, "generation {generation}");
+            assert_eq!(used_by_older_sdks(channel, &dir), kept, "generation {generation}");
         }
     }
 }

@@ -9,13 +9,13 @@ use cairn_types::suggest;
 use cairn_types::text::with_sources;
 use thiserror::Error;
 
-/// Mistakes of one request that its refusal tells; the rest is counted.
-const SHOWN_MAX: usize = 8;
+/// Maximum number of errors listed for one request. The rest are only counted.
+const LISTED_MAX: usize = 8;
 
-/// How many unknown names of one batch get a suggestion. Each is compared with every known name.
+/// Maximum number of suggestions per batch. Each compares an unknown name with every known name.
 const HINTS_MAX: usize = 32;
 
-/// The suggestions that a batch has used.
+/// Number of suggestions that a batch has used.
 #[derive(Debug, Default)]
 pub(super) struct Hints(Cell<usize>);
 
@@ -29,7 +29,7 @@ impl Hints {
     }
 }
 
-/// One request of a batch was refused; the others are answered.
+/// The failure of one request, which does not affect the rest of its batch.
 #[derive(Debug, Error)]
 #[error("{message}")]
 pub struct EvalError {
@@ -44,17 +44,16 @@ impl EvalError {
         EvalError { code, message, hint: None, field: None }
     }
 
-    /// Stable and short, for machines: `unknown-trigger`, `out-of-range`.
+    /// A stable, machine-readable code such as `unknown-trigger` or `out-of-range`.
     pub fn code(&self) -> &str {
         self.code
     }
 
-    /// What to do now.
     pub fn hint(&self) -> Option<String> {
         self.hint.clone()
     }
 
-    /// Which part of the request is at fault, as a path: `.context.level`.
+    /// The path of the invalid field in the request, such as `.context.level`.
     pub fn field(&self) -> Option<String> {
         self.field.clone()
     }
@@ -64,22 +63,22 @@ impl EvalError {
         self
     }
 
-    /// A name that this version does not have, and the ones that it has.
+    /// An unknown name, with a suggestion from `known`.
     pub(super) fn unknown<'a>(
         hints: &Hints,
         code: &'static str,
-        what: &str,
+        kind: &str,
         name: &str,
         known: impl IntoIterator<Item = &'a str> + Clone,
     ) -> EvalError {
-        let shown: String = name.chars().take(128).collect();
-        let mut error = EvalError::new(code, format!("no {what} `{shown}` in this version"));
+        let truncated: String = name.chars().take(128).collect();
+        let mut error = EvalError::new(code, format!("no {kind} `{truncated}` in this version"));
         error.hint = Some(hints.suggest(|| suggest::hint(name, known)));
         error
     }
 
-    /// The same with the name that was probably meant, or the ones that there are.
-    pub(super) fn meant<'a>(
+    /// Adds a hint with the most similar known name, or a list of the known names.
+    pub(super) fn with_suggestion<'a>(
         mut self,
         hints: &Hints,
         name: &str,
@@ -89,16 +88,15 @@ impl EvalError {
         self
     }
 
-    /// A value of another kind than the field wants.
-    pub(super) fn kind(name: &str, wanted: &str, given: &str) -> EvalError {
+    pub(super) fn wrong_type(name: &str, expected: &str, actual: &str) -> EvalError {
         let mut error =
-            EvalError::new("wrong-type", format!("`{name}` must be {wanted}, not {given}"));
-        error.hint = Some(format!("pass {wanted}"));
+            EvalError::new("wrong-type", format!("`{name}` must be {expected}, not {actual}"));
+        error.hint = Some(format!("pass {expected}"));
         error
     }
 
     /// A value outside its field's range, in the field's own unit.
-    pub(super) fn outside(name: &str, value: &Value, min: &Value, max: &Value) -> EvalError {
+    pub(super) fn out_of_range(name: &str, value: &Value, min: &Value, max: &Value) -> EvalError {
         let (value, min, max) = (value.written(), min.written(), max.written());
         let message = format!("`{name}` is {value}, must be {min} to {max}");
         let mut error = EvalError::new("out-of-range", message);
@@ -106,31 +104,31 @@ impl EvalError {
         error
     }
 
-    /// Several mistakes of one request as one: the code and the field of the first, the words of
-    /// as many as [`SHOWN_MAX`]. `None` when there is none.
-    pub(super) fn all(errors: Vec<EvalError>) -> Option<EvalError> {
-        let more = errors.len().saturating_sub(SHOWN_MAX);
-        let mut errors = errors.into_iter().take(SHOWN_MAX);
-        let mut all = errors.next()?;
-        let mut hints: Vec<String> = all.hint.take().into_iter().collect();
+    /// Merges the errors of one request, keeping the first code and field, and up to [`LISTED_MAX`] messages.
+    /// Returns `None` if there are no errors.
+    pub(super) fn merge(errors: Vec<EvalError>) -> Option<EvalError> {
+        let more = errors.len().saturating_sub(LISTED_MAX);
+        let mut errors = errors.into_iter().take(LISTED_MAX);
+        let mut merged = errors.next()?;
+        let mut hints: Vec<String> = merged.hint.take().into_iter().collect();
         for error in errors {
-            all.message.push_str("; ");
-            all.message.push_str(&error.message);
+            merged.message.push_str("; ");
+            merged.message.push_str(&error.message);
             hints.extend(error.hint.filter(|hint| !hints.contains(hint)));
         }
         if more > 0 {
-            all.message.push_str(&format!("; and {more} more"));
+            merged.message.push_str(&format!("; and {more} more"));
         }
-        all.hint = (!hints.is_empty()).then(|| hints.join("; "));
-        Some(all)
+        merged.hint = (!hints.is_empty()).then(|| hints.join("; "));
+        Some(merged)
     }
 
-    /// Fields of the trigger that are read and that the request leaves out, all of them.
+    /// Required trigger fields that the request omits.
     pub(super) fn missing(names: &[&str]) -> EvalError {
-        let shown: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
+        let quoted: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
         let message = match names.len() {
-            1 => format!("the field {} is missing", shown.join(", ")),
-            count => format!("{count} fields are missing: {}", shown.join(", ")),
+            1 => format!("the field {} is missing", quoted.join(", ")),
+            count => format!("{count} fields are missing: {}", quoted.join(", ")),
         };
         let mut error = EvalError::new("missing-field", message);
         let first = names.first().unwrap_or(&"field");
@@ -143,7 +141,7 @@ impl EvalError {
     }
 
     /// The request names neither a trigger nor a rule.
-    pub(super) fn nothing_asked() -> EvalError {
+    pub(super) fn missing_trigger() -> EvalError {
         let message = "the request specifies neither a trigger nor a rule".to_owned();
         let mut error = EvalError::new("missing-trigger", message);
         error.hint =
@@ -151,15 +149,14 @@ impl EvalError {
         error
     }
 
-    /// A text that names no zone and no shard.
+    /// An invalid zone or shard name.
     pub(super) fn scope(error: &ScopeError) -> EvalError {
-        let mut refused = EvalError::new("bad-scope", error.to_string());
-        refused.hint =
+        let mut converted = EvalError::new("bad-scope", error.to_string());
+        converted.hint =
             Some("use the name that agents and games are started with; \"\" means none".to_owned());
-        refused
+        converted
     }
 
-    /// What the SDK says.
     pub(super) fn from_sdk(error: &cairn_sdk::Error) -> EvalError {
         use cairn_sdk::Error as Sdk;
         let (code, hint) = match error {
@@ -181,30 +178,30 @@ impl EvalError {
             }
             _ => ("internal", None),
         };
-        let mut refused = EvalError::new(code, with_sources(error));
-        refused.hint = hint;
-        refused.field = match error {
+        let mut converted = EvalError::new(code, with_sources(error));
+        converted.hint = hint;
+        converted.field = match error {
             Sdk::OutOfRange { name, .. } | Sdk::Value { name, .. } | Sdk::Unset { name, .. } => {
                 Some(format!(".context.{name}"))
             }
             _ => None,
         };
-        refused
+        converted
     }
 
-    /// A player's misses that no version takes over.
+    /// Converts an error about invalid pity counters.
     pub fn from_pity(error: &PityError) -> EvalError {
-        let mut refused = EvalError::new("out-of-range", error.to_string());
+        let mut converted = EvalError::new("out-of-range", error.to_string());
         match error {
             PityError::TooMany { table, entry, .. } => {
-                refused.hint = Some(format!(
+                converted.hint = Some(format!(
                     "pass the value that the last roll returned, from 0 to {MISSES_MAX}"
                 ));
-                refused.field = Some(format!(".pity.{table}.{entry}"));
+                converted.field = Some(format!(".pity.{table}.{entry}"));
             }
-            // Not of misses that are restored: what is unknown there is handed back.
+            // Restoring counters never causes these errors: unknown names are returned to the caller.
             PityError::NoTable { .. } | PityError::NoEntry { .. } => {}
         }
-        refused
+        converted
     }
 }

@@ -12,85 +12,78 @@ use cairn_types::number::without_zeros;
 
 use super::Live;
 use super::error::{EvalError, Hints};
+use super::location::Location;
 use super::pity::UnknownPity;
-use super::place::Place;
-use super::roll::Rolled;
+use super::roll::ItemDrop;
 
-/// A value as a caller wrote it, before the field's type is known. Numbers stay text, so that no
-/// floating point ever stands between.
+/// An untyped value from a caller. Numbers stay text, so that they never pass through floating point.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Given<S = String> {
-    /// `true` or `false`.
+pub enum InputValue<S = String> {
     Bool(bool),
     /// A number's exact text.
     Number(S),
-    /// Any other text.
     Text(S),
 }
 
-impl<S> Given<S> {
-    /// The same value with another type of text.
-    pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a S) -> T) -> Given<T> {
+impl<S> InputValue<S> {
+    /// Converts the string type.
+    pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a S) -> T) -> InputValue<T> {
         match self {
-            Given::Bool(value) => Given::Bool(*value),
-            Given::Number(text) => Given::Number(convert(text)),
-            Given::Text(text) => Given::Text(convert(text)),
+            InputValue::Bool(value) => InputValue::Bool(*value),
+            InputValue::Number(text) => InputValue::Number(convert(text)),
+            InputValue::Text(text) => InputValue::Text(convert(text)),
         }
     }
 }
 
-/// One thing that happened in a game instance. `S` is the type of the text in its context.
+/// A request to evaluate one game event. `S` is the string type of its context.
 #[derive(Debug, Clone, Default)]
 pub struct EvalRequest<S = String> {
-    /// What happened. May be left out when `rule` says it.
+    /// The trigger's name. Optional if `rule` is set.
     pub trigger: Option<String>,
-    /// Answer for this rule alone.
+    /// Restricts the result to this rule.
     pub rule: Option<String>,
-    /// The trigger's fields, all of them.
-    pub context: BTreeMap<S, Given<S>>,
-    /// Of every draw.
+    /// All of the trigger's fields.
+    pub context: BTreeMap<S, InputValue<S>>,
+    /// Seed for all random draws.
     pub seed: u64,
-    /// Whose event it is.
     pub player: u64,
-    /// Where it happened.
-    pub place: Place,
-    /// When, in milliseconds since the Unix epoch. Default: now, by this machine's clock.
+    pub location: Location,
+    /// Milliseconds since the Unix epoch. Defaults to this host's current time.
     pub now_ms: Option<i64>,
-    /// Counters that the caller keeps; the others are 0.
+    /// Counters maintained by the caller. Omitted counters are 0.
     pub counters: BTreeMap<String, u64>,
-    /// Timers that are open, or not; the others follow their schedule at `now_ms`.
+    /// Overrides of whether timers are active. Omitted timers follow their schedule at `now_ms`.
     pub active: BTreeMap<String, bool>,
-    /// What the player has missed so far, for loot tables with a pity.
+    /// The player's pity counters.
     pub pity: PityMap,
 }
 
-/// What an evaluation decided.
+/// The result of an evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evaluated<'a> {
     /// Rules that fired, in order.
     pub fired: Vec<&'a str>,
-    /// Rules that were asked for and are switched off.
-    pub off: Vec<&'a str>,
-    /// What those that fired emit.
+    /// Requested rules that are disabled by a kill switch.
+    pub disabled: Vec<&'a str>,
+    /// The outcomes of the rules that fired.
     pub outcomes: Vec<Outcome<'a>>,
-    /// What the player has missed now, for the caller to keep.
+    /// The updated pity counters, for the caller to store.
     pub pity: PityMap,
-    /// What was given of misses that this version does not know.
+    /// Supplied pity counters that this version does not define.
     pub unknown_pity: Vec<UnknownPity>,
 }
 
 /// One outcome of a rule that fired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome<'a> {
-    /// The rule.
     pub rule: &'a str,
     /// The outcome's label.
     pub name: &'a str,
-    /// Who gets it.
     pub audience: Audience,
-    /// What fell, when the outcome rolls a table.
-    pub loot: Vec<Rolled>,
-    /// Its payload, in declared order.
+    /// The drops, if the outcome rolls a table.
+    pub loot: Vec<ItemDrop>,
+    /// The payload fields, in declaration order.
     pub payload: Vec<(&'a str, Value)>,
 }
 
@@ -104,48 +97,52 @@ pub(super) struct Scratch {
 }
 
 impl Live {
-    /// Evaluate a batch on one version. One answer per request, in order.
+    /// Evaluates a batch on one version. Returns one result per request, in order.
     pub fn evaluate(&self, requests: &[EvalRequest]) -> Vec<Result<Evaluated<'_>, EvalError>> {
-        self.evaluate_and(requests, |evaluated| evaluated)
+        self.evaluate_with(requests, |evaluated| evaluated)
     }
 
-    /// As [`Live::evaluate`], but passes each result to `finish` at once. If that encodes it, the next
-    /// evaluation reuses its memory. The time of `finish` does not count as evaluation time.
-    pub fn evaluate_and<'a, S: Borrow<str> + Ord, T>(
+    /// Like [`Live::evaluate`], but passes each result to `finish` immediately. If `finish` encodes the
+    /// result, the next evaluation reuses its memory. Time spent in `finish` does not count as evaluation
+    /// time.
+    pub fn evaluate_with<'a, S: Borrow<str> + Ord, T>(
         &'a self,
         requests: &[EvalRequest<S>],
         finish: impl Fn(Evaluated<'a>) -> T,
     ) -> Vec<Result<T, EvalError>> {
-        let (began, mut finishing) = (Instant::now(), Duration::ZERO);
-        // Place by place: a sandbox moves once for each, however they are mixed.
+        let (started, mut finishing) = (Instant::now(), Duration::ZERO);
+        // Group by location, so that the sandbox switches scope once per location.
         let mut order: Vec<usize> = (0..requests.len()).collect();
-        order.sort_by_key(|at| requests.get(*at).map(|request| &request.place));
-        let answered = self.counting(self.home(), |evaluator| {
+        order.sort_by_key(|at| requests.get(*at).map(|request| &request.location));
+        let batch = self.with_metering(self.default_scope(), |evaluator| {
             let mut scratch = Scratch::default();
-            let mut answers: Vec<_> = requests.iter().map(|_| None).collect();
+            let mut results: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {
-                if let (Some(one), Some(answer)) = (requests.get(at), answers.get_mut(at)) {
+                if let (Some(one), Some(slot)) = (requests.get(at), results.get_mut(at)) {
                     let result = self.evaluate_one(one, evaluator, &mut scratch);
                     let evaluated = Instant::now();
-                    *answer = Some(result.map(&finish));
+                    *slot = Some(result.map(&finish));
                     finishing += evaluated.elapsed();
                 }
             }
-            answers
+            results
         });
-        let took = began.elapsed().saturating_sub(finishing);
-        self.latency.observe(took.as_secs_f64());
-        let answers: Vec<_> = match answered {
-            Ok(answers) => answers.into_iter().flatten().collect(),
+        let elapsed = started.elapsed().saturating_sub(finishing);
+        self.latency.observe(elapsed.as_secs_f64());
+        let results: Vec<_> = match batch {
+            Ok(results) => results.into_iter().flatten().collect(),
             Err(error) => requests.iter().map(|_| Err(EvalError::from_sdk(&error))).collect(),
         };
-        self.figures.timed(answers.len(), took);
-        for (request, answer) in requests.iter().zip(&answers) {
-            if let Err(error) = answer {
-                self.count_error(request.trigger.as_deref().and_then(|name| self.on(name)), error);
+        self.metrics.record_latency(results.len(), elapsed);
+        for (request, slot) in requests.iter().zip(&results) {
+            if let Err(error) = slot {
+                self.count_error(
+                    request.trigger.as_deref().and_then(|name| self.find_trigger(name)),
+                    error,
+                );
             }
         }
-        answers
+        results
     }
 
     pub(super) fn evaluate_one<S: Borrow<str> + Ord>(
@@ -154,8 +151,8 @@ impl Live {
         evaluator: &mut Evaluator,
         Scratch { outcome, context, hints }: &mut Scratch,
     ) -> Result<Evaluated<'_>, EvalError> {
-        let on = self.asked_for(hints, request)?;
-        let (mut pity, unknown_pity) = self.pity(hints, &request.pity)?;
+        let on = self.resolve_trigger(hints, request)?;
+        let (mut pity, unknown_pity) = self.load_pity(hints, &request.pity)?;
         let context = match context {
             Some((last, context)) if *last == on => {
                 context.clear();
@@ -164,22 +161,23 @@ impl Live {
             other => &mut other.insert((on, self.new_context(on)?)).1,
         };
         self.fill(hints, (on, context), request, &|_| true)?;
-        let scope = self.scope(&request.place)?;
+        let scope = self.scope(&request.location)?;
         evaluator.relocate(&scope);
         evaluator.eval(context, outcome).map_err(|error| EvalError::from_sdk(&error))?;
         let version = self.loaded.version();
         // Names are borrowed from the version, because `outcome` is reused for the next request.
-        let wanted = |(fragment, rule): (u16, u16)| {
+        let selected = |(fragment, rule): (u16, u16)| {
             let rule =
                 version.fragments().get(usize::from(fragment))?.rules.get(usize::from(rule))?;
-            request.rule.as_ref().is_none_or(|wanted| *wanted == rule.name).then_some(rule)
+            request.rule.as_ref().is_none_or(|selected| *selected == rule.name).then_some(rule)
         };
-        let [fired, off] = [outcome.fired_raw(), outcome.off_raw()]
-            .map(|rules| rules.iter().filter_map(|at| Some(wanted(*at)?.name.as_str())).collect());
+        let [fired, disabled] = [outcome.fired_raw(), outcome.off_raw()].map(|rules| {
+            rules.iter().filter_map(|at| Some(selected(*at)?.name.as_str())).collect()
+        });
         let mut outcomes = Vec::new();
         for emitted in outcome.emitted(version) {
             let (fragment, rule, index) = emitted.place;
-            let Some(rule) = wanted((fragment, rule)) else { continue };
+            let Some(rule) = selected((fragment, rule)) else { continue };
             let Some(declared) = rule.outcomes.get(usize::from(index)) else { continue };
             let mut drops = Vec::new();
             if let Some(loot) = &emitted.loot {
@@ -191,18 +189,18 @@ impl Live {
                 rule: &rule.name,
                 name: &declared.name,
                 audience: emitted.audience,
-                loot: drops.iter().map(Rolled::of).collect(),
+                loot: drops.iter().map(ItemDrop::of).collect(),
                 payload: (declared.payload.iter().zip(emitted.payload()))
                     .map(|(field, (_, value))| (field.name.as_str(), value))
                     .collect(),
             });
         }
-        let pity = self.kept(&pity, &request.pity);
-        Ok(Evaluated { fired, off, outcomes, pity, unknown_pity })
+        let pity = self.export_pity(&pity, &request.pity);
+        Ok(Evaluated { fired, disabled, outcomes, pity, unknown_pity })
     }
 
-    /// The trigger or timer that a request is about.
-    fn asked_for<S>(&self, hints: &Hints, request: &EvalRequest<S>) -> Result<On, EvalError> {
+    /// Resolves the trigger or timer of a request.
+    fn resolve_trigger<S>(&self, hints: &Hints, request: &EvalRequest<S>) -> Result<On, EvalError> {
         let version = self.loaded.version();
         let of_rule = match &request.rule {
             None => None,
@@ -220,13 +218,13 @@ impl Live {
             }
         };
         let Some(name) = &request.trigger else {
-            return of_rule.ok_or_else(EvalError::nothing_asked);
+            return of_rule.ok_or_else(EvalError::missing_trigger);
         };
         self.trigger(hints, name)
     }
 
-    /// A trigger by name. A timer's rules are asked for as `timer.<name>`, as they are written.
-    pub(super) fn on(&self, name: &str) -> Option<On> {
+    /// Looks up a trigger by name. Timers are named `timer.<name>`, as in rule sources.
+    pub(super) fn find_trigger(&self, name: &str) -> Option<On> {
         match name.strip_prefix("timer.") {
             Some(timer) => self.loaded.version().timer(timer).ok(),
             None => self.loaded.version().trigger(name).ok(),
@@ -235,7 +233,7 @@ impl Live {
 
     pub(super) fn trigger(&self, hints: &Hints, name: &str) -> Result<On, EvalError> {
         let image = self.image();
-        self.on(name).ok_or_else(|| {
+        self.find_trigger(name).ok_or_else(|| {
             let triggers = 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX);
             let known = triggers.filter_map(|at| image.trigger(at)).map(|trigger| trigger.name);
             EvalError::unknown(hints, "unknown-trigger", "trigger", name, known).at(".trigger")
@@ -246,8 +244,9 @@ impl Live {
         Context::new(self.loaded.version(), on).map_err(|error| EvalError::from_sdk(&error))
     }
 
-    /// A request's context. Fields that are not read may be left out: they have their least value then.
-    pub fn context_reading(
+    /// Builds a request's context. Fields for which `reads` is false may be omitted, and default to their
+    /// minimum.
+    pub fn partial_context(
         &self,
         on: On,
         request: &EvalRequest,
@@ -268,27 +267,27 @@ impl Live {
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
         let image = self.image();
         context.seed(request.seed).player(request.player);
-        // All of them: whoever mends a context by hand sees every mistake of it at once.
-        let mut wrong = Vec::new();
+        // Collect all errors, so that the caller can fix them in one pass.
+        let mut errors = Vec::new();
         let fields: Vec<_> = match on {
             On::Trigger(index) => image.fields(index).zip(0_u16..).collect(),
             On::Timer(_) => Vec::new(),
         };
         let mut known_count = 0;
-        for (name, given) in &request.context {
-            let (name, given): (&str, _) = (name.borrow(), given.map(S::borrow));
+        for (name, input) in &request.context {
+            let (name, input): (&str, _) = (name.borrow(), input.map(S::borrow));
             let Some((field, index)) = fields.iter().find(|(field, _)| field.name == name) else {
                 let known = fields.iter().map(|(field, _)| field.name);
-                wrong.push(
+                errors.push(
                     EvalError::unknown(hints, "unknown-field", "field", name, known)
                         .at(format!(".context.{name}")),
                 );
                 continue;
             };
             known_count += 1;
-            let set = self.raw(hints, name, &field.slot, given);
+            let set = self.raw(hints, name, &field.slot, input);
             let set = set.and_then(|raw| context.set(*index, raw).map(drop).map_err(from_sdk));
-            wrong.extend(set.err());
+            errors.extend(set.err());
         }
         if known_count < fields.len() {
             let mut missing = Vec::new();
@@ -300,11 +299,11 @@ impl Live {
                 }
             }
             if !missing.is_empty() {
-                wrong.push(EvalError::missing(&missing));
+                errors.push(EvalError::missing(&missing));
             }
         }
-        if let Some(wrong) = EvalError::all(wrong) {
-            return Err(wrong);
+        if let Some(errors) = EvalError::merge(errors) {
+            return Err(errors);
         }
         for (name, count) in &request.counters {
             let count = i64::try_from(*count).unwrap_or(i64::MAX);
@@ -323,22 +322,22 @@ impl Live {
                     .at(format!(".active.{name}"))
             })?;
         }
-        // Last: schedules are asked for the timers that were left out.
+        // Set the time last: it evaluates the schedules of the timers that were not overridden.
         let now_ms = request.now_ms.unwrap_or_else(wall_ms);
         context.now_ms(now_ms).map_err(|error| EvalError::from_sdk(&error).at(".now_ms"))?;
         Ok(())
     }
 
-    /// A caller's value in its field's representation, within its range.
+    /// Converts a caller's value to its field's raw representation, and checks its range.
     fn raw(
         &self,
         hints: &Hints,
         name: &str,
         slot: &Slot,
-        given: Given<&str>,
+        input: InputValue<&str>,
     ) -> Result<i64, EvalError> {
         let at = |error: EvalError| error.at(format!(".context.{name}"));
-        let wanted = match slot.ty {
+        let expected = match slot.ty {
             Type::Bool => "true or false",
             Type::Int => "a whole number",
             Type::Decimal => "a decimal",
@@ -349,38 +348,44 @@ impl Live {
             Type::Enum(_) => "the name of an enum value",
             Type::Symbol => "a symbol",
         };
-        let text = match (slot.ty, given) {
-            (Type::Bool, Given::Bool(value)) => return Ok(i64::from(value)),
-            // Milliseconds are a number. In quotes a number is more likely a year, which would be
-            // taken for the first seconds of 1970.
-            (Type::Instant, Given::Text(text)) if text.parse::<i64>().is_ok() => {
-                return Err(at(EvalError::kind(name, wanted, "a number in quotes")));
+        let text = match (slot.ty, input) {
+            (Type::Bool, InputValue::Bool(value)) => return Ok(i64::from(value)),
+            // Milliseconds must be unquoted. A quoted number is more likely a year, which would be read as
+            // the first seconds of 1970.
+            (Type::Instant, InputValue::Text(text)) if text.parse::<i64>().is_ok() => {
+                return Err(at(EvalError::wrong_type(name, expected, "a number in quotes")));
             }
-            // Many programs have floats alone, and a 64-bit id fits into none: it stands in quotes.
-            (Type::Int | Type::Instant, Given::Number(text)) => without_zeros(text),
-            (Type::Int, Given::Text(text)) if text.parse::<i64>().is_ok() => text,
-            (Type::Decimal, Given::Number(text))
-            | (Type::Decimal | Type::Duration | Type::Instant, Given::Text(text))
-            | (Type::Enum(_) | Type::Symbol, Given::Text(text)) => text,
-            (_, Given::Bool(_)) => return Err(at(EvalError::kind(name, wanted, "true or false"))),
-            (_, Given::Number(_)) => return Err(at(EvalError::kind(name, wanted, "a number"))),
-            (_, Given::Text(_)) => return Err(at(EvalError::kind(name, wanted, "a string"))),
+            // Many languages have only floats, so accept a zero fraction, and quotes around 64-bit ids.
+            (Type::Int | Type::Instant, InputValue::Number(text)) => without_zeros(text),
+            (Type::Int, InputValue::Text(text)) if text.parse::<i64>().is_ok() => text,
+            (Type::Decimal, InputValue::Number(text))
+            | (Type::Decimal | Type::Duration | Type::Instant, InputValue::Text(text))
+            | (Type::Enum(_) | Type::Symbol, InputValue::Text(text)) => text,
+            (_, InputValue::Bool(_)) => {
+                return Err(at(EvalError::wrong_type(name, expected, "true or false")));
+            }
+            (_, InputValue::Number(_)) => {
+                return Err(at(EvalError::wrong_type(name, expected, "a number")));
+            }
+            (_, InputValue::Text(_)) => {
+                return Err(at(EvalError::wrong_type(name, expected, "a string")));
+            }
         };
-        let within = |raw| value::check(slot, raw, self.image()).map(|()| raw);
-        value::parse(slot.ty, text, self.image()).and_then(within).map_err(|source| {
-            // The context knows the representation alone, which nobody wrote.
+        let in_range = |raw| value::check(slot, raw, self.image()).map(|()| raw);
+        value::parse(slot.ty, text, self.image()).and_then(in_range).map_err(|source| {
+            // Report the range in the field's unit. The context would report raw values.
             if let ValueError::OutOfRange { value, min, max } = &source {
-                return at(EvalError::outside(name, value, min, max));
+                return at(EvalError::out_of_range(name, value, min, max));
             }
             let name = name.to_owned();
             let reason = Box::new(source);
-            let refused = EvalError::from_sdk(&cairn_sdk::Error::Value { name, reason });
+            let invalid = EvalError::from_sdk(&cairn_sdk::Error::Value { name, reason });
             match slot.ty {
-                Type::Enum(of) => {
-                    let known: Vec<&str> = self.image().enum_values(of).collect();
-                    refused.meant(hints, text, known)
+                Type::Enum(index) => {
+                    let known: Vec<&str> = self.image().enum_values(index).collect();
+                    invalid.with_suggestion(hints, text, known)
                 }
-                _ => refused,
+                _ => invalid,
             }
         })
     }

@@ -17,17 +17,17 @@ use cairn_types::served::Served;
 use cairn_types::value::JsonValue;
 use serde_json::value::RawValue;
 
-use super::given::{borrow_given, given};
+use super::input_value::{borrow_input, parse_input};
 use super::{
-    EvalError, EvalRequest, Evaluated, Given, LeftOut, Live, Place, RollRequest, Spoils,
-    UnknownPity,
+    EvalError, EvalRequest, Evaluated, Exclusion, InputValue, Live, Location, RollOutput,
+    RollRequest, UnknownPity,
 };
 
 /// A field of a request whose value is invalid, and the reason.
 pub type BadValue = (String, String);
 
 impl Live {
-    /// The version and channel that responses name.
+    /// Returns the version metadata for responses.
     pub fn served(&self) -> Served {
         Served {
             channel: self.channel().to_owned(),
@@ -48,29 +48,29 @@ impl TryFrom<evaluate::Request> for EvalRequest {
     }
 }
 
-/// A request of a batch, whose context still borrows from the body.
-///
-/// # Errors
-/// As [`fields`].
-pub fn borrowed(
+/// Converts one request of a batch. Its context borrows from the body.
+pub fn borrow_request(
     mut body: evaluate::Request<Fields<'_>>,
 ) -> Result<EvalRequest<Cow<'_, str>>, BadValue> {
     let mut context = Vec::with_capacity(body.context.len());
     for (FieldName(name), raw) in std::mem::take(&mut body.context) {
-        let value = borrow_given(raw).map_err(|reason| (format!("context.{name}"), reason))?;
+        let value = borrow_input(raw).map_err(|reason| (format!("context.{name}"), reason))?;
         context.push((name, value));
     }
     Ok(request(context.into_iter().collect(), body))
 }
 
-fn request<S, C>(context: BTreeMap<S, Given<S>>, body: evaluate::Request<C>) -> EvalRequest<S> {
+fn request<S, C>(
+    context: BTreeMap<S, InputValue<S>>,
+    body: evaluate::Request<C>,
+) -> EvalRequest<S> {
     EvalRequest {
         trigger: body.trigger,
         rule: body.rule,
         context,
         seed: body.seed.0,
         player: body.player.0,
-        place: Place { zone: body.zone, shard: body.shard },
+        location: Location { zone: body.zone, shard: body.shard },
         now_ms: body.now_ms.map(|now_ms| now_ms.0),
         counters: number::int_map(body.counters),
         active: body.active,
@@ -107,30 +107,27 @@ impl<'a> Evaluated<'a> {
         });
         let unknown_pity = self.unknown_pity.into_iter().map(UnknownCounter::from).collect();
         let [fired, off] =
-            [self.fired, self.off].map(|names| names.into_iter().map(S::from).collect());
+            [self.fired, self.disabled].map(|names| names.into_iter().map(S::from).collect());
         let pity = self.pity;
         Outcome { fired, off, outcomes: outcomes.collect(), pity, unknown_pity }
     }
 }
 
-/// Fields of a context without JSON.
-///
-/// # Errors
-/// The field, and what is wrong with it.
+/// Parses the fields of a context. On failure, returns the field's path and the reason.
 pub fn fields(
-    of: &str,
+    prefix: &str,
     raw: &BTreeMap<String, Box<RawValue>>,
-) -> Result<BTreeMap<String, Given>, BadValue> {
+) -> Result<BTreeMap<String, InputValue>, BadValue> {
     raw.iter()
-        .map(|(name, raw)| match given(raw) {
+        .map(|(name, raw)| match parse_input(raw) {
             Ok(value) => Ok((name.clone(), value)),
-            Err(reason) => Err((format!("{of}.{name}"), reason)),
+            Err(reason) => Err((format!("{prefix}.{name}"), reason)),
         })
         .collect()
 }
 
-/// An evaluation's error as a problem; its field is relative to the request.
-pub fn refused(error: &EvalError) -> Problem {
+/// Converts an evaluation error to a problem whose field is relative to the request.
+pub fn eval_problem(error: &EvalError) -> Problem {
     let mut problem =
         Problem::bad(error.code(), "the request does not match the rule set", error.to_string());
     problem.hint = error.hint();
@@ -138,21 +135,21 @@ pub fn refused(error: &EvalError) -> Problem {
     problem
 }
 
-impl From<LeftOut> for ExcludedEntry {
-    fn from(out: LeftOut) -> ExcludedEntry {
-        ExcludedEntry { table: out.table, entry: out.entry, judged: out.judged }
+impl From<Exclusion> for ExcludedEntry {
+    fn from(excluded: Exclusion) -> ExcludedEntry {
+        ExcludedEntry { table: excluded.table, entry: excluded.entry, judged: excluded.evaluated }
     }
 }
 
-impl From<Spoils> for RollResult {
-    fn from(spoils: Spoils) -> RollResult {
-        let loot = spoils.loot.into_iter();
+impl From<RollOutput> for RollResult {
+    fn from(result: RollOutput) -> RollResult {
+        let loot = result.loot.into_iter();
         RollResult {
             loot: loot.map(|drop| Dropped { item: drop.item, count: drop.count }).collect(),
-            pity: spoils.pity,
-            unknown_pity: spoils.unknown_pity.into_iter().map(UnknownCounter::from).collect(),
-            left_out: spoils.left_out.into_iter().map(ExcludedEntry::from).collect(),
-            off: spoils.off,
+            pity: result.pity,
+            unknown_pity: result.unknown_pity.into_iter().map(UnknownCounter::from).collect(),
+            left_out: result.excluded.into_iter().map(ExcludedEntry::from).collect(),
+            off: result.disabled,
         }
     }
 }
@@ -172,7 +169,7 @@ impl TryFrom<roll::Request> for RollRequest {
             counters: number::int_map(body.counters),
             active: body.active,
             pity: pity_map(body.pity),
-            place: Place { zone: body.zone, shard: body.shard },
+            location: Location { zone: body.zone, shard: body.shard },
         })
     }
 }

@@ -6,29 +6,29 @@ use cairn_sdk::Kills;
 
 use super::Live;
 
-/// What is switched off on a channel, and how often that changed: the files of readers say both.
+/// A channel's kill switches and their change count, as written to the files that games read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Switched {
+pub struct KillState {
     /// The disabled rules and fragments.
     pub kills: Kills,
-    /// How often they have changed.
+    /// Number of times that `kills` has changed.
     pub changes: u64,
 }
 
 impl Live {
-    /// What is switched off.
+    /// Returns the disabled rules and fragments.
     pub fn kills(&self) -> &Kills {
         &self.kills
     }
 
-    /// The same version with something else switched off.
-    pub fn under(&self, kills: &Kills) -> Live {
+    /// Returns a copy of this version with different kill switches.
+    pub fn with_kills(&self, kills: &Kills) -> Live {
         Live {
             channel: self.channel.clone(),
             record: self.record.clone(),
-            heard: self.heard.clone(),
+            contact: self.contact.clone(),
             latency: self.latency.clone(),
-            figures: self.figures.clone(),
+            metrics: self.metrics.clone(),
             kills: kills.clone(),
             loaded: self.loaded.clone(),
             digests: self.digests.clone(),
@@ -36,8 +36,8 @@ impl Live {
         }
     }
 
-    /// Every name that can be switched off: rules, and the fragments that they are in.
-    pub fn switches(&self) -> impl Iterator<Item = &str> + Clone {
+    /// Returns every name that a kill switch can disable: all rules and fragments.
+    pub fn kill_targets(&self) -> impl Iterator<Item = &str> + Clone {
         self.loaded.version().fragments().iter().flat_map(|fragment| {
             let rules = fragment.rules.iter().map(|rule| rule.name.as_str());
             std::iter::once(fragment.name.as_str()).chain(rules)
@@ -56,8 +56,8 @@ impl Live {
         self.loaded.has_rule_in(rule, fragment)
     }
 
-    /// Rules that roll a table and are switched off; those of one trigger or timer, if it is named.
-    pub(super) fn off_of_table(&self, table: u16, on: Option<On>) -> Vec<String> {
+    /// Returns the disabled rules that roll a table, restricted to trigger or timer `on` if given.
+    pub(super) fn disabled_for_table(&self, table: u16, on: Option<On>) -> Vec<String> {
         if self.kills.is_empty() {
             return Vec::new();
         }
@@ -65,8 +65,8 @@ impl Live {
         let fragments = fragments.filter(|fragment| on.is_none_or(|on| on == fragment.on));
         let kills = &self.kills;
         let rules = fragments.flat_map(move |fragment| {
-            let whole = kills.contains(&fragment.name);
-            fragment.rules.iter().filter(move |rule| whole || kills.contains(&rule.name))
+            let is_killed = kills.contains(&fragment.name);
+            fragment.rules.iter().filter(move |rule| is_killed || kills.contains(&rule.name))
         });
         let rolls = |loot: &cairn_bundle::meta::LootMeta| loot.table == table;
         rules
@@ -75,8 +75,9 @@ impl Live {
             .collect()
     }
 
-    /// A part of each tag: the tags of versions where nothing is off stay what they were.
-    pub(super) fn tag_of_kills(&self) -> Option<Digest> {
+    /// Returns the kill switches' contribution to entity tags. `None` without kill switches, so that those
+    /// tags stay unchanged.
+    pub(super) fn kills_digest(&self) -> Option<Digest> {
         let names: Vec<&[u8]> = self.kills.names().iter().map(|name| name.as_bytes()).collect();
         (!names.is_empty()).then(|| Digest::derive("cairn 2026 kills v1", &names))
     }
@@ -124,46 +125,56 @@ rule "dragon" {
 "#;
 
     #[test]
-    fn what_is_off_is_off_for_triggers_timers_and_in_every_tag() {
+    fn kill_switches_apply_to_triggers_timers_and_etags() {
         let source = Source { name: "hunt.rules.hcl".to_owned(), text: RULES.to_owned() };
-        let judged = cairn_ruleset::lang::check(&[source]);
-        let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
+        let checked = cairn_ruleset::lang::check(&[source]);
+        let program = checked.program.unwrap_or_else(|| panic!("{:?}", checked.diagnostics));
         let provenance = cairn_bundle::manifest::Provenance {
             revision: "test".to_owned(),
             builder: "test".to_owned(),
         };
         let built = cairn_ruleset::emit::bundle(&program, "1.0.0", provenance).unwrap();
-        let on = Live::local(&built.manifest, &built.blobs, Digest::of(b"x"), true).unwrap();
+        let enabled = Live::local(&built.manifest, &built.blobs, Digest::of(b"x"), true).unwrap();
         let names = |names: &[&str]| Kills::new(names.iter().map(|name| (*name).to_owned()));
-        let off = on.under(&names(&["drop", "hunt/timer.night", "of another version"]));
+        let disabled =
+            enabled.with_kills(&names(&["drop", "hunt/timer.night", "of another version"]));
         let fired = |live: &Live, trigger: &str| {
             let trigger = Some(trigger.to_owned());
             let request = EvalRequest { trigger, now_ms: Some(0), ..EvalRequest::default() };
             let evaluated = live.evaluate(&[request]).pop().unwrap().unwrap();
-            (evaluated.fired.join(" "), evaluated.off.join(" "))
+            (evaluated.fired.join(" "), evaluated.disabled.join(" "))
         };
-        let of = |fired: &[&str], off: &[&str]| (fired.join(" "), off.join(" "));
-        // Both share the sandboxes of the version.
+        let expected = |fired: &[&str], disabled: &[&str]| (fired.join(" "), disabled.join(" "));
+        // Both snapshots share the version's sandboxes.
         for _ in 0..2 {
-            assert_eq!(fired(&on, "kill"), of(&["drop", "cheer"], &[]));
-            assert_eq!(fired(&off, "kill"), of(&["cheer"], &["drop"]));
-            assert_eq!(fired(&on, "timer.night"), of(&["dragon"], &[]));
-            assert_eq!(fired(&off, "timer.night"), of(&[], &["dragon"]));
+            assert_eq!(fired(&enabled, "kill"), expected(&["drop", "cheer"], &[]));
+            assert_eq!(fired(&disabled, "kill"), expected(&["cheer"], &["drop"]));
+            assert_eq!(fired(&enabled, "timer.night"), expected(&["dragon"], &[]));
+            assert_eq!(fired(&disabled, "timer.night"), expected(&[], &["dragon"]));
         }
         let rolled = |live: &Live, table: &str, trigger: Option<&str>| {
             let (table, trigger) = (table.to_owned(), trigger.map(str::to_owned));
             let request = RollRequest { table, trigger, count: 1, ..RollRequest::default() };
-            let spoils = live.roll(&request).unwrap();
-            assert_eq!(spoils.loot.len(), 1);
-            spoils.off
+            let result = live.roll(&request).unwrap();
+            assert_eq!(result.loot.len(), 1);
+            result.disabled
         };
-        assert_eq!(rolled(&off, "chest", None), ["drop"]);
-        assert_eq!(rolled(&off, "chest", Some("kill")), ["drop"]);
-        assert!(rolled(&off, "chest", Some("timer.night")).is_empty());
-        assert!(rolled(&off, "other", None).is_empty() && rolled(&on, "chest", None).is_empty());
-        assert_ne!(on.etag(), off.etag());
-        assert_ne!(on.etag_at(on.home()), off.etag_at(off.home()));
-        assert_eq!(on.etag(), off.under(&Kills::default()).etag());
-        assert!(on.switches().any(|name| name == "hunt/kill") && on.switches().count() == 5);
+        assert_eq!(rolled(&disabled, "chest", None), ["drop"]);
+        assert_eq!(rolled(&disabled, "chest", Some("kill")), ["drop"]);
+        assert!(rolled(&disabled, "chest", Some("timer.night")).is_empty());
+        assert!(
+            rolled(&disabled, "other", None).is_empty()
+                && rolled(&enabled, "chest", None).is_empty()
+        );
+        assert_ne!(enabled.etag(), disabled.etag());
+        assert_ne!(
+            enabled.etag_at(enabled.default_scope()),
+            disabled.etag_at(disabled.default_scope())
+        );
+        assert_eq!(enabled.etag(), disabled.with_kills(&Kills::default()).etag());
+        assert!(
+            enabled.kill_targets().any(|name| name == "hunt/kill")
+                && enabled.kill_targets().count() == 5
+        );
     }
 }

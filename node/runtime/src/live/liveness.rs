@@ -8,23 +8,24 @@ use cairn_types::liveness::{Lag, Liveness};
 
 use super::LiveTable;
 
-/// The connections that report an activity. Those of older SDKs never do, so they are never judged.
+/// The connections that report activity. Older SDKs never do, so their liveness is not checked.
 #[derive(Default)]
-pub(super) struct Observed {
+pub(super) struct LivenessTracker {
     readers: BTreeMap<u64, Reader>,
-    vanished: u64,
+    crashes: u64,
 }
 
 struct Reader {
     /// `None` if the connection is a process of its own.
     process: Option<u64>,
-    /// `None` while it is idle.
+    /// `None` while the reader is idle.
     progressed_at: Option<Instant>,
-    /// Another reader of its process has vanished since its last progress, so that crash is already counted.
+    /// Another reader of the same process has disconnected abruptly since this reader's last progress, so the
+    /// crash is already counted.
     is_counted: bool,
 }
 
-impl Observed {
+impl LivenessTracker {
     pub(super) fn report(
         &mut self,
         connection: u64,
@@ -46,7 +47,7 @@ impl Observed {
 
     pub(super) fn disconnect(&mut self, connection: u64) {
         let Some(gone) = self.readers.remove(&connection) else { return };
-        self.vanished += u64::from(!gone.is_counted);
+        self.crashes += u64::from(!gone.is_counted);
         for reader in self.readers.values_mut() {
             reader.is_counted |= gone.process.is_some() && reader.process == gone.process;
         }
@@ -73,7 +74,7 @@ impl Observed {
         Liveness {
             running: processes.len() as u32,
             quiet_for: earliest.map(|at| now.duration_since(*at)).unwrap_or_default(),
-            vanished: self.vanished,
+            vanished: self.crashes,
             ..Liveness::default()
         }
     }
@@ -84,10 +85,10 @@ impl LiveTable {
     pub fn liveness(&self, channel: &str) -> Liveness {
         let Some(usage) = self.usage.get(channel) else { return Liveness::default() };
         let live = self.load(channel);
-        let signal = live.as_ref().and_then(|live| live.figures.alarm());
+        let signal = live.as_ref().and_then(|live| live.metrics.alarm());
         let state = usage.state();
-        let lag = live.and_then(|live| state.observed.lag(|id| state.runs(id, live.digest())));
-        Liveness { signal, lag, ..state.observed.snapshot(Instant::now()) }
+        let lag = live.and_then(|live| state.liveness.lag(|id| state.runs(id, live.digest())));
+        Liveness { signal, lag, ..state.liveness.snapshot(Instant::now()) }
     }
 }
 
@@ -99,23 +100,23 @@ mod tests {
 
     use super::*;
 
-    /// Plays one event a second on (connection, process); `None` disconnects. Returns the running processes, the
-    /// quiet seconds and the vanished processes, a second after the last event.
+    /// Plays one event per second on (connection, process); `None` disconnects. Returns the running
+    /// processes, the seconds without progress and the crashed processes, one second after the last event.
     fn play(events: &[(u64, u64, Option<Activity>)]) -> (u32, u64, u64) {
-        let (mut observed, mut now) = (Observed::default(), Instant::now());
+        let (mut tracker, mut now) = (LivenessTracker::default(), Instant::now());
         for &(connection, process, activity) in events {
             match activity {
-                Some(activity) => observed.report(connection, Some(process), activity, now),
-                None => observed.disconnect(connection),
+                Some(activity) => tracker.report(connection, Some(process), activity, now),
+                None => tracker.disconnect(connection),
             }
             now += Duration::from_secs(1);
         }
-        let seen = observed.snapshot(now);
+        let seen = tracker.snapshot(now);
         (seen.running, seen.quiet_for.as_secs(), seen.vanished)
     }
 
     #[test]
-    fn a_hung_process_is_quiet_but_an_unused_reader_is_not() {
+    fn hung_process_stalls_but_unused_reader_does_not() {
         assert_eq!(
             play(&[(1, 1, Some(Active)), (1, 1, Some(Quiet)), (2, 2, Some(Active))]),
             (2, 3, 0)
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_game_is_not_quiet_but_can_vanish() {
+    fn idle_game_does_not_stall_but_can_crash() {
         assert_eq!(play(&[(1, 1, Some(Idle))]), (1, 0, 0));
         assert_eq!(play(&[(1, 1, Some(Active)), (2, 1, Some(Idle))]), (1, 2, 0));
         assert_eq!(play(&[(1, 1, Some(Idle)), (1, 1, None)]), (0, 0, 1));
@@ -132,23 +133,23 @@ mod tests {
 
     #[test]
     fn games_lag_until_one_has_loaded_the_live_version() {
-        let (mut observed, now) = (Observed::default(), Instant::now());
-        assert_eq!(observed.lag(|_| false), None);
-        observed.report(1, None, Idle, now);
-        assert_eq!(observed.lag(|_| false), Some(Lag::Idle));
-        observed.report(2, None, Active, now);
-        assert_eq!(observed.lag(|_| false), Some(Lag::Active));
-        assert_eq!(observed.lag(|connection| connection == 2), None);
+        let (mut tracker, now) = (LivenessTracker::default(), Instant::now());
+        assert_eq!(tracker.lag(|_| false), None);
+        tracker.report(1, None, Idle, now);
+        assert_eq!(tracker.lag(|_| false), Some(Lag::Idle));
+        tracker.report(2, None, Active, now);
+        assert_eq!(tracker.lag(|_| false), Some(Lag::Active));
+        assert_eq!(tracker.lag(|connection| connection == 2), None);
     }
 
     #[test]
-    fn a_process_vanishes_once() {
+    fn crash_is_counted_once_per_process() {
         let events = [(1, 1, Some(Active)), (2, 1, Some(Active)), (1, 1, None), (2, 1, None)];
         assert_eq!(play(&events), (0, 0, 1));
     }
 
     #[test]
-    fn ended_matches_and_older_sdks_do_not_vanish() {
+    fn clean_exits_and_older_sdks_are_not_crashes() {
         assert_eq!(play(&[(1, 1, Some(Active)), (1, 1, Some(Closed)), (1, 1, None)]), (0, 0, 0));
         assert_eq!(play(&[(1, 1, None)]), (0, 0, 0));
     }

@@ -1,4 +1,4 @@
-//! Evaluation on a bundle that was just built, without an agent: what `cairn eval --rules` uses.
+//! Evaluation of a freshly built bundle without an agent, for `cairn eval --rules`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,23 +12,20 @@ use cairn_sdk::{Code, Engine, Evaluator, Kills, Version};
 use cairn_types::text::with_sources;
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::{Heard, Live};
+use super::{LastContact, Live};
 use crate::stage::Loaded;
 
-/// The channel and generation that such a version answers with: it is on no record.
+/// Placeholder channel name for a version that is not deployed.
 const CHANNEL: &str = "local";
 
 impl Live {
-    /// Loads a bundle. `evaluates` compiles its fragments to machine code, in this process; without
-    /// it only tables and parameters can be read.
-    ///
-    /// # Errors
-    /// What failed, in words. Its temporary files are gone either way.
+    /// Loads a bundle. With `compile`, its fragments are compiled to machine code in this process; reading
+    /// tables and parameters does not need that. Temporary files are always removed.
     pub fn local(
         manifest: &Manifest,
         blobs: &BTreeMap<Digest, Vec<u8>>,
         digest: Digest,
-        evaluates: bool,
+        compile: bool,
     ) -> Result<Live, String> {
         let bytes = image::build(manifest, &|digest| blobs.get(digest).cloned())
             .map_err(|error| format!("cannot build the image: {error}"))?;
@@ -36,13 +33,10 @@ impl Live {
         let code = code.filter(|entry| entry.kind == FragmentKind::Code);
         let wasm = |digest| blobs.get(digest).map_or(&[][..], Vec::as_slice);
         let code: Vec<_> = code.map(|e| (e.digest, wasm(&e.digest))).collect();
-        Live::of_image(bytes, evaluates.then_some(&code), &manifest.version, digest)
+        Live::of_image(bytes, compile.then_some(&code), &manifest.version, digest)
     }
 
-    /// Loads an image. With `code`, the WebAssembly of its fragments by digest, it can evaluate.
-    ///
-    /// # Errors
-    /// As [`Live::local`].
+    /// Loads an image, and compiles `code`, the WebAssembly of its fragments by digest, if given.
     pub fn of_image(
         image: Vec<u8>,
         code: Option<&[(Digest, &[u8])]>,
@@ -60,28 +54,28 @@ impl Live {
                 Loaded::assemble(engine, version, Code::new())
             }
         };
-        Ok(Live::on_no_record(Arc::new(loaded), version, digest))
+        Ok(Live::detached(Arc::new(loaded), version, digest))
     }
 
-    /// The same without machine code, for whoever evaluates little: the SDK's own interpreter runs it.
-    /// Every fragment is tried once, as before a version goes live.
+    /// Loads an image for the SDK's interpreter, which suits callers that evaluate rarely. Every fragment is
+    /// smoke-tested, as during staging.
     pub fn interpreted(image: Vec<u8>, version: &str, digest: Digest) -> Result<Live, String> {
         let failed = |error: cairn_sdk::Error| with_sources(&error);
         let opened = Version::open(0, image).map_err(failed)?;
         let code = Code::interpreted(&opened).map_err(failed)?;
         let loaded = Loaded::assemble(Engine::new().map_err(failed)?, opened, code);
         loaded.smoke(None).map_err(|error| with_sources(&error))?;
-        Ok(Live::on_no_record(Arc::new(loaded), version, digest))
+        Ok(Live::detached(Arc::new(loaded), version, digest))
     }
 
-    pub(super) fn on_no_record(loaded: Arc<Loaded>, version: &str, digest: Digest) -> Live {
+    pub(super) fn detached(loaded: Arc<Loaded>, version: &str, digest: Digest) -> Live {
         let version = version.to_owned();
         Live {
             channel: CHANNEL.to_owned(),
             record: ActivationRecord { generation: 0, digest, version },
-            heard: Arc::new(Heard::new()),
+            contact: Arc::new(LastContact::new()),
             latency: Histogram::new([]),
-            figures: Arc::default(),
+            metrics: Arc::default(),
             kills: Kills::default(),
             loaded,
             traffic: None,
@@ -91,11 +85,8 @@ impl Live {
 }
 
 impl Live {
-    /// What every fragment of a trigger or timer writes for a context's bytes and for parameters of
-    /// the caller's own: its name and its output, see [`cairn_bundle::layout`].
-    ///
-    /// # Errors
-    /// When a fragment cannot run on them.
+    /// Runs every fragment of a trigger or timer on a raw context with custom parameters. Returns each
+    /// fragment's name and output slots; see [`cairn_bundle::layout`].
     pub fn outputs(
         &self,
         on: On,
@@ -103,7 +94,7 @@ impl Live {
         params: &[i64],
     ) -> Result<Vec<(String, Vec<i64>)>, String> {
         let version = self.loaded.version();
-        let ran = self.loaded.with(self.home(), &self.kills, |evaluator| {
+        let result = self.loaded.with(self.default_scope(), &self.kills, |evaluator| {
             evaluator.set_params(params)?;
             let mut outputs = Vec::new();
             for fragment in version.fragments_on(on) {
@@ -117,18 +108,15 @@ impl Live {
             }
             Ok(outputs)
         });
-        ran.and_then(|outputs| outputs).map_err(|error: cairn_sdk::Error| error.to_string())
+        result.and_then(|outputs| outputs).map_err(|error: cairn_sdk::Error| error.to_string())
     }
 }
 
-/// One version in a sandbox of its own, fragment by fragment.
+/// Runs individual fragments of a version in a dedicated sandbox.
 pub struct Runner(Evaluator);
 
 impl Runner {
-    /// The output slots of a fragment by name, see `cairn_bundle::layout`.
-    ///
-    /// # Errors
-    /// In words.
+    /// Runs a fragment by name, and returns its output slots; see `cairn_bundle::layout`.
     pub fn run(&mut self, fragment: &str, context: &[u8]) -> Result<Vec<i64>, String> {
         let mut fragments = self.0.version().fragments().iter().zip(0u16..);
         let found = fragments.find(|(meta, _)| meta.name == fragment).map(|(_, index)| index);
@@ -140,10 +128,7 @@ impl Runner {
 }
 
 impl Live {
-    /// Runs an image's version on the SDK's interpreter, which starts at once.
-    ///
-    /// # Errors
-    /// What failed, in words.
+    /// Creates a runner on the SDK's interpreter, which needs no compilation.
     pub fn runner(image: &[u8]) -> Result<Runner, String> {
         let version = Version::open(0, image.to_vec()).map(Arc::new);
         let evaluator = version.and_then(|version| Evaluator::interpreted(&version));
@@ -161,7 +146,7 @@ fn compiled(
     use std::path::PathBuf;
     use std::process::ExitCode;
 
-    use crate::stage::{self, Lacking};
+    use crate::stage::{self, OnMissingCode};
 
     let failed = |error: std::io::Error| format!("cannot write a temporary file: {error}");
     let dir = tempfile::Builder::new().prefix("cairn-eval-").tempdir().map_err(failed)?;
@@ -169,7 +154,7 @@ fn compiled(
     for (digest, wasm) in fragments {
         let (from, to) =
             (dir.path().join(format!("{digest}.wasm")), dir.path().join(format!("{digest}.cwasm")));
-        // Equal rules of two files are one fragment, compiled once.
+        // Identical rules in two files share one fragment, which is compiled once.
         if jobs.contains(&to) {
             continue;
         }
@@ -181,8 +166,8 @@ fn compiled(
     }
     let path = dir.path().join("image");
     std::fs::write(&path, image).map_err(failed)?;
-    // The mapping outlives the file's name.
+    // The mapping stays valid after the file is deleted.
     let (checked, home) = (BTreeSet::new(), cairn_sdk::Scope::default());
-    Loaded::open(engine, &path, dir.path(), &checked, home, Lacking::Refused)
+    Loaded::open(engine, &path, dir.path(), &checked, home, OnMissingCode::Fail)
         .map_err(|error| error.to_string())
 }

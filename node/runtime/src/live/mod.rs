@@ -9,16 +9,16 @@ mod activation;
 mod error;
 mod evaluate;
 mod gate_metrics;
-pub mod given;
+pub mod input_value;
 pub mod json;
 mod kill_switch;
 mod liveness;
 mod local;
+mod location;
 mod packed;
 mod params;
 mod parts;
 mod pity;
-mod place;
 #[cfg(unix)]
 mod preview;
 mod roll;
@@ -42,29 +42,28 @@ use tokio::sync::watch;
 use crate::stage::Loaded;
 
 #[cfg(unix)]
-pub use activation::read_by_older_games;
+pub use activation::used_by_older_sdks;
 pub use error::EvalError;
 pub use evaluate::wall_ms;
-pub use evaluate::{EvalRequest, Evaluated, Given, Outcome};
-pub use gate_metrics::{Failed, Figures, Signaller};
-pub use kill_switch::Switched;
+pub use evaluate::{EvalRequest, Evaluated, InputValue, Outcome};
+pub use gate_metrics::{GateFailure, GateMetrics, SignalSource};
+pub use kill_switch::KillState;
 pub use local::Runner;
-pub use packed::{Answers, Caller, Packed};
+pub use location::Location;
+pub use packed::{EvalSession, Packed, ResultSink};
 pub use params::ParamInfo;
 pub use parts::Part;
 pub use pity::UnknownPity;
-pub use place::Place;
-pub use roll::{Eligible, LeftOut, RollRequest, Rolled, Spoils};
+pub use roll::{Eligible, Exclusion, ItemDrop, RollOutput, RollRequest};
 pub use usage::{ChannelUsage, Game, Presence};
 
-/// What answers reads on one channel: one version at one generation, with what is switched off of it,
-/// immutable.
+/// An immutable snapshot that serves reads on one channel: a version, its generation and the kill switches.
 pub struct Live {
     channel: String,
     record: ActivationRecord,
-    heard: Arc<Heard>,
+    contact: Arc<LastContact>,
     latency: Histogram,
-    figures: Arc<Figures>,
+    metrics: Arc<GateMetrics>,
     kills: Kills,
     loaded: Arc<Loaded>,
     digests: Arc<parts::Digests>,
@@ -88,24 +87,24 @@ impl Live {
         self.record.digest
     }
 
-    /// Hash of what generated code relies on. The first call is linear in the rule set.
+    /// Hash of the schema that generated code relies on. The first call is linear in the size of the rule
+    /// set.
     pub fn schema_hash(&self) -> Digest {
         self.loaded.version().schema_hash()
     }
 
-    /// How evaluations went since it is live at this generation.
-    pub fn figures(&self) -> &Figures {
+    /// Returns the evaluation metrics since this generation went live.
+    pub fn gate_metrics(&self) -> &GateMetrics {
         // Collects the agent's own evaluations.
         self.channel_usage();
-        &self.figures
+        &self.metrics
     }
 
-    /// Its semantic version.
+    /// The semantic version.
     pub fn version(&self) -> &str {
         &self.record.version
     }
 
-    /// The rule set.
     pub fn ruleset(&self) -> &str {
         &self.loaded.version().ruleset
     }
@@ -115,23 +114,23 @@ impl Live {
         self.loaded.version().image()
     }
 
-    /// Changes exactly when what reads answer changes: the content, not its place in history.
-    /// Without the quotes of an HTTP header.
+    /// Returns the unquoted entity tag. It changes with the content and the kill switches, but not with the
+    /// generation.
     pub fn etag(&self) -> String {
-        let (digest, off) = (self.digest(), self.tag_of_kills());
+        let (digest, disabled) = (self.digest(), self.kills_digest());
         let mut parts = vec![self.channel.as_bytes(), &digest.0];
-        parts.extend(off.as_ref().map(|off| &off.0[..]));
+        parts.extend(disabled.as_ref().map(|disabled| &disabled.0[..]));
         Digest::derive("cairn 2026 etag v1", &parts).to_string()
     }
 
-    /// The same for what differs by zone and shard: one tag for each of them.
+    /// Like [`Live::etag`], for responses that differ by zone and shard.
     pub fn etag_at(&self, scope: &Scope) -> String {
-        // A name is never empty, so nothing else looks like none.
+        // Names are never empty, so the empty string unambiguously encodes `None`.
         let name = |name: &Option<String>| name.clone().unwrap_or_default();
         let (digest, zone, shard) = (self.digest(), name(&scope.zone), name(&scope.shard));
-        let off = self.tag_of_kills();
+        let disabled = self.kills_digest();
         let mut parts = vec![self.channel.as_bytes(), &digest.0, zone.as_bytes(), shard.as_bytes()];
-        parts.extend(off.as_ref().map(|off| &off.0[..]));
+        parts.extend(disabled.as_ref().map(|disabled| &disabled.0[..]));
         Digest::derive("cairn 2026 etag of a scope v1", &parts).to_string()
     }
 
@@ -140,39 +139,40 @@ impl Live {
         self.loaded.version().fragments()
     }
 
-    /// Milliseconds since coordinator or peers last spoke; 0 while the coordinator's watch stands.
+    /// Milliseconds since the last contact with the coordinator or a peer; 0 while the coordinator is
+    /// watched.
     pub fn staleness_ms(&self) -> u64 {
-        self.heard.staleness_ms()
+        self.contact.staleness_ms()
     }
 }
 
-/// When coordinator or peers last spoke of what should be live.
-pub struct Heard {
+/// Tracks the last contact with the coordinator or a peer, from which staleness is computed.
+pub struct LastContact {
     start: Instant,
     last_ms: AtomicU64,
     watching: AtomicBool,
 }
 
-impl Heard {
-    fn new() -> Heard {
+impl LastContact {
+    fn new() -> LastContact {
         let (last_ms, watching) = (AtomicU64::new(0), AtomicBool::new(false));
-        Heard { start: Instant::now(), last_ms, watching }
+        LastContact { start: Instant::now(), last_ms, watching }
     }
 
     fn now_ms(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A peer compared its state with ours, or told a channel's record.
-    pub fn peer_spoke(&self) {
+    /// Records that a peer compared state with this node or sent a channel record.
+    pub fn touch(&self) {
         self.last_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
-    /// The coordinator's watch stands, or ended just now.
-    pub fn coordinator(&self, watching: bool) {
-        // The moment it ended is the last word, unless it had ended before.
+    /// Records whether the coordinator watch is connected.
+    pub fn set_watching(&self, watching: bool) {
+        // The end of a watch counts as contact, but repeated failures do not.
         if watching || self.watching.load(Ordering::Relaxed) {
-            self.peer_spoke();
+            self.touch();
         }
         self.watching.store(watching, Ordering::Relaxed);
     }
@@ -191,7 +191,7 @@ pub struct LiveTable {
     slots: BTreeMap<String, ArcSwapOption<Live>>,
     usage: BTreeMap<String, Arc<ChannelUsage>>,
     changes: watch::Sender<u64>,
-    heard: Arc<Heard>,
+    contact: Arc<LastContact>,
     latency: Histogram,
 }
 
@@ -200,9 +200,9 @@ impl LiveTable {
     /// each channel keeps a sample of its inputs.
     pub fn new(channels: &[String], latency: Histogram, is_sampling: bool) -> LiveTable {
         let slots = channels.iter().map(|name| (name.clone(), ArcSwapOption::empty())).collect();
-        let (changes, heard) = (watch::Sender::new(0), Arc::new(Heard::new()));
+        let (changes, contact) = (watch::Sender::new(0), Arc::new(LastContact::new()));
         let usage = |name: &String| (name.clone(), Arc::new(ChannelUsage::new(is_sampling)));
-        LiveTable { slots, usage: channels.iter().map(usage).collect(), changes, heard, latency }
+        LiveTable { slots, usage: channels.iter().map(usage).collect(), changes, contact, latency }
     }
 
     /// The live version of every channel that has one.
@@ -220,13 +220,22 @@ impl LiveTable {
         self.changes.subscribe()
     }
 
-    /// A version was rejected: what is live stays, and whoever waits for the version looks again.
+    /// Wakes the tasks that wait for a version, after it was rejected. The live version is unchanged.
     pub fn rejected(&self) {
         self.changes.send_modify(|count| *count += 1);
     }
 
     /// The last contact with peers and the coordinator.
-    pub fn heard(&self) -> &Heard {
-        &self.heard
+    pub fn contact(&self) -> &LastContact {
+        &self.contact
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    EvalSession as Caller, Exclusion as LeftOut, GateFailure as Failed, GateMetrics as Figures,
+    InputValue as Given, ItemDrop as Rolled, KillState as Switched, LastContact as Heard,
+    Location as Place, ResultSink as Answers, RollOutput as Spoils, SignalSource as Signaller,
+    input_value as given,
+};

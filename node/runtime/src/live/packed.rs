@@ -12,167 +12,165 @@ use cairn_sdk::{Context, Decision, Emission, Evaluator, Pity, Scope, Version};
 use super::Live;
 use super::error::EvalError;
 
-/// One evaluation or roll. Whoever asks answers for nothing: every byte is checked.
+/// One evaluation or roll request. It is untrusted, and every byte is validated.
 #[derive(Debug)]
 pub struct Packed<'a> {
-    /// What happened; `None` for a roll that asks no condition.
+    /// The trigger or timer; `None` for a roll that evaluates no conditions.
     pub on: Option<On>,
     /// See [`cairn_bundle::layout`].
     pub context: &'a [u8],
-    /// Table, entry and misses of the player.
+    /// The player's pity counters: table, entry and misses.
     pub pity: Vec<(&'a str, &'a str, u64)>,
 }
 
-/// Takes the answers of a batch as they are made, by index in the version: for each one [`Answers::begin`], its
-/// outcomes and [`Answers::end`], or at any point [`Answers::refuse`].
-pub trait Answers {
-    /// The rules have decided.
+/// Receives a batch's results as they are produced, with items identified by their index in the version. Each
+/// result is [`ResultSink::begin`], its outcomes and [`ResultSink::end`], unless [`ResultSink::fail`] aborts it.
+pub trait ResultSink {
+    /// Starts a result.
     fn begin(&mut self, decision: &Decision<'_>);
-    /// One outcome of a rule that fired.
+    /// Adds an outcome of a rule that fired.
     fn emitted(&mut self, emission: Emission<'_>);
-    /// Something fell for the last outcome.
-    fn fell(&mut self, drop: Drop<'_>);
-    /// What the player has missed now, by slot; empty where nobody asked and nothing was rolled.
+    /// Adds a loot drop to the last outcome.
+    fn dropped(&mut self, drop: Drop<'_>);
+    /// Ends the result with the updated pity counters, by slot. They are empty if none were supplied and
+    /// nothing was rolled.
     fn end(&mut self, misses: &[u32]);
-    /// In place of all that was told of this answer.
-    fn refuse(&mut self, why: &EvalError);
+    /// Replaces the partial result with an error.
+    fn fail(&mut self, error: &EvalError);
 }
 
-/// Somebody who asks again and again on one version, at one place: what is kept in between is what
-/// would be allocated each time.
-pub struct Caller {
+/// Evaluates repeatedly on one version and scope, reusing allocations between requests.
+pub struct EvalSession {
     live: Arc<Live>,
     scope: Scope,
     contexts: BTreeMap<On, Context>,
     pity: Pity,
-    /// Whether `pity` holds anything.
-    is_counting: bool,
+    /// Whether `pity` may hold nonzero counters.
+    has_pity: bool,
 }
 
-impl Caller {
-    /// Nothing is kept yet.
-    pub fn new(live: Arc<Live>, scope: Scope) -> Caller {
+impl EvalSession {
+    pub fn new(live: Arc<Live>, scope: Scope) -> EvalSession {
         let pity = Pity::new(live.loaded.version());
-        Caller { live, scope, contexts: BTreeMap::new(), pity, is_counting: false }
+        EvalSession { live, scope, contexts: BTreeMap::new(), pity, has_pity: false }
     }
 
-    /// What is asked.
     pub fn live(&self) -> &Arc<Live> {
         &self.live
     }
 
-    /// Evaluates one after the other.
-    pub fn evaluate(&mut self, asked: &[Packed<'_>], answers: &mut impl Answers) {
-        let began = Instant::now();
-        let Caller { live, scope, contexts, pity, is_counting } = self;
+    /// Evaluates the requests in order.
+    pub fn evaluate(&mut self, batch: &[Packed<'_>], sink: &mut impl ResultSink) {
+        let started = Instant::now();
+        let EvalSession { live, scope, contexts, pity, has_pity } = self;
         let version = live.loaded.version();
-        let refuse = |answers: &mut _, one: &Packed<'_>, why: EvalError| {
-            live.count_error(one.on, &why);
-            Answers::refuse(answers, &why);
+        let fail = |sink: &mut _, input: &Packed<'_>, cause: EvalError| {
+            live.count_error(input.on, &cause);
+            ResultSink::fail(sink, &cause);
         };
-        let ran = live.counting(scope, |evaluator| {
-            for one in asked {
-                let made = restored(pity, is_counting, version, one).and_then(|()| {
-                    let decision = evaluator.decide(context(contexts, version, one)?)?;
-                    answers.begin(&decision);
+        let pooled = live.with_metering(scope, |evaluator| {
+            for input in batch {
+                let result = restore_pity(pity, has_pity, version, input).and_then(|()| {
+                    let decision = evaluator.decide(context(contexts, version, input)?)?;
+                    sink.begin(&decision);
                     decision.emit(
                         #[inline(always)]
                         |emission| {
-                            answers.emitted(emission);
-                            *is_counting |= emission.has_loot();
+                            sink.emitted(emission);
+                            *has_pity |= emission.has_loot();
                             emission.roll(version, pity, |drop| {
                                 live.count_drop(&drop);
-                                answers.fell(drop);
+                                sink.dropped(drop);
                             })
                         },
                     )
                 });
-                match made {
-                    Ok(()) => answers.end(if *is_counting { pity.counts() } else { &[] }),
-                    Err(error) => refuse(answers, one, refused(&error)),
+                match result {
+                    Ok(()) => sink.end(if *has_pity { pity.counts() } else { &[] }),
+                    Err(error) => fail(sink, input, to_eval_error(&error)),
                 }
             }
         });
-        if let Err(error) = ran {
-            asked.iter().for_each(|one| refuse(answers, one, EvalError::from_sdk(&error)));
+        if let Err(error) = pooled {
+            batch.iter().for_each(|input| fail(sink, input, EvalError::from_sdk(&error)));
         }
-        let took = began.elapsed();
-        live.latency.observe(took.as_secs_f64());
-        live.figures.timed(asked.len(), took);
+        let elapsed = started.elapsed();
+        live.latency.observe(elapsed.as_secs_f64());
+        live.metrics.record_latency(batch.len(), elapsed);
     }
 
-    /// Rolls a table by what the game calls it or by its name: what fell, and the player's misses after
-    /// it. Entries with conditions take part as the context decides, and are left out without one.
+    /// Rolls a table by id or name, and passes the drops and updated pity counters to the callback.
+    /// Conditional entries are evaluated against the context, and excluded if there is none.
     ///
     /// # Errors
-    /// The table is not known, or the context does not fit.
+    /// Fails if the table is unknown or the context is invalid.
     pub fn roll<T>(
         &mut self,
         table: &str,
         count: u32,
-        one: &Packed<'_>,
-        tell: impl FnOnce(&[Drop<'_>], &[u32]) -> T,
+        input: &Packed<'_>,
+        finish: impl FnOnce(&[Drop<'_>], &[u32]) -> T,
     ) -> Result<T, EvalError> {
-        let Caller { live, scope, contexts, pity, is_counting, .. } = self;
+        let EvalSession { live, scope, contexts, pity, has_pity, .. } = self;
         let version = live.loaded.version();
         let rolled = live.loaded.with(scope, live.kills(), |evaluator: &mut Evaluator| {
-            restored(pity, is_counting, version, one)?;
-            *is_counting = true;
+            restore_pity(pity, has_pity, version, input)?;
+            *has_pity = true;
             let mut drops = Vec::new();
-            if one.on.is_none() {
-                let seed = ContextView::new(one.context, 0).map_or(0, |view| view.seed());
+            if input.on.is_none() {
+                let seed = ContextView::new(input.context, 0).map_or(0, |view| view.seed());
                 version.roll_table(version.table(table)?, seed, count, pity, &mut drops)?;
             } else {
-                let context = context(contexts, version, one)?;
+                let context = context(contexts, version, input)?;
                 let request = evaluator.request(context, table, count)?;
                 version.roll_request(&request, pity, &mut drops)?;
             }
             drops.iter().for_each(|drop| live.count_drop(drop));
-            Ok::<T, cairn_sdk::Error>(tell(&drops, pity.counts()))
+            Ok::<T, cairn_sdk::Error>(finish(&drops, pity.counts()))
         });
-        rolled.and_then(|rolled| rolled).map_err(|error| refused(&error))
+        rolled.and_then(|rolled| rolled).map_err(|error| to_eval_error(&error))
     }
 }
 
-/// What the player has missed so far. What this version does not know of it stays with the caller.
+/// Loads the request's pity counters, ignoring any that this version does not define.
 #[inline]
-fn restored(
+fn restore_pity(
     pity: &mut Pity,
-    is_counting: &mut bool,
+    has_pity: &mut bool,
     version: &Version,
-    one: &Packed<'_>,
+    input: &Packed<'_>,
 ) -> cairn_sdk::Result<()> {
-    // Linear in the version's pities, of which most evaluations want none.
-    if std::mem::replace(is_counting, !one.pity.is_empty()) {
+    // Clearing is linear in the number of counters, and most evaluations use none.
+    if std::mem::replace(has_pity, !input.pity.is_empty()) {
         pity.clear();
     }
-    if *is_counting {
-        pity.restore(version, one.pity.iter().copied())?;
+    if *has_pity {
+        pity.restore(version, input.pity.iter().copied())?;
     }
     Ok(())
 }
 
-fn refused(error: &cairn_sdk::Error) -> EvalError {
+fn to_eval_error(error: &cairn_sdk::Error) -> EvalError {
     match error {
-        cairn_sdk::Error::Pity(why) => EvalError::from_pity(why),
+        cairn_sdk::Error::Pity(cause) => EvalError::from_pity(cause),
         other => EvalError::from_sdk(other),
     }
 }
 
-/// The context of a trigger or timer, filled.
+/// Loads the request into the cached context for its trigger or timer.
 #[inline]
 fn context<'a>(
     contexts: &'a mut BTreeMap<On, Context>,
     version: &Arc<Version>,
-    one: &Packed<'_>,
+    input: &Packed<'_>,
 ) -> cairn_sdk::Result<&'a Context> {
     use std::collections::btree_map::Entry;
-    // A roll without a trigger never comes here; an evaluation without one has no index that fits.
-    let on = one.on.unwrap_or(On::Trigger(u16::MAX));
+    // A roll without a trigger never gets here. An evaluation without one fails on the invalid index.
+    let on = input.on.unwrap_or(On::Trigger(u16::MAX));
     let context = match contexts.entry(on) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(free) => free.insert(Context::new(version, on)?),
     };
-    context.load(one.context)?;
+    context.load(input.context)?;
     Ok(context)
 }

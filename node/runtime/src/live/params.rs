@@ -8,24 +8,19 @@ use cairn_types::value::{JsonType, ParamValue};
 
 use super::Live;
 
-/// One parameter, as people see it.
+/// A parameter's value and metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParamInfo {
-    /// Its name.
     pub name: String,
-    /// Its value where the games run.
+    /// The effective value in the requested scope.
     pub value: ParamValue,
-    /// What decided it.
+    /// The source of the effective value.
     pub origin: Origin,
-    /// Its value where no override applies.
     pub default: ParamValue,
-    /// Its overrides, by zone and shard.
     pub overrides: Vec<(Scope, ParamValue)>,
-    /// Its type and range.
+    /// The type and range.
     pub ty: JsonType,
-    /// What it counts.
     pub unit: Option<String>,
-    /// What it is for.
     pub doc: String,
 }
 
@@ -61,29 +56,31 @@ impl Live {
     pub fn params(&self, scope: &Scope) -> Vec<ParamInfo> {
         let (image, page) = (self.image(), self.page(scope));
         let mut overrides = vec![Vec::new(); image.param_count()];
-        for known in image.overrides() {
-            if let Some(own) = overrides.get_mut(usize::from(known.param)) {
-                own.push((owned(known.zone, known.shard), known.value));
+        for entry in image.overrides() {
+            if let Some(scoped) = overrides.get_mut(usize::from(entry.param)) {
+                scoped.push((to_scope(entry.zone, entry.shard), entry.value));
             }
         }
         let all = (0u16..).zip(overrides);
         let others = self.content().params().map(|param| ParamInfo::of_content(param, scope));
-        all.filter_map(|(index, own)| self.param_at(index, &page, own)).chain(others).collect()
+        all.filter_map(|(index, scoped)| self.param_at(index, &page, scoped))
+            .chain(others)
+            .collect()
     }
 
-    /// A parameter by name, as it is somewhere.
+    /// Looks up a parameter by name in a scope.
     pub fn param(&self, name: &str, scope: &Scope) -> Option<ParamInfo> {
         if let Some(param) = self.content().param(name) {
             return Some(ParamInfo::of_content(param, scope));
         }
         let (image, page) = (self.image(), self.page(scope));
         let index = image.param_index(name)?;
-        let own = image.overrides().filter(|known| known.param == index);
-        let own = own.map(|known| (owned(known.zone, known.shard), known.value)).collect();
-        self.param_at(index, &page, own)
+        let scoped = image.overrides().filter(|entry| entry.param == index);
+        let scoped = scoped.map(|entry| (to_scope(entry.zone, entry.shard), entry.value)).collect();
+        self.param_at(index, &page, scoped)
     }
 
-    fn param_at(&self, index: u16, page: &Page, own: Vec<(Scope, i64)>) -> Option<ParamInfo> {
+    fn param_at(&self, index: u16, page: &Page, scoped: Vec<(Scope, i64)>) -> Option<ParamInfo> {
         let image = self.image();
         let param = image.param(index)?;
         let single = |raw| Value::from_raw(param.slot.ty, raw, image);
@@ -93,7 +90,7 @@ impl Live {
             value: value(*page.values.get(usize::from(index))?),
             origin: *page.origins.get(usize::from(index))?,
             default: value(param.default),
-            overrides: own.into_iter().map(|(scope, raw)| (scope, value(raw))).collect(),
+            overrides: scoped.into_iter().map(|(scope, raw)| (scope, value(raw))).collect(),
             ty: JsonType::of_range(single(param.slot.min), single(param.slot.max)),
             unit: param.unit.map(str::to_owned),
             doc: param.doc.to_owned(),
@@ -101,6 +98,6 @@ impl Live {
     }
 }
 
-fn owned(zone: Option<&str>, shard: Option<&str>) -> Scope {
+fn to_scope(zone: Option<&str>, shard: Option<&str>) -> Scope {
     Scope { zone: zone.map(str::to_owned), shard: shard.map(str::to_owned) }
 }

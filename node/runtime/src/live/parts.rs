@@ -12,7 +12,7 @@ use tokio::task::JoinError;
 
 use super::Live;
 
-/// Longest part that is hashed on the caller's task, which takes less time than a switch of threads.
+/// Maximum size of a part that is hashed inline, where hashing costs less than a thread switch.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The digests that have been requested, by the start and end of their parts.
@@ -25,7 +25,7 @@ type Span = (usize, usize);
 #[derive(Clone)]
 pub struct Part {
     live: Arc<Live>,
-    /// Its place in the content stream.
+    /// Byte range in the content stream.
     range: Range<usize>,
 }
 
@@ -54,12 +54,13 @@ impl Live {
 }
 
 impl Part {
-    /// Its bytes, without a copy.
+    /// Returns the bytes without copying.
     pub fn bytes(&self) -> Bytes {
         Bytes::from_owner(self.clone())
     }
 
-    /// The BLAKE3 hash of its bytes. It is computed once per activation, for a large part on a blocking thread.
+    /// Returns the part's BLAKE3 hash. It is computed once per activation, on a blocking thread for a large
+    /// part.
     ///
     /// # Errors
     /// If the runtime is shutting down.

@@ -10,92 +10,86 @@ use cairn_types::evaluate::PityMap;
 
 use super::Live;
 use super::error::{EvalError, Hints};
-use super::evaluate::{EvalRequest, Given};
+use super::evaluate::{EvalRequest, InputValue};
+use super::location::Location;
 use super::pity::UnknownPity;
-use super::place::Place;
 
-/// A table to roll.
+/// A request to roll a loot table.
 #[derive(Debug, Clone, Default)]
 pub struct RollRequest {
-    /// What the game calls it, or its name.
+    /// The table's id in the game, or its name.
     pub table: String,
-    /// Of every draw: one seed, one result.
+    /// Seed for all draws. Equal seeds give equal results.
     pub seed: u64,
-    /// How often.
+    /// Number of rolls.
     pub count: u32,
-    /// What happened, for entries with conditions. Without it they are left out.
+    /// The trigger for evaluating conditional entries. Without it, they are excluded.
     pub trigger: Option<String>,
     /// The trigger's fields.
-    pub context: BTreeMap<String, Given>,
-    /// Whose roll it is, for conditions that ask for a bucket.
+    pub context: BTreeMap<String, InputValue>,
+    /// The player id, for conditions that use buckets.
     pub player: u64,
-    /// When, in milliseconds since the Unix epoch. Default: now, by this machine's clock.
+    /// Milliseconds since the Unix epoch. Defaults to this host's current time.
     pub now_ms: Option<i64>,
-    /// Counters that the caller keeps; the others are 0.
+    /// Counters maintained by the caller. Omitted counters are 0.
     pub counters: BTreeMap<String, u64>,
-    /// Timers that are open, or not; the others follow their schedule at `now_ms`.
+    /// Overrides of whether timers are active. Omitted timers follow their schedule at `now_ms`.
     pub active: BTreeMap<String, bool>,
-    /// What the player has missed so far.
+    /// The player's pity counters.
     pub pity: PityMap,
-    /// Where it happened.
-    pub place: Place,
+    pub location: Location,
 }
 
-/// What a roll gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Spoils {
-    /// What fell, in order.
-    pub loot: Vec<Rolled>,
-    /// What the player has missed now, for the caller to keep.
+pub struct RollOutput {
+    /// The drops, in order.
+    pub loot: Vec<ItemDrop>,
+    /// The updated pity counters, for the caller to store.
     pub pity: PityMap,
-    /// What was given of misses that this version does not know.
+    /// Supplied pity counters that this version does not define.
     pub unknown_pity: Vec<UnknownPity>,
-    /// Entries that could not fall.
-    pub left_out: Vec<LeftOut>,
-    /// Rules that roll the table, on the trigger if one is named, and are switched off.
-    pub off: Vec<String>,
+    /// Entries that were not eligible.
+    pub excluded: Vec<Exclusion>,
+    /// Disabled rules that roll the table, restricted to the request's trigger if it has one.
+    pub disabled: Vec<String>,
 }
 
-/// A conditional entry that takes no part.
+/// A conditional entry that is excluded from a roll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeftOut {
-    /// Its table.
+pub struct Exclusion {
     pub table: String,
-    /// Its name there.
     pub entry: String,
-    /// Whether its condition was looked at and does not hold. If not, no trigger was given, or neither
-    /// is its table on that trigger nor does a rule of it roll the table.
-    pub judged: bool,
+    /// True if the condition was evaluated and is false. Otherwise the request has no trigger, or the table
+    /// is neither declared on that trigger nor rolled by its rules.
+    pub evaluated: bool,
 }
 
-/// Who takes part in the rolls of one table.
+/// The eligible entries of one table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Eligible {
-    /// Bit by entry.
+    /// One bit per entry.
     pub mask: u64,
-    /// Whether conditions were looked at.
-    pub(crate) judged: bool,
+    /// Whether conditions were evaluated.
+    pub(crate) evaluated: bool,
 }
 
-/// What fell.
+/// A dropped item and its quantity.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rolled {
-    /// Name of the item.
+pub struct ItemDrop {
     pub item: String,
-    /// How many.
     pub count: u32,
 }
 
-impl Rolled {
-    pub(super) fn of(drop: &Drop<'_>) -> Rolled {
-        Rolled { item: drop.item.to_owned(), count: drop.count }
+impl ItemDrop {
+    pub(super) fn of(drop: &Drop<'_>) -> ItemDrop {
+        ItemDrop { item: drop.item.to_owned(), count: drop.count }
     }
 }
 
 impl Live {
-    /// Roll a table. Draws follow the table's own name, so a rule that rolls the same table with
-    /// the same seed draws differently.
-    pub fn roll(&self, request: &RollRequest) -> Result<Spoils, EvalError> {
+    /// Rolls a table. Draws are keyed by the table's name, so a rule that rolls the same table with the same
+    /// seed gets different results.
+    pub fn roll(&self, request: &RollRequest) -> Result<RollOutput, EvalError> {
         let (version, image) = (self.loaded.version(), self.image());
         let Some(table) = image.table_named(&request.table) else {
             let tables = 0..u16::try_from(image.table_count()).unwrap_or(u16::MAX);
@@ -111,7 +105,7 @@ impl Live {
             )
             .at(".table"));
         };
-        let (mut pity, unknown_pity) = self.pity(&Hints::default(), &request.pity)?;
+        let (mut pity, unknown_pity) = self.load_pity(&Hints::default(), &request.pity)?;
         let mut drops = Vec::new();
         let eligible = self.eligible(&EvalRequest {
             trigger: request.trigger.clone(),
@@ -121,7 +115,7 @@ impl Live {
             now_ms: request.now_ms,
             counters: request.counters.clone(),
             active: request.active.clone(),
-            place: request.place.clone(),
+            location: request.location.clone(),
             ..EvalRequest::default()
         })?;
         let masks = |table: u16| eligible.get(usize::from(table)).map_or(u64::MAX, |one| one.mask);
@@ -136,47 +130,53 @@ impl Live {
         let rolled = version.roll_with(&roll, &mut pity, &mut drops);
         rolled.map_err(|error| EvalError::from_sdk(&error))?;
         drops.iter().for_each(|drop| self.count_drop(drop));
-        let loot = drops.iter().map(Rolled::of).collect();
-        let left_out = self.left_out(table.index, &eligible);
+        let loot = drops.iter().map(ItemDrop::of).collect();
+        let excluded = self.excluded(table.index, &eligible);
         let on = request
             .trigger
             .as_deref()
             .map(|trigger| self.trigger(&Hints::default(), trigger))
             .transpose()?;
-        let off = self.off_of_table(table.index, on);
-        Ok(Spoils { loot, pity: self.kept(&pity, &request.pity), unknown_pity, left_out, off })
+        let disabled = self.disabled_for_table(table.index, on);
+        Ok(RollOutput {
+            loot,
+            pity: self.export_pity(&pity, &request.pity),
+            unknown_pity,
+            excluded,
+            disabled,
+        })
     }
 
-    /// Conditional entries that take no part in rolls of a table, or of those that it leads to.
-    pub fn left_out(&self, table: u16, eligible: &[Eligible]) -> Vec<LeftOut> {
+    /// Returns the excluded entries of a table and its reachable subtables.
+    pub fn excluded(&self, table: u16, eligible: &[Eligible]) -> Vec<Exclusion> {
         let (image, mut found) = (self.image(), Vec::new());
-        for (table, one) in self.reached(table, eligible) {
+        for (table, state) in self.reachable(table, eligible) {
             let name = image.table(table).map_or("?", |table| table.name);
             for (index, entry) in image.entries(table).enumerate() {
-                if one.mask >> index & 1 == 0 {
+                if state.mask >> index & 1 == 0 {
                     let (table, entry) = (name.to_owned(), entry.name.to_owned());
-                    found.push(LeftOut { table, entry, judged: one.judged });
+                    found.push(Exclusion { table, entry, evaluated: state.evaluated });
                 }
             }
         }
         found
     }
 
-    /// Whether what takes part in rolls of a table, or of those that it leads to, was settled by a
-    /// condition.
-    pub fn judges(&self, table: u16, eligible: &[Eligible]) -> bool {
+    /// Returns whether any condition was evaluated for a table or its reachable subtables.
+    pub fn evaluates_conditions(&self, table: u16, eligible: &[Eligible]) -> bool {
         let (image, version) = (self.image(), self.loaded.version());
-        self.reached(table, eligible).iter().any(|(table, one)| {
-            let free = version.unconditional(*table);
-            one.judged && (0..image.entries(*table).count()).any(|index| free >> index & 1 == 0)
+        self.reachable(table, eligible).iter().any(|(table, state)| {
+            let always = version.unconditional(*table);
+            state.evaluated
+                && (0..image.entries(*table).count()).any(|index| always >> index & 1 == 0)
         })
     }
 
-    /// A table, and those that its entries lead to which take part.
-    fn reached(&self, table: u16, eligible: &[Eligible]) -> Vec<(u16, Eligible)> {
+    /// Returns a table and the subtables that are reachable through eligible entries.
+    fn reachable(&self, table: u16, eligible: &[Eligible]) -> Vec<(u16, Eligible)> {
         let image = self.image();
-        let (mut open, mut seen, mut found) = (vec![table], vec![table], Vec::new());
-        while let Some(table) = open.pop() {
+        let (mut stack, mut seen, mut found) = (vec![table], vec![table], Vec::new());
+        while let Some(table) = stack.pop() {
             let Some(one) = eligible.get(usize::from(table)) else { continue };
             found.push((table, *one));
             for index in (0..image.entries(table).count()).filter(|at| one.mask >> at & 1 == 1) {
@@ -184,22 +184,21 @@ impl Live {
                     && !seen.contains(&inner)
                 {
                     seen.push(inner);
-                    open.push(inner);
+                    stack.push(inner);
                 }
             }
         }
         found
     }
 
-    /// Eligible entries of every table: as the fragments of the request's trigger see it. Without
-    /// a trigger, and in a table that no rule of the trigger rolls, no condition is evaluated: what
-    /// needs one is left out.
+    /// Returns every table's eligible entries, as computed by the fragments of the request's trigger. Without
+    /// a trigger, or in a table that none of its rules rolls, conditional entries are excluded.
     pub(crate) fn eligible(&self, request: &EvalRequest) -> Result<Vec<Eligible>, EvalError> {
-        self.eligible_reading(request, &|_| true)
+        self.eligible_partial(request, &|_| true)
     }
 
-    /// The same where fields of the trigger that are not read may be left out.
-    pub fn eligible_reading(
+    /// Returns every table's eligible entries. Trigger fields for which `reads` is false may be omitted.
+    pub fn eligible_partial(
         &self,
         request: &EvalRequest,
         reads: &dyn Fn(u16) -> bool,
@@ -210,26 +209,26 @@ impl Live {
             None => BTreeMap::new(),
         };
         let tables = 0..u16::try_from(self.image().table_count()).unwrap_or(u16::MAX);
-        let of = |table| match masks.get(&table) {
-            Some(mask) => Eligible { mask: *mask, judged: true },
-            None => Eligible { mask: version.unconditional(table), judged: false },
+        let for_table = |table| match masks.get(&table) {
+            Some(mask) => Eligible { mask: *mask, evaluated: true },
+            None => Eligible { mask: version.unconditional(table), evaluated: false },
         };
-        Ok(tables.map(of).collect())
+        Ok(tables.map(for_table).collect())
     }
 
     fn masks_for(
         &self,
         trigger: &str,
-        asked: &EvalRequest,
+        request: &EvalRequest,
         reads: &dyn Fn(u16) -> bool,
     ) -> Result<BTreeMap<u16, u64>, EvalError> {
         let version = self.loaded.version();
         let on = self.trigger(&Hints::default(), trigger)?;
-        let context = self.context_reading(on, asked, reads)?;
+        let context = self.partial_context(on, request, reads)?;
         let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
         let bytes = context.bytes().map_err(from_sdk)?;
-        let scope = self.scope(&asked.place)?;
-        // Conditions of entries hold or not, whichever rules are off.
+        let scope = self.scope(&request.location)?;
+        // Entry conditions do not depend on kill switches.
         let evaluated = self.loaded.with(&scope, &Kills::default(), |evaluator| {
             let mut masks = BTreeMap::new();
             for fragment in version.fragments_on(on) {

@@ -1,5 +1,5 @@
-//! A bounded sample of a channel's inputs. The trigger that takes the most room loses its oldest input first, so
-//! a frequent trigger does not evict a rare one.
+//! A bounded sample of a channel's inputs. The trigger that uses the most space loses its oldest input first,
+//! so a frequent trigger does not evict a rare one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -35,9 +35,9 @@ impl Sample {
     pub(super) fn add(&mut self, inputs: Vec<Vec<u8>>, now: Instant) {
         let inputs = inputs.into_iter().filter(|input| input.len() <= INPUT_BYTES_MAX);
         for input in inputs.take(SAMPLE_COUNT_MAX) {
-            let has_room =
+            let has_capacity =
                 |name: &&str| self.triggers.len() < NAMES_MAX || self.triggers.contains_key(*name);
-            let trigger = Input::trigger_of(&input).filter(has_room).unwrap_or(OTHER);
+            let trigger = Input::trigger_of(&input).filter(has_capacity).unwrap_or(OTHER);
             let queue = self.triggers.entry(trigger.to_owned()).or_default();
             queue.bytes += input.len();
             queue.inputs.push_back((now, input.into()));
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn combat_does_not_evict_chests() {
+    fn frequent_trigger_does_not_evict_rare_trigger() {
         let (mut sample, now) = (Sample::default(), Instant::now());
         let input = |trigger: &str| Input { trigger: trigger.into(), ..Input::default() }.encode();
         sample.add(vec![input("open_chest"); 3], now);

@@ -12,8 +12,8 @@ use cairn_sdk::report::{Batch, Count, Read, Report, TEXT_CHARS_MAX};
 use cairn_sdk::{Evaluator, Scope};
 use cairn_types::traffic::{Counts, OTHER, Tally, Usage, VersionTraffic, add};
 
-use super::gate_metrics::Signaller;
-use super::usage::{ChannelUsage, tidy};
+use super::gate_metrics::SignalSource;
+use super::usage::{ChannelUsage, sanitize_prefix};
 use super::{EvalError, Live};
 
 /// The traffic of one generation.
@@ -48,7 +48,7 @@ fn counts_of(batch: &Batch) -> Counts {
     counts
 }
 
-/// The reads of a batch, with each kind of read in the place of a trigger.
+/// Counts the reads of a batch, keyed by read kind instead of trigger.
 fn reads_of(batch: &Batch) -> Counts {
     let mut reads = Counts::default();
     for Count { kind, name, count } in batch.counts.iter().filter(|one| one.count > 0) {
@@ -64,7 +64,7 @@ fn reads_of(batch: &Batch) -> Counts {
     reads
 }
 
-/// A name from a game, if a version could have it.
+/// Returns a game-supplied name if it is a valid identifier, and the catch-all label otherwise.
 fn label(name: &str) -> &str {
     if is_id(name.strip_prefix("timer.").unwrap_or(name)) { name } else { OTHER }
 }
@@ -76,16 +76,16 @@ impl Live {
     }
 
     /// Runs `work` on a sandbox whose evaluations are counted and sampled.
-    pub(super) fn counting<T>(
+    pub(super) fn with_metering<T>(
         &self,
         scope: &Scope,
         work: impl FnOnce(&mut Evaluator) -> T,
     ) -> cairn_sdk::Result<T> {
         self.loaded.with(scope, self.kills(), |evaluator| {
             evaluator.set_recorder(self.meter().map(|meter| meter.recorder(scope)));
-            let done = work(evaluator);
+            let result = work(evaluator);
             evaluator.set_recorder(None);
-            done
+            result
         })
     }
 
@@ -108,43 +108,44 @@ impl Live {
         found
     }
 
-    /// Takes the successful and failed reads of a client that keeps this version's content, by [`Read`].
-    pub fn take_reads(&self, reads: [[u32; 2]; Read::ALL.len()], message: &str) {
+    /// Records the successful and failed reads of a client that caches this version's content, by [`Read`].
+    pub fn record_reads(&self, reads: [[u32; 2]; Read::ALL.len()], message: &str) {
         let counts =
             Read::ALL.into_iter().zip(reads).flat_map(|(read, [succeeded, failed])| {
                 [(Count::READS, succeeded), (Count::READ_ERRORS, failed)]
                     .map(|(kind, count)| Count { kind, name: read.name().to_owned(), count })
             });
         let (counts, error) = (counts.collect(), (!message.is_empty()).then(|| message.to_owned()));
-        self.take_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+        self.record_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
     }
 
-    /// Takes the report of a game that evaluates in its own process.
-    pub fn take_report(&self, Report { game, alarm, batch }: Report) {
+    /// Records the report of a game that evaluates in its own process.
+    pub fn record_report(&self, Report { game, alarm, batch }: Report) {
         let alarm = alarm.filter(|(digest, _)| *digest == self.digest()).map(|(_, reason)| {
             let reason = if reason.trim().is_empty() { "no reason given" } else { &reason };
-            tidy(reason, TEXT_CHARS_MAX)
+            sanitize_prefix(reason, TEXT_CHARS_MAX)
         });
-        self.figures.signal(Signaller::Reader(game.reader), alarm);
-        self.take_batch(batch);
+        self.metrics.signal(SignalSource::Reader(game.reader), alarm);
+        self.record_batch(batch);
     }
 
-    /// Takes the errors of a client that could not even encode its requests for this version.
-    pub fn take_errors(&self, trigger: &str, count: u32, message: &str) {
+    /// Records the errors of a client that could not encode its requests for this version.
+    pub fn record_errors(&self, trigger: &str, count: u32, message: &str) {
         let counts = vec![Count { kind: Count::ERRORS, name: trigger.to_owned(), count }];
         let error = Some(message.to_owned());
-        self.take_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
+        self.record_batch(Batch { digest: self.digest(), counts, error, inputs: Vec::new() });
     }
 
-    fn take_batch(&self, batch: Batch) {
+    fn record_batch(&self, batch: Batch) {
         let Some(traffic) = &self.traffic else { return };
         let (counts, now, is_live) =
             (counts_of(&batch), Instant::now(), batch.digest == self.digest());
         if is_live {
             traffic.counts.lock().unwrap_or_else(PoisonError::into_inner).merge(&counts);
-            let message = batch.error.as_deref().map(|error| tidy(error, TEXT_CHARS_MAX));
-            self.figures.add_reads(&reads_of(&batch), message.clone());
-            self.figures.add(&counts, message);
+            let message =
+                batch.error.as_deref().map(|error| sanitize_prefix(error, TEXT_CHARS_MAX));
+            self.metrics.add_reads(&reads_of(&batch), message.clone());
+            self.metrics.add(&counts, message);
         }
         let mut state = traffic.usage.state();
         state.totals.merge(&counts);
@@ -160,7 +161,7 @@ impl Live {
     pub fn channel_usage(&self) -> Option<&Arc<ChannelUsage>> {
         let traffic = self.traffic.as_deref()?;
         let batches = traffic.meter.get().map(Meter::collect).unwrap_or_default();
-        batches.into_iter().for_each(|batch| self.take_batch(batch));
+        batches.into_iter().for_each(|batch| self.record_batch(batch));
         Some(&traffic.usage)
     }
 
@@ -169,23 +170,23 @@ impl Live {
         self.channel_usage()?.state().usage(self.channel(), self.digest(), Instant::now())
     }
 
-    /// Forgets what does not apply to this version, which replaces `before`.
-    pub(super) fn succeed(&self, before: &Live) {
+    /// Drops the usage data that does not apply to this version, which replaces `before`.
+    pub(super) fn prune_usage(&self, before: &Live) {
         let Some(usage) = before.channel_usage().filter(|_| before.digest() != self.digest())
         else {
             return;
         };
         let fields = |live: &Live, name: &str| {
-            let On::Trigger(index) = live.on(name)? else { return Some(Vec::new()) };
+            let On::Trigger(index) = live.find_trigger(name)? else { return Some(Vec::new()) };
             Some(live.image().fields(index).map(|field| field.name.to_owned()).collect())
         };
         let mut state = usage.state();
         // Games that fail on a changed trigger must not keep the version that repairs it from being released.
         state.used.retain(|name, _| fields(self, name) == fields(before, name));
-        let rules: BTreeSet<&str> = self.switches().collect();
+        let rules: BTreeSet<&str> = self.kill_targets().collect();
         let Counts { evaluations, errors, fires, drops } = &mut state.totals;
         for tally in [evaluations, errors] {
-            tally.retain(|name, _| name == OTHER || self.on(name).is_some());
+            tally.retain(|name, _| name == OTHER || self.find_trigger(name).is_some());
         }
         fires.retain(|name, _| name == OTHER || rules.contains(name.as_str()));
         drops.retain(|name, items| {
@@ -218,8 +219,9 @@ impl Live {
         }
     }
 
-    /// The weights of the items that a table only draws by weight or, if it draws none, their chances in
-    /// billionths. Drops are not proportional to these with a condition, a count from 0 or `unique`.
+    /// Returns the weights of the items that a table draws only by weight or, if it has no weighted draws,
+    /// their probabilities in billionths. Omits conditional entries, counts that start at 0 and `unique`
+    /// tables, whose drops are not proportional to the weights.
     fn weights(&self, table: &str) -> Option<Tally> {
         let image = self.image();
         let table = image.table_named(table)?.index;

@@ -1,5 +1,5 @@
-//! One channel's games on this node, across versions: who is connected, which triggers they use, their totals,
-//! and the sample of their inputs. Games are not trusted, so everything here has a limit.
+//! One channel's games on this node, across versions: their connections, used triggers, totals and sampled
+//! inputs. Games are not trusted, so everything here is bounded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,21 +10,20 @@ use cairn_sdk::report::Activity;
 use cairn_types::text::sanitize;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
-use super::liveness::Observed;
+use super::liveness::LivenessTracker;
 use super::sample::Sample;
 
-/// How long a trigger counts as used after its last successful evaluation.
-const USED_FOR: Duration = Duration::from_secs(3_600);
-/// The names of used triggers that a node gossips for one channel. With more, it says that any may be in use.
+/// Time for which a trigger counts as used after its last successful evaluation.
+const TRIGGER_TTL: Duration = Duration::from_secs(3_600);
+/// Maximum total size of the trigger names gossiped for one channel. Beyond it, a wildcard is sent instead.
 const TRIGGERS_BYTES_MAX: usize = 2 << 10;
 /// A game that has not followed the live version for this long is stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
-/// Most kinds of games that are listed. The rest is one entry.
+/// Maximum number of listed game groups. The rest are merged into one entry.
 const GROUPS_MAX: usize = 8;
-/// Most characters of a program's, an SDK's or a version's name.
+/// Maximum length of a program, SDK or version name.
 const NAME_CHARS_MAX: usize = 64;
 
-/// See the module.
 pub struct ChannelUsage {
     pub(super) is_sampling: bool,
     state: Mutex<State>,
@@ -32,59 +31,59 @@ pub struct ChannelUsage {
 
 #[derive(Default)]
 pub(super) struct State {
-    /// By connection, each with the time since which it has been seen on another version than the live one.
+    /// Games by connection, each with the time since which it has lagged behind the live version.
     games: BTreeMap<u64, (Game, Option<Instant>)>,
     connections: u64,
     pub(super) used: BTreeMap<String, Instant>,
-    /// Since the agent started.
+    /// Totals since the agent started.
     pub(super) totals: Counts,
     pub(super) sample: Sample,
-    pub(super) observed: Observed,
+    pub(super) liveness: LivenessTracker,
 }
 
-/// A game, as it describes itself.
+/// A game's self-reported description.
 #[derive(Clone, Debug, Default)]
 pub struct Game {
     /// Equal for the connections of one process; `None` if each connection is a game.
     pub process: Option<u64>,
-    /// The name of its executable.
+    /// The name of the executable.
     pub program: String,
-    /// Its SDK.
     pub sdk: String,
-    /// The version that it runs; `None` if the agent evaluates for it.
+    /// The version that the game runs; `None` if the agent evaluates for it.
     pub version: Option<(Digest, String)>,
 }
 
-/// A connected game. It is listed until this is dropped.
+/// A guard that lists a game as connected until it is dropped.
 pub struct Presence {
     usage: Arc<ChannelUsage>,
     connection: u64,
 }
 
-/// A game's text, cut and with its control characters escaped.
-pub(super) fn tidy(text: &str, chars_max: usize) -> String {
-    let cut: String = text.chars().take(chars_max).collect();
-    sanitize(&cut).chars().take(chars_max).collect()
+/// Truncates untrusted text and escapes its control characters.
+pub(super) fn sanitize_prefix(text: &str, chars_max: usize) -> String {
+    let truncated: String = text.chars().take(chars_max).collect();
+    sanitize(&truncated).chars().take(chars_max).collect()
 }
 
 impl Presence {
     /// Replaces the game's description.
     pub fn describe(&self, game: Game) {
-        let name = |text: &str| tidy(text, NAME_CHARS_MAX);
+        let name = |text: &str| sanitize_prefix(text, NAME_CHARS_MAX);
         let version = game.version.map(|(digest, version)| (digest, name(&version)));
         let game = Game { program: name(&game.program), sdk: name(&game.sdk), version, ..game };
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
 
-    /// Records the game's activity. After any but `Closed`, dropping this counts as a crash.
+    /// Records the game's activity. Unless the last activity is `Closed`, dropping the guard counts as a
+    /// crash.
     pub fn report(&self, activity: Activity) {
         let mut state = self.usage.state();
         let process = state.games.get(&self.connection).and_then(|(game, _)| game.process);
-        state.observed.report(self.connection, process, activity, Instant::now());
+        state.liveness.report(self.connection, process, activity, Instant::now());
     }
 
-    /// Records that the agent ends the connection, which says nothing about the game's health.
-    pub fn dismiss(&self) {
+    /// Records that the agent is closing the connection, so that it does not count as a crash.
+    pub fn close(&self) {
         self.report(Activity::Closed);
     }
 }
@@ -93,7 +92,7 @@ impl Drop for Presence {
     fn drop(&mut self) {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
-        state.observed.disconnect(self.connection);
+        state.liveness.disconnect(self.connection);
     }
 }
 
@@ -113,7 +112,7 @@ impl ChannelUsage {
         Presence { usage: self.clone(), connection: state.connections }
     }
 
-    /// What games have done since the agent started.
+    /// Returns the games' totals since the agent started.
     pub fn totals(&self) -> Counts {
         self.state().totals.clone()
     }
@@ -127,8 +126,8 @@ impl State {
     }
 
     pub(super) fn mark_used(&mut self, trigger: &str, now: Instant) {
-        let has_room = self.used.len() < NAMES_MAX || self.used.contains_key(trigger);
-        self.used.insert(if has_room { trigger } else { ANY_TRIGGER }.to_owned(), now);
+        let has_capacity = self.used.len() < NAMES_MAX || self.used.contains_key(trigger);
+        self.used.insert(if has_capacity { trigger } else { ANY_TRIGGER }.to_owned(), now);
     }
 
     /// The encoded inputs, newest first and alternating between the triggers.
@@ -140,10 +139,10 @@ impl State {
         !self.sample.is_empty()
     }
 
-    /// Forgets what has expired, and summarizes the rest; `None` without games.
+    /// Removes expired entries and summarizes the rest. Returns `None` if there are no games.
     pub(super) fn usage(&mut self, channel: &str, live: Digest, now: Instant) -> Option<Usage> {
         self.sample.trim(now);
-        self.used.retain(|_, at| now.duration_since(*at) < USED_FOR);
+        self.used.retain(|_, at| now.duration_since(*at) < TRIGGER_TTL);
         let mut triggers: Vec<String> = self.used.keys().cloned().collect();
         if triggers.iter().map(String::len).sum::<usize>() > TRIGGERS_BYTES_MAX {
             triggers = vec![ANY_TRIGGER.to_owned()];
@@ -157,7 +156,7 @@ impl State {
         let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (connection, (game, behind_since)) in &mut self.games {
             let other = game.version.as_ref().filter(|(digest, _)| *digest != live);
-            let other = other.filter(|_| !self.observed.is_idle(*connection));
+            let other = other.filter(|_| !self.liveness.is_idle(*connection));
             *behind_since = other.map(|_| behind_since.unwrap_or(now));
             let is_stuck =
                 behind_since.is_some_and(|since| now.duration_since(since) >= STUCK_AFTER);
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn processes_are_counted_once_and_are_stuck_only_after_a_while() {
+    fn processes_are_counted_once_and_stuck_after_grace_period() {
         let (usage, start) = (Arc::new(ChannelUsage::new(true)), Instant::now());
         let connections = [(1, LIVE), (1, LIVE), (2, Digest([2; 32]))].map(|(process, digest)| {
             let presence = usage.connect();
@@ -236,6 +235,6 @@ mod tests {
         assert_eq!(state.sample().len(), SAMPLE_BYTES_MAX / INPUT_BYTES_MAX);
         let later = start + SAMPLE_AGE_MAX + Duration::from_secs(1);
         assert_eq!(state.usage("a/b", LIVE, later).unwrap().triggers, [ANY_TRIGGER]);
-        assert!(!state.has_sample() && state.usage("a/b", LIVE, start + USED_FOR).is_none());
+        assert!(!state.has_sample() && state.usage("a/b", LIVE, start + TRIGGER_TTL).is_none());
     }
 }

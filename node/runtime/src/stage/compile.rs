@@ -15,17 +15,17 @@ use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 
-use super::{StageError, Turn};
+use super::{Permit, StageError};
 
-/// How fragments become machine code.
+/// The process in which fragments are compiled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Compile {
-    /// In a short-lived child, so that the code generator's memory leaves with it.
+    /// A short-lived child process, so that the code generator's memory is freed when it exits.
     Child {
-        /// The program that understands `__compile`. `None` is this executable.
+        /// The binary that implements `__compile`. `None` means this executable.
         program: Option<PathBuf>,
     },
-    /// In this process: costs about 10 MB that stay. For benches and many agents in one process.
+    /// This process, which permanently costs about 10 MB. For benchmarks and many agents in one process.
     InProcess,
 }
 
@@ -35,51 +35,51 @@ impl Default for Compile {
     }
 }
 
-/// The hidden verb that the child is started with.
-pub const COMPILE_VERB: &str = "__compile";
+/// The hidden subcommand that the child runs.
+pub const COMPILE_COMMAND: &str = "__compile";
 
-/// The program that runs here, also when its file was replaced since it was started: machine code of
-/// another build may not load.
-fn this_program() -> PathBuf {
+/// Returns the running binary, even if its file has since been replaced. Machine code from another build may
+/// not load.
+fn current_binary() -> PathBuf {
     match cfg!(target_os = "linux") {
         true => "/proc/self/exe".into(),
-        // Only `cairn dev` runs elsewhere. An empty path fails to start, which is reported.
+        // Only `cairn dev` runs on other systems. An empty path fails to spawn, which is reported.
         false => std::env::current_exe().unwrap_or_default(),
     }
 }
 
-/// How the child ends when a fragment is at fault: the code of findings.
-const REFUSED: u8 = 3;
-/// How a Rust program ends that panics: a bug that this fragment would meet again.
-const PANICKED: u8 = 101;
+/// Exit code for a rejected fragment, the same as the CLI's code for invalid input.
+const EXIT_REJECTED: u8 = 3;
+/// Exit code of a Rust panic: a bug that the same fragment would trigger again.
+const EXIT_PANIC: u8 = 101;
 
-/// Fragments per child: keeps the command line far below what the system accepts.
+/// Maximum number of fragments per child, which keeps the command line far below the system's limit.
 const PER_CHILD_COUNT_MAX: usize = 256;
 
-/// A fragment to compile: from a file of Wasm to a file of machine code.
+/// The Wasm input path and the machine code output path of one fragment.
 pub(super) type Job = (PathBuf, PathBuf);
 
-/// Compile every job; when it returns `Ok`, every output is whole.
+/// Compiles every job. On `Ok`, every output is complete.
 pub(super) async fn run(
-    how: &Compile,
+    mode: &Compile,
     jobs: Vec<Job>,
     limit: Duration,
-    turn: &Turn,
+    permit: &Permit,
 ) -> Result<(), StageError> {
-    match how {
+    match mode {
         Compile::Child { program } => {
             for part in jobs.chunks(PER_CHILD_COUNT_MAX) {
                 child(program.as_deref(), part, limit).await?;
             }
             Ok(())
         }
-        Compile::InProcess => super::blocking(turn, move || compile_all(&jobs)).await,
+        Compile::InProcess => super::blocking(permit, move || compile_all(&jobs)).await,
     }
 }
 
 async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<(), StageError> {
-    let program = program.map_or_else(this_program, Path::to_owned);
-    let mut args: Vec<OsString> = vec![COMPILE_VERB.into()];
+    let program = program.map_or_else(current_binary, Path::to_owned);
+    let mut args: Vec<OsString> = vec![COMPILE_COMMAND.into()];
     for (from, to) in jobs {
         args.push(from.into());
         args.push(to.into());
@@ -90,7 +90,7 @@ async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
-        // A child must not outlive the agent that waits for it, nor inherit its exporter.
+        // The child must neither outlive the agent nor inherit its trace exporter.
         .env_remove("OTEL_EXPORTER_OTLP_ENDPOINT")
         .kill_on_drop(true)
         .spawn()
@@ -104,25 +104,25 @@ async fn child(program: Option<&Path>, jobs: &[Job], limit: Duration) -> Result<
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let said: String = said.trim().chars().take(512).collect();
-    let reason = format!("the child process exited with {}: {said}", output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr: String = stderr.trim().chars().take(512).collect();
+    let reason = format!("the child process exited with {}: {stderr}", output.status);
     Err(match output.status.code() {
-        Some(code) if [REFUSED, PANICKED].map(i32::from).contains(&code) => {
+        Some(code) if [EXIT_REJECTED, EXIT_PANIC].map(i32::from).contains(&code) => {
             StageError::Compile { reason }
         }
-        // Ended for want of memory, say, or it could not write.
-        _ => StageError::CompileEnded { reason },
+        // For example, the child was OOM-killed or could not write its output.
+        _ => StageError::CompileAborted { reason },
     })
 }
 
-/// The body of the hidden verb: `__compile <in> <out> [<in> <out>...]`.
+/// Runs the hidden subcommand `__compile <in> <out> [<in> <out>...]`.
 ///
-/// Exit code 0 when every output is whole, 3 when a fragment is refused and 1 when this
-/// machine failed, both with the reason on stderr, 2 when the arguments are not pairs.
+/// Exits with 0 on success, 1 on a host failure, 2 if the arguments are not pairs, and 3 if a fragment is
+/// rejected. The reason goes to stderr.
 pub fn compile_main(args: &[PathBuf]) -> ExitCode {
     if args.is_empty() || !args.len().is_multiple_of(2) {
-        eprintln!("usage: {COMPILE_VERB} <in> <out> [<in> <out>...]");
+        eprintln!("usage: {COMPILE_COMMAND} <in> <out> [<in> <out>...]");
         return ExitCode::from(2);
     }
     let jobs: Vec<Job> =
@@ -131,7 +131,7 @@ pub fn compile_main(args: &[PathBuf]) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{}", with_sources(&error));
-            ExitCode::from(if error.passes() { 1 } else { REFUSED })
+            ExitCode::from(if error.is_transient() { 1 } else { EXIT_REJECTED })
         }
     }
 }
@@ -163,22 +163,21 @@ fn compile_all(jobs: &[Job]) -> Result<(), StageError> {
     }
 }
 
-/// Puts machine code also where games look that are linked with the SDK of the first release: below the
-/// same cache, under the name that it knew.
-pub(super) fn link_for_first_games(code: &Path) -> Result<(), StoreError> {
+/// Also links machine code into the cache directory that the SDK of the initial 0.1.0 build reads.
+pub(super) fn link_for_legacy_sdk(code: &Path) -> Result<(), StoreError> {
     let Some((dir, name)) = code.parent().and_then(Path::parent).zip(code.file_name()) else {
         return Ok(());
     };
     let dir = dir.join(cairn_sdk::Engine::first_key());
     cairn_store::create_dir(&dir)?;
-    let (new, place) = (dir.join("new"), dir.join(name));
+    let (new, target) = (dir.join("new"), dir.join(name));
     let _ = fs::remove_file(&new);
-    // Some file systems of containers have no links.
-    let there = fs::hard_link(code, &new).or_else(|_| fs::copy(code, &new).map(drop));
-    let linked = there.and_then(|()| fs::rename(&new, &place));
-    // Still there where both were one file already.
+    // Some container file systems do not support hard links.
+    let copied = fs::hard_link(code, &new).or_else(|_| fs::copy(code, &new).map(drop));
+    let linked = copied.and_then(|()| fs::rename(&new, &target));
+    // `rename` keeps the source if both paths were already the same file.
     let _ = fs::remove_file(&new);
-    linked.map_err(StoreError::io("link", &place))
+    linked.map_err(StoreError::io("link", &target))
 }
 
 fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), StageError> {
@@ -190,7 +189,7 @@ fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), 
     let module = if digest == cairn_sdk::chain::digest() {
         wasm
     } else {
-        // The stager proved it already; whoever calls this verb by hand gets the same gate.
+        // The stager has validated the module already, but the subcommand can also be run by hand.
         whitelist::prove(&wasm).map_err(|error| refused(&error))?;
         pinned(&wasm).map_err(|error| refused(&error))?
     };
@@ -210,63 +209,66 @@ mod tests {
         vec![(from, dir.join("code"))]
     }
 
-    async fn turn() -> Turn {
-        let one = std::sync::Arc::new(tokio::sync::Semaphore::new(1));
-        Turn::new(one.acquire_owned().await.unwrap())
+    async fn permit() -> Permit {
+        let semaphore = std::sync::Arc::new(tokio::sync::Semaphore::new(1));
+        Permit::new(semaphore.acquire_owned().await.unwrap())
     }
 
-    async fn with(program: &str, limit: Duration) -> StageError {
+    async fn error_from(program: &str, limit: Duration) -> StageError {
         let dir = tempfile::tempdir().unwrap();
-        let how = Compile::Child { program: Some(program.into()) };
-        run(&how, jobs(dir.path()), limit, &turn().await).await.unwrap_err()
+        let mode = Compile::Child { program: Some(program.into()) };
+        run(&mode, jobs(dir.path()), limit, &permit().await).await.unwrap_err()
     }
 
     #[tokio::test]
-    async fn a_child_that_fails_hangs_or_is_not_there_is_an_error() {
+    async fn failing_hanging_or_missing_child_is_an_error() {
         let limit = Duration::from_secs(20);
-        let error = with("/bin/false", limit).await;
-        assert!(matches!(error, StageError::CompileEnded { .. }) && error.passes(), "{error}");
-        let error = with("/does/not/exist", limit).await;
+        let error = error_from("/bin/false", limit).await;
+        assert!(
+            matches!(error, StageError::CompileAborted { .. }) && error.is_transient(),
+            "{error}"
+        );
+        let error = error_from("/does/not/exist", limit).await;
         assert!(matches!(error, StageError::CompileStart { .. }), "{error}");
-        // `yes` prints its arguments for ever and takes no notice of anything.
-        let error = with("yes", Duration::from_millis(50)).await;
+        // `yes` never exits.
+        let error = error_from("yes", Duration::from_millis(50)).await;
         assert!(matches!(error, StageError::CompileTimeout { fragments: 1, .. }), "{error}");
     }
 
     #[tokio::test]
-    async fn what_is_not_on_the_whitelist_is_not_compiled() {
+    async fn module_outside_whitelist_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        // A module without memory and `eval`: valid Wasm, no fragment.
+        // A module without memory and `eval` is valid Wasm, but not a fragment.
         let jobs = jobs(dir.path());
-        let ended = run(&Compile::InProcess, jobs, Duration::ZERO, &turn().await).await;
-        let error = ended.unwrap_err();
-        assert!(matches!(error, StageError::Compile { .. }) && !error.passes(), "{error}");
+        let result = run(&Compile::InProcess, jobs, Duration::ZERO, &permit().await).await;
+        let error = result.unwrap_err();
+        assert!(matches!(error, StageError::Compile { .. }) && !error.is_transient(), "{error}");
         assert!(!dir.path().join("code").exists());
     }
 
     #[test]
-    fn games_of_the_first_release_find_what_is_compiled_today() {
-        // Later releases write settings that the engine of these games does not know.
+    fn legacy_sdk_finds_compiled_code() {
+        // Later Wasmtime releases write settings that the legacy SDK's engine does not know.
         assert!(cairn_sdk::Engine::key().starts_with("wasmtime-48.0.8-"));
         let cache = tempfile::tempdir().unwrap();
         let own = cache.path().join(cairn_sdk::Engine::key());
         fs::create_dir(&own).unwrap();
-        let first = cache.path().join("wasmtime48-x86_64-linux-1/f.cwasm");
-        assert_eq!(first.parent(), Some(&*cache.path().join(cairn_sdk::Engine::first_key())));
+        let legacy = cache.path().join("wasmtime48-x86_64-linux-1/f.cwasm");
+        assert_eq!(legacy.parent(), Some(&*cache.path().join(cairn_sdk::Engine::first_key())));
         for code in [b"one", b"two"] {
-            // As the stager does: another file under the same name.
+            // Replace the file by renaming, as the stager does.
             fs::write(own.join("part"), code).unwrap();
             fs::rename(own.join("part"), own.join("f.cwasm")).unwrap();
             for _ in 0..2 {
-                link_for_first_games(&own.join("f.cwasm")).unwrap();
-                assert_eq!(fs::read(&first).unwrap(), code);
+                link_for_legacy_sdk(&own.join("f.cwasm")).unwrap();
+                assert_eq!(fs::read(&legacy).unwrap(), code);
             }
         }
-        assert_eq!(fs::read_dir(first.parent().unwrap()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(legacy.parent().unwrap()).unwrap().count(), 1);
     }
 
     #[test]
-    fn how_it_ends_says_whose_fault_it_was() {
+    fn exit_code_identifies_failure_kind() {
         let dir = tempfile::tempdir().unwrap();
         let [from, to] = ["fragment", "code"].map(|name| dir.path().join(name));
         for args in [vec![], vec![PathBuf::from("one")]] {
@@ -274,6 +276,6 @@ mod tests {
         }
         assert_eq!(compile_main(&[from.clone(), to.clone()]), ExitCode::from(1), "nothing to read");
         fs::write(&from, b"\0asm\x01\0\0\0").unwrap();
-        assert_eq!(compile_main(&[from, to]), ExitCode::from(REFUSED));
+        assert_eq!(compile_main(&[from, to]), ExitCode::from(EXIT_REJECTED));
     }
 }

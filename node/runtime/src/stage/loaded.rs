@@ -12,28 +12,26 @@ use cairn_types::text::with_sources;
 
 use super::StageError;
 
-/// Sandboxes that wait for the next batch. More batches at once make their own and drop it after:
-/// an instance costs some tens of microseconds and 1 MiB per fragment.
+/// Maximum number of pooled sandboxes. Further concurrent batches use temporary sandboxes, which cost tens of
+/// microseconds and 1 MiB per fragment.
 const POOL_COUNT_MAX: usize = 8;
 
-/// What becomes of a fragment that has no machine code.
+/// The policy for a fragment that has no machine code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lacking {
-    /// The version does not load.
-    Refused,
-    /// It is interpreted.
-    Interpreted,
+pub(crate) enum OnMissingCode {
+    Fail,
+    Interpret,
 }
 
-/// What a version is in memory, whatever generation it is live at.
+/// A version in memory, shared by all generations that name it.
 pub(crate) struct Loaded {
     engine: Engine,
     version: Arc<Version>,
-    /// Where the machine code is; `None` when there is only what is loaded.
+    /// The machine code cache; `None` if the code exists only in memory.
     code_dir: Option<PathBuf>,
-    /// What of it is loaded.
+    /// The code that has been loaded so far.
     code: Mutex<Code>,
-    is_whole: bool,
+    is_compiled: bool,
     pool: Mutex<Vec<Evaluator>>,
 }
 
@@ -43,15 +41,15 @@ impl Loaded {
         named.any(|fragment| fragment.rules.iter().any(|one| one.name == rule))
     }
 
-    /// Map an image and load from `code_dir` what is not `checked` of its machine code: the rest loads.
-    /// `home` is where the agent's own games run.
+    /// Maps an image and loads its machine code from `code_dir`, except for the `checked` fragments, which
+    /// are known to load. The scope is the agent's zone and shard.
     pub(crate) fn open(
         engine: &Engine,
         image: &Path,
         code_dir: &Path,
         checked: &BTreeSet<Digest>,
-        home: Scope,
-        lacking: Lacking,
+        scope: Scope,
+        on_missing: OnMissingCode,
     ) -> Result<Loaded, StageError> {
         let unusable = |error: cairn_sdk::Error| {
             let (path, reason) = (image.to_owned(), with_sources(&error));
@@ -61,9 +59,9 @@ impl Loaded {
             }
         };
         let bytes = ImageBytes::map(image).map_err(unusable)?;
-        let (mut code, mut is_whole) = (Code::new(), true);
-        // The generation is the channel's to say: one image serves several of them in turn.
-        let version = Version::open_at(0, bytes, home).map_err(unusable)?;
+        let (mut code, mut is_compiled) = (Code::new(), true);
+        // Use generation 0, because one image may serve several of the channel's generations.
+        let version = Version::open_at(0, bytes, scope).map_err(unusable)?;
         let fragments = version.image().fragments();
         for fragment in fragments.filter(|fragment| !checked.contains(&fragment.digest)) {
             let path = code_path(code_dir, &fragment.digest);
@@ -73,29 +71,30 @@ impl Loaded {
                 Ok(false) => format!("{} does not exist", path.display()),
                 Err(error) => with_sources(&error),
             };
-            if lacking == Lacking::Refused
+            if on_missing == OnMissingCode::Fail
                 || code.interpret(fragment.digest, fragment.wasm).is_err()
             {
                 return Err(StageError::Code { reason, path });
             }
             tracing::warn!(reason, "a fragment is interpreted until its machine code is available");
-            is_whole = false;
+            is_compiled = false;
         }
         let code_dir = Some(code_dir.to_owned());
-        Ok(Loaded { is_whole, code_dir, ..Loaded::assemble(engine.clone(), version, code) })
+        Ok(Loaded { is_compiled, code_dir, ..Loaded::assemble(engine.clone(), version, code) })
     }
 
     /// Whether every fragment runs as machine code.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.is_whole
+    pub(crate) fn is_compiled(&self) -> bool {
+        self.is_compiled
     }
 
-    /// Digests of its code fragments.
+    /// Returns the digests of the code fragments.
     pub(crate) fn fragments(&self) -> BTreeSet<Digest> {
         self.version.image().fragments().map(|fragment| fragment.digest).collect()
     }
 
-    /// Its machine code. What of it is gone since it was checked is interpreted.
+    /// Returns the machine code, loading it on demand. Fragments whose code has disappeared since staging are
+    /// interpreted.
     pub(crate) fn code(&self) -> Result<Code, cairn_sdk::Error> {
         let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
         for fragment in self.version.image().fragments() {
@@ -114,103 +113,102 @@ impl Loaded {
         Ok(code.clone())
     }
 
-    /// The same with the [`chain`], if that was compiled.
+    /// Returns the machine code together with the [`chain`] module, if that was compiled.
     fn chained(&self) -> Result<Code, cairn_sdk::Error> {
         if let Some(dir) = &self.code_dir {
             let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
-            // What is damaged is made again by the next compilation.
+            // The next compilation rebuilds a corrupt file.
             let _ =
                 code.load_file(&self.engine, chain::digest(), &code_path(dir, &chain::digest()));
         }
         self.code()
     }
 
-    /// From parts in memory.
     pub(crate) fn assemble(engine: Engine, version: Version, code: Code) -> Loaded {
         let (version, code, pool) = (Arc::new(version), Mutex::new(code), Mutex::default());
-        Loaded { engine, version, code_dir: None, code, is_whole: true, pool }
+        Loaded { engine, version, code_dir: None, code, is_compiled: true, pool }
     }
 
     pub(crate) fn version(&self) -> &Arc<Version> {
         &self.version
     }
 
-    /// Run `work` on a sandbox of the pool, with the parameters of `scope` and without what is off.
+    /// Runs `work` on a pooled sandbox, with the parameters of `scope` and with `kills` applied.
     pub(crate) fn with<T>(
         &self,
         scope: &Scope,
         kills: &Kills,
         work: impl FnOnce(&mut Evaluator) -> T,
     ) -> Result<T, cairn_sdk::Error> {
-        let waiting = self.lock().pop();
-        let mut evaluator = match waiting {
+        let pooled = self.lock().pop();
+        let mut evaluator = match pooled {
             Some(evaluator) => evaluator,
             None => Evaluator::new(&self.engine, &self.version, &self.chained()?)?,
         };
         evaluator.relocate(scope);
         evaluator.set_kills(kills);
-        let done = work(&mut evaluator);
+        let result = work(&mut evaluator);
         let mut pool = self.lock();
         if pool.len() < POOL_COUNT_MAX {
             pool.push(evaluator);
         }
-        Ok(done)
+        Ok(result)
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Evaluator>> {
-        // Sandboxes are taken out while they run, so a panic leaves only whole ones behind.
+        // Running sandboxes are outside the pool, so a panic leaves it consistent.
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives machine code and sandboxes back: hardly anybody asks this version, or not yet.
-    pub(crate) fn rest(&self) {
+    /// Frees the machine code and sandboxes of a version that is not in active use.
+    pub(crate) fn unload(&self) {
         self.lock().clear();
         *self.code.lock().unwrap_or_else(PoisonError::into_inner) = Code::new();
     }
 
-    /// Whether somebody evaluated here since it rested.
-    pub(crate) fn is_awake(&self) -> bool {
+    /// Returns whether the version was evaluated since it was last unloaded.
+    pub(crate) fn is_warm(&self) -> bool {
         !self.lock().is_empty()
     }
 
-    /// Makes ready what the first evaluation would wait for.
-    pub(crate) fn wake(&self) {
-        // Who evaluates hears what is wrong.
+    /// Loads the code and a sandbox ahead of the first evaluation.
+    pub(crate) fn warm_up(&self) {
+        // The first evaluation reports any error.
         let _ = self.with(self.version.scope(), &Kills::default(), |_| ());
     }
 
-    /// The fragments that `before` did not run in its trial on the same contexts and parameters.
-    fn untried(&self, before: Option<&Loaded>) -> BTreeSet<u16> {
+    /// Returns the fragments that `before` has not smoke-tested with the same contexts and parameters.
+    fn untested(&self, before: Option<&Loaded>) -> BTreeSet<u16> {
         let (version, image) = (&self.version, self.version.image());
         let before = before.filter(|before| {
             before.version.image().context_hash() == image.context_hash()
                 && before.version.page().values == version.page().values
         });
-        let tried = before.map(Loaded::fragments).unwrap_or_default();
-        let new = image.fragments().filter(|fragment| !tried.contains(&fragment.digest));
+        let tested = before.map(Loaded::fragments).unwrap_or_default();
+        let new = image.fragments().filter(|fragment| !tested.contains(&fragment.digest));
         new.map(|fragment| fragment.index).collect()
     }
 
-    /// Run every fragment once on a blank context: every field at its smallest value. What the version
-    /// `before` has too has passed.
+    /// Runs every fragment once with all fields at their minimum. Skips fragments that already passed in
+    /// `before`.
     pub(crate) fn smoke(&self, before: Option<&Loaded>) -> Result<(), StageError> {
-        let untried = self.untried(before);
-        if untried.is_empty() {
+        let untested = self.untested(before);
+        if untested.is_empty() {
             return Ok(());
         }
         let failed = |name: &str, error: &cairn_sdk::Error| {
             let (name, reason) = (name.to_owned(), with_sources(error));
             match error {
-                // No room for another one, say.
+                // For example, there is no memory for another sandbox.
                 cairn_sdk::Error::Sandbox { .. } => StageError::Engine { reason },
                 _ => StageError::Smoke { name, reason },
             }
         };
         let code = self.code().map_err(|error| failed("all", &error))?;
-        let made = Evaluator::new(&self.engine, &self.version, &code);
-        let mut evaluator = made.map_err(|error| failed("all", &error))?;
+        let created = Evaluator::new(&self.engine, &self.version, &code);
+        let mut evaluator = created.map_err(|error| failed("all", &error))?;
         let fragments = self.version.fragments().iter().zip(0u16..);
-        for (meta, index) in fragments.filter(|(_, index)| untried.contains(index)) {
+        for (meta, index) in fragments.filter(|(_, index)| untested.contains(index)) {
             let fail = |error: cairn_sdk::Error| failed(&meta.name, &error);
             let mut context = Context::new(&self.version, meta.on).map_err(fail)?;
             if let On::Trigger(trigger) = meta.on {
@@ -225,7 +223,7 @@ impl Loaded {
     }
 }
 
-/// Where the machine code of a fragment is.
+/// Returns the path of a fragment's machine code.
 pub(crate) fn code_path(code_dir: &Path, fragment: &Digest) -> PathBuf {
     code_dir.join(format!("{fragment}.cwasm"))
 }

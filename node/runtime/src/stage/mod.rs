@@ -37,9 +37,9 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use loaded::code_path;
 use recent::Recent;
 
-pub use compile::{COMPILE_VERB, Compile, compile_main};
+pub use compile::{COMPILE_COMMAND, Compile, compile_main};
 pub use error::StageError;
-pub(crate) use loaded::{Lacking, Loaded};
+pub(crate) use loaded::{Loaded, OnMissingCode};
 
 /// A version that can go live with one swap.
 #[derive(Clone)]
@@ -48,23 +48,23 @@ pub struct Staged {
 }
 
 impl Staged {
-    /// Whether every fragment runs as machine code. Where one is interpreted the answers are the same
-    /// and take longer.
-    pub fn is_whole(&self) -> bool {
-        self.loaded.is_whole()
+    /// Returns whether every fragment runs as machine code. Interpreted fragments give the same results, but
+    /// are slower.
+    pub fn is_compiled(&self) -> bool {
+        self.loaded.is_compiled()
     }
 
-    /// Its semantic version.
+    /// The semantic version.
     pub fn version(&self) -> &str {
         &self.loaded.version().version
     }
 
-    /// Its files, data tables, and text and list parameters.
+    /// The version's files, data tables, and text and list parameters.
     pub fn content(&self) -> Content<'_> {
         self.loaded.version().content()
     }
 
-    /// Whether it has content, and so is too large to keep in memory while it is not needed.
+    /// Returns whether the version has content, and so is too large to keep in memory while unused.
     pub fn has_content(&self) -> bool {
         !self.content().is_empty()
     }
@@ -75,22 +75,20 @@ impl Staged {
     }
 }
 
-/// Agents of one process compile one after the other: together they would only share the processor,
-/// and where they share a cache, the second finds what the first has made.
+/// Serializes compilation across the agents of one process. It is CPU-bound, and agents that share a cache
+/// can then reuse each other's output.
 static COMPILING: Semaphore = Semaphore::const_new(1);
 
-/// What the folders of unfinished machine code begin with.
-const PARTS_PREFIX: &str = "part-";
+/// Prefix of the temporary directories for compiler output.
+const TEMP_PREFIX: &str = "part-";
 
-/// How bundles are staged.
-pub struct Staging {
-    /// Machine code shared by agents of one machine; absent: the store's own.
+pub struct StagerConfig {
+    /// A machine code cache shared by the agents of one host. Defaults to a directory in the store.
     pub code_cache: Option<PathBuf>,
-    /// How fragments become machine code.
     pub compile: Compile,
-    /// How long one child may compile.
+    /// Timeout for one compiler process.
     pub compile_timeout: Duration,
-    /// Where the agent's own games run.
+    /// The agent's zone and shard.
     pub scope: Scope,
 }
 
@@ -103,44 +101,44 @@ pub struct Stager {
     code_dir: PathBuf,
     compile: Compile,
     compile_timeout: Duration,
-    /// Where the agent's own games run.
+    /// The agent's zone and shard.
     scope: Scope,
-    /// Fragments of the version that was loaded last: their machine code loads.
+    /// Fragments of the last loaded version, whose machine code is known to load.
     checked: Mutex<BTreeSet<Digest>>,
     recent: Mutex<Recent>,
-    /// One at a time: staging is bounded by the processor, and two would only share it.
-    turn: Arc<Semaphore>,
-    /// Notified when something that is not a preview waits for the turn.
+    /// Serializes staging, which is CPU-bound.
+    semaphore: Arc<Semaphore>,
+    /// Notified when staging other than a preview waits for the semaphore.
     contended: Notify,
 }
 
-/// How far staging comes without a compiler.
-enum Begun {
+/// The result of the staging steps that need no compiler.
+enum Prepared {
     Staged(Staged),
     /// These fragments have no machine code yet.
-    Lacks(BTreeSet<Digest>),
+    NeedsCode(BTreeSet<Digest>),
 }
 
-/// Held by whatever works for a stager, also by threads that outlive the task that started them.
-type Turn = Arc<OwnedSemaphorePermit>;
+/// The staging permit. Blocking threads hold a clone, because they can outlive the task that started them.
+type Permit = Arc<OwnedSemaphorePermit>;
 
 impl Stager {
-    /// Prepare the engine and the code cache.
+    /// Prepares the engine and the code cache.
     pub fn new(
         store: Store,
         verifier: Verifier,
-        staging: Staging,
+        config: StagerConfig,
     ) -> Result<Arc<Stager>, StageError> {
         let engine = cairn_sdk::Engine::new()
             .map_err(|e| StageError::Engine { reason: with_sources(&e) })?;
-        let Staging { code_cache, compile, compile_timeout, scope } = staging;
+        let StagerConfig { code_cache, compile, compile_timeout, scope } = config;
         let is_own = code_cache.is_none();
         let cache = code_cache.unwrap_or_else(|| store.dir().path("code"));
         let code_dir = cache.join(cairn_sdk::Engine::key());
         create_dir(&code_dir)?;
         if is_own {
-            // Nobody else works in there while we hold the state directory.
-            drop_parts(&code_dir)?;
+            // The state directory's lock guarantees that no other process is compiling there.
+            remove_temp_dirs(&code_dir)?;
         }
         Ok(Arc::new(Stager {
             store,
@@ -152,17 +150,17 @@ impl Stager {
             scope,
             checked: Mutex::default(),
             recent: Mutex::default(),
-            turn: Arc::new(Semaphore::new(1)),
+            semaphore: Arc::new(Semaphore::new(1)),
             contended: Notify::new(),
         }))
     }
 
-    /// All steps for a bundle that is stored. What was staged last is there at once.
+    /// Runs all staging steps for a stored bundle. The last staged version is returned from memory.
     pub async fn stage(self: &Arc<Stager>, digest: &Digest) -> Result<Staged, StageError> {
-        // It queues first, so that a preview that starts again is behind it.
+        // Queue before notifying, so that the restarted preview queues behind this call.
         let notify = async { self.contended.notify_waiters() };
-        let (turn, ()) = tokio::join!(biased; self.take_turn(), notify);
-        self.stage_in(turn?, digest).await
+        let (permit, ()) = tokio::join!(biased; self.acquire(), notify);
+        self.stage_in(permit?, digest).await
     }
 
     /// As [`Stager::stage`], for a preview. It yields to any other staging, such as a rollback's, and starts again
@@ -174,57 +172,57 @@ impl Stager {
         loop {
             tokio::select! {
                 () = self.contended.notified() => {}
-                staged = async { self.stage_in(self.take_turn().await?, digest).await } => return staged,
+                staged = async { self.stage_in(self.acquire().await?, digest).await } => return staged,
             }
         }
     }
 
-    async fn take_turn(&self) -> Result<Turn, StageError> {
-        let turn = self.turn.clone().acquire_owned().await;
-        turn.map(Arc::new).map_err(|error| StageError::Interrupted { reason: error.to_string() })
+    async fn acquire(&self) -> Result<Permit, StageError> {
+        let permit = self.semaphore.clone().acquire_owned().await;
+        permit.map(Arc::new).map_err(|error| StageError::Interrupted { reason: error.to_string() })
     }
 
     async fn stage_in(
         self: &Arc<Stager>,
-        turn: Turn,
+        permit: Permit,
         digest: &Digest,
     ) -> Result<Staged, StageError> {
-        let (this, wanted) = (self.clone(), *digest);
-        match blocking(&turn, move || this.begin(&wanted)).await? {
-            Begun::Staged(staged) => return Ok(staged),
-            Begun::Lacks(missing) => self.compile(&missing, &turn).await?,
+        let (this, target) = (self.clone(), *digest);
+        match blocking(&permit, move || this.prepare(&target)).await? {
+            Prepared::Staged(staged) => return Ok(staged),
+            Prepared::NeedsCode(missing) => self.compile(&missing, &permit).await?,
         }
-        let (this, wanted) = (self.clone(), *digest);
-        blocking(&turn, move || this.end(&wanted)).await
+        let (this, target) = (self.clone(), *digest);
+        blocking(&permit, move || this.load_and_test(&target)).await
     }
 
-    /// Everything, unless machine code is missing.
-    fn begin(&self, digest: &Digest) -> Result<Begun, StageError> {
+    /// Runs all steps, unless machine code is missing.
+    fn prepare(&self, digest: &Digest) -> Result<Prepared, StageError> {
         let same = |last: &Staged| last.loaded.version().digest == *digest;
         if let Some(last) = self.last().filter(same)
             && self.image_path(digest).exists()
         {
-            return Ok(Begun::Staged(last));
+            return Ok(Prepared::Staged(last));
         }
         let is_ready = self.recent().is_ready(digest);
-        // An image that no longer loads is built again, which reports any lasting fault.
-        if is_ready && let Ok(staged) = self.load(digest, Lacking::Refused) {
-            staged.loaded.rest();
+        // An image that no longer loads is rebuilt, which reports any persistent fault.
+        if is_ready && let Ok(staged) = self.load(digest, OnMissingCode::Fail) {
+            staged.loaded.unload();
             self.recent().opened(&staged);
-            return Ok(Begun::Staged(staged));
+            return Ok(Prepared::Staged(staged));
         }
         let missing = self.build(digest)?;
         match missing.is_empty() {
-            true => self.end(digest).map(Begun::Staged),
-            false => Ok(Begun::Lacks(missing)),
+            true => self.load_and_test(digest).map(Prepared::Staged),
+            false => Ok(Prepared::NeedsCode(missing)),
         }
     }
 
-    /// Loads what was built, and tries it.
-    fn end(&self, digest: &Digest) -> Result<Staged, StageError> {
-        let staged = self.load(digest, Lacking::Refused)?;
+    /// Loads the built image and smoke-tests it.
+    fn load_and_test(&self, digest: &Digest) -> Result<Staged, StageError> {
+        let staged = self.load(digest, OnMissingCode::Fail)?;
         staged.loaded.smoke(self.last().as_ref().map(|last| &*last.loaded))?;
-        staged.loaded.rest();
+        staged.loaded.unload();
         self.recent().validated(&staged);
         Ok(staged)
     }
@@ -237,33 +235,34 @@ impl Stager {
         self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns once no thread works for this stager any more: a task that was aborted leaves its
-    /// thread behind, and that one still writes.
+    /// Waits until all staging threads have finished. The blocking thread of an aborted task keeps running,
+    /// and may still write files.
     pub async fn finished(&self) {
-        // Never closed.
-        let _ = self.turn.acquire().await;
+        // The semaphore is never closed.
+        let _ = self.semaphore.acquire().await;
     }
 
-    /// Load what was live before a restart. Compiles nothing, downloads nothing: milliseconds. An
-    /// image that is gone or damaged is made again from its bundle, and a fragment without machine
-    /// code is interpreted: see [`Staged::is_whole`].
+    /// Loads the version that was live before a restart, within milliseconds, without compiling or
+    /// downloading. A missing or corrupt image is rebuilt from its bundle, and a fragment without machine
+    /// code is interpreted; see [`Staged::is_compiled`].
     pub fn restore(&self, digest: &Digest) -> Result<Staged, StageError> {
-        let restored = self.load(digest, Lacking::Interpreted).or_else(|error| {
+        let restored = self.load(digest, OnMissingCode::Interpret).or_else(|error| {
             let reason = with_sources(&error);
             tracing::warn!(%digest, reason, "rebuilding the image");
             self.build(digest)?;
-            self.load(digest, Lacking::Interpreted)
+            self.load(digest, OnMissingCode::Interpret)
         })?;
-        restored.loaded.rest();
+        restored.loaded.unload();
         self.recent().opened(&restored);
         Ok(restored)
     }
 
-    fn load(&self, digest: &Digest, lacking: Lacking) -> Result<Staged, StageError> {
+    fn load(&self, digest: &Digest, on_missing: OnMissingCode) -> Result<Staged, StageError> {
         let path = self.image_path(digest);
-        let (home, checked) = (self.scope.clone(), self.checked().clone());
-        let loaded = Loaded::open(&self.engine, &path, &self.code_dir, &checked, home, lacking)?;
-        if loaded.is_whole() {
+        let (scope, checked) = (self.scope.clone(), self.checked().clone());
+        let loaded =
+            Loaded::open(&self.engine, &path, &self.code_dir, &checked, scope, on_missing)?;
+        if loaded.is_compiled() {
             *self.checked() = loaded.fragments();
         }
         Ok(Staged { loaded: Arc::new(loaded) })
@@ -273,7 +272,7 @@ impl Stager {
         self.store.dir().path(&format!("images/{digest}.img"))
     }
 
-    /// Build and keep the image; say which fragments have no machine code yet.
+    /// Builds and stores the image. Returns the fragments that have no machine code yet.
     fn build(&self, digest: &Digest) -> Result<BTreeSet<Digest>, StageError> {
         let envelope =
             self.store.envelope(digest)?.ok_or(StageError::NoEnvelope { digest: *digest })?;
@@ -281,15 +280,15 @@ impl Stager {
             .verifier
             .open_envelope(digest, &envelope)
             .map_err(|reason| StageError::Envelope { reason })?;
-        let unread = Cell::new(None);
+        let read_error = Cell::new(None);
         let blob = |digest: &Digest| {
             let read = self.store.fragment(digest);
-            read.map_err(|error| unread.set(Some(error))).ok().flatten().map(Vec::from)
+            read.map_err(|error| read_error.set(Some(error))).ok().flatten().map(Vec::from)
         };
         let last = self.last();
         let before = last.as_ref().map(|last| last.loaded.version().image());
         let built = image::build_head(&manifest, &blob, before).or_else(|error| match before {
-            // The disk may have changed what is mapped of that one.
+            // The previous mapped image may be corrupt, so retry without it.
             Some(_) => image::build_head::<&[u8]>(&manifest, &blob, None),
             None => Err(error),
         });
@@ -297,7 +296,7 @@ impl Stager {
             Ok(head) => head,
             Err(error) => {
                 self.check_fragments(&manifest)?;
-                return Err(match (unread.take(), error) {
+                return Err(match (read_error.take(), error) {
                     (Some(error), _) => error.into(),
                     (None, ImageError::Dialect { actual }) => {
                         StageError::Dialect { actual, known: DIALECT }
@@ -306,7 +305,7 @@ impl Stager {
                 });
             }
         };
-        // A chunk that is lost meanwhile leaves the image short, which loading reports.
+        // A chunk that is lost meanwhile truncates the image, which loading reports.
         let content = chunk::entries(&manifest).map(|entry| {
             Ok(self.store.fragment(&entry.digest)?.map(Vec::from).unwrap_or_default())
         });
@@ -316,7 +315,7 @@ impl Stager {
         Ok(code.map(|entry| entry.digest).filter(|digest| !self.has_code(digest)).collect())
     }
 
-    /// Finds every fragment that the disk lost or changed, so that all are fetched at once.
+    /// Finds every missing or corrupt fragment, so that all are refetched together.
     fn check_fragments(&self, manifest: &Manifest) -> Result<(), StageError> {
         let mut lost = Vec::new();
         for digest in manifest.fragments.iter().map(|entry| entry.digest) {
@@ -336,7 +335,7 @@ impl Stager {
         self.checked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether there is machine code that loads. What the disk damaged is compiled again.
+    /// Returns whether a fragment has machine code that loads. Corrupt code counts as missing.
     fn has_code(&self, digest: &Digest) -> bool {
         let path = code_path(&self.code_dir, digest);
         if !path.exists() {
@@ -346,7 +345,7 @@ impl Stager {
             return true;
         }
         match cairn_sdk::Code::new().load_file(&self.engine, *digest, &path) {
-            Ok(there) => there,
+            Ok(exists) => exists,
             Err(error) => {
                 tracing::warn!(%digest, %error, "recompiling machine code");
                 false
@@ -354,61 +353,61 @@ impl Stager {
         }
     }
 
-    /// Compile into files of our own, then rename: agents that share the cache never see a part.
-    async fn compile(&self, fragments: &BTreeSet<Digest>, turn: &Turn) -> Result<(), StageError> {
+    /// Compiles into a temporary directory and then renames, so that agents sharing the cache never see a
+    /// partial file.
+    async fn compile(
+        &self,
+        fragments: &BTreeSet<Digest>,
+        permit: &Permit,
+    ) -> Result<(), StageError> {
         let compiling = COMPILING.acquire().await;
         let _compiling =
             compiling.map_err(|e| StageError::Interrupted { reason: e.to_string() })?;
-        // Whoever had the turn before may have made some of them.
+        // The previous permit holder may have compiled some of the fragments.
         let mut missing: BTreeSet<Digest> =
             fragments.iter().filter(|digest| !self.has_code(digest)).copied().collect();
         if missing.is_empty() {
             return Ok(());
         }
-        let began = std::time::Instant::now();
-        // Goes when it is dropped, with whatever a failed or interrupted compilation left in it;
-        // what succeeded has moved out. Mode 0700.
-        let parts = tempfile::Builder::new()
-            .prefix(PARTS_PREFIX)
+        let started = std::time::Instant::now();
+        // Created with mode 0700. Dropping it removes the leftovers of a failed or interrupted compilation.
+        let temp = tempfile::Builder::new()
+            .prefix(TEMP_PREFIX)
             .tempdir_in(&self.code_dir)
             .map_err(StoreError::io("create a directory in", &self.code_dir))?;
-        let place = |digest: &Digest| parts.path().join(digest.to_string());
-        let job = |digest| (self.store.dir().fragment_path(digest), place(digest));
+        let output_path = |digest: &Digest| temp.path().join(digest.to_string());
+        let job = |digest| (self.store.dir().fragment_path(digest), output_path(digest));
         let mut jobs: Vec<_> = missing.iter().map(job).collect();
         let fragments = jobs.len();
-        // Evaluations do without it, so it is worth no child of its own.
+        // The chain module is optional, so it is compiled only along with fragments.
         if !self.has_code(&chain::digest()) {
-            let from = parts.path().join("chain.wasm");
+            let from = temp.path().join("chain.wasm");
             std::fs::write(&from, chain::wasm()).map_err(StoreError::io("write", &from))?;
-            jobs.push((from, place(&chain::digest())));
+            jobs.push((from, output_path(&chain::digest())));
             missing.insert(chain::digest());
         }
-        let compiled = compile::run(&self.compile, jobs, self.compile_timeout, turn).await;
-        let moved = compiled.and_then(|()| self.move_into_place(parts.path(), &missing));
-        tracing::info!(fragments, took = ?began.elapsed(), "compiled");
+        let compiled = compile::run(&self.compile, jobs, self.compile_timeout, permit).await;
+        let moved = compiled.and_then(|()| self.move_into_place(temp.path(), &missing));
+        tracing::info!(fragments, took = ?started.elapsed(), "compiled");
         moved
     }
 
-    fn move_into_place(
-        &self,
-        parts: &Path,
-        fragments: &BTreeSet<Digest>,
-    ) -> Result<(), StageError> {
+    fn move_into_place(&self, temp: &Path, fragments: &BTreeSet<Digest>) -> Result<(), StageError> {
         for digest in fragments {
             let path = code_path(&self.code_dir, digest);
-            std::fs::rename(parts.join(digest.to_string()), &path)
+            std::fs::rename(temp.join(digest.to_string()), &path)
                 .map_err(StoreError::io("rename into", &path))?;
-            compile::link_for_first_games(&path)?;
+            compile::link_for_legacy_sdk(&path)?;
         }
         Ok(())
     }
 }
 
-/// Remove what a compilation left that was killed with its agent.
-fn drop_parts(code_dir: &Path) -> Result<(), StoreError> {
+/// Removes the temporary directories of compilations that were killed with their agent.
+fn remove_temp_dirs(code_dir: &Path) -> Result<(), StoreError> {
     for entry in std::fs::read_dir(code_dir).map_err(StoreError::io("list", code_dir))? {
         let entry = entry.map_err(StoreError::io("list", code_dir))?;
-        if entry.file_name().to_string_lossy().starts_with(PARTS_PREFIX) {
+        if entry.file_name().to_string_lossy().starts_with(TEMP_PREFIX) {
             let path = entry.path();
             std::fs::remove_dir_all(&path).map_err(StoreError::io("remove", &path))?;
         }
@@ -417,12 +416,12 @@ fn drop_parts(code_dir: &Path) -> Result<(), StoreError> {
 }
 
 async fn blocking<T: Send + 'static>(
-    turn: &Turn,
+    permit: &Permit,
     work: impl FnOnce() -> Result<T, StageError> + Send + 'static,
 ) -> Result<T, StageError> {
-    let turn = turn.clone();
+    let permit = permit.clone();
     let work = move || {
-        let _turn = turn;
+        let _permit = permit;
         work()
     };
     match tokio::task::spawn_blocking(work).await {
@@ -430,3 +429,7 @@ async fn blocking<T: Send + 'static>(
         Err(error) => Err(StageError::Interrupted { reason: error.to_string() }),
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::StagerConfig as Staging;

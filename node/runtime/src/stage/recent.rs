@@ -10,18 +10,17 @@ use cairn_merkle::Digest;
 
 use super::{Loaded, Staged};
 
-/// Most images that are remembered as ready: the kept and prestaged versions of 64 channels. An older one is
-/// built again.
+/// Maximum number of images tracked as ready: enough for the retained and prestaged versions of 64 channels.
+/// Older images are rebuilt.
 const READY_MAX: usize = 256;
 
-/// See the [module](self).
 #[derive(Default)]
 pub(super) struct Recent {
-    /// The version that this process validated last. One that is restored at a start was validated by an
-    /// earlier process, which may have been of another release.
+    /// The version that this process validated last. A version restored at startup does not count, because
+    /// another release may have validated it.
     last: Option<(Digest, Weak<Loaded>)>,
     /// Keeps `last` in memory, unless it has content.
-    held: Option<Staged>,
+    pinned: Option<Staged>,
     /// The versions with content that only need to be opened, newest first.
     ready: VecDeque<Digest>,
 }
@@ -36,14 +35,14 @@ impl Recent {
         self.ready.contains(digest)
     }
 
-    /// A version has passed all steps of staging.
+    /// Records that a version has passed all staging steps.
     pub(super) fn validated(&mut self, staged: &Staged) {
         self.last = Some((staged.loaded.version().digest, Weak::new()));
-        self.held = (!staged.has_content()).then(|| staged.clone());
+        self.pinned = (!staged.has_content()).then(|| staged.clone());
         self.opened(staged);
     }
 
-    /// A version that was staged before is in memory again.
+    /// Records that a previously staged version is in memory again.
     pub(super) fn opened(&mut self, staged: &Staged) {
         let digest = staged.loaded.version().digest;
         if let Some((_, loaded)) = self.last.as_mut().filter(|(last, _)| *last == digest) {

@@ -19,7 +19,7 @@ mod why;
 
 use cairn_client::escape;
 use cairn_runtime::live::Live;
-use cairn_runtime::live::json::refused;
+use cairn_runtime::live::json::eval_problem;
 use cairn_types::evaluate::{Outcome, PityMap, Request, UnknownCounter};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -179,7 +179,7 @@ fn evaluate_here(live: &Live, request: &str) -> Result<Outcome, Problem> {
     let mut results = live.evaluate(std::slice::from_ref(&request));
     match results.pop() {
         Some(Ok(evaluated)) => Ok(Outcome::from(evaluated)),
-        Some(Err(error)) => Err(refused(&error)),
+        Some(Err(error)) => Err(eval_problem(&error)),
         None => Err(Problem::of(
             hyper::StatusCode::INTERNAL_SERVER_ERROR,
             "internal",

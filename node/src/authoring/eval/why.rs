@@ -11,7 +11,7 @@ use cairn_ruleset::explain::{Explained, explain};
 use cairn_ruleset::lang::{Shape, Source};
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::value;
-use cairn_runtime::live::json::refused;
+use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{EvalRequest, wall_ms};
 use cairn_types::body::from_json;
 use cairn_types::evaluate::Request;
@@ -123,8 +123,8 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let reads = |field| reads.fields.contains(&field);
     request.trigger = Some(judged_for.trigger.clone());
     let context = live
-        .context_reading(on, &request, &reads)
-        .map_err(|error| judged_for.told(problem(refused(&error))))?;
+        .partial_context(on, &request, &reads)
+        .map_err(|error| judged_for.told(problem(eval_problem(&error))))?;
     let bytes = context.bytes().map_err(|error| Failure::internal(error.to_string()))?;
     let params = program.page(&args.place.scope()).values;
     let fragment = program.fragments.iter().find(|fragment| fragment.on == on);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_ruleset::sim::interval::Z_999;
 use cairn_ruleset::{rng, value};
-use cairn_runtime::live::json::refused;
+use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{EvalRequest, Live};
 use cairn_types::evaluate::PityMap;
 use cairn_types::exit::Exit;
@@ -161,7 +161,7 @@ fn evaluate(
         let answer = live.evaluate(std::slice::from_ref(&request)).pop();
         let evaluated = answer
             .ok_or_else(|| Failure::internal("an evaluation gave no result"))?
-            .map_err(|error| problem(refused(&error)))?;
+            .map_err(|error| problem(eval_problem(&error)))?;
         let mut fallen: BTreeMap<String, f64> = BTreeMap::new();
         for drop in evaluated.outcomes.into_iter().flat_map(|outcome| outcome.loot) {
             *fallen.entry(drop.item).or_default() += f64::from(drop.count);

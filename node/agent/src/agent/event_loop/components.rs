@@ -68,13 +68,16 @@ impl Host for Components {
     }
 
     fn failed_gate(&self, channel: &str, rollout: &Rollout) -> Option<Rejection> {
-        let failed =
-            self.live.load(channel)?.figures().judge(&rollout.gates, rollout.baseline.digest)?;
+        let failed = self
+            .live
+            .load(channel)?
+            .gate_metrics()
+            .check(&rollout.gates, rollout.baseline.digest)?;
         Some(Rejection { code: format!("gate.{}", failed.gate), reason: failed.reason })
     }
 
     fn evaluations(&self, channel: &str) -> u64 {
-        self.live.load(channel).map_or(0, |live| live.figures().succeeded())
+        self.live.load(channel).map_or(0, |live| live.gate_metrics().succeeded())
     }
 
     fn liveness(&self, channel: &str) -> Liveness {

@@ -23,7 +23,7 @@ impl EventLoop {
                     self.shared.metrics.alarm();
                 }
                 coordination.watched(event, replica, &mut self.control, &mut self.fx);
-                self.io.live.heard().coordinator(self.control.election().is_synced());
+                self.io.live.contact().set_watching(self.control.election().is_synced());
             }
             Event::Probed { watch, refusal } if coordination.is_current(watch) => {
                 // Nothing else retries a write-back that the coordinator refused.

@@ -27,7 +27,7 @@ impl EventLoop {
             Effect::Watch(true) => io.coordination.start_watching(fx),
             Effect::Watch(false) => {
                 io.coordination.stop_watching();
-                io.live.heard().coordinator(false);
+                io.live.contact().set_watching(false);
             }
             Effect::Candidacy(standing) => {
                 self.standing.send_replace(standing);

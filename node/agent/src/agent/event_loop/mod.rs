@@ -279,7 +279,7 @@ impl EventLoop {
             frame.trace = Some(next);
         }
         if matches!(frame.body, Body::Heartbeat { .. } | Body::Summary { .. } | Body::Channel(_)) {
-            self.io.live.heard().peer_spoke();
+            self.io.live.contact().touch();
         }
         // Of two connections one may be faster: what was said before may be on its way on the other.
         let begins =

@@ -15,7 +15,7 @@ use cairn_gossip::Verify as _;
 use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Hello, Input, Sign as _, Signature};
 use cairn_runtime::live::LiveTable;
-use cairn_runtime::stage::{Stager, Staging};
+use cairn_runtime::stage::{Stager, StagerConfig};
 use cairn_store::StateDir;
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
@@ -284,8 +284,8 @@ fn api_url(api: SocketAddr, gossip: &Address) -> String {
     }
 }
 
-fn staging(config: &AgentConfig) -> Staging {
-    Staging {
+fn staging(config: &AgentConfig) -> StagerConfig {
+    StagerConfig {
         code_cache: config.code_cache.clone(),
         compile: config.compile.clone(),
         compile_timeout: config.limits.compile_timeout,

@@ -36,7 +36,7 @@ impl EventLoop {
         };
         let mut status = self.control.status(&self.core, &self.io, base, now);
         for channel in &mut status.channels {
-            channel.staleness_ms = self.io.live.heard().staleness_ms();
+            channel.staleness_ms = self.io.live.contact().staleness_ms();
         }
         for member in status.members.iter_mut().filter(|member| member.down_ms.is_none()) {
             let node = member.node.parse().ok();

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::{ChannelRecord, Level};
-use cairn_runtime::live::{EvalRequest, Given, RollRequest};
+use cairn_runtime::live::{EvalRequest, InputValue, RollRequest};
 
 use super::event::Request;
 use super::{AddBundleError, AgentHandle, ProposeError, StartError};
@@ -22,7 +22,7 @@ use fleet::{Bundle, CHANNEL, Fleet, active, config, consumer, event, next};
 
 fn bonus(agent: &AgentHandle) -> String {
     let live = agent.live(CHANNEL).unwrap();
-    match live.param("bonus", live.home()).unwrap().value {
+    match live.param("bonus", live.default_scope()).unwrap().value {
         cairn_types::value::ParamValue::One(value) => value.to_string(),
         list => panic!("not a single value: {list}"),
     }
@@ -184,8 +184,8 @@ async fn a_batch_is_answered_one_by_one() {
     let request = |level: &str, zone: &str| EvalRequest {
         trigger: Some("boss_kill".to_owned()),
         context: BTreeMap::from([
-            ("level".to_owned(), Given::Number(level.to_owned())),
-            ("zone".to_owned(), Given::Text(zone.to_owned())),
+            ("level".to_owned(), InputValue::Number(level.to_owned())),
+            ("zone".to_owned(), InputValue::Text(zone.to_owned())),
         ]),
         seed: 7,
         ..EvalRequest::default()
