@@ -1,7 +1,7 @@
 //! The agent: the event loop around `cairn_core`, its links to peers, the leader's tasks and telemetry.
 //!
-//! This crate is the shell around the pure cores. It owns sockets, disk and clock, and carries out what
-//! `cairn_gossip` and `cairn_core` decide. It does not depend on the rule compiler.
+//! This crate is the I/O shell around the pure state machines in `cairn_gossip` and `cairn_core`. It owns the
+//! sockets, disk and clock, and executes their outputs. It does not depend on the rule compiler.
 //!
 //! | module | contents |
 //! |---|---|

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use cairn_agent::agent::AsideError;
+use cairn_agent::agent::DeadLetterError;
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::dead_letter::{
     DeadLetter, DeadLetters, Decision, ResolveRequest, ResolveResponse,
@@ -21,7 +21,7 @@ use crate::{Api, body};
 /// # Errors
 /// 500 when it cannot be read.
 pub async fn list(State(api): State<Api>) -> Result<Response, Problem> {
-    let aside = api.agent.aside().await.map_err(|error| failed(&error))?;
+    let aside = api.agent.dead_letters().await.map_err(|error| failed(&error))?;
     let count = aside.len();
     let events = aside.into_iter().take(EVENTS_COUNT_MAX).map(|(dot, event)| {
         let (payload, payload_base64url) = shown_payload(&event.payload);
@@ -43,17 +43,17 @@ pub async fn decide(
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let ResolveRequest { action } = from_json(&bytes)?;
     let done = match action {
-        Decision::Publish => api.agent.publish_aside().await,
-        Decision::Drop => api.agent.drop_aside().await,
+        Decision::Publish => api.agent.republish_dead_letters().await,
+        Decision::Drop => api.agent.drop_dead_letters().await,
     };
     let count = done.map_err(|error| failed(&error))?;
     Ok(Json(ResolveResponse { count }).into_response())
 }
 
-fn failed(error: &AsideError) -> Problem {
+fn failed(error: &DeadLetterError) -> Problem {
     let status = match error {
-        AsideError::Publish(_) => StatusCode::SERVICE_UNAVAILABLE,
-        AsideError::Store(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        DeadLetterError::Publish(_) => StatusCode::SERVICE_UNAVAILABLE,
+        DeadLetterError::Store(_) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     Problem::of(status, "still-aside", "the events remain dead-lettered").detail(error.to_string())
 }

@@ -79,7 +79,7 @@ pub async fn rollout(
 
 /// What this agent knows about a channel that it serves, or that has a record.
 async fn known(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
-    let known = api.agent.known(channel).await.map_err(Problem::stopped)?;
+    let known = api.agent.channel_view(channel).await.map_err(Problem::stopped)?;
     if known.record.is_none() {
         api.operated(Some(channel)).await?;
     }
@@ -125,7 +125,7 @@ pub async fn list(
     State(api): State<Api>,
     Query(listing): Query<Listing>,
 ) -> Result<Response, Problem> {
-    let known = api.agent.all_known().await.map_err(Problem::stopped)?;
+    let known = api.agent.channel_views().await.map_err(Problem::stopped)?;
     let mut channels =
         known.iter().map(|known| view(&api, known)).collect::<Result<Vec<_>, _>>()?;
     channels.retain(|channel| listing.deleted || !channel.deleted);

@@ -30,7 +30,7 @@ fn refused(error: &RenewKeysError) -> Problem {
         RenewKeysError::Refused(_) => {
             (StatusCode::UNPROCESSABLE_ENTITY, "keys-refused", "the key list was refused")
         }
-        RenewKeysError::NotKept { .. } => {
+        RenewKeysError::NotSaved { .. } => {
             (StatusCode::INTERNAL_SERVER_ERROR, "keys-not-kept", "the key list was not saved")
         }
         RenewKeysError::Stopped(stopped) => return Problem::stopped(stopped),

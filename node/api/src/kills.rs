@@ -98,7 +98,7 @@ pub async fn switch(
 fn refused(error: &KillError) -> Problem {
     let (status, code) = match error {
         KillError::Refused { .. } => (StatusCode::FORBIDDEN, "kill-refused"),
-        KillError::Overtaken { .. } => (StatusCode::CONFLICT, "conflict"),
+        KillError::Superseded { .. } => (StatusCode::CONFLICT, "conflict"),
         KillError::Stopped(stopped) => return Problem::stopped(stopped),
     };
     Problem::of(status, code, "the kill switch was not changed")

@@ -140,7 +140,7 @@ impl Api {
             return self.operated(named).await.map(str::to_owned);
         }
         let status = self.agent.status().await.map_err(Problem::stopped)?;
-        let known = self.agent.all_known().await.map_err(Problem::stopped)?;
+        let known = self.agent.channel_views().await.map_err(Problem::stopped)?;
         let recorded = known.iter().map(|one| one.view()).collect::<Result<Vec<_>, _>>()?;
         match &cairn_control::command::fleet_channels(&status, &recorded)[..] {
             [only] => Ok(only.clone()),

@@ -5,7 +5,7 @@
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::Next;
 use axum::response::Response;
-use cairn_agent::telemetry::continued_from;
+use cairn_agent::telemetry::set_remote_parent;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
@@ -24,7 +24,7 @@ pub(crate) async fn continue_trace(request: Request, next: Next) -> Response {
         http.route = route,
         http.response.status_code = Empty,
     );
-    continued_from(&span, Some(parent));
+    set_remote_parent(&span, Some(parent));
     let response = next.run(request).instrument(span.clone()).await;
     span.record("http.response.status_code", i64::from(response.status().as_u16()));
     if response.status().is_server_error() {

@@ -288,13 +288,13 @@ impl Process<'_> {
             () = self.supervisor.attend(&agent) => None,
             () = self.supervisor.reload_on(&mut self.hangup, &agent, reload) => None,
         };
-        if stopped.as_ref().is_none_or(|ended| !ended.start_again) {
+        if stopped.as_ref().is_none_or(|ended| !ended.restart) {
             self.supervisor.stopping().await;
         }
         running.stop().await;
         match stopped {
             None => Ok(false),
-            Some(ended) if ended.start_again => Ok(true),
+            Some(ended) if ended.restart => Ok(true),
             Some(ended) => Err(Failure::internal(format!("the agent stopped: {}", ended.reason))
                 .hint("check its log and restart it; its stored data is intact")),
         }

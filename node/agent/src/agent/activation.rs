@@ -17,14 +17,14 @@ use tracing::Instrument as _;
 
 use super::completion::Completion;
 use super::config::AgentConfig;
+use super::effects::Effects;
 use super::files::{FileStaging, Files};
-use super::fx::Fx;
-use super::kill_switch::switched;
+use super::kill_switch::resolve_disabled;
 use super::prestaging::Prestaging;
 use super::retry::{Goal, Retries};
-use crate::telemetry::{Metrics, continued_from};
+use crate::telemetry::{Metrics, set_remote_parent};
 
-/// See the [module](self).
+/// Stages and activates the versions of this node's channels.
 pub(super) struct Activator {
     name: String,
     channels: Vec<String>,
@@ -70,24 +70,24 @@ impl Activator {
         self.traces.insert(channel.to_owned(), trace);
     }
 
-    /// The local fault that keeps a generation from being served.
+    /// Returns the local fault that keeps a generation from being served.
     pub(super) fn fault(&self, channel: &str, generation: u64) -> Option<&StageFault> {
         self.retries.fault(channel, generation)
     }
 
-    /// When [`Activator::retry`] is due.
+    /// Returns the time at which [`Activator::retry`] is due.
     pub(super) fn next_retry(&self) -> Option<Time> {
         self.retries.next().into_iter().chain(self.files.next_poll()).min()
     }
 
-    /// Starts staging. A version that is staged already is answered at once, unless it has files to write.
+    /// Starts staging. An already staged version completes immediately, unless it has files to write.
     pub(super) fn stage(
         &mut self,
         (channel, generation, digest): (String, u64, Digest),
         core: &Agent,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
-        // What was superseded during staging was neither activated nor rejected.
+        // Clean up generations that were superseded during staging, and so never activated or rejected.
         self.staging_since.retain(|(name, at), _| *name != channel || *at > generation);
         let files = self.files.staging(&channel, digest, core);
         if files.is_none() && self.staged.get(&digest).is_some_and(Staged::is_compiled) {
@@ -101,7 +101,7 @@ impl Activator {
         &self,
         (channel, generation, digest): (String, u64, Digest),
         files: Option<FileStaging>,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let (span, stager) = (self.stage_span(&channel, generation, &digest), self.stager.clone());
         let known = self.staged.get(&digest).filter(|staged| staged.is_compiled()).cloned();
@@ -121,7 +121,7 @@ impl Activator {
 
     fn stage_span(&self, channel: &str, generation: u64, digest: &Digest) -> tracing::Span {
         let span = tracing::info_span!("stage", node = self.name, channel, generation, %digest);
-        continued_from(&span, self.traces.get(channel).map(String::as_str));
+        set_remote_parent(&span, self.traces.get(channel).map(String::as_str));
         span
     }
 
@@ -131,7 +131,7 @@ impl Activator {
         result: Result<Staged, StageError>,
         core: &Agent,
         kills: &Kills,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         if let Some(since) = self.staging_since.get(&(channel.clone(), generation)) {
             self.metrics.staged(since.elapsed());
@@ -143,13 +143,13 @@ impl Activator {
                 None
             }
             Err(error) if error.is_transient() => {
-                return self.put_off(&channel, generation, goal, &error, fx);
+                return self.retry_later(&channel, generation, goal, &error, fx);
             }
             Err(error) => Some(error.fault()),
         };
         match (goal, fault) {
             (Goal::Stage(_), fault) => {
-                self.retries.settled(&channel, generation);
+                self.retries.clear_through(&channel, generation);
                 fx.input(Input::Staged {
                     channel,
                     generation,
@@ -157,8 +157,8 @@ impl Activator {
                     result: fault.map_or(Ok(()), Err),
                 });
             }
-            (goal @ Goal::Serve(_), None) if !goal.is_wanted(core, &channel, generation) => {
-                self.retries.settled(&channel, generation);
+            (goal @ Goal::Serve(_), None) if !goal.is_current(core, &channel, generation) => {
+                self.retries.clear_through(&channel, generation);
             }
             (Goal::Serve(record), None) => self.activate(channel, record, core, kills, fx),
             (Goal::Serve(_), Some(fault)) => {
@@ -168,32 +168,38 @@ impl Activator {
                     %fault,
                     "activation failed; the live version keeps serving"
                 );
-                self.retries.settled(&channel, generation);
+                self.retries.clear_through(&channel, generation);
             }
         }
     }
 
-    /// The core has rejected a version for good.
-    pub(super) fn rejected(&mut self, channel: String, generation: u64, core: &Agent, fx: &mut Fx) {
+    /// Handles the core's permanent rejection of a version.
+    pub(super) fn rejected(
+        &mut self,
+        channel: String,
+        generation: u64,
+        core: &Agent,
+        fx: &mut Effects,
+    ) {
         self.staging_since.remove(&(channel, generation));
-        self.forget_staged(core);
+        self.evict_staged(core);
         self.live.rejected();
         fx.report();
     }
 
-    /// Swap. The record is durable, so a crash from here on starts with this version. On a full disk it is not,
-    /// and a start hears of it from the peers.
+    /// Makes a staged version live. The record is already durable, so a restart resumes with this version. On
+    /// a full disk the record may be unwritten; the restarted node then learns it from its peers.
     pub(super) fn activate(
         &mut self,
         channel: String,
         record: ActivationRecord,
         core: &Agent,
         kills: &Kills,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let began = Instant::now();
         let span = tracing::info_span!("activate", node = self.name, channel, record.generation);
-        continued_from(&span, self.traces.get(&channel).map(String::as_str));
+        set_remote_parent(&span, self.traces.get(&channel).map(String::as_str));
         let _entered = span.enter();
         if !self.channels.contains(&channel) {
             return;
@@ -201,12 +207,12 @@ impl Activator {
         let generation = record.generation;
         let was_staged = self.staging_since.remove(&(channel.clone(), generation)).is_none();
         if was_staged && self.traces.contains_key(&channel) {
-            // Before its directive came: that step of the trace took no time.
+            // The version was staged before its directive arrived, so record an empty span.
             drop(self.stage_span(&channel, generation, &record.digest));
         }
         let staged = match self.staged.get(&record.digest) {
             Some(staged) => staged.clone(),
-            // After a restart: it is on disk.
+            // After a restart, load the staged version from disk.
             None => match self.stager.restore(&record.digest) {
                 Ok(staged) => staged,
                 Err(error) => {
@@ -217,18 +223,18 @@ impl Activator {
                         %fault,
                         "activation failed: cannot restore the staged version"
                     );
-                    fetch_again(&error, fx);
+                    refetch(&error, fx);
                     fx.input(Input::ActivationFailed { channel, generation, fault });
                     return fx.report();
                 }
             },
         };
         self.staged.insert(record.digest, staged.clone());
-        let off = switched(&kills.disabled(&channel), |rule, fragment| {
+        let disabled = resolve_disabled(&kills.disabled(&channel), |rule, fragment| {
             staged.has_rule_in(rule, fragment)
         });
-        let activated = self.live.activate(&channel, &record, &staged, &off, self.store.dir());
-        // On a full disk it is live in spite of the error.
+        let activated = self.live.activate(&channel, &record, &staged, &disabled, self.store.dir());
+        // On a full disk, the version goes live despite the error.
         let live = self.live.load(&channel);
         if live
             .is_some_and(|live| (live.generation(), live.digest()) == (generation, record.digest))
@@ -236,30 +242,30 @@ impl Activator {
             self.files.activated(&channel, &record, &staged, fx);
         }
         if let Err(error) = activated {
-            return self.put_off(&channel, generation, Goal::Serve(record), &error, fx);
+            return self.retry_later(&channel, generation, Goal::Serve(record), &error, fx);
         }
         self.metrics.activated(&channel, generation, began.elapsed());
         tracing::info!(
             channel, generation, version = record.version, digest = %record.digest, "active"
         );
-        self.retries.settled(&channel, generation);
+        self.retries.clear_through(&channel, generation);
         if !staged.is_compiled() {
-            self.retries.soon(&channel, generation, Goal::Serve(record), fx.now());
+            self.retries.schedule(&channel, generation, Goal::Serve(record), fx.now());
         }
-        self.forget_staged(core);
+        self.evict_staged(core);
         fx.report();
     }
 
-    /// An attempt failed for a reason that passes.
-    fn put_off(
+    /// Schedules a retry after a transient failure.
+    fn retry_later(
         &mut self,
         channel: &str,
         generation: u64,
         goal: Goal,
         error: &StageError,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
-        fetch_again(error, fx);
+        refetch(error, fx);
         let (fault, now) = (error.fault(), fx.now());
         tracing::debug!(channel, generation, %fault, "staging or activation attempt failed");
         if self.retries.failed((channel, generation), goal, fault, now) {
@@ -276,11 +282,11 @@ impl Activator {
     }
 
     /// Runs the retries that are due.
-    pub(super) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Fx) {
+    pub(super) fn retry(&mut self, core: &Agent, kills: &Kills, fx: &mut Effects) {
         self.files.poll(fx);
         for (channel, generation, goal) in self.retries.due(fx.now()) {
-            if !goal.is_wanted(core, &channel, generation) {
-                self.retries.settled(&channel, generation);
+            if !goal.is_current(core, &channel, generation) {
+                self.retries.clear_through(&channel, generation);
                 continue;
             }
             match goal {
@@ -300,20 +306,20 @@ impl Activator {
         }
     }
 
-    /// A bundle is completely on disk.
+    /// Handles a fully stored bundle: prestages it, and expedites the retries that need it.
     pub(super) fn stored(
         &mut self,
         digest: Digest,
         trace: Option<String>,
         core: &Agent,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         self.prestaging.offer(digest, trace, core.replica(), &self.channels);
         self.prestage_next(fx);
-        self.retries.hurry(&digest, fx.now());
+        self.retries.retry_now(&digest, fx.now());
     }
 
-    fn prestage_next(&mut self, fx: &mut Fx) {
+    fn prestage_next(&mut self, fx: &mut Effects) {
         while let Some((ruleset, digest, trace)) = self.prestaging.start() {
             if self.staged.contains_key(&digest) {
                 self.prestaging.finish();
@@ -323,7 +329,7 @@ impl Activator {
             }
             let (span, stager) =
                 (tracing::info_span!("stage", node = self.name, %digest), self.stager.clone());
-            continued_from(&span, trace.as_deref());
+            set_remote_parent(&span, trace.as_deref());
             let staging = async move {
                 let result = stager.stage(&digest).await;
                 Some(Completion::Prestaged { ruleset, digest, result })
@@ -338,19 +344,19 @@ impl Activator {
         digest: Digest,
         result: Result<Staged, StageError>,
         core: &Agent,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         if let Some(since) = self.prestaging.finish() {
             self.metrics.staged(since.elapsed());
         }
         match result {
-            // It may have been removed meanwhile.
+            // The bundle was removed during staging.
             Ok(_) if core.replica().bundle(&digest).is_none() => {}
             Ok(staged) => {
                 self.staged.insert(digest, staged);
                 self.prestaging.ready(ruleset, digest);
                 fx.input(Input::Prepared { digest });
-                self.forget_staged(core);
+                self.evict_staged(core);
             }
             Err(error) => {
                 let reason = with_sources(&error);
@@ -364,17 +370,16 @@ impl Activator {
         self.prestage_next(fx);
     }
 
-    /// Bundles are being removed from the disk, and their images with them.
+    /// Drops the staged images of bundles that are being removed from disk.
     pub(super) fn removed(&mut self, bundles: &[Digest], core: &Agent) {
-        self.prestaging.forget(bundles);
-        self.forget_staged(core);
+        self.prestaging.remove(bundles);
+        self.evict_staged(core);
     }
 
-    /// What no removal may take: what the versions kept here consist of (the live one and those
-    /// before it, and those that games with an older SDK read), as far as the replica does not keep
-    /// it. When the last directives of a channel all failed here, none of them names what is live any
-    /// more.
-    pub(super) fn kept_content(&self, core: &Agent, verifier: &Verifier) -> BTreeSet<Digest> {
+    /// Returns the content that garbage collection must keep although the replica no longer retains it: that
+    /// of the live and previous versions, and of versions that games with an older SDK read. If all recent
+    /// directives of a channel failed on this node, none of them names the live version.
+    pub(super) fn pinned_content(&self, core: &Agent, verifier: &Verifier) -> BTreeSet<Digest> {
         let mut content = BTreeSet::new();
         let channels = core.channels();
         let kept = channels.iter().flat_map(|one| one.kept.iter().chain(&one.candidate));
@@ -393,9 +398,9 @@ impl Activator {
         content
     }
 
-    /// Keep in memory what channels keep and what may be next; the rest is on disk. A version with content
-    /// stays only while it is live or a candidate.
-    fn forget_staged(&mut self, core: &Agent) {
+    /// Evicts staged versions from memory, except retained, candidate and prestaged ones. A version with
+    /// content stays only while it is live or a candidate.
+    fn evict_staged(&mut self, core: &Agent) {
         let channels = core.channels();
         let kept = |digest: &Digest| {
             channels.iter().any(|channel| {
@@ -413,15 +418,15 @@ impl Activator {
         });
     }
 
-    /// Waits for staging that is running. Aborting its task does not end its thread, which may still write.
+    /// Waits for in-flight staging. Aborting its task does not stop its thread, which may still write.
     pub(super) async fn finish(&self) {
         self.stager.finished().await;
         self.files.finish().await;
     }
 }
 
-/// Content that the disk lost comes from the peers.
-fn fetch_again(error: &StageError, fx: &mut Fx) {
+/// Requests missing or corrupt content from peers.
+fn refetch(error: &StageError, fx: &mut Effects) {
     for digest in error.lost() {
         fx.input(cairn_gossip::Input::ContentLost { digest });
     }

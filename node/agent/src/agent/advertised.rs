@@ -13,16 +13,16 @@ const DEFAULT_ROUTE: [IpAddr; 2] = [
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// The address in `given`, else the bound one, else the one from which this host reaches the first of
-/// `routes` that it has a route to. If none of them resolves, as during a DNS outage, it is the address of
-/// the default route.
+/// Returns the address to advertise: `configured`, else the bound address, else this host's source address
+/// for the first routable entry of `routes`. If name resolution fails, as during a DNS outage, falls back to
+/// the source address of the default route.
 pub(super) async fn advertised(
-    given: Option<&Address>,
+    configured: Option<&Address>,
     bound: SocketAddr,
     routes: impl Iterator<Item = &Address>,
 ) -> Result<Address, StartError> {
-    if let Some(given) = given {
-        return Ok(given.clone());
+    if let Some(configured) = configured {
+        return Ok(configured.clone());
     }
     if !bound.ip().is_unspecified() {
         return Ok(Address::from(bound));
@@ -49,13 +49,13 @@ pub(super) async fn advertised(
     Ok(own)
 }
 
-/// The source address of this host's packets to the first routable destination. Nothing is sent.
+/// Returns this host's source address for the first routable destination. Sends no packets.
 async fn source_address(
     destinations: impl Iterator<Item = SocketAddr>,
     bound: SocketAddr,
 ) -> Option<Address> {
     for to in destinations {
-        // A socket bound to IPv4 alone is reached at no IPv6 address.
+        // An IPv4 listener is not reachable at an IPv6 address.
         if bound.is_ipv4() && to.is_ipv6() {
             continue;
         }
@@ -78,17 +78,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_address_stands_for_the_one_that_reaches_others() {
-        let given: Address = "game.example:1".parse().unwrap();
+    async fn wildcard_bind_advertises_the_source_address() {
+        let configured: Address = "game.example:1".parse().unwrap();
         let seed: Address = "127.0.0.1:9".parse().unwrap();
-        let shown = async |given: Option<&Address>, bound: &str, routes: &[Address]| {
+        let resolve = async |configured: Option<&Address>, bound: &str, routes: &[Address]| {
             let bound = bound.parse().unwrap();
-            advertised(given, bound, routes.iter()).await.map(|own| own.to_string()).ok()
+            advertised(configured, bound, routes.iter()).await.map(|own| own.to_string()).ok()
         };
         let seeds = [seed];
-        assert_eq!(shown(Some(&given), "0.0.0.0:7", &[]).await.unwrap(), "game.example:1");
-        assert_eq!(shown(None, "127.0.0.2:7", &seeds).await.unwrap(), "127.0.0.2:7");
-        assert_eq!(shown(None, "0.0.0.0:7", &seeds).await.unwrap(), "127.0.0.1:7");
-        assert_eq!(shown(None, "0.0.0.0:7", &[]).await, None);
+        assert_eq!(resolve(Some(&configured), "0.0.0.0:7", &[]).await.unwrap(), "game.example:1");
+        assert_eq!(resolve(None, "127.0.0.2:7", &seeds).await.unwrap(), "127.0.0.2:7");
+        assert_eq!(resolve(None, "0.0.0.0:7", &seeds).await.unwrap(), "127.0.0.1:7");
+        assert_eq!(resolve(None, "0.0.0.0:7", &[]).await, None);
     }
 }

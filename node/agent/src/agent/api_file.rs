@@ -7,8 +7,8 @@ use cairn_types::text::with_sources;
 
 use super::games::{FILE_MODE, PRIVATE_MODE, replace};
 
-/// Lists the API's listeners in the state and games directories. A failure is logged: the agent must
-/// start on a full disk, where the file of its previous run usually still applies.
+/// Lists the API's listeners in the state and games directories. A failure is only logged: the agent must
+/// start on a full disk, where the previous process's file usually still applies.
 pub fn announce_api(state: &Path, games: Option<&Path>, url: &str, socket: Option<&Path>) {
     let socket = socket.and_then(|socket| socket.canonicalize().ok());
     for (dir, mode) in games.map(|dir| (dir, FILE_MODE)).into_iter().chain([(state, PRIVATE_MODE)])
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nearby_socket_is_also_listed_by_a_relative_path() {
+    fn nearby_socket_is_also_listed_by_relative_path() {
         for (socket, expected) in [
             (None, ""),
             (Some("/run/cairn/a"), "unix:../a\nunix:/run/cairn/a\n"),

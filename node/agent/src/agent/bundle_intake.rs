@@ -17,25 +17,25 @@ use super::handle::AgentHandle;
 use super::intake::Intake;
 use super::versions;
 
-/// How long an uploaded bundle may take from the disk to being announced. Only one that is not
-/// worth keeping takes longer.
-const STORED_WITHIN: Duration = Duration::from_secs(30);
+/// Timeout for storing and announcing an uploaded bundle. Only a bundle that retention discards takes longer.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a second controller may take to fetch a version, and to appear if none is live.
-const COPIED_WITHIN: Duration = Duration::from_secs(20);
-const CONTROLLER_WITHIN: Duration = Duration::from_secs(3);
-/// A second controller gets one more second for every so many bytes.
+/// Timeouts for a second controller to fetch a version, and to appear if none is live.
+const COPY_TIMEOUT: Duration = Duration::from_secs(20);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Assumed transfer rate, which extends the copy timeout for large versions.
 const COPIED_BYTES_PER_SECOND: u64 = 1 << 20;
 
-/// How often the controllers are asked for their copies.
+/// Interval at which the other controllers are polled for their copies.
 const COPY_POLL_PERIOD: Duration = Duration::from_millis(50);
 
 impl AgentHandle {
-    /// Take a bundle: limits → verify → register the version (create-only) → persist → announce → make durable.
+    /// Publishes a bundle: check limits → verify → register the version (create-only) → persist → announce →
+    /// replicate.
     ///
-    /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is
-    /// an encoded `cairn_ruleset::Envelope`, `blobs` its fragments in any order.
-    /// Idempotent: the very same bundle is accepted again and changes nothing.
+    /// `head` is the publisher's signed announcement (`cairn_trust::identity::seal_head`), `envelope` is an
+    /// encoded `cairn_ruleset::Envelope`, and `blobs` are its fragments in any order. Idempotent: adding the
+    /// same bundle again succeeds and changes nothing.
     pub async fn add_bundle(
         &self,
         head: BundleHead,
@@ -48,8 +48,7 @@ impl AgentHandle {
         self.finish_bundle(intake).await
     }
 
-    /// The first step of [`AgentHandle::add_bundle`], for a bundle whose fragments arrive one by one. It finds
-    /// most reasons for a refusal before they are sent.
+    /// Starts a streamed [`AgentHandle::add_bundle`]. Detects most errors before any fragment is sent.
     pub async fn begin_bundle(
         &self,
         head: BundleHead,
@@ -65,11 +64,14 @@ impl AgentHandle {
         Ok(intake)
     }
 
-    /// Refuses a version that this node knows with other content.
+    /// Rejects a version number that this node has recorded with other content.
     async fn check_version(&self, head: &BundleHead) -> Result<(), AddBundleError> {
         let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
         let offered = head.bundle.digest;
-        match versions::known(self, &ruleset, &version).await?.filter(|known| *known != offered) {
+        match versions::known_digest(self, &ruleset, &version)
+            .await?
+            .filter(|known| *known != offered)
+        {
             Some(existing) => {
                 Err(AddBundleError::VersionExists { ruleset, version, existing, offered })
             }
@@ -77,13 +79,13 @@ impl AgentHandle {
         }
     }
 
-    /// The last step of [`AgentHandle::add_bundle`], once `intake` has every fragment.
+    /// Completes a streamed [`AgentHandle::add_bundle`], once `intake` has every fragment.
     pub async fn finish_bundle(&self, intake: Intake) -> Result<Stored, AddBundleError> {
         let coordinator = self.coordinator().await?;
         let mut upload = Box::new(intake.finish()?);
         let (head, refs) = (upload.head.clone(), upload.refs.clone());
         let span = tracing::info_span!("publish", version = head.bundle.version);
-        upload.trace = crate::telemetry::carried(&span);
+        upload.trace = crate::telemetry::traceparent(&span);
         let mut stored = Stored {
             ruleset: head.ruleset.clone(),
             version: head.bundle.version.clone(),
@@ -93,11 +95,11 @@ impl AgentHandle {
             node: self.node().to_string(),
             storage: None,
         };
-        // A coordinator that lost its data promises the same number again; the fleet remembers.
-        versions::complete(self, coordinator).await?;
+        // A coordinator that lost its data would accept a used version number, so restore its records first.
+        versions::ensure_registered(self, coordinator).await?;
         self.check_version(&head).await?;
-        // Create-only is the coordinator's promise, so it comes before anything is kept. A crash in
-        // between leaves a registered version without content, which the same upload completes.
+        // The coordinator enforces create-only, so register before storing. A crash in between leaves a
+        // registered version without content, which repeating the upload completes.
         match coordinator.register_version(VersionRecord::from(&head)).await {
             Ok(Registered::Created) => {}
             Ok(Registered::AlreadySame) => stored.already = true,
@@ -111,13 +113,13 @@ impl AgentHandle {
             }
             Err(error) => return Err(error.into()),
         }
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(Request::AddBundle { upload, reply }).await?;
-        match tokio::time::timeout(STORED_WITHIN, answer).await {
-            Ok(answer) => answer.map_err(|_| self.stopped())??,
+        match tokio::time::timeout(STORE_TIMEOUT, response).await {
+            Ok(response) => response.map_err(|_| self.stopped())??,
             Err(_) => {
                 let reason = format!(
-                    "the bundle was written to disk but not retained within {STORED_WITHIN:?}; it \
+                    "the bundle was written to disk but not retained within {STORE_TIMEOUT:?}; it \
                      may be older than the retained versions of its rule set"
                 );
                 return Err(AddBundleError::Rejected { code: "bundle.not-kept".into(), reason });
@@ -134,10 +136,10 @@ impl AgentHandle {
         blobs: &[BlobRef],
     ) -> Result<Storage, AddBundleError> {
         let digest = head.bundle.digest;
-        let here = Storage { disks: vec![self.name().to_owned()], ..Storage::default() };
-        let Some(archiver) = &self.shared.archiver else { return Ok(here) };
+        let local = Storage { disks: vec![self.name().to_owned()], ..Storage::default() };
+        let Some(archiver) = &self.shared.archiver else { return Ok(local) };
         let reason = match archiver.reconcile_content(Some((head, blobs))).await {
-            Ok(stored) if stored.contains(&digest) => return Ok(Storage { etcd: true, ..here }),
+            Ok(stored) if stored.contains(&digest) => return Ok(Storage { etcd: true, ..local }),
             Ok(_) => {
                 format!("it exceeds the etcd budget of {}", size::show(archiver.budget_bytes()))
             }
@@ -146,10 +148,10 @@ impl AgentHandle {
         let bytes: u64 = blobs.iter().map(|blob| u64::from(blob.length_bytes)).sum();
         let started = Instant::now();
         loop {
-            let timeout = match self.ask(|reply| Request::Copies { digest, reply }).await? {
+            let timeout = match self.request(|reply| Request::Copies { digest, reply }).await? {
                 Ok(disks) => return Ok(Storage { etcd: false, disks, reason: Some(reason) }),
-                Err(0) => CONTROLLER_WITHIN,
-                Err(_) => COPIED_WITHIN + Duration::from_secs(bytes / COPIED_BYTES_PER_SECOND),
+                Err(0) => CONTROLLER_TIMEOUT,
+                Err(_) => COPY_TIMEOUT + Duration::from_secs(bytes / COPIED_BYTES_PER_SECOND),
             };
             if started.elapsed() >= timeout {
                 return Err(AddBundleError::NotDurable { reason });

@@ -5,33 +5,36 @@ use std::sync::Arc;
 
 use cairn_gossip::Batch;
 
-/// Bytes of batch bodies that are kept. What is older is read from the log again.
+/// Maximum total size of the cached batches. Evicted batches are reread from the log.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Batches by their place in the local order, within bounds.
+/// A size-bounded cache of batches, keyed by log offset.
 #[derive(Debug, Default)]
-pub(super) struct Batches {
-    kept: BTreeMap<u64, (Arc<Batch>, usize)>,
+pub(super) struct BatchCache {
+    entries: BTreeMap<u64, (Arc<Batch>, usize)>,
     bytes: usize,
 }
 
-impl Batches {
-    pub(super) fn find(&self, local: u64) -> Option<Arc<Batch>> {
-        self.kept.get(&local).map(|(batch, _)| batch.clone())
+impl BatchCache {
+    pub(super) fn get(&self, local: u64) -> Option<Arc<Batch>> {
+        self.entries.get(&local).map(|(batch, _)| batch.clone())
     }
 
-    /// The oldest make room: a consumer that catches up passes them once and does not come back.
-    pub(super) fn keep(&mut self, local: u64, batch: Arc<Batch>, bytes: usize) {
-        if let Some((_, replaced)) = self.kept.insert(local, (batch, bytes)) {
+    /// Inserts a batch and evicts the oldest ones, which a consumer that is catching up reads only once.
+    pub(super) fn insert(&mut self, local: u64, batch: Arc<Batch>, bytes: usize) {
+        if let Some((_, replaced)) = self.entries.insert(local, (batch, bytes)) {
             self.bytes -= replaced;
         }
         self.bytes += bytes;
-        while self.bytes > BYTES_MAX && self.kept.len() > 1 {
-            let Some((at, _)) = self.kept.first_key_value() else { break };
-            // A batch that was just read for a lagging consumer is the oldest itself: keep it for
-            // the next of its events and drop the one after it.
-            let victim = if *at == local { self.kept.keys().nth(1).copied() } else { Some(*at) };
-            let Some((_, bytes)) = victim.and_then(|at| self.kept.remove(&at)) else { break };
+        while self.bytes > BYTES_MAX && self.entries.len() > 1 {
+            let Some((offset, _)) = self.entries.first_key_value() else { break };
+            // A batch that was just read for a lagging consumer is itself the oldest. Keep it for its
+            // remaining events, and evict the next one.
+            let victim =
+                if *offset == local { self.entries.keys().nth(1).copied() } else { Some(*offset) };
+            let Some((_, bytes)) = victim.and_then(|offset| self.entries.remove(&offset)) else {
+                break;
+            };
             self.bytes -= bytes;
         }
     }
@@ -43,20 +46,20 @@ mod tests {
     use cairn_gossip::{Incarnation, NodeId, Stream, VersionVector};
 
     #[test]
-    fn memory_is_bounded_and_the_newest_read_stays() {
+    fn cache_is_bounded_and_keeps_the_latest_insert() {
         let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() };
         let deps = VersionVector::new();
         let (first_seq, lamport, events) = (1, 1, Vec::new());
         let batch = Batch { stream, first_seq, continues: None, lamport, deps, events };
         let batch = Arc::new(batch);
-        let mut batches = Batches::default();
+        let mut batches = BatchCache::default();
         for local in 100..200 {
-            batches.keep(local, batch.clone(), 48 << 10);
+            batches.insert(local, batch.clone(), 48 << 10);
             assert!(batches.bytes <= BYTES_MAX);
         }
-        assert!(batches.find(199).is_some() && batches.find(100).is_none());
-        batches.keep(3, batch, 48 << 10);
-        assert!(batches.find(3).is_some());
+        assert!(batches.get(199).is_some() && batches.get(100).is_none());
+        batches.insert(3, batch, 48 << 10);
+        assert!(batches.get(3).is_some());
         assert!(batches.bytes <= BYTES_MAX);
     }
 }

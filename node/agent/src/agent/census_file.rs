@@ -1,4 +1,4 @@
-//! `STATE/census`: a controller's copy of the [census](cairn_control::archive::census).
+//! `STATE/census`: a controller's copy of the [census](cairn_control::archive::census) of the fleet's hosts.
 
 use cairn_store::Store;
 

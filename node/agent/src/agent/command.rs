@@ -19,11 +19,11 @@ const SHELL: &str = "/bin/sh";
 const SHELL_SYNTAX: &str = "|&;<>()$`\\\"'*?[#~\n";
 /// The only variables that a command inherits. Any other may hold a secret.
 const INHERITED: [&str; 6] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR"];
-/// The end of a command's output that is logged.
+/// Size of the output tail that is logged.
 const LOGGED_BYTES_MAX: usize = 4 << 10;
-/// The end of a command's output that is part of a reason, which is gossiped.
+/// Size of the output tail in a failure reason, which is gossiped.
 const REASON_BYTES_MAX: usize = 320;
-/// The capacity of a pipe, unless a process changes it.
+/// The default capacity of a pipe.
 const PIPE_BYTES: usize = 64 << 10;
 
 /// The files that a command runs on.
@@ -34,7 +34,7 @@ pub(super) struct Subject {
     pub(super) version: String,
 }
 
-/// The variables of a command. It runs in `folder`, if there is one.
+/// The environment variables of a command. `folder`, if set, is also its working directory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Environment<'a> {
     pub(super) folder: Option<&'a Path>,
@@ -42,7 +42,7 @@ pub(super) struct Environment<'a> {
     pub(super) version: &'a str,
 }
 
-/// A command did not succeed. The texts continue a sentence that begins with its flag.
+/// A command failure. Callers prefix the message with the command's flag.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CommandError {
     #[error("cannot be run: {0}")]
@@ -53,7 +53,7 @@ pub(super) enum CommandError {
     Timeout { timeout: Duration, output: String },
 }
 
-/// Refuses a command line that uses shell syntax on a host without a shell.
+/// Rejects a command line that uses shell syntax on a host without a shell.
 pub(super) fn validate(setting: &'static str, line: &str) -> Result<(), StartError> {
     if line.contains(|c| SHELL_SYNTAX.contains(c)) && !Path::new(SHELL).exists() {
         let reason = "there is no /bin/sh here, so it must be a program and plain words";
@@ -82,8 +82,8 @@ pub(super) async fn execute(
     timeout: Duration,
     on_failure: impl FnOnce(&str),
 ) -> Result<(), CommandError> {
-    let words = words(line, Path::new(SHELL).exists());
-    let (mut group, mut pipe) = spawn(&words, environment).map_err(CommandError::Start)?;
+    let argv = to_argv(line, Path::new(SHELL).exists());
+    let (mut group, mut pipe) = spawn(&argv, environment).map_err(CommandError::Start)?;
     let (mut output, mut buffer) = (Vec::new(), vec![0; PIPE_BYTES]);
     let exited = tokio::time::timeout(timeout, async {
         loop {
@@ -104,20 +104,20 @@ pub(super) async fn execute(
     }
     let text = String::from_utf8_lossy(&output);
     on_failure(&text);
-    let output = ending(&text, environment.folder);
+    let output = output_tail(&text, environment.folder);
     Err(match status {
         Some(status) => CommandError::Failed { status, output },
         None => CommandError::Timeout { timeout, output },
     })
 }
 
-/// The program and its arguments. Container images may have no shell.
-fn words(line: &str, has_shell: bool) -> Vec<&str> {
+/// Returns the program and its arguments. Container images may have no shell.
+fn to_argv(line: &str, has_shell: bool) -> Vec<&str> {
     if has_shell { vec![SHELL, "-c", line] } else { line.split_whitespace().collect() }
 }
 
-fn spawn(words: &[&str], environment: Environment<'_>) -> io::Result<(Group, Receiver)> {
-    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+fn spawn(argv: &[&str], environment: Environment<'_>) -> io::Result<(Group, Receiver)> {
+    let (program, arguments) = argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let (reader, writer) = io::pipe()?;
     let pipe = Receiver::from_owned_fd(reader.into())?;
     let child = Command::new(program)
@@ -155,8 +155,8 @@ fn append(output: &mut Vec<u8>, bytes: &[u8]) {
     output.drain(..output.len().saturating_sub(LOGGED_BYTES_MAX));
 }
 
-/// The end of the output as one line after a colon, with paths relative to the folder.
-fn ending(output: &str, folder: Option<&Path>) -> String {
+/// Formats the tail of the output as one line after a colon, with paths relative to `folder`.
+fn output_tail(output: &str, folder: Option<&Path>) -> String {
     let prefix = folder.map(|folder| format!("{}/", folder.display()));
     let output = output.replace(&prefix.unwrap_or_default(), "");
     let lines = output.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_command_gets_its_subject_and_no_other_variable_of_the_agent() {
+    async fn command_gets_only_its_own_environment() {
         assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
         let line = r#"echo "$CAIRN_CHANNEL $CAIRN_VERSION [$CARGO_MANIFEST_DIR]"
             echo "$CAIRN_FOLDER/a.conf:3" >&2; test . -ef "$CAIRN_FOLDER" && exit 3"#;
@@ -191,20 +191,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_reason_has_the_end_of_a_long_output() {
+    async fn reason_contains_the_tail_of_long_output() {
         let reason = reason("yes 界 | head -c 3000000; echo the end; false").await;
         assert!(reason.starts_with("failed (exit status: 1): …"), "{reason}");
         assert!(reason.ends_with("界; the end") && reason.len() < 360, "{reason}");
     }
 
     #[tokio::test]
-    async fn a_background_process_that_holds_the_output_open_is_not_awaited() {
+    async fn background_process_holding_the_pipe_is_not_awaited() {
         let line = r#"(while test -d "$CAIRN_FOLDER"; do sleep 0.1; done) & false"#;
         assert_eq!(reason(line).await, "failed (exit status: 1)");
     }
 
     #[test]
-    fn without_a_shell_the_line_is_split_at_whitespace() {
-        assert_eq!(words("/bin/reload  --all now", false), ["/bin/reload", "--all", "now"]);
+    fn line_is_split_at_whitespace_without_a_shell() {
+        assert_eq!(to_argv("/bin/reload  --all now", false), ["/bin/reload", "--all", "now"]);
     }
 }

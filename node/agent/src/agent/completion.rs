@@ -11,46 +11,47 @@ use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_store::Done;
 
-/// The loop takes these even while the disk is behind. Their number is bounded by the work that it started.
+/// The result of background work. Completions are exempt from disk backpressure; their number is bounded by
+/// the work that the loop started.
 pub(crate) enum Completion {
     /// The writer finished a group of writes.
     Disk(Done),
-    /// A bundle went through staging.
+    /// Staging of a bundle has finished.
     Staged { channel: String, generation: u64, digest: Digest, result: Result<Staged, StageError> },
-    /// The newest version of a rule set went through staging before a directive asked for it.
+    /// Prestaging of a rule set's newest version has finished.
     Prestaged { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
     /// A step on a channel's plain files has ended.
     Files { channel: String, done: FilesDone },
-    /// A preview has ended, after evaluating for so long.
-    Previewed { asker: Asker, reply: Reply, took: Duration },
+    /// A preview has finished. `took` is its evaluation time.
+    Previewed { requester: Requester, reply: Reply, took: Duration },
     /// An envelope from a peer was verified.
     EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
-    /// The nodes in the coordinator's registry when this one started.
+    /// The nodes in the coordinator's registry at startup.
     Registry(Option<Vec<NodeRecord>>),
     /// Writing a record back to the coordinator has ended.
     WrittenBack { channel: String, expected: Option<Revision> },
-    /// The revision of a channel's value at the coordinator that is no record.
+    /// The revision of a channel's corrupt value at the coordinator.
     CorruptAt { channel: String, revision: Revision },
     /// The result of the leader election.
     Leadership(Leadership),
     /// A consumer was dropped.
     SessionDropped(SessionId),
     /// The number of dead-lettered events has changed.
-    SetAside(u64),
-    /// Keys and certificates are to be reloaded.
+    DeadLetters(u64),
+    /// A request to reload keys and certificates.
     Reload,
 }
 
-/// The node that has asked a question, which may be this one, and the question's id.
+/// The node that sent a survey query, which may be this node, and the query's id.
 #[derive(Clone, Copy)]
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     pub(crate) peer: Peer,
     pub(crate) id: u64,
 }
 
 /// The result of a step on a channel's plain files.
 pub(crate) enum FilesDone {
-    /// They are current. Their folder is given if the program has yet to reload it.
+    /// The files are current. Contains their folder if the server has yet to reload them.
     Swapped(Result<Option<PathBuf>, StageFault>),
     /// The reload command has ended.
     Reloaded(Result<(), StageFault>),

@@ -18,78 +18,79 @@ use super::files::FilesConfig;
 use super::probes::ProbeConfig;
 use crate::telemetry::Metrics;
 
-/// Everything an agent needs to start; the local API and the command line build on the handle.
+/// The settings that an agent starts with.
 ///
-/// Only plain values: reading flags, environment and files is the caller's task, so that five
-/// agents in one process and one agent in a container start through the same door.
+/// Contains only plain values. The caller reads flags, environment and files, so that in-process and
+/// standalone agents share one entry point.
 #[derive(Clone)]
 pub struct AgentConfig {
-    /// Where this node keeps its identity, journal, fragments and images. Created with mode 0700.
+    /// Directory for this node's identity, journal, fragments and images. Created with mode 0700.
     pub state_dir: PathBuf,
-    /// A name for people. Peers see it in `status`; nothing is decided by it.
+    /// Display name, shown to peers in `status`. Informational only.
     pub name: String,
-    /// Where its games run: the zone and shard of evaluations that name none.
+    /// The default zone and shard for evaluations on this host.
     pub scope: Scope,
-    /// Names that releases in steps may begin with.
+    /// Labels by which staged rollouts can select this node.
     pub labels: Vec<String>,
-    /// Whether games read from it. An agent without games is never a canary.
+    /// Whether games read from this agent. An agent without games is never a canary.
     pub has_games: bool,
-    /// Whether its disk ends with it, so that it forwards its events to a controller. A controller is never ephemeral.
+    /// Whether the disk is discarded with the agent, which then forwards its events to a controller. A
+    /// controller is never ephemeral.
     pub is_ephemeral: bool,
-    /// Whether it keeps a sample of its games' inputs for previews.
+    /// Whether to sample the games' inputs for previews.
     pub is_sampling: bool,
-    /// Address for gossip; elsewhere than on loopback it takes a secret of the cluster or a
-    /// company's certificate. Port 0 asks the OS.
+    /// Listen address for gossip. A non-loopback address requires a cluster secret or a certificate from an
+    /// external CA. With port 0, the OS picks a port.
     pub gossip_listen: SocketAddr,
-    /// What peers are told to dial, when it differs from the bound address: a name, a proxy, a NAT.
+    /// The address advertised to peers, if it differs from the bound address: a DNS name, a proxy or a NAT.
     pub gossip_advertise: Option<Address>,
-    /// Others that this host speaks to, such as etcd. With the seeds they tell which address to
-    /// advertise when it listens on all.
+    /// Other destinations of this host, such as etcd. With the seeds, they determine the advertised address
+    /// of a wildcard listener.
     pub routes: Vec<Address>,
-    /// Ways into the cluster. May name this node itself; that is ignored.
+    /// Peers to dial in order to join the cluster. This node's own address is ignored.
     pub seeds: Vec<Address>,
-    /// The fleet that it may join or found.
+    /// The fleet that this node may join or create.
     pub fleet: Pin,
-    /// Whose signatures count. A list that the agent takes while it runs is kept in its state
-    /// directory: [`cairn_trust::directory::open_with`] finds the later of the two.
+    /// The initial key list. Lists received at run time are saved in the state directory, and
+    /// [`cairn_trust::directory::open_with`] selects the newer one.
     pub trust: Keyring,
-    /// What proves to peers that this node belongs here.
+    /// The TLS credentials that prove cluster membership.
     pub credentials: CredentialFiles,
-    /// Signs epochs and the steps of releases while this node leads. Without one on any node nothing
-    /// is ever forgotten, and a release stays at its first step.
+    /// Signs epochs and rollout steps while this node is the leader. If no node has this key, epochs never
+    /// expire and staged rollouts stay at their first step.
     pub controller: Option<Arc<SecretKey>>,
-    /// The file of that key. It is read again while the agent runs.
+    /// The path of the controller key, which is reloaded at run time.
     pub controller_file: Option<PathBuf>,
-    /// Orders directives and keeps versions create-only. With one this node is a controller; without, it
+    /// Orders directives and keeps versions create-only. A node with a coordinator is a controller; any other
     /// joins through its seeds and fetches only the versions of its own channels.
     pub coordinator: Option<Arc<dyn Coordinator>>,
-    /// Where its API listens. A controller reports it, so that other agents can refer operators to it.
+    /// The API's listen address. A controller gossips it, so that other agents can refer operators to it.
     pub api: Option<SocketAddr>,
     /// Channels to serve, each `<ruleset>/<name>`. At most 64; only a controller may have none.
     pub channels: Vec<String>,
-    /// Where games of other users read the rules: a directory that everybody may enter. `None` without any.
+    /// A world-readable directory from which games that run as other users read the rules.
     pub games: Option<PathBuf>,
-    /// Where the versions' plain files are written. `None` writes none.
+    /// Settings for writing the versions' plain files. `None` writes none.
     pub files: Option<FilesConfig>,
     /// The health probe of a server without an SDK.
     pub probe: Option<ProbeConfig>,
     /// Machine code shared by agents of one machine. Default: `STATE/code`.
     ///
-    /// It must be as private as the state directory: machine code is executed as it is found.
+    /// It must be as private as the state directory, because cached code is executed without verification.
     pub code_cache: Option<PathBuf>,
-    /// How fragments become machine code.
+    /// The method for compiling fragments to machine code.
     pub compile: Compile,
-    /// Bounds of everything that could grow.
     pub limits: Limits,
-    /// Bugs that the tests put back. The shipped binary never sets one.
+    /// Seeded defects for mutation tests. The shipped binary never sets any.
     #[doc(hidden)]
     pub defects: Defects,
-    /// Where figures go. `None` makes a registry of its own; agents in one process must not share.
+    /// The metrics registry; `None` creates one. Agents in one process must not share a registry.
     pub metrics: Option<Arc<Metrics>>,
 }
 
 impl AgentConfig {
-    /// Defaults: gossip on a loopback port that the OS chooses, no seeds, a child that compiles.
+    /// Returns the defaults: gossip on an ephemeral loopback port, no seeds, and compilation in a child
+    /// process.
     pub fn new(
         state_dir: PathBuf,
         name: String,
@@ -134,57 +135,54 @@ impl AgentConfig {
     }
 }
 
-/// Fixed bugs, put back to prove that the checkers see them. Never set outside tests.
+/// Seeded defects, which prove that the invariant checkers detect past bugs. Never set outside tests.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Defects {
-    /// Of the replica.
     pub gossip: cairn_gossip::Defects,
-    /// Of the agent's core.
     pub core: cairn_core::Defects,
 }
 
-/// Bounds of everything in the shell that could grow.
-///
-/// The cores bound themselves (`cairn_gossip::Config`); these bound queues, sockets and disk.
+/// Limits on queues, sockets and disk use. The cores have their own limits (`cairn_gossip::Config`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Requests from handles waiting for the loop. A full queue makes callers wait.
+    /// Capacity of the request queue. Callers wait while it is full.
     pub requests_count_max: usize,
-    /// Writes under way. Beyond it the loop takes no input from peers and handles: the disk is
-    /// the bottleneck then, and queueing more would only hide it.
+    /// Maximum writes in flight. At the limit, the loop accepts no input from peers and handles: the disk is
+    /// the bottleneck, and more queueing would only hide that.
     pub persists_count_max: usize,
-    /// Disk reads under way for peers. A request beyond it is dropped; the peer asks again.
+    /// Maximum disk reads in flight for peers. Further requests are dropped, and the peer retries.
     pub reads_count_max: usize,
-    /// Bytes of the local event log. Beyond it the oldest events go.
+    /// Maximum size of the local event log. Beyond it, the oldest events are evicted.
     pub log_bytes_max: u64,
-    /// Bytes of versions in etcd. Beyond it, versions are stored only on disks.
+    /// Maximum total size of versions in etcd. Beyond it, versions are stored only on disks.
     pub etcd_budget_bytes: u64,
-    /// How old events become there.
+    /// Retention period of the event log.
     pub log_age_max: Duration,
-    /// How long an unused consumer name is kept.
+    /// Idle time after which a consumer is deleted.
     pub consumer_idle_max: Duration,
-    /// Bytes queued for one peer over all classes. A peer beyond it is disconnected and catches
-    /// up by anti-entropy.
+    /// Maximum bytes queued for one peer across all traffic classes. A peer over the limit is disconnected
+    /// and catches up by anti-entropy.
     pub peer_queue_bytes_max: usize,
-    /// Bytes queued for all peers together. Beyond it those that have not read everything are
-    /// disconnected and catch up by anti-entropy.
+    /// Maximum bytes queued for all peers. Over the limit, peers with a backlog are disconnected and catch up
+    /// by anti-entropy.
     pub queue_bytes_max: usize,
-    /// Links to peers at once. One more is refused. A controller has one for each ephemeral agent that publishes.
+    /// Maximum peer links; further ones are rejected. A controller has one per ephemeral agent that
+    /// publishes.
     pub links_count_max: usize,
-    /// Silence on a link before it is closed. Members probe every second or two,
-    /// so this many seconds of silence mean a dead peer or a stranger.
+    /// Idle time after which a link is closed. Members probe every second or two, so a link that is idle this
+    /// long leads to a dead peer or a non-member.
     pub idle_timeout: Duration,
-    /// Time to dial a peer and to receive its first frame.
+    /// Timeout for dialing a peer and receiving its first frame.
     pub connect_timeout: Duration,
-    /// Deliveries that a consumer may have without an ack; it pauses then, and only it.
+    /// Maximum unacknowledged deliveries per consumer. At the limit, only that consumer is paused.
     pub deliveries_count_max: usize,
-    /// Time for one compile child.
+    /// Timeout for one compiler child process.
     pub compile_timeout: Duration,
-    /// Longest wait at a stop for another node to hold this one's events; then the log says how many none has.
-    /// Keep it well below the 30 s that systemd and Kubernetes give a stop. `None` where the events end with
-    /// the fleet anyway.
-    pub hand_over_timeout: Option<Duration>,
+    /// Maximum wait at shutdown for a peer to replicate this node's events; the number of unreplicated events
+    /// is then logged. Keep it well below the 30 s grace period of systemd and Kubernetes. Use `None` if the
+    /// whole fleet stops together.
+    pub drain_timeout: Option<Duration>,
 }
 
 impl Default for Limits {
@@ -204,7 +202,7 @@ impl Default for Limits {
             connect_timeout: Duration::from_secs(3),
             deliveries_count_max: 256,
             compile_timeout: Duration::from_secs(60),
-            hand_over_timeout: Some(Duration::from_secs(10)),
+            drain_timeout: Some(Duration::from_secs(10)),
         }
     }
 }

@@ -10,9 +10,9 @@ use cairn_gossip::{Batch, Cursor, Dot, Event, Replica};
 use cairn_store::{Store, StoreError};
 use tokio::sync::{mpsc, oneshot};
 
-use super::cache::Batches;
+use super::cache::BatchCache;
+use super::effects::Effects;
 use super::error::ConsumeError;
-use super::fx::Fx;
 use super::request::{ConsumeReply, Consumer, Delivery};
 
 type AckReply = oneshot::Sender<Result<(), ConsumeError>>;
@@ -22,14 +22,14 @@ struct Session {
     /// Set when another session takes the name.
     is_replaced: Arc<AtomicBool>,
     deliveries: mpsc::Sender<Delivery>,
-    /// Until the core answers.
+    /// The pending reply, until the core has opened the session.
     opening: Option<(oneshot::Sender<ConsumeReply>, Consumer)>,
 }
 
-/// See the [module](self).
+/// The open consumer sessions and their pending requests.
 pub(super) struct Consumers {
     store: Store,
-    batches: Batches,
+    batches: BatchCache,
     sessions: BTreeMap<SessionId, Session>,
     /// Acks and deletions that wait for their write, with the consumer's name.
     acks: BTreeMap<u64, (String, AckReply)>,
@@ -42,7 +42,7 @@ impl Consumers {
     pub(super) fn new(store: Store, deliveries_count_max: usize) -> Consumers {
         Consumers {
             store,
-            batches: Batches::default(),
+            batches: BatchCache::default(),
             sessions: BTreeMap::new(),
             acks: BTreeMap::new(),
             last_id: 0,
@@ -60,11 +60,11 @@ impl Consumers {
         subscription: Subscription,
         reply: oneshot::Sender<ConsumeReply>,
         core: &Agent,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let name = subscription.name.clone();
         let is_new = !core.has_consumer(&name);
-        // A new one begins with a write.
+        // Creating a consumer requires a write.
         if is_new && let Err(full) = self.store.check_record_space() {
             let _ = reply.send(Err(ConsumeError::DiskFull { reason: full.to_string() }));
             return;
@@ -96,7 +96,7 @@ impl Consumers {
         }
     }
 
-    /// The core has closed a session.
+    /// Handles the core's closing of a session.
     pub(super) fn closed(&mut self, session: SessionId, reason: &ConsumerError) {
         let Some(closed) = self.sessions.remove(&session) else { return };
         match closed.opening {
@@ -113,7 +113,7 @@ impl Consumers {
     }
 
     /// Closes a session whose consumer is gone.
-    pub(super) fn close(&mut self, session: SessionId, fx: &mut Fx) {
+    pub(super) fn close(&mut self, session: SessionId, fx: &mut Effects) {
         if self.sessions.remove(&session).is_some() {
             fx.input(Input::Close { session });
         }
@@ -125,14 +125,14 @@ impl Consumers {
         cursor: Cursor,
         instance: Option<u64>,
         reply: AckReply,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
         fx.input(Input::Ack { request, name, cursor, instance });
     }
 
-    pub(super) fn delete(&mut self, name: String, reply: AckReply, fx: &mut Fx) {
+    pub(super) fn delete(&mut self, name: String, reply: AckReply, fx: &mut Effects) {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
         fx.input(Input::Delete { request, name });
@@ -147,35 +147,36 @@ impl Consumers {
     /// Caches a batch that has just been appended to the log.
     pub(super) fn appended(&mut self, local: u64, batch: Arc<Batch>) {
         let bytes = batch.events.iter().map(|event| event.payload.len() + 64).sum();
-        self.batches.keep(local, batch, bytes);
+        self.batches.insert(local, batch, bytes);
     }
 
     pub(super) fn deliver(
         &mut self,
         session: SessionId,
         delivery: &cairn_core::Delivery,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let Some(batch) = self.batch(delivery.position, fx) else { return };
         let Some(event) = batch.events.get(delivery.index as usize) else { return };
         let Some(open) = self.sessions.get(&session) else { return };
         let delivery =
             Delivery { dot: delivery.dot, event: event.clone(), cursor: delivery.cursor.clone() };
-        // The channel holds as many as the core leaves unacked, so it is closed or has room.
+        // The queue's capacity equals the core's limit on unacked deliveries, so a failure means that it is
+        // closed.
         if open.deliveries.try_send(delivery).is_err() {
             self.close(session, fx);
         }
     }
 
-    /// The batch at a place of the local order: from memory, or from the log. One that cannot be
-    /// read stops the agent: to leave it out would lose events without a word.
-    fn batch(&mut self, local: u64, fx: &mut Fx) -> Option<Arc<Batch>> {
-        if let Some(batch) = self.batches.find(local) {
+    /// Returns the batch at log offset `local`, from the cache or the log. A read error stops the agent,
+    /// because skipping the batch would lose events silently.
+    fn batch(&mut self, local: u64, fx: &mut Effects) -> Option<Arc<Batch>> {
+        if let Some(batch) = self.batches.get(local) {
             return Some(batch);
         }
         match self.read_batch(local) {
             Ok((batch, bytes)) => {
-                self.batches.keep(local, batch.clone(), bytes);
+                self.batches.insert(local, batch.clone(), bytes);
                 Some(batch)
             }
             Err(error) => {
@@ -200,13 +201,13 @@ impl Consumers {
         }
     }
 
-    /// An event of this node's log; none when its payload is not kept any more.
+    /// Returns an event from this node's log, unless it was evicted.
     pub(super) fn event(&self, replica: &Replica, dot: &Dot) -> Option<Event> {
-        let place = replica.locate(dot)?;
-        let index = usize::try_from(dot.seq.checked_sub(place.first_seq)?).ok()?;
-        let batch = match self.batches.find(place.position) {
+        let location = replica.locate(dot)?;
+        let index = usize::try_from(dot.seq.checked_sub(location.first_seq)?).ok()?;
+        let batch = match self.batches.get(location.position) {
             Some(batch) => batch,
-            None => Arc::new(self.store.batch(place.position).ok()??.batch().ok()?),
+            None => Arc::new(self.store.batch(location.position).ok()??.batch().ok()?),
         };
         batch.events.get(index).cloned()
     }

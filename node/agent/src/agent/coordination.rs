@@ -22,33 +22,33 @@ use tokio::task::AbortHandle;
 
 use super::archive::{ArchiveError, Archiver};
 use super::completion::Completion;
+use super::effects::Effects;
 use super::event::Event;
-use super::fx::Fx;
 use super::last_peers::LastPeers;
 use super::versions;
 use super::watcher::Watcher;
-use crate::telemetry::{carried, continued_from, of_release};
+use crate::telemetry::{release_context, set_remote_parent, traceparent};
 
-/// The versions from the watch are stored in groups of at most this many.
+/// Maximum number of watched version records that are stored in one batch.
 const VERSIONS_GROUP_MAX: usize = 1_024;
 
-/// See the [module](self).
+/// The state of the coordinator watch and of pending write-backs.
 pub(super) struct Coordination {
     /// `None` unless this node is a controller.
     coordinator: Option<Arc<dyn Coordinator>>,
     archiver: Option<Arc<Archiver>>,
     /// This node's entry in the registry while it watches.
     own: NodeRecord,
-    /// Weak, because an agent without a handle stops.
+    /// Weak, so that the agent stops when its last handle is dropped.
     events: mpsc::WeakSender<Event>,
     store: Store,
     verifier: Arc<Verifier>,
-    /// The number of the current watch. Events of earlier ones are ignored.
+    /// The id of the current watch. Events from earlier watches are ignored.
     watch: u64,
-    watching: Option<AbortHandle>,
+    watch_task: Option<AbortHandle>,
     /// The revision and order of each channel's record at the coordinator.
     stored: BTreeMap<String, (Revision, Order)>,
-    /// The records themselves, to verify them again under a new key list.
+    /// The coordinator's records, retained for reverification under a new key list.
     records: BTreeMap<String, ChannelRecord>,
     writing_back: BTreeSet<String>,
     /// Versions from the watch that are not stored yet.
@@ -77,7 +77,7 @@ impl Coordination {
             store,
             verifier,
             watch: 0,
-            watching: None,
+            watch_task: None,
             stored: BTreeMap::new(),
             writing_back: BTreeSet::new(),
             versions: Vec::new(),
@@ -85,13 +85,13 @@ impl Coordination {
         }
     }
 
-    /// The archiver, while this node watches etcd.
+    /// Returns the archiver while this node watches etcd.
     pub(super) fn archiver(&self) -> Option<&Archiver> {
-        self.archiver.as_deref().filter(|_| self.watching.is_some())
+        self.archiver.as_deref().filter(|_| self.watch_task.is_some())
     }
 
-    /// Dials the peers of the last run and reads the registry once, to join the cluster without configured seeds.
-    pub(super) fn read_registry(&mut self, fx: &mut Fx) {
+    /// Dials the last known peers and reads the registry once, to join the cluster without configured seeds.
+    pub(super) fn read_registry(&mut self, fx: &mut Effects) {
         let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
         else {
             return;
@@ -112,7 +112,7 @@ impl Coordination {
     }
 
     /// Uses a node from the registry as a seed.
-    pub(super) fn registered(&mut self, node: &NodeRecord, fx: &mut Fx) {
+    pub(super) fn registered(&mut self, node: &NodeRecord, fx: &mut Effects) {
         match node.addr.parse::<Address>() {
             _ if node.id == self.own.id => {}
             Ok(addr) => {
@@ -125,28 +125,29 @@ impl Coordination {
         }
     }
 
-    /// Tells the core the registry's nodes. An empty list counts too: it says that there is no peer to wait for.
-    pub(super) fn announce_seeds(&self, fx: &mut Fx) {
+    /// Sends the registered nodes to the core as seeds. An empty list signals that there is no peer to wait
+    /// for.
+    pub(super) fn announce_seeds(&self, fx: &mut Effects) {
         fx.input(Input::Seeds(self.seeds.values().cloned().collect()));
     }
 
-    /// Remembers some peers for the next start, if this node is a controller.
-    pub(super) fn remember_peers(&mut self, replica: &Replica) {
+    /// Saves a few peers for the next start, if this node is a controller.
+    pub(super) fn save_peers(&mut self, replica: &Replica) {
         if self.coordinator.is_some() {
             self.last_peers.save(replica);
         }
     }
 
-    /// Whether the registry names another node.
+    /// Returns whether the registry lists another node.
     pub(super) fn has_seeds(&self) -> bool {
         !self.seeds.is_empty()
     }
 
-    pub(super) fn start_watching(&mut self, fx: &mut Fx) {
+    pub(super) fn start_watching(&mut self, fx: &mut Effects) {
         let Some(coordinator) = self.coordinator.clone() else { return };
         tracing::info!("started watching the coordinator");
         self.watch += 1;
-        // The watch delivers the registry again, and the peers of the last run have had their chance.
+        // The watch redelivers the registry, and the last known peers have already been tried.
         self.seeds.clear();
         if self.archiver.is_none() {
             fx.input(Input::Seeds(Vec::new()));
@@ -154,25 +155,25 @@ impl Coordination {
         let (archiver, node, events) =
             (self.archiver.clone(), self.own.clone(), self.events.clone());
         let watcher = Watcher { coordinator, archiver, node, watch: self.watch, events };
-        self.watching = Some(fx.tasks().spawn(watcher.run()));
+        self.watch_task = Some(fx.tasks().spawn(watcher.run()));
     }
 
     pub(super) fn stop_watching(&mut self) {
         tracing::info!("stopped watching the coordinator; other controllers watch it");
-        if let Some(watching) = self.watching.take() {
+        if let Some(watching) = self.watch_task.take() {
             watching.abort();
         }
-        self.forget_records();
+        self.clear_records();
     }
 
-    /// Discards what the watch has delivered. It has ended, or starts over.
-    pub(super) fn forget_records(&mut self) {
+    /// Discards the watched records, when the watch ends or restarts.
+    pub(super) fn clear_records(&mut self) {
         self.stored.clear();
         self.records.clear();
     }
 
     /// Verifies the coordinator's records again after the key list has changed.
-    pub(super) fn keys_changed(&mut self, control: &mut Control, fx: &mut Fx) {
+    pub(super) fn keys_changed(&mut self, control: &mut Control, fx: &mut Effects) {
         for (channel, record) in std::mem::take(&mut self.records) {
             if let Some((revision, _)) = self.stored.get(&channel) {
                 self.received(channel, record, *revision, control, fx);
@@ -186,7 +187,7 @@ impl Coordination {
         record: ChannelRecord,
         revision: Revision,
         control: &mut Control,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let stored = verified_order(&*self.verifier, &channel, &record);
         // An invalid record must not keep ours from being written back.
@@ -198,18 +199,18 @@ impl Coordination {
         control.stored(durability::Event::Record { channel, stored: Some(stored) });
     }
 
-    /// Whether `watch` is the number of the running watch.
+    /// Returns whether `watch` is the id of the running watch.
     pub(super) fn is_current(&self, watch: u64) -> bool {
-        self.watching.is_some() && self.watch == watch
+        self.watch_task.is_some() && self.watch == watch
     }
 
     /// Handles an event of the running watch.
-    pub(super) fn watched(
+    pub(super) fn on_watch_event(
         &mut self,
         event: WatchEvent,
         replica: &Replica,
         control: &mut Control,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         match event {
             WatchEvent::Channel { channel, record, revision } => {
@@ -272,14 +273,14 @@ impl Coordination {
         }
     }
 
-    fn forward(&self, record: ChannelRecord, fx: &mut Fx) {
+    fn forward(&self, record: ChannelRecord, fx: &mut Effects) {
         let hop = tracing::info_span!("hop", node = self.own.name, addr = "coordinator");
-        continued_from(&hop, record.newest().map(of_release).as_deref());
-        fx.input(Input::Watched { record, trace: carried(&hop) });
+        set_remote_parent(&hop, record.newest().map(release_context).as_deref());
+        fx.input(Input::Watched { record, trace: traceparent(&hop) });
     }
 
     /// Reads the revision of a corrupt value, so that our record can replace it.
-    fn read_revision(&self, channel: &str, fx: &mut Fx) {
+    fn read_revision(&self, channel: &str, fx: &mut Effects) {
         let (Some(coordinator), channel) = (self.coordinator.clone(), channel.to_owned()) else {
             return;
         };
@@ -300,19 +301,19 @@ impl Coordination {
     }
 
     /// Stores the versions from the watch, in case the coordinator loses them.
-    fn store_versions(&mut self, fx: &mut Fx) {
-        let told = std::mem::take(&mut self.versions);
-        if told.is_empty() {
+    fn store_versions(&mut self, fx: &mut Effects) {
+        let received = std::mem::take(&mut self.versions);
+        if received.is_empty() {
             return;
         }
         let (store, verifier) = (self.store.clone(), self.verifier.clone());
-        // In the set of tasks, because a stop waits for them: it writes.
+        // This task writes, so it belongs in the set that shutdown waits for.
         fx.tasks().spawn_blocking(move || {
             let is_new = |head: &BundleHead| {
                 matches!(store.version(&head.ruleset, &head.bundle.version), Ok(None))
                     && verifier.head(head).is_ok()
             };
-            let new: Vec<_> = told.into_iter().filter(is_new).collect();
+            let new: Vec<_> = received.into_iter().filter(is_new).collect();
             if !new.is_empty()
                 && let Err(error) = store.keep_versions(&new)
             {
@@ -325,7 +326,12 @@ impl Coordination {
     }
 
     /// Writes back every record and version that the coordinator is missing, if that is this node's task.
-    pub(super) fn write_back_all(&mut self, replica: &Replica, election: &Election, fx: &mut Fx) {
+    pub(super) fn write_back_all(
+        &mut self,
+        replica: &Replica,
+        election: &Election,
+        fx: &mut Effects,
+    ) {
         if !election.writes_back() {
             return;
         }
@@ -335,8 +341,8 @@ impl Coordination {
         };
         fx.tasks().spawn(async move {
             match tokio::task::spawn_blocking(move || store.versions()).await {
-                // If the coordinator is away again, its next answer starts over.
-                Ok(Ok(known)) => drop(versions::tell(&*coordinator, known).await),
+                // If the coordinator becomes unavailable, the next resync retries.
+                Ok(Ok(known)) => drop(versions::register_missing(&*coordinator, known).await),
                 Ok(Err(error)) => tracing::warn!(
                     %error,
                     "cannot read the stored version records; they are not registered again"
@@ -350,7 +356,7 @@ impl Coordination {
         &mut self,
         replica: &Replica,
         election: &Election,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         replica.channels().for_each(|channel| self.write_back(channel, replica, election, fx));
     }
@@ -362,7 +368,7 @@ impl Coordination {
         channel: &str,
         replica: &Replica,
         election: &Election,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let Some(record) = replica.channel(channel).filter(|_| replica.revoked(channel).is_none())
         else {
@@ -383,7 +389,7 @@ impl Coordination {
                 Ok(_) => {
                     tracing::info!(channel, "wrote the fleet's generation back to the coordinator")
                 }
-                // After a conflict or an outage the watch reports, and the records are compared again.
+                // After a conflict or an outage, the next watch event triggers another comparison.
                 Err(error) => tracing::info!(
                     channel,
                     %error,
@@ -394,8 +400,8 @@ impl Coordination {
         });
     }
 
-    /// A write-back has ended. Returns whether the watch reported a change meanwhile, which was not compared
-    /// because each channel has one write in flight at most.
+    /// Completes a write-back. Returns whether the watch reported a change meanwhile, which was not compared
+    /// because each channel has at most one write in flight.
     pub(super) fn written_back(&mut self, channel: &str, expected: Option<Revision>) -> bool {
         self.writing_back.remove(channel);
         self.stored.get(channel).map(|(revision, _)| *revision) != expected

@@ -26,7 +26,7 @@ impl Clock {
     }
 }
 
-/// Timers of the replica, and the one of the agent's core.
+/// The replica's timers, and the single timer of the agent's core.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     replica: BinaryHeap<Reverse<(Time, Token)>>,
@@ -45,7 +45,7 @@ impl Timers {
         self.replica.push(Reverse((at, token)));
     }
 
-    /// A later call replaces an earlier one.
+    /// Sets the core's timer, replacing any earlier deadline.
     pub(super) fn arm_core(&mut self, at: Time) {
         self.core = Some(at);
     }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_come_due_in_order_and_once() {
+    fn timers_fire_once_and_in_order() {
         let mut timers = Timers::default();
         timers.arm(Token(2), Time(20));
         timers.arm(Token(1), Time(10));

@@ -16,18 +16,18 @@ use tokio::time::Instant;
 use super::error::{NoCoordinator, ProposeError};
 use super::event::Request;
 use super::handle::AgentHandle;
-use crate::telemetry::{Release, carried, continued_from};
+use crate::telemetry::{ReleaseSpan, set_remote_parent, traceparent};
 
-/// How long a proposal waits for its version to arrive at this node, and for its head: it may have been
-/// published at another controller a moment ago.
-const CONTENT_WITHIN: Duration = Duration::from_secs(20);
-const HEAD_WITHIN: Duration = Duration::from_secs(2);
+/// Timeouts for a proposed version's content and head to arrive at this node. The version may have just been
+/// published at another controller.
+const CONTENT_TIMEOUT: Duration = Duration::from_secs(20);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 
 impl AgentHandle {
-    /// Make a signed directive the newest of its channel, if the channel is at
-    /// `expected_generation`. Returns the generation that is now on record with the coordinator
-    /// (or, for a break-glass directive without one, durable here and in gossip).
+    /// Appends a signed directive to its channel, if the channel is at generation `expected`. Returns the new
+    /// generation once the coordinator has stored it. A break-glass directive bypasses the coordinator, and
+    /// is only stored locally and gossiped.
     pub async fn propose(
         &self,
         signed: SignedDirective,
@@ -36,7 +36,8 @@ impl AgentHandle {
         let refused = |reason: String| ProposeError::Refused { reason };
         self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
         let verifier = self.verifier();
-        // First, because the coordinator may have a later key list. Garbage is refused without it.
+        // Contact the coordinator before verifying, because it may have a newer key list. Malformed input is
+        // rejected first.
         let coordinator = match Directive::decode(&signed.body)
             .map_err(|fault| refused(fault.to_string()))?
             .break_glass
@@ -45,19 +46,19 @@ impl AgentHandle {
             false => Some(self.coordinator().await?),
         };
         let directive = verifier.directive(&signed).map_err(|fault| refused(fault.to_string()))?;
-        let mut release = Release::submitted(self.name(), &signed, &directive);
+        let mut release = ReleaseSpan::submitted(self.name(), &signed, &directive);
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
         let mut proposal = Proposal { is_scoped, signed, expected, needs_0_5: None };
-        let mut known = self.known_with_content(&channel, &proposal).await?;
-        if !known.without_content.is_empty() {
+        let mut view = self.wait_for_content(&channel, &proposal).await?;
+        if !view.without_content.is_empty() {
             proposal.needs_0_5 = self.needs_0_5(target.digest).await;
         }
         let conflict =
             |actual| ProposeError::Conflict { channel: channel.clone(), expected, actual };
-        let admit = |known: &ChannelView, stored| {
-            known.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
+        let admit = |view: &ChannelView, stored| {
+            view.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
@@ -72,49 +73,49 @@ impl AgentHandle {
                 stored => stored?.unzip(),
             };
             // A publish may have evicted the version meanwhile.
-            known.available = self.known(&channel).await?.available;
-            let record = admit(&known, stored.as_ref())?;
-            self.found_fleet(coordinator).await?;
+            view.available = self.channel_view(&channel).await?.available;
+            let record = admit(&view, stored.as_ref())?;
+            self.ensure_fleet_id(coordinator).await?;
             match coordinator.propose(&channel, revision, record.clone()).await {
                 Err(CoordinatorError::Conflict { .. }) => return Err(conflict(generation)),
                 proposed => proposed?,
             };
             record
         } else {
-            admit(&known, None)?
+            admit(&view, None)?
         };
         let span =
             tracing::info_span!("publish", channel, directive.generation = generation, reason);
-        continued_from(&span, Some(release.accepted()));
-        let trace = carried(&span);
-        self.ask(|reply| Request::Propose { record, channel: channel.clone(), trace, reply })
+        set_remote_parent(&span, Some(release.accepted()));
+        let trace = traceparent(&span);
+        self.request(|reply| Request::Propose { record, channel: channel.clone(), trace, reply })
             .await??;
         Ok(generation)
     }
 
-    /// This node's view of the channel, once the proposal's version is here or will not come.
-    async fn known_with_content(
+    /// Returns this node's view of the channel, after waiting a bounded time for the proposed version.
+    async fn wait_for_content(
         &self,
         channel: &str,
         proposal: &Proposal,
     ) -> Result<ChannelView, ProposeError> {
         let started = Instant::now();
         loop {
-            let known = self.known(channel).await?;
-            let timeout = match known.admit(proposal, None, self.verifier()) {
-                Err(Refusal::NoContent { is_fetching: true, .. }) => CONTENT_WITHIN,
-                Err(Refusal::NoContent { .. }) => HEAD_WITHIN,
-                _ => return Ok(known),
+            let view = self.channel_view(channel).await?;
+            let timeout = match view.admit(proposal, None, self.verifier()) {
+                Err(Refusal::NoContent { is_fetching: true, .. }) => CONTENT_TIMEOUT,
+                Err(Refusal::NoContent { .. }) => HEAD_TIMEOUT,
+                _ => return Ok(view),
             };
             if started.elapsed() >= timeout {
-                return Ok(known);
+                return Ok(view);
             }
             tokio::time::sleep(POLL_PERIOD).await;
         }
     }
 
-    /// See [`Proposal::needs_0_5`]. If its files cannot be read, older agents reject the
-    /// version themselves; a fault of this disk must not block a rollback.
+    /// See [`Proposal::needs_0_5`]. Returns `None` if the version is unreadable: a local disk fault must not
+    /// block a rollback, and older agents reject an unsupported version themselves.
     async fn needs_0_5(&self, digest: Digest) -> Option<&'static str> {
         let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
         let read = tokio::task::spawn_blocking(move || {
@@ -137,8 +138,8 @@ impl AgentHandle {
     }
 
     /// Gives the fleet its id before its first directive is recorded.
-    async fn found_fleet(&self, coordinator: &dyn Coordinator) -> Result<(), ProposeError> {
-        if self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await? != Ok(None) {
+    async fn ensure_fleet_id(&self, coordinator: &dyn Coordinator) -> Result<(), ProposeError> {
+        if self.request(|reply| Request::JoinFleet { fleet: None, reply }).await? != Ok(None) {
             return Ok(());
         }
         let pin = &self.shared.fleet_pin;
@@ -149,8 +150,8 @@ impl AgentHandle {
         if let Some(archiver) = &self.shared.archiver {
             return Ok(archiver.identify(true).await.map_err(NoCoordinator::from)?);
         }
-        // If a peer has brought another id meanwhile, that one stays.
-        let _ = self.ask(|reply| Request::JoinFleet { fleet, reply }).await?;
+        // An id that was adopted from a peer meanwhile takes precedence.
+        let _ = self.request(|reply| Request::JoinFleet { fleet, reply }).await?;
         Ok(())
     }
 }

@@ -11,7 +11,7 @@ use cairn_gossip::{Body, Notice};
 use cairn_store::{Done, Persist, Store, TicketId, Writer};
 use cairn_types::status::Check;
 
-use super::fx::Fx;
+use super::effects::Effects;
 use crate::telemetry::Metrics;
 
 /// Hysteresis for low disk space, so that writes near the limit do not change this node's report each time.
@@ -26,7 +26,7 @@ pub(super) struct Disk {
     queued: Vec<Persist>,
     in_flight_count: usize,
     in_flight_max: usize,
-    /// Why writes wait, while they do.
+    /// The disk-full error, while writes are paused.
     full: Option<String>,
     /// Free space is low: new events and bundles are rejected.
     is_low: bool,
@@ -58,8 +58,9 @@ impl Disk {
         self.queued.push(persist);
     }
 
-    /// Submits the queued writes; `None` if there are none. Returns those that count as done at once.
-    pub(super) fn submit(&mut self, fx: &mut Fx) -> Option<Vec<TicketId>> {
+    /// Submits the queued writes, or returns `None` if there are none. On a full disk, returns the
+    /// recoverable writes, which complete immediately.
+    pub(super) fn submit(&mut self, fx: &mut Effects) -> Option<Vec<TicketId>> {
         let writes = Some(std::mem::take(&mut self.queued)).filter(|writes| !writes.is_empty())?;
         self.in_flight_count += writes.len();
         let recoverable = writes.iter().filter(|persist| persist.is_recoverable());
@@ -73,8 +74,8 @@ impl Disk {
         Some(if self.full.is_some() { std::mem::take(&mut self.recoverable) } else { Vec::new() })
     }
 
-    /// Takes the writer's news. Returns the writes that count as done.
-    pub(super) fn written(&mut self, done: Done, fx: &mut Fx) -> Vec<TicketId> {
+    /// Handles a result from the writer thread. Returns the completed writes.
+    pub(super) fn written(&mut self, done: Done, fx: &mut Effects) -> Vec<TicketId> {
         match done {
             Done::Full(error) => {
                 tracing::error!(
@@ -95,15 +96,15 @@ impl Disk {
                 tickets
             }
             Done::Failed(error) => {
-                // If something took the last space during the write, the store is intact.
+                // If the disk filled up during the write, the store is intact and the agent can restart.
                 fx.fail(&error, error.is_full());
                 Vec::new()
             }
         }
     }
 
-    /// Whether the loop may take input from peers and callers. While the disk is behind they wait in their
-    /// sockets and queues, but not for a full disk, which may stay full for long.
+    /// Returns whether the loop may accept input from peers and callers. A slow disk applies backpressure. A
+    /// full disk does not, because it may stay full for a long time.
     pub(super) fn accepts_input(&self) -> bool {
         self.full.is_some() || self.in_flight_count < self.in_flight_max
     }
@@ -112,7 +113,7 @@ impl Disk {
         self.in_flight_count == 0
     }
 
-    pub(super) fn takes_events(&self) -> bool {
+    pub(super) fn accepts_events(&self) -> bool {
         self.full.is_none() && !self.is_low
     }
 
@@ -120,15 +121,15 @@ impl Disk {
         self.is_low
     }
 
-    /// Checks the free space. Callers are refused long before a write has to wait.
-    pub(super) fn check_space(&mut self, fx: &mut Fx) {
-        let room = self.store.check_space(if self.is_low { SLACK_BYTES } else { 0 });
-        if room.is_err() == self.is_low {
+    /// Checks the free space. New data is rejected well before writes have to pause.
+    pub(super) fn check_space(&mut self, fx: &mut Effects) {
+        let space = self.store.check_space(if self.is_low { SLACK_BYTES } else { 0 });
+        if space.is_err() == self.is_low {
             return;
         }
-        self.is_low = room.is_err();
+        self.is_low = space.is_err();
         self.metrics.disk_full(self.is_low);
-        if let Err(error) = room {
+        if let Err(error) = space {
             tracing::warn!(
                 %error,
                 hint = error.hint(),
@@ -138,10 +139,10 @@ impl Disk {
         fx.report();
     }
 
-    /// Whether a frame is not taken now, because it would have to be written down. Peers compare
-    /// what they have again and again, so it comes back.
-    pub(super) fn leaves_with_peer(&self, body: &Body) -> bool {
-        let is_kept = matches!(
+    /// Returns whether to drop a frame because it needs a write and the disk is full. Anti-entropy redelivers
+    /// it.
+    pub(super) fn should_drop(&self, body: &Body) -> bool {
+        let needs_write = matches!(
             body,
             Body::Events { .. }
                 | Body::BlobChunk { .. }
@@ -151,7 +152,7 @@ impl Disk {
                 | Body::Evicted(_)
         );
         let can_wait = |notice: &Notice| notice.kind != Notice::KILL;
-        let is_kept = is_kept
+        let needs_write = needs_write
             || match body {
                 Body::Notice(notice) => can_wait(notice),
                 Body::Broadcast { records, .. } => records.iter().all(|record| match record {
@@ -161,7 +162,7 @@ impl Disk {
                 }),
                 _ => false,
             };
-        is_kept && self.full.is_some()
+        needs_write && self.full.is_some()
     }
 
     pub(super) fn readiness(&self) -> Check {

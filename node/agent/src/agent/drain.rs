@@ -6,16 +6,16 @@ use std::time::Duration;
 use cairn_gossip::{Replica, Time};
 use cairn_types::text::plural;
 
-/// A shutdown in progress. Meanwhile the agent gossips, and takes no requests.
+/// A shutdown in progress. The agent keeps gossiping, but accepts no requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Drain {
     deadline: Time,
-    /// The position in the log after its last own event.
+    /// The log offset after this node's last unreplicated event.
     position: u64,
 }
 
 impl Drain {
-    /// Begins a shutdown that waits up to `timeout` for a peer to hold this node's events.
+    /// Begins a shutdown that waits up to `timeout` for a peer to replicate this node's events.
     pub(super) fn begin(replica: &Replica, timeout: Option<Duration>, now: Time) -> Drain {
         let last = timeout.and_then(|_| replica.unreplicated().last());
         Drain {
@@ -28,7 +28,8 @@ impl Drain {
         self.deadline
     }
 
-    /// The reason to stop with, once a peer holds the events or there is nobody to wait for.
+    /// Returns the stop reason once the events are replicated, the deadline has passed, or all peers are
+    /// leaving.
     pub(super) fn finish(
         &self,
         replica: &Replica,

@@ -14,23 +14,23 @@ use tokio::sync::watch;
 struct Campaign {
     coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
-    standing: watch::Receiver<Candidacy>,
-    /// While it stands. Dropping it resigns.
+    candidacy: watch::Receiver<Candidacy>,
+    /// The coordinator's campaign, while this node is a candidate. Dropping it resigns.
     running: Option<BoxStream<'static, Leadership>>,
 }
 
-/// Who leads, from now on. Ends with the agent.
+/// Streams leadership changes until the agent stops.
 pub(super) fn campaign(
     coordinator: Option<Arc<dyn Coordinator>>,
     node: NodeId,
-    mut standing: watch::Receiver<Candidacy>,
+    mut candidacy: watch::Receiver<Candidacy>,
 ) -> BoxStream<'static, Leadership> {
-    // What stands now is news, too.
-    standing.mark_changed();
-    let campaign = Campaign { coordinator, node, standing, running: None };
+    // Report the initial state too.
+    candidacy.mark_changed();
+    let campaign = Campaign { coordinator, node, candidacy, running: None };
     stream::unfold(campaign, |mut campaign| async move {
-        let told = campaign.next().await?;
-        Some((told, campaign))
+        let update = campaign.next().await?;
+        Some((update, campaign))
     })
     .boxed()
 }
@@ -39,15 +39,15 @@ impl Campaign {
     async fn next(&mut self) -> Option<Leadership> {
         loop {
             let changed = match &mut self.running {
-                None => self.standing.changed().await,
+                None => self.candidacy.changed().await,
                 Some(running) => tokio::select! {
-                    told = running.next() => return told,
-                    changed = self.standing.changed() => changed,
+                    update = running.next() => return update,
+                    changed = self.candidacy.changed() => changed,
                 },
             };
             changed.ok()?;
-            let standing = *self.standing.borrow_and_update();
-            match standing {
+            let candidacy = *self.candidacy.borrow_and_update();
+            match candidacy {
                 Candidacy::Candidate if self.running.is_some() => {}
                 Candidacy::Candidate => {
                     self.running =
@@ -74,25 +74,25 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_stands_only_while_it_watches() {
+    async fn node_campaigns_only_while_it_watches() {
         let (own, other) = (NodeId([1; 16]), NodeId([2; 16]));
         let coordinator = Embedded::in_memory();
-        let (tell, standing) = watch::channel(Candidacy::Follower(None));
-        let mut told = campaign(Some(coordinator.clone()), own, standing);
-        assert!(matches!(told.next().await, Some(Leadership::Lost { .. })));
-        tell.send_replace(Candidacy::Follower(Some(other)));
+        let (tx, candidacy) = watch::channel(Candidacy::Follower(None));
+        let mut updates = campaign(Some(coordinator.clone()), own, candidacy);
+        assert!(matches!(updates.next().await, Some(Leadership::Lost { .. })));
+        tx.send_replace(Candidacy::Follower(Some(other)));
         let follows = Leadership::Follower { leader: other.to_string() };
-        assert_eq!(told.next().await, Some(follows.clone()));
-        tell.send_replace(Candidacy::Candidate);
-        assert!(matches!(told.next().await, Some(Leadership::Leader { .. })));
+        assert_eq!(updates.next().await, Some(follows.clone()));
+        tx.send_replace(Candidacy::Candidate);
+        assert!(matches!(updates.next().await, Some(Leadership::Leader { .. })));
 
-        // Told to leave it to others, it resigns.
+        // The node resigns when it becomes a follower.
         let mut next = coordinator.campaign(other.to_string());
         assert!(matches!(next.next().await, Some(Leadership::Follower { .. })));
-        tell.send_replace(Candidacy::Follower(Some(other)));
-        assert_eq!(told.next().await, Some(follows));
+        tx.send_replace(Candidacy::Follower(Some(other)));
+        assert_eq!(updates.next().await, Some(follows));
         assert!(matches!(next.next().await, Some(Leadership::Leader { .. })));
-        drop(tell);
-        assert_eq!(told.next().await, None);
+        drop(tx);
+        assert_eq!(updates.next().await, None);
     }
 }

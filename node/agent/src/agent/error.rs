@@ -13,51 +13,36 @@ use cairn_merkle::Digest;
 
 use thiserror::Error;
 
-/// What to do when an agent cannot keep what it is given.
 const DISK_FULL_HINT: &str =
     "free disk space for that agent's state directory, or use another agent; reads continue";
 
-/// The agent did not start. Nothing runs and nothing is bound.
+/// The agent did not start. No task is running and no port is bound.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// A setting is wrong.
     #[error("setting {setting} is {value}: {reason}")]
-    Setting {
-        /// Its name.
-        setting: &'static str,
-        /// What was given.
-        value: String,
-        /// What it must be.
-        reason: String,
-    },
+    Setting { setting: &'static str, value: String, reason: String },
     /// The state directory conflicts with `--fleet`.
     #[error("the state directory {0}")]
     Fleet(identity::FleetMismatch),
-    /// Without a secret of the cluster a node speaks on its own machine only.
+    /// Without a cluster secret, gossip is restricted to loopback.
     #[error("--gossip {addr} is not a loopback address, and {} is missing", secret.display())]
     NoSecret {
-        /// What was given.
         addr: SocketAddr,
-        /// Where the secret would be.
+        /// The expected path of `cluster.key`.
         secret: PathBuf,
     },
-    /// What is to prove membership cannot be used.
+    /// The TLS credentials are unusable.
     #[error(transparent)]
     Credentials(#[from] cairn_trust::tls::CredentialError),
-    /// Peers cannot dial every address at once.
+    /// A wildcard address cannot be advertised, and no specific address was found.
     #[error(
         "gossip listens on {bound}, and the address to advertise to peers cannot be determined"
     )]
-    Advertise {
-        /// Where it listens.
-        bound: SocketAddr,
-    },
+    Advertise { bound: SocketAddr },
     /// The gossip socket could not be bound.
     #[error("cannot listen on {addr}")]
     Bind {
-        /// Where.
         addr: SocketAddr,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
@@ -66,22 +51,13 @@ pub enum StartError {
     Store(#[from] cairn_store::StoreError),
     /// The identity in the state directory could not be used.
     #[error("cannot use the node identity in {}: {reason}", path.display())]
-    Identity {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        reason: String,
-    },
-    /// The evaluation engine could not be made.
+    Identity { path: PathBuf, reason: String },
     #[error("cannot create the evaluation engine: {reason}")]
-    Engine {
-        /// Why.
-        reason: String,
-    },
+    Engine { reason: String },
 }
 
 impl StartError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<String> {
         match self {
             StartError::NoSecret { .. } => Some(
@@ -112,27 +88,25 @@ impl StartError {
     }
 }
 
-/// How an agent ended.
+/// The exit status of an agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ended {
-    /// Why.
     pub reason: String,
-    /// Whether it only has to be started again, on the same directory.
-    pub start_again: bool,
+    /// Whether restarting on the same state directory resolves the cause.
+    pub restart: bool,
 }
 
-/// The agent is gone: it was shut down, or stopped itself after a failed write.
+/// The agent was shut down, or stopped itself after a failed write.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the agent has stopped: {reason}")]
 pub struct Stopped {
-    /// Why.
     pub reason: String,
 }
 
 /// A request needs the coordinator, and this node cannot use one. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NoCoordinator {
-    /// It has none in its settings.
+    /// No coordinator is configured.
     #[error("this agent is not a controller; {}", match controllers.is_empty() {
         true => "no live controller is known".to_owned(),
         false => format!("the controllers are {}", controllers.join(", ")),
@@ -141,19 +115,19 @@ pub enum NoCoordinator {
         /// The live controllers, with the addresses of their APIs.
         controllers: Vec<String>,
     },
-    /// Its etcd prefix is another fleet's.
+    /// The etcd prefix belongs to another fleet.
     #[error("this controller's etcd prefix {0}")]
     Foreign(identity::FleetMismatch),
-    /// It would have to found a fleet, but its settings name an existing one.
+    /// The request would create a fleet, but the settings name an existing one.
     #[error("no member of fleet {0} has connected to this controller yet")]
     Unidentified(identity::Pin),
-    /// It could not check whose prefix it is.
+    /// The owner of the etcd prefix could not be checked.
     #[error("coordinator unreachable: {0}")]
     Unreachable(String),
 }
 
 impl NoCoordinator {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             NoCoordinator::NotController { .. } => {
@@ -174,59 +148,33 @@ impl NoCoordinator {
 /// An event was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PublishError {
-    /// The request itself is wrong. Nothing was stored.
+    /// The event exceeds a size limit. Nothing was stored.
     #[error("{what} is {actual}, limit {limit}")]
     Limit {
-        /// Which part: `payload bytes`, `topic bytes`, `key scope bytes`.
+        /// The oversized part, such as `payload` or `topic`.
         what: &'static str,
-        /// What was given.
         actual: u64,
-        /// What is allowed.
         limit: u64,
     },
     /// The event was refused for another reason. Nothing was stored.
     #[error("event refused: {reason}")]
-    Refused {
-        /// Why.
-        reason: String,
-        /// The hint for the operator.
-        hint: &'static str,
-    },
-    /// The event cannot be taken at the moment. Nothing was stored, and a retry may succeed.
+    Refused { reason: String, hint: &'static str },
+    /// The event cannot be accepted right now. Nothing was stored, and a retry may succeed.
     #[error("event refused: {reason}")]
-    Unavailable {
-        /// Why.
-        reason: String,
-        /// The hint for the operator.
-        hint: &'static str,
-    },
+    Unavailable { reason: String, hint: &'static str },
     /// The disk is full. Nothing was stored.
     #[error("event refused: {reason}")]
-    DiskFull {
-        /// What is free, and what is needed.
-        reason: String,
-    },
+    DiskFull { reason: String },
     /// The log is full. Nothing was stored.
     #[error("event log holds {actual_bytes} bytes, limit {limit_bytes}")]
-    LogFull {
-        /// Bytes held.
-        actual_bytes: u64,
-        /// Bytes allowed.
-        limit_bytes: u64,
-    },
-    /// The level was not reached in time: **the outcome is unknown**.
+    LogFull { actual_bytes: u64, limit_bytes: u64 },
+    /// The durability level was not reached in time: **the outcome is unknown**.
     #[error("durability level not reached within {timeout:?}: outcome unknown")]
-    Timeout {
-        /// How long it waited.
-        timeout: Duration,
-    },
-    /// The core gave up waiting for the level: **the outcome is unknown**.
+    Timeout { timeout: Duration },
+    /// The core gave up waiting for the durability level: **the outcome is unknown**.
     #[error("outcome unknown: {reason}")]
-    Unconfirmed {
-        /// Who confirmed, and who was asked.
-        reason: String,
-    },
-    /// The agent is gone: the outcome is unknown.
+    Unconfirmed { reason: String },
+    /// The agent has stopped: the outcome is unknown.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
@@ -257,7 +205,7 @@ impl From<cairn_gossip::PublishError> for PublishError {
 }
 
 impl PublishError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             PublishError::Timeout { .. }
@@ -283,27 +231,18 @@ impl PublishError {
 /// A consumer could not be opened or acknowledged. The stored cursor is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConsumeError {
-    /// The core refused it.
+    /// The core rejected the request.
     #[error("consumer {name:?} refused: {reason}")]
-    Refused {
-        /// Whose.
-        name: String,
-        /// Why.
-        reason: cairn_core::ConsumerError,
-    },
-    /// The disk is full. Cursors stay where they are.
+    Refused { name: String, reason: cairn_core::ConsumerError },
+    /// The disk is full.
     #[error("cursor refused: {reason}")]
-    DiskFull {
-        /// What is free, and what is needed.
-        reason: String,
-    },
-    /// The agent is gone.
+    DiskFull { reason: String },
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
 impl ConsumeError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ConsumeError::Refused { reason, .. } => Some(reason.hint()),
@@ -313,65 +252,50 @@ impl ConsumeError {
     }
 }
 
-/// A bundle was not taken. Nothing is announced; fragments that were written stay as garbage
-/// that the next collection removes.
+/// A bundle was not accepted. Nothing is announced; the next garbage collection removes any written
+/// fragments.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AddBundleError {
-    /// Signature, format or limits of the envelope do not hold.
+    /// The envelope has an invalid signature or format, or exceeds a limit.
     #[error("bundle rejected: {reason}")]
     Rejected {
         /// Code, such as `bundle.signature`.
         code: String,
-        /// Why.
         reason: String,
     },
     /// A fragment that the manifest names was not in the upload.
     #[error("fragment {name:?} ({digest}) is missing from the upload")]
-    MissingFragment {
-        /// Its name in the manifest.
-        name: String,
-        /// Its digest.
-        digest: Digest,
-    },
+    MissingFragment { name: String, digest: Digest },
     /// The version exists with other content. Versions are create-only.
     #[error(
         "{ruleset} {version} already exists with digest {existing}; this bundle has digest \
          {offered}"
     )]
     VersionExists {
-        /// Rule set.
         ruleset: String,
-        /// Version.
         version: String,
-        /// Digest on record.
+        /// Digest of the published version.
         existing: Digest,
         /// Digest of this upload.
         offered: Digest,
     },
-    /// The disk is full. Nothing was stored, and the version is not taken.
+    /// The disk is full. Nothing was stored, and the version number is still available.
     #[error("bundle refused: {reason}")]
-    DiskFull {
-        /// What is free, and what is needed.
-        reason: String,
-    },
+    DiskFull { reason: String },
     /// The version is published, but only this controller's disk has it.
     #[error(
         "only this controller has the version: {reason}, and no second controller has confirmed a copy"
     )]
     NotDurable {
-        /// Why etcd does not have it.
+        /// The reason why the version is not in etcd.
         reason: String,
     },
     /// This node cannot use a coordinator.
     #[error(transparent)]
     NoCoordinator(#[from] NoCoordinator),
-    /// The coordinator cannot be reached, so create-only cannot be promised.
+    /// The coordinator is unreachable, so create-only cannot be enforced.
     #[error("coordinator unreachable: {reason}")]
-    Unreachable {
-        /// Why.
-        reason: String,
-    },
-    /// The agent is gone.
+    Unreachable { reason: String },
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
@@ -387,7 +311,7 @@ impl From<CoordinatorError> for AddBundleError {
 }
 
 impl AddBundleError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
@@ -410,32 +334,22 @@ impl AddBundleError {
     }
 }
 
-/// A directive was not accepted. The channel is unchanged, unless the reply says unknown.
+/// A directive was not accepted. The channel is unchanged, unless the reply reports an unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// Somebody was faster, or the caller looked at an old state.
+    /// The channel changed concurrently, or the caller's view was stale.
     #[error("channel {channel} is at generation {actual}, expected {expected}")]
-    Conflict {
-        /// Which.
-        channel: String,
-        /// What the caller expected.
-        expected: u64,
-        /// What is.
-        actual: u64,
-    },
-    /// Signature, chain or content do not hold.
+    Conflict { channel: String, expected: u64, actual: u64 },
+    /// The signature, chain or content is invalid.
     #[error("directive refused: {reason}")]
-    Refused {
-        /// Why.
-        reason: String,
-    },
-    /// Some agents could not follow it.
+    Refused { reason: String },
+    /// Some agents are too old to support the directive.
     #[error("directive refused: {0}")]
     Outdated(admission::Refusal),
-    /// It deletes a channel that agents serve.
+    /// The directive deletes a channel that agents serve.
     #[error("the channel cannot be deleted: {0}")]
     InUse(admission::Refusal),
-    /// Nobody has the content of its version.
+    /// The content of the target version is unavailable.
     #[error(transparent)]
     NoContent(admission::Refusal),
     /// This node cannot use a coordinator, and the directive is not a break-glass one.
@@ -443,17 +357,10 @@ pub enum ProposeError {
     NoCoordinator(#[from] NoCoordinator),
     /// The coordinator refuses writes, and the directive is not a break-glass one.
     #[error("{reason}")]
-    ReadOnly {
-        /// Why.
-        reason: String,
-    },
+    ReadOnly { reason: String },
     /// The coordinator cannot be reached, and the directive is not a break-glass one.
     #[error("coordinator unreachable: {reason}")]
-    Unreachable {
-        /// Why.
-        reason: String,
-    },
-    /// The agent is gone.
+    Unreachable { reason: String },
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
@@ -472,7 +379,7 @@ impl From<CoordinatorError> for ProposeError {
 }
 
 impl ProposeError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ProposeError::Conflict { .. } => {
@@ -494,41 +401,35 @@ impl ProposeError {
     }
 }
 
-/// A rule was not switched off or on.
+/// A kill switch change failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KillError {
-    /// Signature or content do not hold, or there is no room for it.
+    /// The signature or content is invalid, or there is no capacity for the record.
     #[error("kill switch record refused: {reason}")]
-    Refused {
-        /// Why.
-        reason: String,
-    },
-    /// Somebody was faster, or the caller looked at an old state.
-    #[error("`{rule}` on {channel} was {} concurrently by {actor}: {reason}", word(*off))]
-    Overtaken {
-        /// Where.
+    Refused { reason: String },
+    /// The kill switch changed concurrently, or the caller's view was stale.
+    #[error("`{rule}` on {channel} was {} concurrently by {actor}: {reason}", state(*off))]
+    Superseded {
         channel: String,
         /// The rule or fragment.
         rule: String,
-        /// Off, or on.
+        /// Whether the winning record disables the rule.
         off: bool,
-        /// Who did.
         actor: String,
-        /// Why.
         reason: String,
     },
-    /// The agent is gone: the outcome is unknown.
+    /// The agent has stopped: the outcome is unknown.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
-fn word(off: bool) -> &'static str {
+fn state(off: bool) -> &'static str {
     if off { "disabled" } else { "enabled" }
 }
 
 impl KillError {
-    pub(super) fn overtaken(by: &Kill) -> KillError {
-        KillError::Overtaken {
+    pub(super) fn superseded(by: &Kill) -> KillError {
+        KillError::Superseded {
             channel: by.channel.clone(),
             rule: by.rule.clone(),
             off: by.off,
@@ -537,13 +438,13 @@ impl KillError {
         }
     }
 
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             KillError::Refused { .. } => {
                 "sign it with an operator key of this cluster whose scope includes the channel"
             }
-            KillError::Overtaken { .. } => {
+            KillError::Superseded { .. } => {
                 "`cairn kill` lists the disabled rules; retry if the change still applies"
             }
             KillError::Stopped(_) => {
@@ -553,29 +454,25 @@ impl KillError {
     }
 }
 
-/// A key list was not taken, or not whole.
+/// A key list update failed, fully or in part.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RenewKeysError {
-    /// It is not to be believed. The list in force stays.
+    /// The list is not trusted. The current list stays in effect.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// It is in force, but not on disk: the next start does not know it.
+    /// The list is in effect but not on disk, so a restart would lose it.
     #[error("the key list is in effect, but could not be saved: {reason}")]
-    NotKept {
-        /// Why.
-        reason: String,
-    },
-    /// The agent is gone.
+    NotSaved { reason: String },
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
 impl RenewKeysError {
-    /// The hint for the operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             RenewKeysError::Refused(refusal) => refusal.hint(),
-            RenewKeysError::NotKept { .. } => {
+            RenewKeysError::NotSaved { .. } => {
                 "free disk space for the agent's state directory and send the key list again"
             }
             RenewKeysError::Stopped(_) => "use another agent, or restart this one",

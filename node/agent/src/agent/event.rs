@@ -29,17 +29,22 @@ use super::error::{
 };
 use super::request::{ConsumeReply, PublishEvent, Published};
 
-use super::timer_channels::TimedChannels;
+use super::timer_channels::TimerChannels;
 
-/// What arrives through the loop's bounded queue.
+/// A message on the loop's bounded queue.
 pub(crate) enum Event {
     /// A caller's request.
     Request(Request),
-    /// News from the coordinator, for the watch with this number.
-    Coordinator { watch: u64, event: WatchEvent },
-    /// The result of that watch's write probe: why writes are refused, or `None`.
-    Probed { watch: u64, refusal: Option<String> },
-    /// Stop.
+    /// An event from the coordinator watch with id `watch`.
+    Coordinator {
+        watch: u64,
+        event: WatchEvent,
+    },
+    /// The result of a watch's write probe: the reason why writes are rejected, if they are.
+    Probed {
+        watch: u64,
+        refusal: Option<String>,
+    },
     Shutdown,
 }
 
@@ -54,13 +59,13 @@ pub(crate) struct Upload {
     pub(crate) trace: Option<String>,
 }
 
-/// A survey whose question has been sent.
-pub(crate) struct Opened {
+/// A survey whose query has been sent.
+pub(crate) struct OpenSurvey {
     pub(crate) panel: Panel,
     pub(crate) replies: mpsc::Receiver<(NodeId, Reply)>,
 }
 
-/// What a handle asks of the loop. A dropped answer means that the agent stopped.
+/// A request from a handle to the loop. A dropped `reply` means that the agent stopped.
 pub(crate) enum Request {
     Publish {
         events: Vec<PublishEvent>,
@@ -98,8 +103,8 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<Option<ChannelRecord>>,
     },
-    /// One channel, or all that have a record.
-    Known {
+    /// Returns this node's view of one channel, or of all that have a record.
+    ChannelViews {
         channel: Option<String>,
         reply: oneshot::Sender<Vec<ChannelView>>,
     },
@@ -107,17 +112,17 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<Progress>,
     },
-    /// The record to sign now, and its key.
+    /// Returns the leader's pending decisions, and the key to sign them with.
     Decisions {
         loaded: Vec<(String, Evidence)>,
         reply: oneshot::Sender<Option<(Arc<SecretKey>, Agenda)>>,
     },
-    /// Adopts a fleet's id, unless this node has one. Answers with this node's id.
+    /// Adopts a fleet id, unless this node has one. Returns this node's fleet id.
     JoinFleet {
         fleet: Option<FleetId>,
         reply: oneshot::Sender<Result<Option<FleetId>, FleetMismatch>>,
     },
-    /// Why the coordinator is another fleet's, or that it is not.
+    /// Reports that the coordinator belongs to another fleet, with the reason. `None` clears the condition.
     Foreign(Option<String>),
     /// Applies verified records from the archive.
     Restore {
@@ -129,9 +134,9 @@ pub(crate) enum Request {
     Stored(durability::Event),
     /// The census from the archive; empty if it has none.
     Census(bytes::Bytes),
-    /// An envelope or a fragment is not on the disk any more.
+    /// An envelope or a fragment is missing from the disk.
     ContentLost(Digest),
-    /// The controllers whose disks make a version durable, or else how many are being asked.
+    /// Returns the controllers that store a version if it is durable, or else the number being queried.
     Copies {
         digest: Digest,
         reply: oneshot::Sender<Result<Vec<String>, usize>>,
@@ -140,7 +145,7 @@ pub(crate) enum Request {
         channel: String,
         reply: oneshot::Sender<super::EventChannel>,
     },
-    StandIn {
+    IsTimerFallback {
         reply: oneshot::Sender<bool>,
     },
     KnownKeys {
@@ -158,10 +163,10 @@ pub(crate) enum Request {
         dot: Dot,
         reply: oneshot::Sender<Option<cairn_gossip::Event>>,
     },
-    Timed {
-        reply: oneshot::Sender<TimedChannels>,
+    TimerChannels {
+        reply: oneshot::Sender<TimerChannels>,
     },
-    TimersHandled {
+    TimerCheckpoint {
         channel: String,
         until_ms: i64,
     },
@@ -181,10 +186,10 @@ pub(crate) enum Request {
         list: Bytes,
         reply: oneshot::Sender<Result<KeysResponse, RenewKeysError>>,
     },
-    /// `None` if too many surveys are open.
+    /// Starts a survey. Returns `None` if too many are open.
     Survey {
         question: SurveyRequest,
-        reply: oneshot::Sender<Option<Opened>>,
+        reply: oneshot::Sender<Option<OpenSurvey>>,
     },
     Status {
         reply: oneshot::Sender<Status>,

@@ -6,7 +6,7 @@ use cairn_types::text::with_sources;
 
 const FILE: &str = "fleet";
 
-/// See the [module](self).
+/// The persisted fleet id.
 pub(super) struct FleetFile {
     store: Store,
     saved: Option<FleetId>,
@@ -30,11 +30,11 @@ impl FleetFile {
         self.saved
     }
 
-    /// Saves a new id. It must be called before anything of that fleet is written.
+    /// Saves a new id. Must be called before any of that fleet's data is written.
     pub(super) fn save(&mut self, fleet: Option<FleetId>) {
         let Some(id) = fleet.filter(|_| fleet != self.saved) else { return };
         let dir = self.store.dir();
-        // Blocks on the disk, once in the life of a state directory.
+        // Blocks on disk I/O, but only once per state directory.
         match dir.write_durable(&dir.path(FILE), format!("{id}\n").as_bytes()) {
             Ok(()) => {
                 tracing::info!(fleet = %id, "joined the fleet");

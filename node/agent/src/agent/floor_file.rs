@@ -1,7 +1,8 @@
 //! `STATE/floor`: a controller's [recovery floor](cairn_control::recovery), and the detection of a restored directory.
 //!
-//! The file has one line: the directory's [stamp](StateDir::stamp), then the floor, or `-` until it is settled.
-//! Further words are skipped. Operators create `STATE/restored` to declare a restore that keeps the stamp.
+//! The file has one line: the directory's [stamp](StateDir::stamp), then the floor, or `-` until it is
+//! settled. Further fields are ignored. Operators create `STATE/restored` to declare a restore that keeps the
+//! stamp.
 
 use cairn_control::NodeRole;
 use cairn_control::recovery::Start;
@@ -17,14 +18,14 @@ pub(super) fn open(dir: &StateDir, role: NodeRole, has_records: bool) -> Start {
         return Start::Blank;
     }
     let text = std::fs::read_to_string(dir.path(FILE)).unwrap_or_default();
-    let mut words = text.split_whitespace();
-    let saved = words.next().zip(words.next());
+    let mut fields = text.split_whitespace();
+    let saved = fields.next().zip(fields.next());
     let is_copy = saved.is_some_and(|(stamp, _)| stamp != dir.stamp());
     if (is_copy && has_records) || dir.path(MARKER).exists() {
         return Start::Restored;
     }
     let floor = match saved {
-        // A directory of a release before 0.6.
+        // The directory was written by a release before 0.6.
         None => has_records.then_some(0),
         Some(_) if !has_records && role == NodeRole::Controller => None,
         Some((_, floor)) => floor.parse().ok(),
@@ -55,11 +56,11 @@ fn line(dir: &StateDir, floor: Option<u64>) -> String {
 
 /// A failure is only logged, so that a controller can start on a full disk.
 fn write(dir: &StateDir, floor: Option<u64>) -> bool {
-    let written = dir.write_durable(&dir.path(FILE), line(dir, floor).as_bytes());
-    if let Err(error) = &written {
+    let result = dir.write_durable(&dir.path(FILE), line(dir, floor).as_bytes());
+    if let Err(error) = &result {
         tracing::warn!(reason = with_sources(error), "cannot save the recovery floor");
     }
-    written.is_ok()
+    result.is_ok()
 }
 
 #[cfg(test)]
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restart_resumes_only_a_settled_floor() {
+    fn restart_resumes_only_a_settled_floor() {
         let home = tempfile::tempdir().unwrap();
         let dir = StateDir::open(&home.path().join("state")).unwrap();
         let text =
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_and_a_marked_directory_are_restored_and_an_upgraded_one_is_not() {
+    fn copied_or_marked_directory_counts_as_restored() {
         let home = tempfile::tempdir().unwrap();
         let [first, copy] = ["a", "b"].map(|name| StateDir::open(&home.path().join(name)).unwrap());
         let start = |dir: &StateDir| open(dir, NodeRole::Embedded, true);

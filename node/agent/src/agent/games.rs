@@ -25,16 +25,13 @@ use cairn_types::text::with_sources;
 use super::compare::is_copy;
 use super::error::StartError;
 
-/// What everybody may enter, and read.
+/// World-readable modes for the shared directory.
 const DIR_MODE: u32 = 0o755;
 pub(super) const FILE_MODE: u32 = 0o644;
-/// Of the state directory's own files.
+/// Mode of files in the state directory.
 pub(super) const PRIVATE_MODE: u32 = 0o600;
 
-/// Makes the directory for games of other users.
-///
-/// # Errors
-/// When it cannot be made or written to, or is where an agent keeps its state, this one or another.
+/// Creates the shared directory for games that run as other users. Rejects any agent's state directory.
 pub(super) fn prepare(games: &Path) -> Result<(), StartError> {
     if games.join("lock").exists() {
         let reason = "it is an agent's state directory; games that run as other users need a \
@@ -49,105 +46,106 @@ pub(super) fn prepare(games: &Path) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Where games read.
+/// The directories that local games read.
 #[derive(Clone)]
 pub(super) struct Games {
     /// The state directory.
     pub(super) state: PathBuf,
-    /// The directory for games of other users.
-    pub(super) open: Option<PathBuf>,
+    /// The world-readable directory for games that run as other users.
+    pub(super) shared: Option<PathBuf>,
     pub(super) channels: Vec<String>,
-    /// Which start of the agent this is.
-    pub(super) run: u64,
+    /// The boot number of this agent process.
+    pub(super) boot: u64,
 }
 
 impl Games {
-    /// Tells them, for as long as the agent runs.
-    pub(super) async fn tell(self, live: Arc<LiveTable>) {
+    /// Writes heartbeats and keeps the shared directory up to date until the agent stops.
+    pub(super) async fn serve(self, live: Arc<LiveTable>) {
         let mut changes = live.changes();
         changes.mark_changed();
-        let mut beats = tokio::time::interval(BEAT);
+        let mut heartbeats = tokio::time::interval(BEAT);
         let mut count = 0;
-        let (mut told, mut copied) = (true, true);
+        let (mut was_ok, mut copied) = (true, true);
         let mut copies = Copies::default();
         loop {
-            let written = tokio::select! {
-                _ = beats.tick() => {
+            let result = tokio::select! {
+                _ = heartbeats.tick() => {
                     count += 1;
                     if !copied {
                         changes.mark_changed();
                     }
                     let stale_ms = live.contact().staleness_ms();
-                    // One page of a file that is there: no thread for that.
-                    self.beat(&Beat { run: self.run, count, stale_ms })
+                    // Overwriting one page of an existing file does not need a blocking thread.
+                    self.write_heartbeat(&Beat { run: self.boot, count, stale_ms })
                 }
-                changed = changes.changed(), if self.open.is_some() => {
+                changed = changes.changed(), if self.shared.is_some() => {
                     if changed.is_err() {
                         return;
                     }
                     let games = self.clone();
                     let copy = move || (games.copy_all(&mut copies), copies);
-                    // Otherwise the runtime ends.
-                    let Ok((done, now)) = tokio::task::spawn_blocking(copy).await else { return };
-                    copies = now;
+                    // Fails only when the runtime is shutting down.
+                    let Ok((done, updated)) = tokio::task::spawn_blocking(copy).await else { return };
+                    copies = updated;
                     copied = done.is_ok();
                     done
                 }
             };
-            if let Err(error) = &written
-                && told
+            if let Err(error) = &result
+                && was_ok
             {
                 let reason = with_sources(error);
                 tracing::warn!(reason, "cannot update the heartbeat or files for local games");
             }
-            told = written.is_ok() && copied;
+            was_ok = result.is_ok() && copied;
         }
     }
 
-    fn beat(&self, beat: &Beat) -> Result<(), StoreError> {
-        in_place(&beat_path(&self.state), &beat.encode(), PRIVATE_MODE)?;
-        match &self.open {
-            Some(open) => in_place(&beat_path(open), &beat.encode(), FILE_MODE),
+    fn write_heartbeat(&self, beat: &Beat) -> Result<(), StoreError> {
+        overwrite(&beat_path(&self.state), &beat.encode(), PRIVATE_MODE)?;
+        match &self.shared {
+            Some(shared) => overwrite(&beat_path(shared), &beat.encode(), FILE_MODE),
             None => Ok(()),
         }
     }
 
     fn copy_all(&self, copies: &mut Copies) -> Result<(), StoreError> {
-        let Some(open) = &self.open else { return Ok(()) };
+        let Some(shared) = &self.shared else { return Ok(()) };
         let mut images = BTreeSet::new();
         for channel in &self.channels {
-            // Read first: a later change makes readers check once more.
+            // Read the notification word first, so that a concurrent change makes readers check again.
             if let Some(word) = read(&generation_path(&self.state, channel))? {
                 let is_new_history =
-                    self.copy(open, channel, copies)? && !copies.channels.contains(channel);
-                // Readers ignore a generation that does not increase, unless the word's file is another.
-                let write = if is_new_history { replace } else { in_place };
-                write(&generation_path(open, channel), &word, FILE_MODE)?;
+                    self.copy(shared, channel, copies)? && !copies.channels.contains(channel);
+                // Readers ignore a generation that does not increase, unless the notification file is
+                // replaced.
+                let write = if is_new_history { replace } else { overwrite };
+                write(&generation_path(shared, channel), &word, FILE_MODE)?;
                 copies.channels.insert(channel.clone());
             }
-            images.extend(Records::read(open, channel)?.live().map(|live| live.image));
+            images.extend(Records::read(shared, channel)?.live().map(|live| live.image));
         }
         copies.images.retain(|image, _| images.contains(image));
-        drop_others(&open.join("images"), &images)
+        remove_unused(&shared.join("images"), &images)
     }
 
     /// Copies a channel's files in the order in which readers need them. Returns whether they changed
     /// without a higher generation.
-    fn copy(&self, open: &Path, channel: &str, copies: &mut Copies) -> Result<bool, StoreError> {
-        let (new, old) = (Records::read(&self.state, channel)?, Records::read(open, channel)?);
+    fn copy(&self, shared: &Path, channel: &str, copies: &mut Copies) -> Result<bool, StoreError> {
+        let (new, old) = (Records::read(&self.state, channel)?, Records::read(shared, channel)?);
         for live in new.live() {
-            copies.copy_image(&self.state, open, live.image)?;
+            copies.copy_image(&self.state, shared, live.image)?;
         }
         let kills = read(&kills_path(&self.state, channel))?;
-        let mut is_changed = mirror(&kills_path(open, channel), kills.as_deref())?;
-        for (path, record) in record_paths(open, channel).zip(&new.0) {
+        let mut is_changed = mirror(&kills_path(shared, channel), kills.as_deref())?;
+        for (path, record) in record_paths(shared, channel).zip(&new.0) {
             is_changed |= mirror(&path, record.as_deref())?;
         }
         Ok(is_changed && new.generation() <= old.generation())
     }
 }
 
-/// The copies that this run of the agent has made or verified.
+/// The copies that this process has made or verified.
 #[derive(Default)]
 struct Copies {
     channels: BTreeSet<String>,
@@ -156,11 +154,11 @@ struct Copies {
 }
 
 impl Copies {
-    /// Copies an image, which may have 64 MiB, without holding it in memory. An image is named by its digest,
-    /// so a copy is read only once per run, in case a power cut has torn it, and again if it is modified.
-    fn copy_image(&mut self, state: &Path, open: &Path, image: String) -> Result<(), StoreError> {
-        let (original, copy) = (image_path(state, &image), image_path(open, &image));
-        let stamp = || fs::metadata(&copy).and_then(|about| Ok((about.len(), about.modified()?)));
+    /// Copies an image of up to 64 MiB without holding it in memory. Images are named by digest, so a copy is
+    /// verified only once per process, in case a power failure tore it, and again if it is modified.
+    fn copy_image(&mut self, state: &Path, shared: &Path, image: String) -> Result<(), StoreError> {
+        let (original, copy) = (image_path(state, &image), image_path(shared, &image));
+        let stamp = || fs::metadata(&copy).and_then(|meta| Ok((meta.len(), meta.modified()?)));
         if stamp().is_ok_and(|stamp| self.images.get(&image) == Some(&stamp)) || !original.exists()
         {
             return Ok(());
@@ -181,7 +179,7 @@ impl Records {
         record_paths(dir, channel).map(|path| read(&path)).collect::<Result<_, _>>().map(Records)
     }
 
-    /// The records that decode. A power cut may have left a torn one.
+    /// Returns the records that decode. A power failure may have left a torn one.
     fn live(&self) -> impl Iterator<Item = LiveRecord> {
         self.0.iter().flatten().filter_map(|bytes| LiveRecord::decode(bytes).ok())
     }
@@ -191,7 +189,7 @@ impl Records {
     }
 }
 
-/// A whole file; `None` when it does not exist.
+/// Reads a file, or returns `None` if it does not exist.
 fn read(path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(bytes)),
@@ -200,15 +198,15 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     }
 }
 
-/// Writes a file that readers have open or mapped.
-fn in_place(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
+/// Overwrites a file in place, because readers have it open or mapped.
+fn overwrite(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
     match OpenOptions::new().write(true).open(path) {
         Ok(file) => file.write_all_at(bytes, 0).map_err(StoreError::io("write", path)),
         Err(_) => replace(path, bytes, mode),
     }
 }
 
-/// Gives a copy this content, or removes it. Returns whether that changed it.
+/// Sets a file's content, or removes the file if `bytes` is `None`. Returns whether it changed.
 fn mirror(path: &Path, bytes: Option<&[u8]>) -> Result<bool, StoreError> {
     if read(path)?.as_deref() == bytes {
         return Ok(false);
@@ -220,7 +218,7 @@ fn mirror(path: &Path, bytes: Option<&[u8]>) -> Result<bool, StoreError> {
     Ok(true)
 }
 
-/// Puts a whole file in the place of another: a cache, for which nobody waits for the disk.
+/// Replaces a file atomically. The files are caches, so there is no fsync.
 pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), StoreError> {
     replace_with(path, mode, |new| fs::write(new, bytes))
 }
@@ -231,18 +229,18 @@ fn replace_with(
     write: impl FnOnce(&Path) -> std::io::Result<()>,
 ) -> Result<(), StoreError> {
     let new = path.with_extension("new");
-    let written = write(&new)
+    let result = write(&new)
         .and_then(|()| fs::set_permissions(&new, Permissions::from_mode(mode)))
         .and_then(|()| fs::rename(&new, path));
-    if written.is_err() {
-        // A part must not keep the disk full. The first error is the one to report.
+    if result.is_err() {
+        // Remove partial output, which could keep the disk full. Only the first error is reported.
         let _ = fs::remove_file(&new);
     }
-    written.map_err(StoreError::io("write", path))
+    result.map_err(StoreError::io("write", path))
 }
 
-/// Removes images that no channel has live any more. Who has one mapped keeps it.
-fn drop_others(dir: &Path, images: &BTreeSet<String>) -> Result<(), StoreError> {
+/// Removes images that are no longer live on any channel. Existing mappings stay valid.
+fn remove_unused(dir: &Path, images: &BTreeSet<String>) -> Result<(), StoreError> {
     for entry in fs::read_dir(dir).map_err(StoreError::io("list", dir))? {
         let entry = entry.map_err(StoreError::io("list", dir))?;
         if !images.contains(&*entry.file_name().to_string_lossy()) {
@@ -259,14 +257,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_is_copied_once_and_a_torn_copy_is_replaced() {
-        let (state, open) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let [original, copy] = [&state, &open].map(|dir| {
+    fn image_is_copied_once_and_torn_copy_is_replaced() {
+        let (state, shared) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let [original, copy] = [&state, &shared].map(|dir| {
             prepare(dir.path()).unwrap();
             image_path(dir.path(), "a.img")
         });
         let run = |copies: &mut Copies| {
-            copies.copy_image(state.path(), open.path(), "a.img".to_owned()).unwrap();
+            copies.copy_image(state.path(), shared.path(), "a.img".to_owned()).unwrap();
             (fs::read(&copy).unwrap(), copy.metadata().unwrap().ino())
         };
         let (image, mut copies) = (vec![7; 200_000], Copies::default());

@@ -37,20 +37,20 @@ use super::event::{Event, Request};
 
 use super::request::{Consumer, PublishEvent, Published};
 
-use super::timer_channels::TimedChannels;
+use super::timer_channels::TimerChannels;
 use crate::telemetry::Metrics;
 
-/// How long a request for history waits for etcd before it is answered from this node's disk alone.
+/// Timeout for reading history from etcd, after which only the local history is used.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long after its timeout a publish waits for the core's answer, which says why it failed.
+/// Extra wait after a publish times out, for the core's more specific error.
 const PUBLISH_GRACE: Duration = Duration::from_secs(1);
 
 /// A running agent. Cheap to clone; the agent stops when [`AgentHandle::shutdown`] is called or
 /// the last handle is dropped.
 ///
-/// Reads ([`AgentHandle::live`], [`AgentHandle::metrics`]) touch no queue and no lock of the
-/// loop. Everything else is one message to the loop and one back.
+/// Reads ([`AgentHandle::live`], [`AgentHandle::metrics`]) bypass the event loop and its queues. Other
+/// methods send a request to the loop and await the response.
 #[derive(Clone)]
 pub struct AgentHandle {
     pub(crate) shared: Arc<Shared>,
@@ -58,7 +58,7 @@ pub struct AgentHandle {
     pub(super) events: mpsc::Sender<Event>,
 }
 
-/// What the event loop and every clone of a handle share.
+/// State shared between the event loop and all handles.
 pub(crate) struct Shared {
     pub(crate) node: NodeId,
     pub(crate) name: String,
@@ -71,7 +71,7 @@ pub(crate) struct Shared {
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,
     pub(crate) archiver: Option<Arc<Archiver>>,
     pub(crate) fleet_pin: cairn_control::archive::identity::Pin,
-    pub(crate) standing: watch::Receiver<Candidacy>,
+    pub(crate) candidacy: watch::Receiver<Candidacy>,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
@@ -87,35 +87,32 @@ impl From<ArchiveError> for NoCoordinator {
 }
 
 impl AgentHandle {
-    /// This node's id.
     pub fn node(&self) -> NodeId {
         self.shared.node
     }
 
-    /// Its name for people.
+    /// Returns this node's display name.
     pub fn name(&self) -> &str {
         &self.shared.name
     }
 
-    /// Where it listens for peers (the port that the OS chose, when 0 was asked).
+    /// Returns the bound gossip address, with the actual port if 0 was configured.
     pub fn gossip_addr(&self) -> SocketAddr {
         self.shared.gossip
     }
 
-    /// The configured channels, in order.
+    /// Returns the configured channels, in order.
     pub fn channels(&self) -> &[String] {
         &self.shared.channels
     }
 
-    /// Whether this node is a controller: it has a coordinator in its settings.
+    /// Returns whether a coordinator is configured.
     pub fn is_controller(&self) -> bool {
         self.shared.coordinator.is_some()
     }
 
-    /// The coordinator, for an operator's request. It is this fleet's, and this node has its key list.
-    ///
-    /// # Errors
-    /// Why this node cannot use one.
+    /// Returns the coordinator for an operator's request, after checking that it belongs to this fleet and
+    /// applying its key list.
     pub async fn coordinator(&self) -> Result<&dyn Coordinator, NoCoordinator> {
         let Some(coordinator) = &self.shared.coordinator else {
             let controllers =
@@ -143,34 +140,32 @@ impl AgentHandle {
         }
     }
 
-    /// This agent's figures.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.shared.metrics
     }
 
-    /// What answers reads on a channel now: one load, no lock, no queue. `None` before the first
-    /// activation and for channels that are not configured.
+    /// Returns a channel's live version with one lock-free load. `None` before the first activation and for
+    /// channels that are not configured.
     pub fn live(&self, channel: &str) -> Option<Arc<Live>> {
         self.shared.live.load(channel)
     }
 
-    /// Whom this node believes.
     pub fn verifier(&self) -> &Verifier {
         &self.shared.verifier
     }
 
-    /// Its state on disk, to read: envelopes and fragments stay there while they are live.
+    /// Returns the store, for reading. Envelopes and fragments stay on disk while they are live.
     pub fn store(&self) -> &Store {
         &self.shared.store
     }
 
-    /// Ticks whenever what answers reads on any channel changed, and when a version was rejected.
-    /// Mark it seen, compare the `ETag`s, wait again.
+    /// Returns a receiver that is notified when the live state of any channel changes, or a version is
+    /// rejected. Callers mark it seen, compare `ETag`s, and wait again.
     pub fn live_changes(&self) -> watch::Receiver<u64> {
         self.shared.live.changes()
     }
 
-    /// Publish an event. Returns once it is durable at the level that was asked for.
+    /// Publishes an event, and returns once it is durable at the requested level.
     ///
     /// # Errors
     /// After [`PublishError::Timeout`] and [`PublishError::Stopped`] the outcome is unknown: retry
@@ -190,27 +185,24 @@ impl AgentHandle {
     ) -> Result<Vec<Published>, PublishError> {
         let Some(first) = events.first() else { return Ok(Vec::new()) };
         events.iter().try_for_each(PublishEvent::check)?;
-        let room = self.store().check_space(events.iter().map(|event| event.payload.len()).sum());
-        room.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
+        let space = self.store().check_space(events.iter().map(|event| event.payload.len()).sum());
+        space.map_err(|full| PublishError::DiskFull { reason: full.to_string() })?;
         let timeout = first.timeout;
         let span = tracing::info_span!("publish", topic = first.topic);
-        let trace = crate::telemetry::carried(&span);
-        let asked = self.ask(|reply| Request::Publish { events, trace, reply });
-        tokio::time::timeout(timeout + PUBLISH_GRACE, asked)
+        let trace = crate::telemetry::traceparent(&span);
+        let response = self.request(|reply| Request::Publish { events, trace, reply });
+        tokio::time::timeout(timeout + PUBLISH_GRACE, response)
             .await
             .map_err(|_| PublishError::Timeout { timeout })??
     }
 
-    /// An event by its id, as it was published; none when this node does not keep it any more.
-    ///
-    /// # Errors
-    /// When the agent stopped.
+    /// Returns an event by id, if this node still retains it.
     pub async fn event(&self, dot: Dot) -> Result<Option<cairn_gossip::Event>, Stopped> {
-        self.ask(|reply| Request::Event { dot, reply }).await
+        self.request(|reply| Request::Event { dot, reply }).await
     }
 
-    /// Start or resume consuming under a name. A running session of that name ends. Without channels, the
-    /// consumer gets those that this agent serves.
+    /// Starts or resumes a named consumer, ending any existing session of that name. A subscription without
+    /// channels gets the channels that this agent serves.
     pub async fn consume(
         &self,
         mut request: cairn_core::Subscription,
@@ -218,104 +210,109 @@ impl AgentHandle {
         if request.channels.is_empty() {
             request.channels = self.channels().to_vec();
         }
-        self.ask(|reply| Request::Consume { request, reply }).await?
+        self.request(|reply| Request::Consume { request, reply }).await?
     }
 
-    /// The consumers whose cursors this agent stores.
+    /// Returns the consumers whose cursors this agent stores.
     pub async fn consumers(&self) -> Result<Consumers, Stopped> {
-        self.ask(|reply| Request::Consumers { reply }).await
+        self.request(|reply| Request::Consumers { reply }).await
     }
 
-    /// Forgets a consumer and ends its session. Returns once that is fsynced.
+    /// Deletes a consumer and ends its session. Returns once the deletion is fsynced.
     pub async fn delete_consumer(&self, name: &str) -> Result<(), ConsumeError> {
-        let room = self.store().check_record_space();
-        room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        self.ask(|reply| Request::DeleteConsumer { name: name.to_owned(), reply }).await?
+        let space = self.store().check_record_space();
+        space.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
+        self.request(|reply| Request::DeleteConsumer { name: name.to_owned(), reply }).await?
     }
 
-    /// Advance a consumer's stored cursor. Returns once that is fsynced; it never moves back.
+    /// Advances a consumer's stored cursor, and returns once it is fsynced. A cursor never moves backward.
     pub async fn ack(
         &self,
         name: &str,
         cursor: Cursor,
         instance: Option<u64>,
     ) -> Result<(), ConsumeError> {
-        let room = self.store().check_record_space();
-        room.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        self.ask(|reply| Request::Ack { name: name.to_owned(), cursor, instance, reply }).await?
+        let space = self.store().check_record_space();
+        space.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
+        self.request(|reply| Request::Ack { name: name.to_owned(), cursor, instance, reply })
+            .await?
     }
 
-    /// Whether this node fires the timers while no leader is elected.
-    pub async fn is_stand_in(&self) -> Result<bool, Stopped> {
-        self.ask(|reply| Request::StandIn { reply }).await
+    /// Returns whether this node fires the timers while no leader is elected.
+    pub async fn is_timer_fallback(&self) -> Result<bool, Stopped> {
+        self.request(|reply| Request::IsTimerFallback { reply }).await
     }
 
-    /// Whether clients may name a channel of events.
+    /// Returns the state that determines whether clients may scope events to `channel`.
     pub async fn event_channel(&self, channel: &str) -> Result<super::EventChannel, Stopped> {
-        self.ask(|reply| Request::EventChannel { channel: channel.to_owned(), reply }).await
+        self.request(|reply| Request::EventChannel { channel: channel.to_owned(), reply }).await
     }
 
-    /// The newest record of a channel that this node knows, whoever told it.
+    /// Returns the newest record of a channel that this node has received from any source.
     pub async fn channel_record(&self, channel: &str) -> Result<Option<ChannelRecord>, Stopped> {
-        self.ask(|reply| Request::Record { channel: channel.to_owned(), reply }).await
+        self.request(|reply| Request::Record { channel: channel.to_owned(), reply }).await
     }
 
-    /// What this node knows about a channel, whether or not it serves it.
-    pub async fn known(&self, channel: &str) -> Result<ChannelView, Stopped> {
+    /// Returns this node's view of a channel, which it need not serve.
+    pub async fn channel_view(&self, channel: &str) -> Result<ChannelView, Stopped> {
         let channel = Some(channel.to_owned());
-        Ok(self.ask(|reply| Request::Known { channel, reply }).await?.pop().unwrap_or_default())
+        Ok(self
+            .request(|reply| Request::ChannelViews { channel, reply })
+            .await?
+            .pop()
+            .unwrap_or_default())
     }
 
-    /// The same for every channel of the cluster that has a record.
-    pub async fn all_known(&self) -> Result<Vec<ChannelView>, Stopped> {
-        self.ask(|reply| Request::Known { channel: None, reply }).await
+    /// Returns this node's view of every channel that has a record.
+    pub async fn channel_views(&self) -> Result<Vec<ChannelView>, Stopped> {
+        self.request(|reply| Request::ChannelViews { channel: None, reply }).await
     }
 
-    /// The state of the rollout on a channel.
+    /// Returns the state of a channel's rollout.
     pub async fn progress(&self, channel: &str) -> Result<Progress, Stopped> {
-        self.ask(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
+        self.request(|reply| Request::Progress { channel: channel.to_owned(), reply }).await
     }
 
-    /// Restores the `loaded` evidence. Returns this node's agenda, and the `controller.key` to sign with.
+    /// Restores the `loaded` rollout evidence. Returns the pending decisions, and the key to sign them with.
     pub(crate) async fn decisions(
         &self,
         loaded: Vec<(String, Evidence)>,
     ) -> Result<Option<(Arc<SecretKey>, Agenda)>, Stopped> {
-        self.ask(|reply| Request::Decisions { loaded, reply }).await
+        self.request(|reply| Request::Decisions { loaded, reply }).await
     }
 
-    /// What whoever leads needs to fire timers: the time, and every channel that the cluster has.
-    pub(crate) async fn timed(&self) -> Result<TimedChannels, Stopped> {
-        self.ask(|reply| Request::Timed { reply }).await
+    /// Returns the leader's inputs for firing timers: the time, and every channel of the cluster.
+    pub(crate) async fn timer_channels(&self) -> Result<TimerChannels, Stopped> {
+        self.request(|reply| Request::TimerChannels { reply }).await
     }
 
-    /// Tell all nodes that the timers of a channel are done with every instant up to this one.
-    pub(crate) async fn timers_handled(
+    /// Gossips a checkpoint: the channel's timers have been handled up to `until_ms`.
+    pub(crate) async fn checkpoint_timers(
         &self,
         channel: String,
         until_ms: i64,
     ) -> Result<(), Stopped> {
-        self.send(Request::TimersHandled { channel, until_ms }).await
+        self.send(Request::TimerCheckpoint { channel, until_ms }).await
     }
 
-    /// The replication of these events.
+    /// Returns the replication status of `events`.
     pub(crate) async fn replication(
         &self,
         events: Vec<Dot>,
     ) -> Result<BTreeMap<Dot, cairn_gossip::Replication>, Stopped> {
-        self.ask(|reply| Request::Replication { events, reply }).await
+        self.request(|reply| Request::Replication { events, reply }).await
     }
 
-    /// Those of the keys that are in use, each with its event while that is in the log.
+    /// Returns the subset of `keys` that is in use, each with its event if that is still in the log.
     pub async fn known_keys(
         &self,
         keys: Vec<EventKey>,
     ) -> Result<BTreeMap<EventKey, Option<Dot>>, Stopped> {
-        self.ask(|reply| Request::KnownKeys { keys, reply }).await
+        self.request(|reply| Request::KnownKeys { keys, reply }).await
     }
 
-    /// Switch a rule off, or on again, as an operator signed it. Returns once it is in force here and
-    /// on its way to all others.
+    /// Applies an operator-signed record that disables or re-enables a rule. Returns once it is in effect on
+    /// this node and is being gossiped.
     ///
     /// # Errors
     /// After [`KillError::Stopped`] the outcome is unknown; after the others nothing changed.
@@ -326,89 +323,88 @@ impl AgentHandle {
         let kill = record.kill.clone();
         self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
         if self.verifier().scope(&record.signed.key).is_some() {
-            let supported = self.known(&kill.channel).await?.require("a scoped key");
+            let supported = self.channel_view(&kill.channel).await?.require("a scoped key");
             supported.map_err(|refusal| refused(refusal.to_string()))?;
         }
-        self.ask(|reply| Request::Kill { record, reply }).await??;
+        self.request(|reply| Request::Kill { record, reply }).await??;
         Ok(kill)
     }
 
-    /// Gossips a verified receipt, and waits until it is on disk. That never happens if a later one is known.
+    /// Gossips a verified receipt, and waits until it is on disk. Never returns if a newer receipt is known.
     pub async fn store_receipt(&self, notice: Notice) -> Result<(), Stopped> {
-        self.ask(|reply| Request::Receipt { notice, reply }).await
+        self.request(|reply| Request::Receipt { notice, reply }).await
     }
 
-    /// The last word on every rule and fragment that was ever switched off, on one channel or on all.
+    /// Returns the latest kill switch record of every rule and fragment, on one channel or on all.
     pub async fn kills(&self, channel: Option<&str>) -> Result<Vec<KillStatus>, Stopped> {
-        self.ask(|reply| Request::Kills { channel: channel.map(str::to_owned), reply }).await
+        self.request(|reply| Request::Kills { channel: channel.map(str::to_owned), reply }).await
     }
 
-    /// Take a signed key list, as it lies in `keys.list`, if it succeeds the one in force. From then
-    /// on it decides whose signatures count here, and it is on disk when this returns.
+    /// Installs a signed key list, encoded as in `keys.list`, if it is a successor of the current list.
+    /// Returns once it is in effect and on disk.
     ///
     /// # Errors
-    /// After [`RenewKeysError::NotKept`] it is in force; after the others nothing changed.
+    /// After [`RenewKeysError::NotSaved`] the list is in effect; after any other error nothing changed.
     pub async fn renew_keys(&self, list: Bytes) -> Result<KeysResponse, RenewKeysError> {
-        self.ask(|reply| Request::RenewKeys { list, reply }).await?
+        self.request(|reply| Request::RenewKeys { list, reply }).await?
     }
 
-    /// What this node knows now.
     pub async fn status(&self) -> Result<Status, Stopped> {
-        self.ask(|reply| Request::Status { reply }).await
+        self.request(|reply| Request::Status { reply }).await
     }
 
-    /// Whether this node can serve, and what is degraded.
+    /// Reports whether this node can serve, and which checks are degraded.
     pub async fn readiness(&self) -> Result<Readiness, Stopped> {
-        self.ask(|reply| Request::Readiness { reply }).await
+        self.request(|reply| Request::Readiness { reply }).await
     }
 
-    /// Who leads, from now on. This node stands for it while it watches the coordinator, until the
-    /// stream is dropped; otherwise the members say.
+    /// Streams leadership changes. Until the stream is dropped, this node is a candidate whenever it watches
+    /// the coordinator; otherwise it learns the leader by gossip.
     pub fn campaign(&self) -> BoxStream<'static, Leadership> {
         let shared = &self.shared;
-        election::campaign(shared.coordinator.clone(), shared.node, shared.standing.clone())
+        election::campaign(shared.coordinator.clone(), shared.node, shared.candidacy.clone())
     }
 
-    /// Tell the agent who leads: the controller does, whenever it learns it. Never waits.
+    /// Notifies the agent of an election result, without blocking. Called by the controller task.
     pub fn report_leadership(&self, leadership: &Leadership) {
-        // The loop is gone when the agent stopped: then nobody asks who leads.
+        // Sending fails only after the agent has stopped.
         let _ = self.shared.completions.send(Completion::Leadership(leadership.clone()));
     }
 
-    /// Read keys and certificates again now, not within half a minute.
+    /// Reloads keys and certificates now, instead of at the next periodic check (within 30 s).
     pub fn reload(&self) {
-        // The loop is gone when the agent stopped: then there is nothing to read for.
+        // Sending fails only after the agent has stopped.
         let _ = self.shared.completions.send(Completion::Reload);
     }
 
-    /// Stop: hand own events over, close links, finish what the writer has begun, release the state directory.
-    /// Returns when all of that is done. Idempotent over all clones.
+    /// Shuts down gracefully: replicates this node's events, closes the links, flushes pending writes and
+    /// releases the state directory, and then returns. Idempotent across clones.
     pub async fn shutdown(self) {
         let _ = self.events.send(Event::Shutdown).await;
         let mut stopped = self.shared.stopped.clone();
         let _ = stopped.wait_for(|ended| ended.is_some()).await;
     }
 
-    /// Resolves once the agent has stopped, for whatever cause.
+    /// Resolves once the agent has stopped, for any reason.
     pub async fn wait_stopped(&self) -> Ended {
         let mut stopped = self.shared.stopped.clone();
         match stopped.wait_for(|ended| ended.is_some()).await {
             Ok(ended) => ended.clone().unwrap_or_default(),
-            Err(_) => Ended { reason: "the agent's task ended".to_owned(), start_again: false },
+            Err(_) => Ended { reason: "the agent's task ended".to_owned(), restart: false },
         }
     }
 
-    /// Sends a request to the loop, and waits for its answer.
-    pub(crate) async fn ask<T>(
+    /// Sends a request to the loop, and waits for the response.
+    pub(crate) async fn request<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> Request,
     ) -> Result<T, Stopped> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(request(reply)).await?;
-        answer.await.map_err(|_| self.stopped())
+        response.await.map_err(|_| self.stopped())
     }
 
-    /// Put a request in the loop's queue, waiting while it is full.
+    /// Queues a request, waiting while the queue is full.
     pub(crate) async fn send(&self, request: Request) -> Result<(), Stopped> {
         self.events.send(Event::Request(request)).await.map_err(|_| self.stopped())
     }

@@ -18,15 +18,15 @@ use cairn_types::text::with_sources;
 use super::error::AddBundleError;
 use super::event::Upload;
 
-/// Most bytes of fragments that stay in memory, where the replica makes patches from them. The rest is spooled.
+/// Maximum size of the fragments kept in memory, from which the replica builds patches. The rest is spooled.
 const MEMORY_BYTES_MAX: usize = 1 << 20;
 
-/// A bundle whose head and envelope are verified. Its methods hash and wait for the disk, so call them on a
-/// thread that may block. Dropping it leaves nothing behind.
+/// An upload whose head and envelope are verified. Its methods hash and do disk I/O, so call them on a
+/// blocking thread. Dropping it removes its temporary files.
 pub struct Intake {
     store: Store,
     upload: Upload,
-    /// The manifest's entries for each fragment. They are taken out when it arrives.
+    /// The manifest entries of each fragment, removed when the fragment arrives.
     entries: BTreeMap<Digest, Vec<FragmentEntry>>,
     total_bytes: u64,
     memory_bytes: usize,
@@ -39,27 +39,27 @@ impl Intake {
         head: BundleHead,
         envelope: Bytes,
     ) -> Result<Intake, AddBundleError> {
-        let opened =
+        let decoded =
             Envelope::decode(&envelope).map_err(|e| rejected("bundle.format", e.to_string()))?;
-        let (digest, named) = (opened.digest(), head.bundle.digest);
-        if digest != named {
+        let (digest, expected) = (decoded.digest(), head.bundle.digest);
+        if digest != expected {
             let reason =
-                format!("the head names digest {named}, but the envelope has digest {digest}");
+                format!("the head names digest {expected}, but the envelope has digest {digest}");
             return Err(rejected("bundle.head", reason));
         }
         verifier.head(&head).map_err(|e| rejected("bundle.head", e.to_string()))?;
-        let manifest = verifier.open(&opened).map_err(|error| match error {
+        let manifest = verifier.open(&decoded).map_err(|error| match error {
             BundleError::Untrusted(reason) => rejected("bundle.signature", reason.to_string()),
             error => rejected("bundle.format", format!("{error}; {}", error.hint())),
         })?;
-        let named = (&head.ruleset, &head.bundle.version, u64::from(head.bundle.envelope_bytes));
+        let expected = (&head.ruleset, &head.bundle.version, u64::from(head.bundle.envelope_bytes));
         let found = (&manifest.ruleset, &manifest.version, envelope.len() as u64);
-        if named != found {
-            let reason = format!("the head specifies {named:?}, but the bundle is {found:?}");
+        if expected != found {
+            let reason = format!("the head specifies {expected:?}, but the bundle is {found:?}");
             return Err(rejected("bundle.head", reason));
         }
         let (refs, total_bytes) = (blobs_of(&manifest), manifest.total_bytes());
-        store.check_space(envelope.len() + total_bytes as usize).map_err(unstored)?;
+        store.check_space(envelope.len() + total_bytes as usize).map_err(store_error)?;
         let mut entries = BTreeMap::<_, Vec<_>>::new();
         for entry in manifest.fragments {
             entries.entry(entry.digest).or_default().push(entry);
@@ -68,25 +68,21 @@ impl Intake {
         Ok(Intake { store, upload, entries, total_bytes, memory_bytes: 0 })
     }
 
-    /// The bundle's distinct fragments, in the order to which an upload's positions refer.
+    /// Returns the bundle's distinct fragments, in the order that an upload's indexes refer to.
     pub fn fragments(&self) -> &[BlobRef] {
         &self.upload.refs
     }
 
-    /// Adds a fragment.
-    ///
-    /// # Errors
-    /// If the manifest does not name it, its code is not allowed, or the disk does not take it.
+    /// Adds a fragment. Fails if it is not in the manifest, contains disallowed code, or cannot be written.
     pub fn add(&mut self, bytes: Vec<u8>) -> Result<(), AddBundleError> {
         self.accept(Digest::of(&bytes), bytes.into())
     }
 
-    /// Adds a fragment from this node's store. Returns false unless that has an intact copy.
-    ///
-    /// # Errors
-    /// As [`Intake::add`].
+    /// Like [`Intake::add`], but reads the fragment from this node's store. Returns false if there is no
+    /// intact copy.
     pub fn reuse(&mut self, digest: Digest) -> Result<bool, AddBundleError> {
-        // With a spool, even a bundle that the replica holds is written: reading removes a damaged file.
+        // A spool forces a write even if the replica has the bundle, because the read below may remove a
+        // corrupt file.
         self.spool();
         match self.store.fragment(&digest) {
             Ok(Some(bytes)) => self.accept(digest, bytes).map(|()| true),
@@ -116,13 +112,13 @@ impl Intake {
                 proved.map_err(|e| rejected("bundle.code", format!("fragment {name:?}: {e}")))?;
             }
         }
-        // It has arrived before.
+        // Ignore a duplicate fragment.
         let Some(entry) = entries.first() else { return Ok(()) };
         // A large version's chunks would only push the rules out of the replica's small cache.
         if (self.is_large() && chunk::is_chunk(entry))
             || self.memory_bytes + bytes.len() > MEMORY_BYTES_MAX
         {
-            return self.spool().add(digest, &bytes).map_err(unstored);
+            return self.spool().add(digest, &bytes).map_err(store_error);
         }
         self.memory_bytes += bytes.len();
         self.upload.blobs.push((digest, bytes));
@@ -141,7 +137,7 @@ impl Intake {
         self.total_bytes > MEMORY_BYTES_MAX as u64
     }
 
-    /// The bundle, if every fragment has arrived.
+    /// Returns the upload, if every fragment has arrived.
     pub(super) fn finish(self) -> Result<Upload, AddBundleError> {
         match self.entries.into_values().flatten().next() {
             Some(FragmentEntry { name, digest, .. }) => {
@@ -156,6 +152,6 @@ fn rejected(code: &str, reason: String) -> AddBundleError {
     AddBundleError::Rejected { code: code.into(), reason }
 }
 
-fn unstored(error: StoreError) -> AddBundleError {
+fn store_error(error: StoreError) -> AddBundleError {
     AddBundleError::DiskFull { reason: with_sources(&error) }
 }

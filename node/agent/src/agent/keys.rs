@@ -19,17 +19,18 @@ use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::status::KeysStatus;
 use cairn_types::text::with_sources;
 
+use super::effects::Effects;
 use super::error::RenewKeysError;
-use super::fx::Fx;
 
-/// How often `controller.key` is read again.
+/// Reload interval for `controller.key`.
 const RELOAD_PERIOD: Duration = Duration::from_secs(2);
 
-/// See the [module](self).
+/// This node's key list and controller keys.
 pub(super) struct Keys {
     verifier: Arc<Verifier>,
     store: Store,
-    /// The key in `controller.key`, then the one that it replaced, which signs until the list has the new one.
+    /// The key in `controller.key`, then its predecessor, which signs until the key list includes the new
+    /// key.
     controller: Vec<Arc<SecretKey>>,
     controller_file: Option<PathBuf>,
     reloaded_at: Time,
@@ -67,15 +68,15 @@ impl Keys {
         keys
     }
 
-    /// Reads `controller.key` again when that is due.
-    pub(super) fn poll(&mut self, fx: &mut Fx) {
+    /// Reloads `controller.key` periodically.
+    pub(super) fn poll(&mut self, fx: &mut Effects) {
         if fx.now().since(self.reloaded_at) >= RELOAD_PERIOD {
             self.reload(fx);
         }
     }
 
-    /// Reads `controller.key` again. A file that is missing or being replaced changes nothing.
-    pub(super) fn reload(&mut self, fx: &mut Fx) {
+    /// Reloads `controller.key`. Ignores a file that is missing or being replaced.
+    pub(super) fn reload(&mut self, fx: &mut Effects) {
         self.reloaded_at = fx.now();
         let Some(Ok(key)) = self.controller_file.as_deref().map(directory::read_key) else {
             return;
@@ -92,7 +93,7 @@ impl Keys {
     pub(super) fn renew(
         &mut self,
         list: &[u8],
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) -> Result<KeysResponse, RenewKeysError> {
         let result = self.verifier.renew(list)?;
         let serial = self.verifier.keyring().list().serial;
@@ -109,14 +110,14 @@ impl Keys {
             let dir = self.store.dir();
             // Blocks on the disk, which is acceptable a few times a year.
             dir.write_durable(&dir.path(KEYS_LIST), &self.verifier.list_bytes())
-                .map_err(|error| RenewKeysError::NotKept { reason: with_sources(&error) })?;
+                .map_err(|error| RenewKeysError::NotSaved { reason: with_sources(&error) })?;
             self.is_unsaved = false;
         }
         Ok(KeysResponse { result, serial })
     }
 
-    /// Sends the key list to the peers. One that has a later list answers with it.
-    pub(super) fn gossip(&self, fx: &mut Fx) {
+    /// Sends the key list to peers. A peer with a newer list responds with that list.
+    pub(super) fn gossip(&self, fx: &mut Effects) {
         fx.input(Input::Notice(self.list()));
     }
 
@@ -135,7 +136,7 @@ impl Keys {
         }
     }
 
-    /// The newest `controller.key` of this node that the key list authorises.
+    /// Returns this node's newest controller key that the key list authorizes.
     pub(super) fn controller(&self) -> Option<&Arc<SecretKey>> {
         let keyring = self.verifier.keyring();
         self.controller.iter().find(|key| {
@@ -145,7 +146,7 @@ impl Keys {
     }
 
     /// Replaces the signatures of a revoked `controller.key` in a record that this node has applied.
-    pub(super) fn countersign(&self, record: &ChannelRecord, fx: &mut Fx) {
+    pub(super) fn countersign(&self, record: &ChannelRecord, fx: &mut Effects) {
         let Some(key) = self.controller() else { return };
         if let Some(record) =
             authority::countersign(&*self.verifier, record, |body| sign_directive_body(body, key))
@@ -154,7 +155,7 @@ impl Keys {
         }
     }
 
-    pub(super) fn sign_epoch(&self, epoch: Epoch, fx: &mut Fx) {
+    pub(super) fn sign_epoch(&self, epoch: Epoch, fx: &mut Effects) {
         if let Some(key) = self.controller() {
             fx.input(Input::Notice(sign_epoch(
                 epoch,
@@ -165,9 +166,9 @@ impl Keys {
         }
     }
 
-    pub(super) fn sign_kill(&self, expiry: &Kill, fx: &mut Fx) {
+    pub(super) fn sign_kill(&self, expiry: &Kill, fx: &mut Effects) {
         match self.controller().map(|key| cairn_trust::kill::sign(expiry, key)) {
-            // The kill that it ends may have been revoked.
+            // The kill switch that is expiring may have been revoked.
             Some(Ok(notice)) if self.verifier.kill(&notice).is_err() => {}
             Some(Ok(notice)) => fx.input(Input::Notice(notice)),
             Some(Err(error)) => tracing::error!(%error, "cannot sign the expiry of a kill switch"),
@@ -175,8 +176,8 @@ impl Keys {
         }
     }
 
-    /// Without `controller.key` no checkpoint is written, and the keys of events deduplicate instead.
-    pub(super) fn sign_checkpoint(&self, checkpoint: &TimerCheckpoint, fx: &mut Fx) {
+    /// Signs and gossips a timer checkpoint. Without `controller.key`, only event keys deduplicate timers.
+    pub(super) fn sign_checkpoint(&self, checkpoint: &TimerCheckpoint, fx: &mut Effects) {
         if let Some(key) = self.controller() {
             fx.input(Input::Notice(checkpoint.sign(key)));
         }
@@ -187,7 +188,7 @@ impl Keys {
         self.check_epoch();
     }
 
-    /// How long ago the current epoch began, by the wall clock.
+    /// Returns the wall-clock age of the current epoch.
     pub(super) fn epoch_age(&self) -> Option<Duration> {
         epoch_age(self.epoch.as_ref()?, SystemTime::now())
     }

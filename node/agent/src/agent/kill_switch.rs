@@ -12,16 +12,16 @@ use cairn_trust::identity::Verifier;
 use cairn_types::text::with_sources;
 use tokio::sync::oneshot;
 
+use super::effects::Effects;
 use super::error::KillError;
-use super::fx::Fx;
 use crate::telemetry::Metrics;
 
-/// How often files that could not be written are retried.
+/// Retry interval for failed file writes.
 const RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 type Reply = oneshot::Sender<Result<(), KillError>>;
 
-/// See the [module](self).
+/// Pending kill switch requests and file writes.
 pub(super) struct KillSwitches {
     live: Arc<LiveTable>,
     store: Store,
@@ -33,8 +33,12 @@ pub(super) struct KillSwitches {
     waiting: Vec<(Record, Reply)>,
 }
 
-/// What to disable in a version; `is_in` tells whether it has a rule in a fragment.
-pub(super) fn switched(disabled: &Disabled, is_in: impl Fn(&str, &str) -> bool) -> KillState {
+/// Resolves the rules to disable in a version. `is_in(rule, fragment)` returns whether the fragment has the
+/// rule.
+pub(super) fn resolve_disabled(
+    disabled: &Disabled,
+    is_in: impl Fn(&str, &str) -> bool,
+) -> KillState {
     KillState { kills: cairn_sdk::Kills::new(disabled.names(is_in)), changes: disabled.changes }
 }
 
@@ -56,8 +60,8 @@ impl KillSwitches {
         }
     }
 
-    /// Submits an operator's verified record. The answer comes once it is in effect here.
-    pub(super) fn submit(&mut self, record: Record, reply: Reply, kills: &Kills, fx: &mut Fx) {
+    /// Submits an operator's verified record. Replies once the record is in effect on this node.
+    pub(super) fn submit(&mut self, record: Record, reply: Reply, kills: &Kills, fx: &mut Effects) {
         if kills.outcome(&record).is_none() {
             fx.input(Input::Notice(record.notice()));
         }
@@ -71,20 +75,20 @@ impl KillSwitches {
         };
         for (record, reply) in self.waiting.extract_if(.., is_done) {
             if let Some(outcome) = kills.outcome(&record) {
-                let _ = reply.send(outcome.map_err(KillError::overtaken));
+                let _ = reply.send(outcome.map_err(KillError::superseded));
             }
         }
     }
 
-    /// The replica has refused the record that was just submitted, for example because it has too many.
+    /// Fails the latest submission after the replica has rejected it, for example at its record limit.
     pub(super) fn refused(&mut self, reason: String) {
         if let Some((_, reply)) = self.waiting.pop() {
             let _ = reply.send(Err(KillError::Refused { reason }));
         }
     }
 
-    /// A register is durable.
-    pub(super) fn stored(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Fx) {
+    /// Applies a kill switch register that has become durable.
+    pub(super) fn stored(&mut self, notice: &Notice, kills: &mut Kills, fx: &mut Effects) {
         let register = match self.verifier.kill(notice) {
             Ok(register) => register,
             Err(error) => {
@@ -101,13 +105,13 @@ impl KillSwitches {
         self.answer(kills);
     }
 
-    /// The replica has dropped a register, because all its records are signed by revoked keys. Returns its
-    /// latest record if that is an expiry.
+    /// Removes a register that the replica dropped because all its records are signed by revoked keys.
+    /// Returns its latest record if that is an expiry.
     pub(super) fn revoked(
         &mut self,
         notice: &Notice,
         kills: &mut Kills,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) -> Option<Kill> {
         let register = Register::decode(notice).ok()?;
         kills.remove(&register, fx.now());
@@ -116,7 +120,12 @@ impl KillSwitches {
     }
 
     /// Enables a rule whose revoked kill switch was not replaced.
-    pub(super) fn lapsed(&mut self, Kill { channel, rule, .. }: &Kill, kills: &Kills, fx: &mut Fx) {
+    pub(super) fn lapsed(
+        &mut self,
+        Kill { channel, rule, .. }: &Kill,
+        kills: &Kills,
+        fx: &mut Effects,
+    ) {
         tracing::warn!(
             channel,
             rule,
@@ -125,13 +134,14 @@ impl KillSwitches {
         self.apply(channel, kills, fx);
     }
 
-    fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Fx) {
+    fn apply(&mut self, channel: &str, kills: &Kills, fx: &mut Effects) {
         fx.report();
         // A later activation applies the kill switches itself.
         let Some(live) = self.live.load(channel) else { return };
-        let switched =
-            switched(&kills.disabled(channel), |rule, fragment| live.has_rule_in(rule, fragment));
-        let Err(error) = self.live.set_kills(channel, &switched, self.store.dir()) else {
+        let disabled = resolve_disabled(&kills.disabled(channel), |rule, fragment| {
+            live.has_rule_in(rule, fragment)
+        });
+        let Err(error) = self.live.set_kills(channel, &disabled, self.store.dir()) else {
             self.unwritten.remove(channel);
             return;
         };
@@ -147,8 +157,8 @@ impl KillSwitches {
         }
     }
 
-    /// Retries the files that could not be written, when that is due.
-    pub(super) fn poll(&mut self, kills: &Kills, fx: &mut Fx) {
+    /// Retries failed file writes periodically.
+    pub(super) fn poll(&mut self, kills: &Kills, fx: &mut Effects) {
         if fx.now() >= self.retry_at {
             self.unwritten.clone().iter().for_each(|channel| self.apply(channel, kills, fx));
         }

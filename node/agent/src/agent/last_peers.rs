@@ -1,7 +1,7 @@
 //! `STATE/peers`: a few peers of a controller, which it dials after a restart.
 //!
 //! Agents are not in the coordinator's registry, and a controller needs no seeds. Without this file it would
-//! consider itself alone until an agent dials it, and commands would succeed without counting any.
+//! consider itself alone until an agent dials it, and commands would succeed without counting any agents.
 
 use cairn_coordinator::NodeRecord;
 use cairn_gossip::{Member, Replica};
@@ -10,7 +10,7 @@ use cairn_store::Store;
 const FILE: &str = "peers";
 const PEERS_MAX: usize = 3;
 
-/// See the [module](self).
+/// The persisted peer list.
 pub(super) struct LastPeers {
     store: Store,
     saved: Vec<Member>,
@@ -21,7 +21,7 @@ impl LastPeers {
         LastPeers { store, saved: Vec::new() }
     }
 
-    /// The peers of the last run. Lines that do not parse are skipped.
+    /// Returns the peers saved by the previous process, skipping invalid lines.
     pub(super) fn read(&self) -> Vec<NodeRecord> {
         let text = std::fs::read_to_string(self.store.dir().path(FILE)).unwrap_or_default();
         let record = |line: &str| {
@@ -31,7 +31,7 @@ impl LastPeers {
         text.lines().filter_map(record).take(PEERS_MAX).collect()
     }
 
-    /// Saves some connected peers if they have changed. The last ones stay while there are none.
+    /// Saves a few connected peers if they have changed. Keeps the previous list while no peer is connected.
     pub(super) fn save(&mut self, replica: &Replica) {
         let connected =
             replica.view().into_iter().filter_map(|(member, is_up)| is_up.then_some(member));

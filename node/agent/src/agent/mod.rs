@@ -1,34 +1,33 @@
 //! One running node.
 //!
-//! [`start`] opens the state directory, serves what was live last, and spawns one event loop. The loop feeds
-//! the two pure cores, `cairn_core::Agent` and `cairn_control::Control`, and routes their outputs to
+//! [`start`] opens the state directory, serves the last live versions, and spawns one event loop. The loop
+//! feeds the two pure cores, `cairn_core::Agent` and `cairn_control::Control`, and routes their outputs to
 //! components. Each component owns its state, and none imports the loop. Callers hold an [`AgentHandle`].
 //!
 //! | module | owns |
 //! |---|---|
 //! | `event_loop` | the two cores, the timers, and the routing |
-//! | `fx`, `event`, `completion` | what components, callers and tasks send to the loop |
+//! | `effects`, `event`, `completion` | messages from components, callers and tasks to the loop |
 //! | `disk` | writes in flight, and a full disk |
 //! | `peers`, `clock_skew`, `fleet_file` | links, credentials, peers' clocks, and the fleet's id |
 //! | `consumers`, `publishers`, `retention` | sessions, waiting publishes, and the event log's health |
-//! | `uploads`, `proposals` | bundles and directives whose callers wait |
+//! | `uploads`, `proposals` | pending bundle uploads and directives |
 //! | `activation`, `prestaging`, `retry` | staged versions, and retries after local faults |
 //! | `files`, `compare` | plain files on disk, and the commands that check and reload them |
 //! | `probes`, `command` | health probes of servers without an SDK, and child processes |
 //! | `kill_switch` | the kill switches that local games read |
-//! | `reports`, `surveys`, `survey_requests` | local games' reports, and questions between nodes about them |
+//! | `reports`, `surveys`, `survey_requests` | local games' reports, and cross-node queries about them |
 //! | `keys` | the key list and `controller.key` |
-//! | `coordination`, `watcher`, `last_peers` | the watch of the coordinator, write-backs, and whom to dial |
+//! | `coordination`, `watcher`, `last_peers` | the coordinator watch, write-backs, and peer discovery |
 //! | `archive` | the passes that reconcile etcd with this node |
 //! | `drain` | a graceful shutdown |
-//! | `bundle_intake`, `directive_intake`, `versions`, `aside`, `election` | the handle's work outside the loop |
+//! | `bundle_intake`, `directive_intake`, `versions`, `dead_letter`, `election` | the handle's work outside the loop |
 //! | `recovery`, `advertised`, `games`, `api_file` | the state directory, the gossip address, and the files for games |
 
 mod activation;
 mod advertised;
 mod api_file;
 mod archive;
-mod aside;
 mod bundle_intake;
 mod cache;
 mod census_file;
@@ -39,10 +38,12 @@ mod completion;
 mod config;
 mod consumers;
 mod coordination;
+mod dead_letter;
 mod deadlines;
 mod directive_intake;
 mod disk;
 mod drain;
+mod effects;
 mod election;
 mod error;
 mod event;
@@ -50,7 +51,6 @@ mod event_loop;
 mod files;
 mod fleet_file;
 mod floor_file;
-mod fx;
 mod games;
 mod handle;
 mod intake;
@@ -84,10 +84,10 @@ use tokio::net::TcpListener;
 
 use advertised::advertised;
 pub use api_file::announce_api;
-pub use aside::AsideError;
 #[doc(hidden)]
 pub use config::Defects;
 pub use config::{AgentConfig, Limits};
+pub use dead_letter::DeadLetterError;
 pub use error::{
     AddBundleError, ConsumeError, Ended, KillError, NoCoordinator, ProposeError, PublishError,
     RenewKeysError, StartError, Stopped,
@@ -100,16 +100,13 @@ pub use request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
 pub use survey_requests::SurveyError;
-pub(crate) use timer_channels::{Timed, TimedChannels};
+pub(crate) use timer_channels::{TimerChannel, TimerChannels};
 
-/// Channels that one agent may serve.
+/// Maximum number of channels that one agent may serve.
 const CHANNELS_MAX: usize = 64;
 
-/// Start an agent. When it returns, the agent listens and answers reads with what was live last,
-/// whether or not anybody else can be reached.
-///
-/// # Errors
-/// A [`StartError`]; nothing runs and nothing stays bound then.
+/// Starts an agent. On return, it is listening and serves the last live versions, even if no peer or
+/// coordinator is reachable. On error, no task is running and no port stays bound.
 pub async fn start(config: AgentConfig) -> Result<AgentHandle, StartError> {
     check(&config)?;
     let credentials = Credentials::open(config.credentials.clone())?;
@@ -132,7 +129,7 @@ fn check(config: &AgentConfig) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Whether an agent can serve these channels.
+/// Validates the number and names of an agent's channels.
 pub fn check_channels(channels: &[String]) -> Result<(), StartError> {
     if channels.is_empty() || channels.len() > CHANNELS_MAX {
         let count = channels.len().to_string();
@@ -150,7 +147,7 @@ fn refuse(setting: &'static str, value: &str, reason: &str) -> Result<(), StartE
     Err(StartError::Setting { setting, value: value.to_owned(), reason: reason.to_owned() })
 }
 
-/// Bind the gossip port. Without a secret of the cluster only this machine may hear it.
+/// Binds the gossip port. Without a cluster secret or certificate, only loopback addresses are allowed.
 async fn listen(
     addr: SocketAddr,
     files: &CredentialFiles,
@@ -164,3 +161,7 @@ async fn listen(
     let bound = listener.local_addr().map_err(bind)?;
     Ok((listener, bound))
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::DeadLetterError as AsideError;

@@ -15,19 +15,19 @@ use cairn_types::status::{LockedOut, SeedStatus};
 use tokio::sync::Semaphore;
 
 use super::clock_skew::Clocks;
+use super::effects::Effects;
 use super::fleet_file::FleetFile;
-use super::fx::Fx;
 use crate::link::{LinkEvent, Links};
 use cairn_control::archive::identity::FleetMismatch;
 
-/// How often the credential files are checked for changes.
+/// Interval at which the credential files are checked for changes.
 const RELOAD_PERIOD: Duration = Duration::from_secs(30);
 
-/// Most pieces of content that are read and compressed at a time. It bounds the threads and the memory that
-/// serving a large version takes from the host's games.
+/// Maximum number of content pieces that are read and compressed concurrently. Bounds the threads and memory
+/// that serving a large version takes from the host's games.
 const CONTENT_THREADS_MAX: usize = 2;
 
-/// See the [module](self).
+/// The links to peers, with their credentials and clock readings.
 pub(super) struct Peers {
     links: Links,
     fleet: FleetFile,
@@ -35,7 +35,7 @@ pub(super) struct Peers {
     reloaded_at: Time,
     clocks: Clocks,
     store: Store,
-    /// Most background tasks beside which content is still read for a peer.
+    /// Content requests from peers are dropped while this many background tasks are running.
     reads_count_max: usize,
     content_threads: Arc<Semaphore>,
 }
@@ -64,25 +64,25 @@ impl Peers {
         &mut self.links
     }
 
-    /// Handles an event of the links, and appends the inputs for the core.
-    pub(super) fn happened(&mut self, event: LinkEvent, inputs: &mut Vec<Input>) {
+    /// Handles a link event, and appends the resulting inputs for the core.
+    pub(super) fn handle(&mut self, event: LinkEvent, inputs: &mut Vec<Input>) {
         let before = self.fleet();
-        self.links.happened(event, inputs);
+        self.links.handle_event(event, inputs);
         if self.fleet() != before {
             self.fleet.save(self.links.fleet());
         }
     }
 
-    /// The fleet that this node belongs to.
+    /// Returns the fleet that this node belongs to.
     pub(super) fn fleet(&self) -> Option<FleetId> {
         self.links.fleet()
     }
 
-    /// Adopts a fleet's id, unless this node has one. Returns this node's id.
+    /// Adopts a fleet id, unless this node has one. Returns this node's fleet id.
     pub(super) fn join(
         &mut self,
         fleet: Option<FleetId>,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) -> Result<Option<FleetId>, FleetMismatch> {
         let mut inputs = Vec::new();
         self.links.join(fleet, &mut inputs)?;
@@ -109,7 +109,7 @@ impl Peers {
         at: Option<&Address>,
         class: Class,
         frame: &Frame,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         if matches!(&frame.body, Body::BlobChunk { bytes, .. } if bytes.len() >= deflate::BYTES_MIN)
         {
@@ -123,7 +123,7 @@ impl Peers {
     }
 
     /// Sends batches from the log. Never dropped: the core counts them as sent, and bounds how many are in flight.
-    pub(super) fn send_events(&self, to: &Peer, batches: Vec<u64>, fx: &mut Fx) {
+    pub(super) fn send_events(&self, to: &Peer, batches: Vec<u64>, fx: &mut Effects) {
         let Some(queue) = self.links.queue(to) else { return };
         let store = self.store.clone();
         fx.tasks().spawn_blocking(move || match store.batches(&batches) {
@@ -134,13 +134,13 @@ impl Peers {
         });
     }
 
-    /// Sends a piece of content. Under load the request is dropped, and the peer asks again.
+    /// Sends a piece of content. Under load the request is dropped, and the peer retries.
     pub(super) fn send_content(
         &self,
         to: &Peer,
         (digest, offset, length): (Digest, u32, u32),
         trace: Option<String>,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let store = self.store.clone();
         let read = move || {
@@ -157,12 +157,17 @@ impl Peers {
         self.send_off_loop(to, read, fx);
     }
 
-    /// Makes, compresses and queues a frame of content on another thread.
-    fn send_off_loop(&self, to: &Peer, make: impl FnOnce() -> Frame + Send + 'static, fx: &mut Fx) {
+    /// Builds, compresses and queues a content frame on a blocking thread.
+    fn send_off_loop(
+        &self,
+        to: &Peer,
+        make: impl FnOnce() -> Frame + Send + 'static,
+        fx: &mut Effects,
+    ) {
         let queue = self.links.queue(to).filter(|_| fx.tasks().len() < self.reads_count_max);
         let (Some(queue), threads) = (queue, self.content_threads.clone()) else { return };
         fx.tasks().spawn(async move {
-            let _turn = threads.acquire().await;
+            let _permit = threads.acquire().await;
             let send = move || queue.offer(Class::Bulk, &[make()]);
             if let Err(error) = tokio::task::spawn_blocking(send).await {
                 tracing::debug!(%error, "content was not sent; the peer requests it again");
@@ -170,7 +175,7 @@ impl Peers {
         });
     }
 
-    pub(super) fn send_time(&mut self, to: Peer, fx: &mut Fx) {
+    pub(super) fn send_time(&mut self, to: Peer, fx: &mut Effects) {
         self.send(to, None, Class::Member, &Frame::new(Body::Clock { time_ms: wall_ms() }), fx);
     }
 
@@ -179,7 +184,7 @@ impl Peers {
     }
 
     /// Runs the periodic work that is due.
-    pub(super) fn poll(&mut self, replica: &Replica, fx: &mut Fx) {
+    pub(super) fn poll(&mut self, replica: &Replica, fx: &mut Effects) {
         self.fleet.save(self.links.fleet());
         let now = fx.now();
         if now.since(self.reloaded_at) >= RELOAD_PERIOD {
@@ -207,22 +212,22 @@ impl Peers {
                 );
             }
         }
-        // Also without news: a certificate ends by itself.
+        // Recheck even if no file changed, because certificates expire.
         self.links.recheck();
     }
 
-    /// The configured seeds that do not answer, and why.
+    /// Returns the configured seeds that are unreachable, with the reasons.
     pub(super) fn unreached_seeds(&self, replica: &Replica) -> Vec<SeedStatus> {
         let unreached = replica.config().seeds.iter().filter_map(|seed| {
             Some(SeedStatus {
                 addr: seed.to_string(),
-                reason: self.links.unreached(seed)?.to_owned(),
+                reason: self.links.seed_error(seed)?.to_owned(),
             })
         });
         unreached.collect()
     }
 
-    /// Sends what is queued, and closes all links.
+    /// Flushes and closes all links.
     pub(super) async fn finish(self) {
         self.links.finish().await;
     }

@@ -1,7 +1,8 @@
-//! Versions are staged when they are stored, before a directive asks for them, so that a release is a swap.
+//! Stages versions as soon as they are stored, before a directive names them, so that activation is only a
+//! swap.
 //!
-//! Only the newest version of each served rule set is prestaged, one at a time. A version that cannot be staged
-//! waits for a directive, which reports why.
+//! Only the newest version of each served rule set is prestaged, one at a time. A failure is retried and
+//! reported only when a directive names the version.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -16,7 +17,7 @@ pub(super) struct Prestaging {
     ready: BTreeMap<String, Digest>,
     /// The next version of each rule set, with its trace.
     next: BTreeMap<String, (Digest, Option<String>)>,
-    /// When the running one started.
+    /// Start time of the prestaging in progress.
     busy_since: Option<Instant>,
 }
 
@@ -46,7 +47,7 @@ impl Prestaging {
         Some((ruleset, digest, trace))
     }
 
-    /// Ends the running version. Returns when it started.
+    /// Ends the prestaging in progress, and returns its start time.
     pub(super) fn finish(&mut self) -> Option<Instant> {
         self.busy_since.take()
     }
@@ -55,21 +56,22 @@ impl Prestaging {
         self.ready.insert(ruleset, digest);
     }
 
-    /// Whether a version is kept in memory although no directive names it.
+    /// Returns whether a version is kept in memory although no directive names it.
     pub(super) fn keeps(&self, digest: &Digest) -> bool {
         self.ready.values().any(|ready| ready == digest)
     }
 
-    /// Bundles go from the disk, and their images with them.
-    pub(super) fn forget(&mut self, removed: &[Digest]) {
+    /// Drops the prestaged versions whose bundles are being removed from disk.
+    pub(super) fn remove(&mut self, removed: &[Digest]) {
         self.ready.retain(|_, ready| !removed.contains(ready));
     }
 }
 
-/// Whether no later version of its rule set is here.
+/// Returns whether `head` is the newest fully stored version of its rule set.
 fn is_newest(replica: &Replica, head: &BundleHead) -> bool {
     let order = |head: &BundleHead| (head.published_ms, head.bundle.digest);
-    let is_whole = |digest: &&Digest| replica.bundle(digest).is_some_and(|bundle| bundle.complete);
-    let others = replica.bundles().filter(is_whole).filter_map(|digest| replica.head(digest));
+    let is_complete =
+        |digest: &&Digest| replica.bundle(digest).is_some_and(|bundle| bundle.complete);
+    let others = replica.bundles().filter(is_complete).filter_map(|digest| replica.head(digest));
     others.filter(|other| other.ruleset == head.ruleset).all(|other| order(other) <= order(head))
 }

@@ -22,7 +22,7 @@ impl Proposals {
         waiting.push((order(Some(record)), reply));
     }
 
-    /// Answers the callers whose directive is durable, and those whom a durable one has beaten.
+    /// Replies to the callers whose directive is durable, or has lost to a durable directive.
     pub(super) fn answer(&mut self, replica: &Replica, channel: &str) {
         let Some(waiting) = self.0.get_mut(channel) else { return };
         let durable = replica.channel(channel);
@@ -30,7 +30,7 @@ impl Proposals {
         for ((generation, _, digest), reply) in
             waiting.extract_if(.., |(order, _)| *order <= highest)
         {
-            let answer = match durable
+            let result = match durable
                 .is_some_and(|record| record.chain.iter().any(|one| one.digest() == digest))
             {
                 true => Ok(()),
@@ -39,11 +39,11 @@ impl Proposals {
                     Err(ProposeError::Conflict { channel: channel.to_owned(), expected, actual })
                 }
             };
-            let _ = reply.send(answer);
+            let _ = reply.send(result);
         }
     }
 
-    /// Answers the callers of a directive that the replica has refused.
+    /// Fails the callers of a directive that the replica has rejected.
     pub(super) fn refuse(&mut self, directive: Option<Digest>, reason: &str) {
         for waiting in self.0.values_mut() {
             for (_, reply) in waiting.extract_if(.., |((.., digest), _)| Some(*digest) == directive)

@@ -7,8 +7,8 @@ use cairn_trust::identity::idempotency;
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
 
+use super::effects::Effects;
 use super::error::PublishError;
-use super::fx::Fx;
 use super::request::{PublishEvent, Published};
 
 type Reply = oneshot::Sender<Result<Vec<Published>, PublishError>>;
@@ -20,10 +20,10 @@ struct Call {
     reply: Reply,
 }
 
-/// See the [module](self). The core answers every request, and limits how many wait.
+/// Pending publish calls. The core responds to every request, and limits the number pending.
 #[derive(Default)]
 pub(super) struct Publishers {
-    /// By the request number of the first event.
+    /// Keyed by the request number of the first event.
     waiting: BTreeMap<u64, Call>,
     next_request: u64,
 }
@@ -35,21 +35,21 @@ impl Publishers {
         events: Vec<PublishEvent>,
         mut trace: Option<String>,
         reply: Reply,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let (first, count, time_ms) = (self.next_request, events.len(), wall_ms());
         self.next_request += count as u64;
         self.waiting
             .insert(first, Call { results: vec![None; count], missing_count: count, reply });
-        let publish = |(request, one): (u64, PublishEvent)| {
-            let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = one;
-            let idempotency = one.idempotency.as_deref().map(idempotency);
-            let routing = Routing { channel, is_forwarded: false, may_repeat: one.may_repeat };
+        let publish = |(request, item): (u64, PublishEvent)| {
+            let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = item;
+            let idempotency = item.idempotency.as_deref().map(idempotency);
+            let routing = Routing { channel, is_forwarded: false, may_repeat: item.may_repeat };
             let event = Event { topic, payload, key, idempotency, time_ms, routing };
             Publish {
                 request,
                 event,
-                has_fleet_key: one.has_fleet_key,
+                has_fleet_key: item.has_fleet_key,
                 context,
                 level,
                 timeout,
@@ -88,7 +88,7 @@ impl Publishers {
     }
 }
 
-/// All events, or one error. It says that nothing was stored only if that holds for every event.
+/// Combines per-event results. The error is `Unconfirmed` if any event may have been stored.
 fn combine(results: Vec<Result<Published, PublishError>>) -> Result<Vec<Published>, PublishError> {
     let may_be_stored =
         |result: &&Result<_, _>| matches!(result, Ok(_) | Err(PublishError::Unconfirmed { .. }));

@@ -12,14 +12,15 @@ use cairn_trust::identity::{Identity, Verifier, blobs_of};
 
 use super::error::StartError;
 
-/// What an agent starts with.
+/// The state recovered at startup.
 pub(super) struct Opened {
     pub(super) identity: Identity,
     pub(super) store: Store,
     pub(super) recovered: Recovered,
 }
 
-/// Opens the store. One whose database is lost begins again, as another node; what was live stays so.
+/// Opens the store. If the database is corrupt, starts an empty one under a new node id, and keeps the live
+/// versions.
 pub(super) fn open(
     dir: &Arc<StateDir>,
     verifier: &Arc<Verifier>,
@@ -68,13 +69,13 @@ fn identity(dir: &StateDir) -> Result<Identity, StartError> {
     })
 }
 
-/// What games on this machine read, for a channel whose record is lost.
+/// Rebuilds a lost activation record from the files that local games read.
 fn last_live(dir: &StateDir, channel: &str) -> Option<ActivationRecord> {
     let read = |path: PathBuf| {
         let live = LiveRecord::decode(&std::fs::read(path).ok()?).ok()?;
         (live.channel == channel).then_some(live)
     };
-    // Games that cannot read the later one have the last version that they can.
+    // Games with an older SDK may be on an earlier version, so take the highest generation.
     let paths = record_paths(dir.root(), channel);
     let newest = paths.filter_map(read).max_by_key(|live| live.generation)?;
     let LiveRecord { generation, digest, version, .. } = newest;

@@ -1,7 +1,8 @@
 //! The Unix sockets on which games that evaluate in process send their [reports](cairn_sdk::report).
 //!
-//! A game that can read a channel's files can reach the socket beside them. It is not trusted: a malformed frame
-//! closes its connection, and the number of connections, their memory and their share of a core are limited.
+//! A game that can read a channel's files can reach the socket beside them. Games are not trusted: a
+//! malformed frame closes its connection, and the number of connections, their memory and their CPU time are
+//! limited.
 
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
@@ -17,16 +18,16 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
-/// Most connections to one socket. Further games wait in its backlog.
+/// Maximum number of connections per socket. Further games wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 512;
-/// The time in which a frame must arrive once it has begun.
+/// Timeout for receiving the rest of a frame.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
-/// The cost of reading a frame, which is not measured.
+/// Assumed cost of reading a frame.
 const FRAME_COST: Duration = Duration::from_micros(20);
-/// After this much work, all connections pause for [`REST_FACTOR`] times as long.
+/// After this much work, all connections pause for [`PAUSE_FACTOR`] times as long.
 const WORK_MAX: Duration = Duration::from_millis(2);
-const REST_FACTOR: u32 = 9;
-/// The pause after a failed accept, such as for lack of descriptors.
+const PAUSE_FACTOR: u32 = 9;
+/// Backoff after a failed accept, such as when file descriptors are exhausted.
 const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A bound socket. Dropping it removes its file.
@@ -37,14 +38,14 @@ pub(super) struct Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        // The next start replaces one that is left.
+        // The next start replaces a leftover socket file.
         let _ = fs::remove_file(&self.path);
     }
 }
 
 impl Socket {
-    /// Binds the socket of a state directory or a games directory. Without it games keep their rules, so a failure
-    /// is only logged.
+    /// Binds the socket of a state directory or a games directory. Games work without it, so a failure is
+    /// only logged.
     pub(super) fn bind(dir: &Path, mode: u32) -> Option<Socket> {
         let path = socket_path(dir);
         let bind = || -> io::Result<UnixListener> {
@@ -67,7 +68,7 @@ impl Socket {
     pub(super) async fn serve(self, live: Arc<LiveTable>) {
         // Both sockets together take one share of the descriptors.
         let connections_max = crate::descriptors::share(2 * CONNECTIONS_MAX) / 2;
-        let (mut connections, worked) = (JoinSet::new(), Arc::new(Mutex::new(Duration::ZERO)));
+        let (mut connections, busy_time) = (JoinSet::new(), Arc::new(Mutex::new(Duration::ZERO)));
         let mut has_warned = false;
         loop {
             let accepted = tokio::select! {
@@ -81,11 +82,11 @@ impl Socket {
                     "too many readers report to this agent; gates will not see further ones, or their signals"
                 );
             }
-            let (live, worked) = (live.clone(), worked.clone());
+            let (live, busy_time) = (live.clone(), busy_time.clone());
             match accepted {
                 Ok((stream, _)) => drop(connections.spawn(async move {
                     let mut presence = None;
-                    if let Err(error) = read(stream, &live, &worked, &mut presence).await {
+                    if let Err(error) = read(stream, &live, &busy_time, &mut presence).await {
                         let kind = error.kind();
                         if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
                             presence.iter().for_each(Presence::close);
@@ -105,7 +106,7 @@ impl Socket {
 async fn read(
     mut stream: UnixStream,
     live: &LiveTable,
-    worked: &Mutex<Duration>,
+    busy_time: &Mutex<Duration>,
     presence: &mut Option<Presence>,
 ) -> io::Result<()> {
     loop {
@@ -117,14 +118,15 @@ async fn read(
         }
         let mut body = vec![0; length];
         tokio::time::timeout(FRAME_TIMEOUT, stream.read_exact(&mut body)).await??;
-        throttled(worked, || {
-            Report::decode(&body).map(|report| report.map(|report| take(report, live, presence)))
+        throttled(busy_time, || {
+            Report::decode(&body)
+                .map(|report| report.map(|report| handle_report(report, live, presence)))
         })
         .await?;
     }
 }
 
-fn take(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
+fn handle_report(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
     // A game may start with its own rules. It reports again when it switches to this node's.
     let Some(live) = table.load(&report.game.channel) else { return };
     if presence.is_none() {
@@ -144,14 +146,15 @@ fn take(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
     live.record_report(report);
 }
 
-/// Runs `work` in turn with all other connections. The lock is fair, so a flood delays nobody by more than a turn.
-async fn throttled<T>(worked: &Mutex<Duration>, work: impl FnOnce() -> T) -> T {
-    let mut worked = worked.lock().await;
-    if *worked >= WORK_MAX {
-        tokio::time::sleep(std::mem::take(&mut *worked).min(10 * WORK_MAX) * REST_FACTOR).await;
+/// Runs `work` under the CPU budget that all connections share. The lock is fair, so a flooding connection
+/// delays each other one by at most one turn.
+async fn throttled<T>(busy_time: &Mutex<Duration>, work: impl FnOnce() -> T) -> T {
+    let mut busy_time = busy_time.lock().await;
+    if *busy_time >= WORK_MAX {
+        tokio::time::sleep(std::mem::take(&mut *busy_time).min(10 * WORK_MAX) * PAUSE_FACTOR).await;
     }
     let began = Instant::now();
     let done = work();
-    *worked += began.elapsed() + FRAME_COST;
+    *busy_time += began.elapsed() + FRAME_COST;
     done
 }

@@ -14,26 +14,26 @@ use tokio::sync::mpsc;
 use super::completion::Completion;
 use super::error::{ConsumeError, PublishError};
 
-/// Most bytes of an idempotency key.
+/// Maximum size of an idempotency key.
 pub const IDEMPOTENCY_BYTES_MAX: usize = 256;
 
-/// The facts that decide whether clients may name a channel of events.
+/// The state that determines whether clients may scope events to a channel.
 #[derive(Debug, Clone)]
 pub struct EventChannel {
-    /// Whether this node has a record of it.
+    /// Whether this node has a record of the channel.
     pub has_record: bool,
-    /// Whether this node would have one if the fleet did.
+    /// Whether this node has synchronized with the fleet, so that `has_record` is reliable.
     pub is_synchronized: bool,
-    /// The members that would deliver its events to every consumer.
+    /// The members that are too old to filter by channel, and would deliver its events to every consumer.
     pub older_agents: Option<String>,
 }
 
-/// A cluster event to publish here.
+/// A request to publish an event.
 #[derive(Debug, Clone)]
 pub struct PublishEvent {
-    /// What consumers filter by: 1 to 128 bytes.
+    /// The topic that consumers filter by: 1 to 128 bytes.
     pub topic: String,
-    /// Only consumers of this channel receive it; without one, all do.
+    /// Restricts delivery to the consumers of this channel. `None` delivers to all.
     pub channel: Option<String>,
     /// Opaque bytes, at most 16 KiB.
     pub payload: Bytes,
@@ -47,17 +47,14 @@ pub struct PublishEvent {
     pub may_repeat: bool,
     /// The publisher's cursor, when the event depends on what it has read.
     pub context: Option<Cursor>,
-    /// What must be durable before the call returns.
+    /// The durability level to reach before the call returns.
     pub level: Level,
-    /// How long to wait for that. Beyond it the outcome is unknown: retry with the same key.
+    /// Timeout for reaching `level`. After it, the outcome is unknown: retry with the same idempotency key.
     pub timeout: Duration,
 }
 
 impl PublishEvent {
-    /// What is wrong with an event whatever the agent's state is.
-    ///
-    /// # Errors
-    /// The first limit that it exceeds.
+    /// Validates the size limits and the topic, independently of the agent's state.
     pub fn check(&self) -> Result<(), PublishError> {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
         for (what, actual, limit) in [
@@ -88,11 +85,11 @@ impl PublishEvent {
 /// An accepted event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Published {
-    /// Its position in the log.
+    /// The event's stream and sequence number.
     pub dot: Dot,
     /// The id that clients see: see [`Event::id`].
     pub id: Dot,
-    /// The level that was reached: the one that was asked for, never a weaker one.
+    /// The durability level reached, which is never weaker than requested.
     pub level: Level,
     /// Whether this was a retry, answered with the id of the first call.
     pub repeated: bool,
@@ -101,15 +98,14 @@ pub struct Published {
 /// One event for one consumer.
 #[derive(Debug, Clone)]
 pub struct Delivery {
-    /// Its position in the log. [`Event::id`] makes its id from this.
+    /// The event's stream and sequence number, from which [`Event::id`] derives its id.
     pub dot: Dot,
-    /// The event.
     pub event: Event,
-    /// The cursor once this event's effect is committed.
+    /// The cursor to acknowledge once this event's effect is committed.
     pub cursor: Cursor,
 }
 
-/// A live consuming session. Dropping it ends the session; the stored cursor stays.
+/// An open consumer session. Dropping it ends the session, but keeps the stored cursor.
 pub struct Consumer {
     pub(crate) name: String,
     pub(crate) cursor: Cursor,
@@ -123,39 +119,38 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// The consumer's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where this session started.
+    /// Returns the cursor at which this session started.
     pub fn start(&self) -> &Cursor {
         &self.cursor
     }
 
-    /// What it missed before that, because it was away for longer than events are kept.
+    /// Returns the gap of missed events, if the consumer was offline for longer than the retention period.
     pub fn gap(&self) -> Option<Gap> {
         self.gap
     }
 
-    /// Whether this agent had no cursor under its name.
+    /// Returns whether this agent had no stored cursor for the consumer.
     pub fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// The next event. `None` when the session ended: replaced by another, or the agent stopped.
+    /// Receives the next event. Returns `None` once the session was replaced or the agent has stopped.
     ///
     /// Cancel-safe: a dropped call loses nothing.
     pub async fn recv(&mut self) -> Option<Delivery> {
         self.deliveries.recv().await
     }
 
-    /// Whether the session ended because another one took the name: it does not come back.
+    /// Returns whether another session took over the name, in which case the client should not reconnect.
     pub fn is_replaced(&self) -> bool {
         self.is_replaced.load(Relaxed)
     }
 
-    /// The next event, if one is waiting.
+    /// Returns the next event, if one is ready.
     pub fn try_recv(&mut self) -> Option<Delivery> {
         self.deliveries.try_recv().ok()
     }
@@ -163,7 +158,7 @@ impl Consumer {
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        // The loop is gone when the agent stopped: then there is no session either.
+        // Sending fails only after the agent has stopped.
         let _ = self.dropped.send(Completion::SessionDropped(self.session));
     }
 }
@@ -174,5 +169,5 @@ impl std::fmt::Debug for Consumer {
     }
 }
 
-/// A reply that the loop owes to a consumer.
+/// The loop's response to a request to open a consumer.
 pub(crate) type ConsumeReply = Result<Consumer, ConsumeError>;

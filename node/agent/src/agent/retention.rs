@@ -9,60 +9,60 @@ use cairn_store::{Store, StoreError};
 use cairn_types::status::LogStatus;
 use tokio::sync::oneshot;
 
-use super::aside::{again, batches, count, events, off_loop};
 use super::completion::Completion;
+use super::dead_letter::{batches, count, events, republish_request, run_blocking};
 use super::disk::Disk;
-use super::fx::Fx;
+use super::effects::Effects;
 use super::publishers::Publishers;
 use crate::telemetry::Metrics;
 
-/// What a host took so soon after its start, without knowing which epoch it is, is published again
-/// without asking: it was only slow to hear that.
-const YOUNG: Duration = Duration::from_secs(600);
+/// Events that are dead-lettered this soon after startup are republished automatically: the node accepted
+/// them before it had learned the current epoch.
+const STARTUP_GRACE: Duration = Duration::from_secs(600);
 
-/// What can be wrong with a log, the worst first.
+/// A health problem of the event log, in order of decreasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum LogProblem {
     Streams,
     Consumers,
-    SetAside,
-    Short,
+    DeadLetters,
+    ShortRetention,
 }
 
-impl Trouble {
-    /// The limit of publishers well before it is reached, not when it is.
-    fn of(log: &LogStatus) -> Option<Trouble> {
+impl LogProblem {
+    /// Returns the most severe problem. Stream and consumer counts are reported from 75% of their limits.
+    fn of(log: &LogStatus) -> Option<LogProblem> {
         if log.streams >= log.streams_max / 4 * 3 {
-            return Some(Trouble::Streams);
+            return Some(LogProblem::Streams);
         }
         if log.consumers > 0 && log.consumers >= log.consumers_max / 4 * 3 {
-            return Some(Trouble::Consumers);
+            return Some(LogProblem::Consumers);
         }
         if log.set_aside > 0 {
-            return Some(Trouble::SetAside);
+            return Some(LogProblem::DeadLetters);
         }
-        (log.short && log.age_ms < log.age_max_ms / 4 * 3).then_some(Trouble::Short)
+        (log.short && log.age_ms < log.age_max_ms / 4 * 3).then_some(LogProblem::ShortRetention)
     }
 
     fn describe(self, log: &LogStatus) -> String {
         match self {
-            Trouble::Streams => format!(
+            LogProblem::Streams => format!(
                 "{} of {} event streams are in use, and new publishers are refused at the limit: \
                  install controller.key on every controller so that the leader can expire old \
                  streams, and run short-lived agents with --ephemeral",
                 log.streams, log.streams_max
             ),
-            Trouble::Consumers => format!(
+            LogProblem::Consumers => format!(
                 "{} of {} consumer names are in use, and new ones are refused at the limit: reuse names, delete them \
                  with `cairn events consumers --delete NAME`, or lower --keep-consumers",
                 log.consumers, log.consumers_max
             ),
-            Trouble::SetAside => format!(
+            LogProblem::DeadLetters => format!(
                 "{} events that this agent accepted while it was partitioned for days are \
                  dead-lettered: `cairn events aside` lists them",
                 log.set_aside
             ),
-            Trouble::Short => format!(
+            LogProblem::ShortRetention => format!(
                 "event retention is only {} min instead of {} h: {} of {} MiB are used; raise \
                  --event-log or lower --keep-events",
                 log.age_ms / 60_000,
@@ -74,7 +74,7 @@ impl Trouble {
     }
 }
 
-/// The warnings of `cairn status` about events.
+/// Returns the event-related warnings for `cairn status`.
 pub(super) fn warnings(core: &Agent, now: Time) -> Vec<String> {
     let waiting = core.waiting_consumers().take(5).map(|name| {
         format!(
@@ -87,8 +87,8 @@ pub(super) fn warnings(core: &Agent, now: Time) -> Vec<String> {
 
 /// Describes a key retention that is shorter than the documented four days.
 fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
-    let (kind, kept) = replica.missing_keys(now)?;
-    let (minutes, keys_max) = (kept.as_secs() / 60, replica.config().keys_max);
+    let (kind, retention) = replica.missing_keys(now)?;
+    let (minutes, keys_max) = (retention.as_secs() / 60, replica.config().keys_max);
     Some(match kind {
         cairn_gossip::KeyKind::Event => format!(
             "event keys are only guaranteed for {minutes} min instead of 4 days, so an older key may be \
@@ -101,29 +101,36 @@ fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
     })
 }
 
-/// See the [module](self).
+/// Monitors the event log and tracks dead-lettered events.
 pub(super) struct Retention {
     store: Store,
     metrics: Arc<Metrics>,
     delivered_count: u64,
-    set_aside: u64,
-    /// Something was put aside just after the start.
-    again: bool,
-    warned: Option<Trouble>,
+    dead_letters: u64,
+    /// Set when events are dead-lettered within the startup grace period.
+    republish_due: bool,
+    warned: Option<LogProblem>,
 }
 
 impl Retention {
     pub(super) fn recover(store: Store, metrics: Arc<Metrics>) -> Result<Retention, StoreError> {
-        let set_aside = count(&batches(&store)?);
-        Ok(Retention { store, metrics, delivered_count: 0, set_aside, again: false, warned: None })
+        let dead_letters = count(&batches(&store)?);
+        Ok(Retention {
+            store,
+            metrics,
+            delivered_count: 0,
+            dead_letters,
+            republish_due: false,
+            warned: None,
+        })
     }
 
-    pub(super) fn delivered(&mut self, count: u64) {
+    pub(super) fn record_delivered(&mut self, count: u64) {
         self.delivered_count += count;
         self.metrics.delivered(count);
     }
 
-    /// The events delivered here since the start.
+    /// Returns the number of events delivered on this node since startup.
     pub(super) fn delivered_count(&self) -> u64 {
         self.delivered_count
     }
@@ -141,73 +148,74 @@ impl Retention {
             streams_max: STREAMS_MAX,
             consumers,
             consumers_max,
-            set_aside: self.set_aside,
+            set_aside: self.dead_letters,
             short: replica.log_is_size_limited(),
             problem: None,
         };
-        status.problem = Trouble::of(&status).map(|trouble| trouble.describe(&status));
+        status.problem = LogProblem::of(&status).map(|kind| kind.describe(&status));
         status
     }
 
-    /// Says what is wrong with the log, once.
+    /// Logs each new problem once, updates the metrics, and republishes dead-lettered events if that is due.
     pub(super) fn poll(
         &mut self,
         core: &Agent,
         disk: &Disk,
         publishers: &mut Publishers,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let status = self.status(core, fx.now());
-        let trouble = Trouble::of(&status);
-        if trouble != std::mem::replace(&mut self.warned, trouble)
+        let kind = LogProblem::of(&status);
+        if kind != std::mem::replace(&mut self.warned, kind)
             && let Some(problem) = &status.problem
         {
             tracing::warn!("{problem}");
         }
         self.metrics.log((status.bytes, status.bytes_max), status.age_ms);
         self.metrics.events(status.streams, status.consumers, status.set_aside);
-        if disk.is_idle() && std::mem::take(&mut self.again) {
-            self.publish_again(core.replica().own().boot, publishers, fx);
+        if disk.is_idle() && std::mem::take(&mut self.republish_due) {
+            self.republish(core.replica().own().boot, publishers, fx);
         }
     }
 
-    /// The core puts own events aside: nobody else will ever take them.
-    pub(super) fn events_set_aside(&mut self, events: u64, now: Time) {
-        self.set_aside += events;
-        self.again = now.since(Time::ZERO) < YOUNG;
+    /// Records that the core dead-lettered local events because no peer would accept them anymore.
+    pub(super) fn on_dead_lettered(&mut self, events: u64, now: Time) {
+        self.dead_letters += events;
+        self.republish_due = now.since(Time::ZERO) < STARTUP_GRACE;
         tracing::warn!(events, "events dead-lettered: this agent was partitioned for too long");
     }
 
-    /// Records how many events are still set aside.
-    pub(super) fn left_aside(&mut self, count: u64) {
-        self.set_aside = count;
+    pub(super) fn set_dead_letter_count(&mut self, count: u64) {
+        self.dead_letters = count;
     }
 
-    /// What this very run put aside is published in the present epoch.
-    fn publish_again(&self, boot: u64, publishers: &mut Publishers, fx: &mut Fx) {
-        let aside = match batches(&self.store) {
-            Ok(aside) => aside,
+    /// Republishes the dead-lettered events of this boot in the current epoch.
+    fn republish(&self, boot: u64, publishers: &mut Publishers, fx: &mut Effects) {
+        let dead_letters = match batches(&self.store) {
+            Ok(dead_letters) => dead_letters,
             Err(error) => return tracing::error!(%error, "cannot read dead-lettered events"),
         };
-        for (key, batch) in aside.into_iter().filter(|(_, b)| b.stream.incarnation.boot == boot) {
-            let (reply, answer) = oneshot::channel();
+        for (key, batch) in
+            dead_letters.into_iter().filter(|(_, b)| b.stream.incarnation.boot == boot)
+        {
+            let (reply, response) = oneshot::channel();
             publishers.publish(
-                events(batch).map(|(dot, event)| again(dot, event)).collect(),
+                events(batch).map(|(dot, event)| republish_request(dot, event)).collect(),
                 None,
                 reply,
                 fx,
             );
-            let (store, internal) = (self.store.clone(), fx.completions());
+            let (store, completions) = (self.store.clone(), fx.completions());
             fx.tasks().spawn(async move {
-                if !matches!(answer.await, Ok(Ok(_))) {
+                if !matches!(response.await, Ok(Ok(_))) {
                     return;
                 }
-                let left = off_loop(store, move |store| {
+                let remaining = run_blocking(store, move |store| {
                     store.remove_dead_letter(key)?;
                     Ok(count(&batches(store)?))
                 });
-                match left.await {
-                    Ok(left) => drop(internal.send(Completion::SetAside(left))),
+                match remaining.await {
+                    Ok(remaining) => drop(completions.send(Completion::DeadLetters(remaining))),
                     Err(error) => tracing::error!(
                         %error,
                         "cannot remove republished events from the dead-letter queue"
@@ -223,9 +231,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_warns_before_its_limits_and_not_of_what_is_normal() {
+    fn warns_near_limits_but_not_in_normal_operation() {
         let hour = 3_600_000;
-        let well = LogStatus {
+        let healthy = LogStatus {
             events: 1,
             bytes: 900,
             bytes_max: 1_000,
@@ -235,25 +243,24 @@ mod tests {
             streams_max: 16_384,
             ..LogStatus::default()
         };
-        assert_eq!(Trouble::of(&well), None, "it is nearly full of what is nearly old enough");
-        let young = LogStatus { age_ms: 7 * hour, ..well.clone() };
-        assert_eq!(
-            Trouble::of(&young),
-            None,
-            "the log of an earlier release, whose age nobody noted"
-        );
+        assert_eq!(LogProblem::of(&healthy), None, "nearly full, but retention is nearly met");
+        let young = LogStatus { age_ms: 7 * hour, ..healthy.clone() };
+        assert_eq!(LogProblem::of(&young), None, "earlier releases did not record the log's age");
         let short = LogStatus { short: true, ..young };
-        assert_eq!(Trouble::of(&short), Some(Trouble::Short));
-        assert!(Trouble::Short.describe(&short).contains("only 420 min instead of 72 h"));
-        assert_eq!(Trouble::of(&LogStatus { age_ms: 60 * hour, ..short.clone() }), None);
-        assert_eq!(
-            Trouble::of(&LogStatus { set_aside: 3, ..short.clone() }),
-            Some(Trouble::SetAside)
+        assert_eq!(LogProblem::of(&short), Some(LogProblem::ShortRetention));
+        assert!(
+            LogProblem::ShortRetention.describe(&short).contains("only 420 min instead of 72 h")
         );
-        let names = |consumers| LogStatus { consumers, consumers_max: 4_096, ..well.clone() };
-        assert_eq!(Trouble::of(&names(3_071)), None);
-        assert_eq!(Trouble::of(&names(3_072)), Some(Trouble::Consumers));
-        let many = LogStatus { streams: 12_288, set_aside: 3, ..well };
-        assert_eq!(Trouble::of(&many), Some(Trouble::Streams));
+        assert_eq!(LogProblem::of(&LogStatus { age_ms: 60 * hour, ..short.clone() }), None);
+        assert_eq!(
+            LogProblem::of(&LogStatus { set_aside: 3, ..short.clone() }),
+            Some(LogProblem::DeadLetters)
+        );
+        let with_consumers =
+            |consumers| LogStatus { consumers, consumers_max: 4_096, ..healthy.clone() };
+        assert_eq!(LogProblem::of(&with_consumers(3_071)), None);
+        assert_eq!(LogProblem::of(&with_consumers(3_072)), Some(LogProblem::Consumers));
+        let many = LogStatus { streams: 12_288, set_aside: 3, ..healthy };
+        assert_eq!(LogProblem::of(&many), Some(LogProblem::Streams));
     }
 }

@@ -10,30 +10,30 @@ use cairn_core::{ActivationRecord, Agent, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
-/// Pause after the first failure; each further one doubles it.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-/// The longest pause: nobody waits longer than that once the fault is over.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Backoff after the first failure. Each further failure doubles it.
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+/// Maximum backoff, which bounds the recovery time once the fault clears.
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
-/// What is tried again.
+/// The operation to retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// To stage a version that is to go live.
+    /// Stage a version that is about to be activated.
     Stage(Digest),
-    /// To serve a version that is live on record: to games that map files too, and as machine code.
+    /// Restore the image and machine code of a version that is recorded as live.
     Serve(ActivationRecord),
 }
 
 impl Goal {
-    /// Whether the channel has not gone on to something else.
-    pub(super) fn is_wanted(&self, core: &Agent, channel: &str, generation: u64) -> bool {
+    /// Returns whether the goal still matches the channel's live or candidate version.
+    pub(super) fn is_current(&self, core: &Agent, channel: &str, generation: u64) -> bool {
         let channels = core.channels();
-        let Some(known) = channels.iter().find(|known| known.channel == channel) else {
+        let Some(state) = channels.iter().find(|state| state.channel == channel) else {
             return false;
         };
         match self {
-            Goal::Serve(record) => known.live.as_ref() == Some(record),
-            Goal::Stage(digest) => known.candidate.as_ref().is_some_and(|candidate| {
+            Goal::Serve(record) => state.live.as_ref() == Some(record),
+            Goal::Stage(digest) => state.candidate.as_ref().is_some_and(|candidate| {
                 candidate.generation == generation && candidate.digest == *digest
             }),
         }
@@ -45,34 +45,34 @@ struct Attempt {
     goal: Goal,
     fault: Option<StageFault>,
     failures: u32,
-    /// `None` while one is under way.
-    at: Option<Time>,
+    /// Time of the next attempt; `None` while an attempt is running.
+    due_at: Option<Time>,
 }
 
-/// What is tried again, by channel and generation.
+/// Pending retries, by channel and generation.
 #[derive(Debug, Default)]
 pub(super) struct Retries {
     attempts: BTreeMap<(String, u64), Attempt>,
 }
 
 impl Retries {
-    /// When the next attempt is due.
+    /// Returns the time of the next attempt.
     pub(super) fn next(&self) -> Option<Time> {
-        self.attempts.values().filter_map(|attempt| attempt.at).min()
+        self.attempts.values().filter_map(|attempt| attempt.due_at).min()
     }
 
-    /// Why a generation is not live yet, if this machine is at fault.
+    /// Returns the local fault that keeps a generation from going live, if any.
     pub(super) fn fault(&self, channel: &str, generation: u64) -> Option<&StageFault> {
         self.attempts.get(&(channel.to_owned(), generation))?.fault.as_ref()
     }
 
-    /// Something is to be done as soon as there is time for it.
-    pub(super) fn soon(&mut self, channel: &str, generation: u64, goal: Goal, now: Time) {
-        let attempt = Attempt { goal, fault: None, failures: 0, at: Some(now) };
+    /// Schedules an immediate attempt.
+    pub(super) fn schedule(&mut self, channel: &str, generation: u64, goal: Goal, now: Time) {
+        let attempt = Attempt { goal, fault: None, failures: 0, due_at: Some(now) };
         self.attempts.insert((channel.to_owned(), generation), attempt);
     }
 
-    /// An attempt failed. Says whether that is news.
+    /// Records a failed attempt and schedules a retry. Returns whether the fault code changed.
     pub(super) fn failed(
         &mut self,
         (channel, generation): (&str, u64),
@@ -81,40 +81,40 @@ impl Retries {
         now: Time,
     ) -> bool {
         let attempt = self.attempts.entry((channel.to_owned(), generation));
-        let attempt = attempt.or_insert(Attempt { goal, fault: None, failures: 0, at: None });
-        let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempt.failures));
-        attempt.at = Some(now.plus(pause.min(PAUSE_MAX)));
+        let attempt = attempt.or_insert(Attempt { goal, fault: None, failures: 0, due_at: None });
+        let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(attempt.failures));
+        attempt.due_at = Some(now.plus(backoff.min(BACKOFF_MAX)));
         attempt.failures = attempt.failures.saturating_add(1);
-        let before = attempt.fault.replace(fault);
-        before.map(|fault| fault.code) != attempt.fault.as_ref().map(|fault| fault.code.clone())
+        let previous = attempt.fault.replace(fault);
+        previous.map(|fault| fault.code) != attempt.fault.as_ref().map(|fault| fault.code.clone())
     }
 
-    /// A bundle is whole again: nothing is to be waited for.
-    pub(super) fn hurry(&mut self, bundle: &Digest, now: Time) {
-        let concerned = |attempt: &&mut Attempt| match &attempt.goal {
+    /// Cancels the backoff of all attempts for a bundle that has just been repaired.
+    pub(super) fn retry_now(&mut self, bundle: &Digest, now: Time) {
+        let is_affected = |attempt: &&mut Attempt| match &attempt.goal {
             Goal::Stage(digest) => digest == bundle,
             Goal::Serve(record) => record.digest == *bundle,
         };
-        for attempt in self.attempts.values_mut().filter(concerned) {
-            attempt.at = attempt.at.map(|at| at.min(now));
+        for attempt in self.attempts.values_mut().filter(is_affected) {
+            attempt.due_at = attempt.due_at.map(|at| at.min(now));
         }
     }
 
-    /// What an attempt that ended was for.
     pub(super) fn goal(&self, channel: &str, generation: u64) -> Option<Goal> {
         Some(self.attempts.get(&(channel.to_owned(), generation))?.goal.clone())
     }
 
-    /// This generation and the ones before it need nothing any more.
-    pub(super) fn settled(&mut self, channel: &str, generation: u64) {
+    /// Removes the retries for this generation and all earlier generations.
+    pub(super) fn clear_through(&mut self, channel: &str, generation: u64) {
         self.attempts.retain(|(name, at), _| name != channel || *at > generation);
     }
 
-    /// The attempts that are due; they count as under way from now on.
+    /// Returns the attempts that are due, and marks them as running.
     pub(super) fn due(&mut self, now: Time) -> Vec<(String, u64, Goal)> {
-        let due = self.attempts.iter_mut().filter(|(_, one)| one.at.is_some_and(|at| at <= now));
+        let due =
+            self.attempts.iter_mut().filter(|(_, one)| one.due_at.is_some_and(|at| at <= now));
         due.map(|((channel, generation), attempt)| {
-            attempt.at = None;
+            attempt.due_at = None;
             (channel.clone(), *generation, attempt.goal.clone())
         })
         .collect()
@@ -126,29 +126,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_limit_and_a_fault_is_news_once() {
+    fn backoff_is_capped_and_each_fault_is_reported_once() {
         let mut retries = Retries::default();
         let goal = Goal::Stage(Digest([1; 32]));
         let fault = |code: &str| StageFault { code: code.to_owned(), detail: "why".to_owned() };
         let mut now = Time::ZERO;
-        let mut pauses = Vec::new();
+        let mut backoffs = Vec::new();
         for failure in 0..9 {
-            let is_news = retries.failed(("a/b", 3), goal.clone(), fault("host.disk"), now);
-            assert_eq!(is_news, failure == 0);
+            let is_new = retries.failed(("a/b", 3), goal.clone(), fault("host.disk"), now);
+            assert_eq!(is_new, failure == 0);
             let next = retries.next().unwrap();
             assert!(retries.due(Time(next.0 - 1)).is_empty());
             assert_eq!(retries.due(next), [("a/b".to_owned(), 3, goal.clone())]);
             assert_eq!(retries.next(), None, "one attempt at a time");
-            pauses.push(next.since(now).as_millis());
+            backoffs.push(next.since(now).as_millis());
             now = next;
         }
-        assert_eq!(pauses, [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
+        assert_eq!(backoffs, [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
         assert!(retries.failed(("a/b", 3), goal, fault("host.compiler"), now), "another fault");
         assert_eq!(retries.fault("a/b", 3), Some(&fault("host.compiler")));
         assert_eq!((retries.fault("a/b", 4), retries.fault("a/c", 3)), (None, None));
-        retries.settled("a/b", 2);
+        retries.clear_through("a/b", 2);
         assert!(retries.next().is_some());
-        retries.settled("a/b", 4);
+        retries.clear_through("a/b", 4);
         assert!(retries.next().is_none());
     }
 }

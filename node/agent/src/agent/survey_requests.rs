@@ -1,4 +1,5 @@
-//! The handle's side of a survey: it waits for the replies outside the event loop, and adds them up.
+//! The caller's side of a survey (a scatter-gather query): awaits and merges the replies outside the event
+//! loop.
 
 use std::time::Duration;
 
@@ -8,29 +9,25 @@ use cairn_types::preview::Preview;
 use cairn_types::traffic::{Coverage, Traffic};
 
 use super::error::Stopped;
-use super::event::{Opened, Request};
+use super::event::{OpenSurvey, Request};
 use super::handle::AgentHandle;
 use super::surveys::TIMEOUT_MAX;
 
-/// How long nodes get to report their traffic. The console asks every few seconds, and must not stall.
+/// Timeout for traffic reports. The console polls every few seconds and must not stall.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// Why no node was asked.
+/// The survey could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum SurveyError {
-    /// This node conducts too many surveys.
     #[error("too many previews and traffic queries are running on this agent")]
     Busy,
-    /// The agent has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
 impl AgentHandle {
-    /// What the games of a channel have done in its current generation, by version.
-    ///
-    /// # Errors
-    /// See [`SurveyError`]. Nodes that do not answer are listed in the result.
+    /// Returns the traffic of a channel's games in the current generation, by version. Nodes that do not
+    /// respond are listed in the result.
     pub async fn traffic(&self, channel: &str) -> Result<Traffic, SurveyError> {
         let mut traffic = Traffic { channel: channel.to_owned(), ..Traffic::default() };
         let add = |reply| {
@@ -43,10 +40,7 @@ impl AgentHandle {
         Ok(Traffic { coverage, ..traffic })
     }
 
-    /// What a published version would decide on the recent inputs of a channel's games.
-    ///
-    /// # Errors
-    /// As [`AgentHandle::traffic`].
+    /// Evaluates a published version against the recent inputs of a channel's games.
     pub async fn preview(
         &self,
         channel: &str,
@@ -77,8 +71,8 @@ impl AgentHandle {
             timeout_ms: timeout.as_millis() as u32,
             topic,
         };
-        let opened = self.ask(|reply| Request::Survey { question, reply }).await?;
-        let Opened { mut panel, mut replies } = opened.ok_or(SurveyError::Busy)?;
+        let opened = self.request(|reply| Request::Survey { question, reply }).await?;
+        let OpenSurvey { mut panel, mut replies } = opened.ok_or(SurveyError::Busy)?;
         while !panel.waiting.is_empty() {
             let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
             let (node, reply) = next.ok_or_else(|| self.stopped())?;

@@ -1,4 +1,5 @@
-//! Asks other nodes about their games, and answers their questions. See [`cairn_control::survey`].
+//! Sends and serves surveys: scatter-gather queries about the games on each node. See
+//! [`cairn_control::survey`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,38 +13,38 @@ use cairn_runtime::stage::Stager;
 use cairn_types::text::with_sources;
 use tokio::sync::mpsc;
 
-use super::completion::{Asker, Completion};
-use super::event::Opened;
-use super::fx::Fx;
+use super::completion::{Completion, Requester};
+use super::effects::Effects;
+use super::event::OpenSurvey;
 use super::peers::Peers;
 
-/// Most surveys that this node conducts at once. One more is refused.
+/// Maximum number of concurrent surveys from this node. Further surveys are rejected.
 const OPEN_MAX: usize = 16;
-/// Most previews that wait for their turn or their version. One more is refused.
+/// Maximum number of queued previews. Further previews are rejected.
 const PREVIEWS_MAX: usize = 4;
-/// The longest wait for replies. It is below the time after which an idle link is closed.
+/// Maximum survey timeout. It is below the idle timeout of links.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(45);
-/// After a preview, the next one waits this many times as long as it took: previews get a fifth of one core.
-const REST_FACTOR: u32 = 4;
+/// Cooldown after a preview, as a multiple of its duration. This limits previews to a fifth of one core.
+const COOLDOWN_FACTOR: u32 = 4;
 
-/// See the [module](self).
+/// This node's open surveys, and the previews that it has yet to run.
 pub(super) struct Surveys {
     live: Arc<LiveTable>,
     stager: Arc<Stager>,
     open: BTreeMap<u64, mpsc::Sender<(NodeId, Reply)>>,
     next_id: u64,
-    previews: VecDeque<Waiting>,
+    previews: VecDeque<QueuedPreview>,
     /// The candidates that the replica was last asked to fetch.
     prefetched: Vec<Digest>,
-    /// When the next preview may start; `None` while one runs.
+    /// Earliest start of the next preview; `None` while a preview is running.
     free_at: Option<Time>,
 }
 
-struct Waiting {
-    asker: Asker,
+struct QueuedPreview {
+    requester: Requester,
     channel: String,
     candidate: Digest,
-    /// Shortly before the asking node gives up, so that it learns the cause.
+    /// Slightly before the requester's timeout, so that the failure reason still reaches it.
     deadline: Time,
 }
 
@@ -60,15 +61,15 @@ impl Surveys {
         }
     }
 
-    /// Sends a question to a panel; `None` if too many surveys are open.
+    /// Sends a query to the selected nodes. Returns `None` if too many surveys are open.
     pub(super) fn open(
         &mut self,
         question: &SurveyRequest,
         panel: Panel,
         replica: &Replica,
         peers: &mut Peers,
-        fx: &mut Fx,
-    ) -> Option<Opened> {
+        fx: &mut Effects,
+    ) -> Option<OpenSurvey> {
         self.open.retain(|_, replies| !replies.is_closed());
         if self.open.len() >= OPEN_MAX {
             return None;
@@ -80,8 +81,8 @@ impl Surveys {
         for respondent in panel.waiting.values() {
             match &respondent.route {
                 Some((peer, addr)) => peers.send(*peer, Some(addr), Class::Event, &frame, fx),
-                None => self.asked(
-                    Asker { peer: replica.own(), id },
+                None => self.on_query(
+                    Requester { peer: replica.own(), id },
                     Ok(question.clone()),
                     replica,
                     peers,
@@ -89,11 +90,11 @@ impl Surveys {
                 ),
             }
         }
-        Some(Opened { panel, replies })
+        Some(OpenSurvey { panel, replies })
     }
 
-    /// A reply has arrived. One that is late or not asked for is dropped.
-    pub(super) fn replied(&self, from: Peer, id: u64, reply: Reply) {
+    /// Forwards a reply to its survey. Late and unsolicited replies are dropped.
+    pub(super) fn on_reply(&self, from: Peer, id: u64, reply: Reply) {
         if let Some(Err(error)) =
             self.open.get(&id).map(|replies| replies.try_send((from.node, reply)))
         {
@@ -101,23 +102,27 @@ impl Surveys {
         }
     }
 
-    /// A question has arrived.
-    pub(super) fn asked(
+    pub(super) fn on_query(
         &mut self,
-        asker: Asker,
+        requester: Requester,
         question: Result<SurveyRequest, Reply>,
         replica: &Replica,
         peers: &mut Peers,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
-        match question.and_then(|question| self.enqueue(asker, question, fx.now())) {
+        match question.and_then(|question| self.enqueue(requester, question, fx.now())) {
             Ok(()) => self.poll(replica, peers, fx),
-            Err(reply) => self.reply(asker, reply, replica, peers, fx),
+            Err(reply) => self.reply(requester, reply, replica, peers, fx),
         }
     }
 
-    /// Queues a preview, or returns the reply to a question that needs no waiting.
-    fn enqueue(&mut self, asker: Asker, question: SurveyRequest, now: Time) -> Result<(), Reply> {
+    /// Queues a preview, or returns the reply as `Err` if it is available immediately.
+    fn enqueue(
+        &mut self,
+        requester: Requester,
+        question: SurveyRequest,
+        now: Time,
+    ) -> Result<(), Reply> {
         let SurveyRequest { channel, timeout_ms, topic } = question;
         let live = self.live.load(&channel).ok_or_else(|| failed("it has no live version"))?;
         let Topic::Preview(candidate) = topic else {
@@ -130,8 +135,8 @@ impl Surveys {
             return Err(failed("it is busy with other previews"));
         }
         let timeout = Duration::from_millis(timeout_ms.into()).min(TIMEOUT_MAX);
-        self.previews.push_back(Waiting {
-            asker,
+        self.previews.push_back(QueuedPreview {
+            requester,
             channel,
             candidate,
             deadline: now.plus(timeout * 9 / 10),
@@ -141,69 +146,70 @@ impl Surveys {
 
     fn reply(
         &self,
-        Asker { peer, id }: Asker,
+        Requester { peer, id }: Requester,
         reply: Reply,
         replica: &Replica,
         peers: &mut Peers,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         if peer == replica.own() {
-            return self.replied(peer, id, reply);
+            return self.on_reply(peer, id, reply);
         }
         let frame = Frame::new(Body::Reply { id, body: reply.encode().into() });
         peers.send(peer, None, Class::Event, &frame, fx);
     }
 
-    /// When [`Surveys::poll`] is due.
+    /// Returns the time at which [`Surveys::poll`] is next due.
     pub(super) fn next_poll(&self, now: Time) -> Option<Time> {
-        let turn = self.free_at.filter(|at| *at > now && !self.previews.is_empty());
-        self.previews.iter().map(|one| one.deadline).chain(turn).min()
+        let next_start = self.free_at.filter(|at| *at > now && !self.previews.is_empty());
+        self.previews.iter().map(|one| one.deadline).chain(next_start).min()
     }
 
-    /// Fetches the candidates, starts the next preview whose candidate is here, and gives up on late ones.
-    pub(super) fn poll(&mut self, replica: &Replica, peers: &mut Peers, fx: &mut Fx) {
+    /// Prefetches candidates, starts the next preview whose candidate is stored, and fails expired previews.
+    pub(super) fn poll(&mut self, replica: &Replica, peers: &mut Peers, fx: &mut Effects) {
         let now = fx.now();
-        for one in std::mem::take(&mut self.previews) {
-            let bundle = replica.bundle(&one.candidate);
-            let is_here = bundle.as_ref().is_some_and(|bundle| bundle.complete);
-            let live = self.live.load(&one.channel);
-            if let Some(live) = live.filter(|_| is_here && self.free_at.is_some_and(|at| at <= now))
+        for queued in std::mem::take(&mut self.previews) {
+            let bundle = replica.bundle(&queued.candidate);
+            let is_stored = bundle.as_ref().is_some_and(|bundle| bundle.complete);
+            let live = self.live.load(&queued.channel);
+            if let Some(live) =
+                live.filter(|_| is_stored && self.free_at.is_some_and(|at| at <= now))
             {
                 self.free_at = None;
-                let run = run(self.stager.clone(), live, one.candidate);
+                let run = run(self.stager.clone(), live, queued.candidate);
                 fx.spawn(async move {
-                    let began = Instant::now();
-                    let (reply, took) = (run.await, began.elapsed());
-                    Some(Completion::Previewed { asker: one.asker, reply, took })
+                    let started = Instant::now();
+                    let (reply, took) = (run.await, started.elapsed());
+                    Some(Completion::Previewed { requester: queued.requester, reply, took })
                 });
-            } else if now < one.deadline {
-                self.previews.push_back(one);
+            } else if now < queued.deadline {
+                self.previews.push_back(queued);
             } else {
                 let reason = match bundle {
-                    _ if is_here => "it is busy with other previews",
+                    _ if is_stored => "it is busy with other previews",
                     Some(_) => "it has not finished fetching the version; try again",
                     None => "the version is not retained; publish it again",
                 };
-                self.reply(one.asker, failed(reason), replica, peers, fx);
+                self.reply(queued.requester, failed(reason), replica, peers, fx);
             }
         }
-        let wanted: Vec<Digest> = self.previews.iter().map(|one| one.candidate).collect();
-        if wanted != self.prefetched {
-            fx.input(Input::Prefetch(wanted.clone()));
-            self.prefetched = wanted;
+        let candidates: Vec<Digest> = self.previews.iter().map(|queued| queued.candidate).collect();
+        if candidates != self.prefetched {
+            fx.input(Input::Prefetch(candidates.clone()));
+            self.prefetched = candidates;
         }
     }
 
-    /// A preview has ended, after staging and evaluating for so long.
-    pub(super) fn previewed(
+    /// Sends the result of a finished preview and starts the cooldown.
+    pub(super) fn on_preview_done(
         &mut self,
-        (asker, reply, took): (Asker, Reply, Duration),
+        (requester, reply, took): (Requester, Reply, Duration),
         replica: &Replica,
         peers: &mut Peers,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
-        self.free_at = Some(fx.now().plus(took * REST_FACTOR));
-        self.reply(asker, reply, replica, peers, fx);
+        self.free_at = Some(fx.now().plus(took * COOLDOWN_FACTOR));
+        self.reply(requester, reply, replica, peers, fx);
         self.poll(replica, peers, fx);
     }
 }

@@ -18,17 +18,13 @@ use super::error::AddBundleError;
 
 use super::handle::AgentHandle;
 
-/// How long whoever publishes waits for those who watch the coordinator to tell it what it lost.
-const TOLD_AGAIN_WITHIN: Duration = Duration::from_secs(5);
-/// Between two looks at that.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// Time that a publish waits for the watching controllers to restore versions that the coordinator lost.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 impl AgentHandle {
-    /// The published versions of a rule set. A rebuilt controller learns them from agents after its coordinator has
-    /// started, so any that are missing there are registered first.
-    ///
-    /// # Errors
-    /// If the coordinator does not answer.
+    /// Returns the published versions of a rule set. A rebuilt controller learns them from agents after its
+    /// coordinator has started, so any that the coordinator is missing are registered first.
     pub async fn versions(
         &self,
         coordinator: &dyn Coordinator,
@@ -39,21 +35,20 @@ impl AgentHandle {
         let is_missing = |head: &BundleHead| {
             head.ruleset == ruleset && listed.iter().all(|one| one.version != head.bundle.version)
         };
-        if heads.iter().any(is_missing) && complete(self, coordinator).await.is_ok() {
+        if heads.iter().any(is_missing) && ensure_registered(self, coordinator).await.is_ok() {
             return coordinator.versions(ruleset).await;
         }
         Ok(listed)
     }
 }
 
-/// The content of a version, as far as this node knows: of its bundle, or because it was live on a
-/// channel.
-pub(super) async fn known(
+/// Looks up a version's digest in the local store: in the bundle heads, then in the channel histories.
+pub(super) async fn known_digest(
     agent: &AgentHandle,
     ruleset: &str,
     version: &str,
 ) -> Result<Option<Digest>, AddBundleError> {
-    let known = agent.all_known().await.map_err(AddBundleError::Stopped)?;
+    let known = agent.channel_views().await.map_err(AddBundleError::Stopped)?;
     let recorded = known.into_iter().map(|known| known.channel);
     let channels: BTreeSet<String> = recorded.chain(agent.channels().iter().cloned()).collect();
     let (ruleset, version) = (ruleset.to_owned(), version.to_owned());
@@ -76,9 +71,9 @@ pub(super) async fn known(
     .await
 }
 
-/// Returns once the coordinator has every version that the fleet knows. One that lost its data would
-/// take an old number for a new one.
-pub(super) async fn complete(
+/// Ensures that the coordinator has every version that the fleet knows. After data loss it would otherwise
+/// allow a version number to be reused.
+pub(super) async fn ensure_registered(
     agent: &AgentHandle,
     coordinator: &dyn Coordinator,
 ) -> Result<(), AddBundleError> {
@@ -86,44 +81,48 @@ pub(super) async fn complete(
     if has_newest(coordinator, &newest).await? {
         return Ok(());
     }
-    // Nobody else told it.
+    // No other controller restored the versions in time.
     let versions = read(agent, Store::versions).await?;
-    Ok(tell(coordinator, versions).await?)
+    Ok(register_missing(coordinator, versions).await?)
 }
 
-/// Waits until the coordinator has the newest versions of the fleet, which every node knows. Where one
-/// is missing it lost data, and older ones may be missing that this node never heard of: those who
-/// watch it tell it all of them, the newest last. False when they do not.
+/// Waits until the coordinator has the fleet's newest versions, which every node knows. Returns false on
+/// timeout.
+///
+/// A missing version means data loss, which may include older versions unknown to this node. The watching
+/// controllers register all of them again, newest last.
 async fn has_newest(
     coordinator: &dyn Coordinator,
     newest: &[BundleHead],
 ) -> Result<bool, CoordinatorError> {
-    let deadline = Instant::now() + TOLD_AGAIN_WITHIN;
+    let deadline = Instant::now() + RESTORE_TIMEOUT;
     loop {
-        let there =
+        let registered =
             newest.iter().map(|head| coordinator.has_version(&head.ruleset, &head.bundle.version));
-        if try_join_all(there).await?.into_iter().all(|there| there) {
+        if try_join_all(registered).await?.into_iter().all(|registered| registered) {
             return Ok(true);
         }
         if Instant::now() >= deadline {
             return Ok(false);
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_PERIOD).await;
     }
 }
 
-/// Registers those of `versions` that the coordinator lacks, the newest last.
-pub(super) async fn tell(
+/// Registers the versions that the coordinator is missing, newest last.
+pub(super) async fn register_missing(
     coordinator: &dyn Coordinator,
     versions: Vec<BundleHead>,
 ) -> Result<(), CoordinatorError> {
-    let mut there: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    let mut registered: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for ruleset in versions.iter().map(|head| head.ruleset.as_str()).collect::<BTreeSet<_>>() {
         let records = coordinator.versions(ruleset).await?;
-        there.insert(ruleset, records.into_iter().map(|record| record.version).collect());
+        registered.insert(ruleset, records.into_iter().map(|record| record.version).collect());
     }
     let is_missing = |head: &&BundleHead| {
-        !there.get(head.ruleset.as_str()).is_some_and(|there| there.contains(&head.bundle.version))
+        !registered
+            .get(head.ruleset.as_str())
+            .is_some_and(|registered| registered.contains(&head.bundle.version))
     };
     let mut missing: Vec<_> = versions.iter().filter(is_missing).collect();
     missing.sort_by_key(|head| head.published_ms);
@@ -143,7 +142,7 @@ pub(super) async fn tell(
                 );
             }
             Err(error @ CoordinatorError::Unreachable { .. }) => return Err(error),
-            // It stands in the way of nobody but this version.
+            // The error affects only this version.
             Err(error) => {
                 tracing::warn!(
                     ruleset,
@@ -157,13 +156,13 @@ pub(super) async fn tell(
     Ok(())
 }
 
-/// Reads the store where that may wait for the disk.
+/// Reads the store on a blocking thread.
 async fn read<T: Send + 'static>(
     agent: &AgentHandle,
-    look: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    query: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, AddBundleError> {
     let store = agent.shared.store.clone();
-    match tokio::task::spawn_blocking(move || look(&store)).await {
+    match tokio::task::spawn_blocking(move || query(&store)).await {
         Ok(Ok(found)) => Ok(found),
         Ok(Err(error)) => {
             let (code, reason) = ("store".to_owned(), error.to_string());
@@ -192,27 +191,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_coordinator_lost_is_told_again_and_the_rest_is_left_alone() {
+    async fn only_missing_versions_are_registered() {
         let coordinator = Embedded::in_memory();
         let (kept, lost) = (head("1.0.0", 5), head("1.1.0", 6));
         coordinator.register_version(VersionRecord::from(&kept)).await.unwrap();
-        // Somebody was faster with another content: it is told of, and hides no later version.
-        let taken = VersionRecord { digest: Digest::of(b"other"), ..VersionRecord::from(&lost) };
-        coordinator.register_version(taken.clone()).await.unwrap();
+        // Other content was registered first. The conflict is logged and does not block later versions.
+        let conflict = VersionRecord { digest: Digest::of(b"other"), ..VersionRecord::from(&lost) };
+        coordinator.register_version(conflict.clone()).await.unwrap();
         let last = head("1.2.0", 7);
-        tell(&*coordinator, vec![last.clone(), lost, kept.clone()]).await.unwrap();
-        let expected = vec![VersionRecord::from(&kept), taken, VersionRecord::from(&last)];
+        register_missing(&*coordinator, vec![last.clone(), lost, kept.clone()]).await.unwrap();
+        let expected = vec![VersionRecord::from(&kept), conflict, VersionRecord::from(&last)];
         assert_eq!(coordinator.versions("hunt").await, Ok(expected));
     }
 
     #[tokio::test]
-    async fn whoever_finds_the_newest_version_finds_all_others() {
+    async fn newest_version_is_registered_last() {
         let coordinator = Embedded::in_memory();
         let all: Vec<_> = (0..30).map(|minor| head(&format!("1.{minor}.0"), minor)).collect();
         let newest = &all[28..];
-        let (found, told) =
-            tokio::join!(has_newest(&*coordinator, newest), tell(&*coordinator, all.clone()));
-        assert_eq!((found, told), (Ok(true), Ok(())));
+        let (found, registered) = tokio::join!(
+            has_newest(&*coordinator, newest),
+            register_missing(&*coordinator, all.clone())
+        );
+        assert_eq!((found, registered), (Ok(true), Ok(())));
         assert_eq!(coordinator.versions("hunt").await.unwrap().len(), all.len());
     }
 }

@@ -14,29 +14,28 @@ use tokio::sync::{Notify, mpsc};
 use super::archive::{ArchiveError, Archiver};
 use super::event::Event;
 
-/// How often a watcher checks that the coordinator accepts writes.
+/// Interval between checks that the coordinator accepts writes.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
 
-/// How often a prefix that belongs to another fleet is checked again.
+/// Interval between rechecks of a prefix that belongs to another fleet.
 const FOREIGN_PERIOD: Duration = Duration::from_secs(2);
 
-/// Most watch events behind one check of the fleet's identity.
+/// Maximum number of watch events per fleet identity check.
 const BATCH_MAX: usize = 256;
 
-/// See the [module](self).
 pub(super) struct Watcher {
     pub(super) coordinator: Arc<dyn Coordinator>,
     pub(super) archiver: Option<Arc<Archiver>>,
     /// This node's entry in the registry.
     pub(super) node: NodeRecord,
-    /// The number of this watch.
+    /// Sequence number that distinguishes this watch from earlier watches.
     pub(super) watch: u64,
-    /// Bounded, so a coordinator that sends more than the loop takes is read more slowly.
+    /// Bounded, so that a busy event loop applies backpressure to the watch.
     pub(super) events: mpsc::WeakSender<Event>,
 }
 
 impl Watcher {
-    /// Runs until it is aborted. It does nothing but check while the coordinator is another fleet's.
+    /// Runs until aborted. While the coordinator belongs to another fleet, only its identity is rechecked.
     pub(super) async fn run(self) {
         let mut logged = None;
         loop {
@@ -62,7 +61,8 @@ impl Watcher {
         self.send(Event::Coordinator { watch: self.watch, event }).await
     }
 
-    /// Forwards the watch to the loop. `None` once the agent stops.
+    /// Forwards watch events to the event loop until the prefix turns out to be foreign. Returns `None` once
+    /// the agent stops.
     async fn forward(&self, identified: &Notify) -> Option<FleetMismatch> {
         let mut batches = self.coordinator.watch().ready_chunks(BATCH_MAX);
         let mut is_restored = false;
@@ -92,8 +92,8 @@ impl Watcher {
         }
     }
 
-    /// Runs before every record from the watch: the prefix is this fleet's, and after a reconnection the key
-    /// list and the kill switches are restored. Otherwise a version could go live without them.
+    /// Verifies that the prefix belongs to this fleet, and restores the key list and kill switches after a
+    /// reconnection. Runs before any record is forwarded, so that no version goes live without them.
     async fn check(&self, is_restored: bool) -> Option<Result<(), FleetMismatch>> {
         let Some(archiver) = &self.archiver else { return Some(Ok(())) };
         let mut was_unreachable = false;
@@ -120,7 +120,8 @@ impl Watcher {
     async fn maintain(&self, identified: &Notify) -> FleetMismatch {
         identified.notified().await;
         let probed = async {
-            // Held until this future is dropped. Registration is retried while the coordinator is away or refuses.
+            // Held until this future is dropped. Registration is retried while the coordinator is unavailable
+            // or rejects it.
             let registered = self.coordinator.register_node(self.node.clone()).await;
             if let Err(error) = &registered {
                 tracing::warn!(
@@ -132,7 +133,7 @@ impl Watcher {
             loop {
                 tokio::time::sleep(PROBE_PERIOD).await;
                 let refusal = match self.coordinator.probe_write().await {
-                    // The watch reports that.
+                    // The watch already reports unreachability.
                     Err(CoordinatorError::Unreachable { .. }) => continue,
                     probed => probed.err().map(|error| error.to_string()),
                 };

@@ -1,4 +1,4 @@
-//! An agent as the controller's host.
+//! The [`Host`] implementation for a running agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -21,20 +21,19 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use serde::Serialize;
 
-use super::host::{Broadcast, Host, KnownKeys, NotPublished, Sight};
+use super::host::{Broadcast, FireError, Host, KnownKeys, Snapshot};
 use super::versions::{Version, Versions};
-use crate::agent::{AgentHandle, PublishError, PublishEvent, Timed, TimedChannels};
+use crate::agent::{AgentHandle, PublishError, PublishEvent, TimerChannel, TimerChannels};
 
-/// For one event to become durable here.
+/// Timeout for an event to become durable locally.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest that an instant waits for its claim.
+/// Timeout for claiming an instant in etcd, which bounds the delay before it fires.
 const ETCD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
 pub(super) struct AgentHost {
     agent: AgentHandle,
     versions: Versions,
-    /// What is switched off now, by channel: it is off for late instants and older versions, too.
+    /// The current kill switches, by channel. They also apply to late instants and older versions.
     kills: Mutex<BTreeMap<String, Kills>>,
 }
 
@@ -44,25 +43,25 @@ impl AgentHost {
         AgentHost { agent, versions, kills: Mutex::default() }
     }
 
-    /// What a channel is to the timers; `None` while none of its versions is here. Adds the versions that
-    /// it looked at.
-    async fn view(&self, timed: Timed, looked_at: &mut BTreeSet<Digest>) -> Option<View> {
-        let Timed { channel, record, handled_ms, .. } = timed;
+    /// Builds the timers' view of a channel, and records the digests that it used. Returns `None` while none
+    /// of the channel's versions is stored locally.
+    async fn view(&self, state: TimerChannel, used: &mut BTreeSet<Digest>) -> Option<View> {
+        let TimerChannel { channel, record, handled_ms, .. } = state;
         let (mut versions, mut held_from_ms) = (Vec::new(), None);
         for directive in record.chain.iter().filter_map(|one| Directive::decode(&one.body).ok()) {
             let since_ms = i64::try_from(directive.time_ms).unwrap_or(i64::MAX);
             let digest = served(&directive).digest;
-            looked_at.insert(digest);
+            used.insert(digest);
             match self.versions.get(&channel, &digest).await {
-                Version::Here { timers, .. } => {
+                Version::Ready { timers, .. } => {
                     let generation = directive.generation;
                     versions.push(LiveVersion { generation, digest, since_ms, timers });
                 }
-                Version::Coming if versions.is_empty() => held_from_ms = Some(since_ms),
-                // No node ever served it, or what it left undone is nobody's business any more.
-                Version::Coming | Version::Refused => {}
+                Version::Pending if versions.is_empty() => held_from_ms = Some(since_ms),
+                // Either no node ever served this version, or its unfired instants no longer matter.
+                Version::Pending | Version::Rejected => {}
             }
-            // Older versions matter while something of their time may be left to do.
+            // Older versions matter only while they may have unhandled instants.
             if !versions.is_empty() && handled_ms.is_none_or(|handled_ms| since_ms <= handled_ms) {
                 break;
             }
@@ -75,7 +74,7 @@ impl AgentHost {
     }
 }
 
-/// The version that most nodes serve: during a release in steps the one that it leaves.
+/// Returns the version that most nodes serve, which is the baseline during a staged rollout.
 fn served(directive: &Directive) -> &BundleRef {
     directive.rollout.as_ref().map_or(&directive.target, |rollout| &rollout.baseline)
 }
@@ -89,17 +88,17 @@ struct Payload<'a> {
     instant_ms: i64,
     version: &'a str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    loot: Vec<Dropped<'a>>,
+    loot: Vec<LootDrop<'a>>,
     payload: BTreeMap<&'a str, JsonValue>,
 }
 
 #[derive(Serialize)]
-struct Dropped<'a> {
+struct LootDrop<'a> {
     item: &'a str,
     count: u32,
 }
 
-/// What an instant publishes: equal on every node.
+/// Evaluates the events of an instant. The result is identical on every node.
 fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> {
     let request = EvalRequest {
         trigger: Some(format!("timer.{}", instant.timer)),
@@ -107,7 +106,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
         context: BTreeMap::new(),
         seed: seed(&instant.digest, &instant.timer, instant.at_ms),
         player: 0,
-        // Whoever leads, wherever it runs: the whole fleet gets the same broadcast.
+        // Unscoped, so that the broadcast does not depend on the leader's location.
         location: Location::unscoped(),
         now_ms: Some(instant.at_ms),
         counters: BTreeMap::new(),
@@ -136,7 +135,7 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
             loot: outcome
                 .loot
                 .iter()
-                .map(|drop| Dropped { item: &drop.item, count: drop.count })
+                .map(|drop| LootDrop { item: &drop.item, count: drop.count })
                 .collect(),
             payload: outcome
                 .payload
@@ -151,16 +150,16 @@ fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> 
     Ok(broadcasts)
 }
 
-fn not_published(error: &PublishError) -> NotPublished {
+fn classify(error: &PublishError) -> FireError {
     match error {
-        PublishError::Stopped(_) => NotPublished::Stopped,
-        PublishError::Limit { .. } => NotPublished::Never(error.to_string()),
-        // A queue, a log or a disk that is full, an outcome that is unknown: they pass.
-        _ => NotPublished::Later(error.to_string()),
+        PublishError::Stopped(_) => FireError::Stopped,
+        PublishError::Limit { .. } => FireError::Permanent(error.to_string()),
+        // Transient errors: a full queue, log or disk, or an unknown outcome.
+        _ => FireError::Transient(error.to_string()),
     }
 }
 
-pub(super) async fn within<T, E: ToString>(
+pub(super) async fn with_timeout<T, E: ToString>(
     limit: Duration,
     request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {
@@ -173,7 +172,7 @@ impl Host for AgentHost {
         self.agent.campaign()
     }
 
-    fn led_by(&self, leadership: &Leadership) {
+    fn report_leadership(&self, leadership: &Leadership) {
         self.agent.report_leadership(leadership);
     }
 
@@ -187,34 +186,34 @@ impl Host for AgentHost {
         .boxed()
     }
 
-    fn look(&self) -> BoxFuture<'_, Option<Sight>> {
+    fn snapshot(&self) -> BoxFuture<'_, Option<Snapshot>> {
         async move {
-            let TimedChannels { now_ms, channels } = self.agent.timed().await.ok()?;
+            let TimerChannels { now_ms, channels } = self.agent.timer_channels().await.ok()?;
             let kills = channels.iter().map(|one| (one.channel.clone(), one.kills.clone()));
             *self.kills() = kills.collect();
             let mut views = Vec::with_capacity(channels.len());
-            let mut looked_at = BTreeSet::new();
+            let mut used = BTreeSet::new();
             for channel in channels {
-                views.extend(self.view(channel, &mut looked_at).await);
+                views.extend(self.view(channel, &mut used).await);
             }
-            self.versions.retain(|digest| looked_at.contains(digest));
-            Some(Sight { now_ms, views })
+            self.versions.retain(|digest| used.contains(digest));
+            Some(Snapshot { now_ms, views })
         }
         .boxed()
     }
 
-    fn rest(&self) {
+    fn clear_cache(&self) {
         self.versions.retain(|_| false);
     }
 
-    fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()> {
-        // Who leads next asks the keys of events then.
-        async move { self.agent.timers_handled(channel, until_ms).await.unwrap_or_default() }
+    fn gossip_checkpoint(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()> {
+        // If this fails, the next leader falls back on the event keys.
+        async move { self.agent.checkpoint_timers(channel, until_ms).await.unwrap_or_default() }
             .boxed()
     }
 
     fn is_lowest(&self) -> BoxFuture<'_, bool> {
-        async move { self.agent.is_stand_in().await.unwrap_or_default() }.boxed()
+        async move { self.agent.is_timer_fallback().await.unwrap_or_default() }.boxed()
     }
 
     fn broadcasts<'a>(
@@ -223,7 +222,7 @@ impl Host for AgentHost {
     ) -> BoxFuture<'a, Result<Vec<Broadcast>, String>> {
         async move {
             let version = self.versions.get(&instant.channel, &instant.digest).await;
-            let Version::Here { live, .. } = version else {
+            let Version::Ready { live, .. } = version else {
                 return Err(format!(
                     "version {} is no longer stored on this node",
                     instant.digest.short()
@@ -235,7 +234,7 @@ impl Host for AgentHost {
         .boxed()
     }
 
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
+    fn known_keys<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
         async move { self.agent.known_keys(keys.to_vec()).await.unwrap_or_default() }.boxed()
     }
 
@@ -248,7 +247,9 @@ impl Host for AgentHost {
         channel: &'a str,
     ) -> BoxFuture<'a, Result<Option<Progress>, String>> {
         match &self.agent.shared.archiver {
-            Some(archiver) => within(2 * ETCD_TIMEOUT, archiver.timer_progress(channel)).boxed(),
+            Some(archiver) => {
+                with_timeout(2 * ETCD_TIMEOUT, archiver.timer_progress(channel)).boxed()
+            }
             None => async { Ok(Some(Progress::default())) }.boxed(),
         }
     }
@@ -260,7 +261,7 @@ impl Host for AgentHost {
     ) -> BoxFuture<'a, Result<(), String>> {
         match &self.agent.shared.archiver {
             Some(archiver) => {
-                within(ETCD_TIMEOUT, archiver.store_timer_progress(channel, progress)).boxed()
+                with_timeout(ETCD_TIMEOUT, archiver.store_timer_progress(channel, progress)).boxed()
             }
             None => async { Ok(()) }.boxed(),
         }
@@ -270,14 +271,14 @@ impl Host for AgentHost {
         &self,
         broadcast: Broadcast,
         may_repeat: bool,
-    ) -> BoxFuture<'_, Result<Dot, NotPublished>> {
+    ) -> BoxFuture<'_, Result<Dot, FireError>> {
         async move {
             let key = broadcast.key;
             let event = PublishEvent {
                 topic: broadcast.topic,
                 channel: Some(broadcast.channel),
                 payload: broadcast.payload,
-                // A retry of ours whose first attempt went through gets that one's id.
+                // A retry returns the id of the first attempt, if that succeeded.
                 idempotency: Some(format!("{}@{}", key.scope, key.n)),
                 key: Some(key),
                 has_fleet_key: false,
@@ -290,7 +291,7 @@ impl Host for AgentHost {
                 .publish_event(event)
                 .await
                 .map(|done| done.dot)
-                .map_err(|error| not_published(&error))
+                .map_err(|error| classify(&error))
         }
         .boxed()
     }
@@ -334,15 +335,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_can_never_be_published_is_left_out() {
+    fn only_limit_errors_are_permanent() {
         let full = PublishError::Refused { reason: "1024 publishes wait".to_owned(), hint: "" };
         let log = PublishError::LogFull { actual_bytes: 2, limit_bytes: 1 };
         let late = PublishError::Timeout { timeout: PUBLISH_TIMEOUT };
         let unknown = PublishError::Unconfirmed { reason: String::new() };
-        for passes in [full, log, late, unknown] {
-            assert!(matches!(not_published(&passes), NotPublished::Later(_)), "{passes}");
+        for error in [full, log, late, unknown] {
+            assert!(matches!(classify(&error), FireError::Transient(_)), "{error}");
         }
         let large = PublishError::Limit { what: "payload bytes", actual: 2, limit: 1 };
-        assert!(matches!(not_published(&large), NotPublished::Never(_)));
+        assert!(matches!(classify(&large), FireError::Permanent(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! Reads and writes the leader's timer checkpoints, in etcd and by gossip. [`Ledger`] decides.
+//! Reads and writes the leader's timer checkpoints, in etcd and by gossip. The logic is in [`Ledger`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +11,12 @@ use tokio::time::Instant as Monotonic;
 
 use super::host::{Broadcast, Host};
 
-/// The period of gossiped checkpoints, which every node writes to disk. Event keys cover the rest.
+/// Interval between gossiped checkpoints, which every node writes to disk. Event keys deduplicate the
+/// instants in between.
 const GOSSIP_PERIOD: Duration = Duration::from_secs(600);
-/// The pause after a failed request, so that a slow etcd delays few instants.
+/// Backoff after a failed request, so that a slow etcd delays few instants.
 const BACKOFF: Duration = Duration::from_secs(3);
-/// A channel without any checkpoint waits for so many failed requests before it fires regardless.
+/// Number of failed requests after which a channel without a checkpoint fires anyway.
 const FAILURES_MAX: u32 = 3;
 
 /// The state of one term of leadership.
@@ -23,9 +24,9 @@ const FAILURES_MAX: u32 = 3;
 pub(super) struct Checkpoints {
     ledgers: BTreeMap<String, Ledger>,
     gossiped: BTreeMap<String, Monotonic>,
-    /// The last failed request, and the number of failures in a row.
+    /// Time of the last failed request, and the number of consecutive failures.
     failed: Option<(Monotonic, u32)>,
-    /// A stand-in writes nothing: it leads because etcd is unavailable.
+    /// False for a fallback leader, which does not write to etcd because etcd is unavailable.
     pub(super) is_elected: bool,
 }
 
@@ -77,7 +78,7 @@ impl Checkpoints {
         may_repeat
     }
 
-    /// An event of this instant is in the log.
+    /// Records that an event of this instant is in the log.
     pub(super) fn fired(&mut self, instant: &Instant, dot: Dot) {
         if let Some(ledger) = self.ledgers.get_mut(&instant.channel) {
             ledger.fired(Fired { instant_ms: instant.at_ms, dot });
@@ -110,7 +111,7 @@ impl Checkpoints {
             if let Some(completed_ms) = ledger.completed_ms()
                 && self.gossiped.get(channel).is_none_or(|at| at.elapsed() >= GOSSIP_PERIOD)
             {
-                host.handled(channel.to_owned(), completed_ms).await;
+                host.gossip_checkpoint(channel.to_owned(), completed_ms).await;
                 self.gossiped.insert(channel.to_owned(), Monotonic::now());
             }
             if let Some(record) = ledger.due(now_ms)

@@ -9,32 +9,32 @@ use cairn_control::rollout::Evidence;
 use cairn_merkle::Digest;
 use tokio::time::Instant;
 
-use super::agent_host::within;
+use super::agent_host::with_timeout;
 use crate::agent::AgentHandle;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The shortest pause between two writes of totals, and after an error.
-const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// Minimum interval between two writes of totals, and the backoff after an error.
+const INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// Large records are written less often, because etcd keeps every revision until it is compacted.
 const BYTES_PER_SECOND: u64 = 2_048;
 
-/// The last write for each channel, and when the next one may follow.
+/// Rate-limits the writes of each channel's evidence.
 #[derive(Default)]
 pub(super) struct EvidenceStore {
-    written: BTreeMap<String, (Evidence, Instant)>,
-    failed: Option<Instant>,
+    last_writes: BTreeMap<String, (Evidence, Instant)>,
+    failed_at: Option<Instant>,
 }
 
 impl EvidenceStore {
     async fn request<T>(&mut self, request: impl Future<Output = Result<T, String>>) -> Option<T> {
-        if self.failed.is_some_and(|at| at.elapsed() < PAUSE_MIN) {
+        if self.failed_at.is_some_and(|at| at.elapsed() < INTERVAL_MIN) {
             return None;
         }
         let result = request.await;
-        if let (Err(error), None) = (&result, self.failed) {
+        if let (Err(error), None) = (&result, self.failed_at) {
             tracing::warn!(error, "cannot access the stored evidence of a rollout; retrying");
         }
-        self.failed = result.is_err().then(Instant::now);
+        self.failed_at = result.is_err().then(Instant::now);
         result.ok()
     }
 
@@ -45,24 +45,24 @@ impl EvidenceStore {
         channel: &str,
         current: Evidence,
     ) -> Option<Evidence> {
-        self.written.remove(channel);
+        self.last_writes.remove(channel);
         Some(self.request(read(agent, channel)).await?.unwrap_or(current))
     }
 
-    /// Writes everything, whatever the pauses.
+    /// Writes all evidence, ignoring the rate limit.
     pub(super) async fn flush(
         mut self,
         agent: &AgentHandle,
         all: Vec<(String, Evidence)>,
         key: &SecretKey,
     ) {
-        self.written.clear();
+        self.last_writes.clear();
         for (channel, evidence) in all {
             self.store(agent, channel, evidence, key).await;
         }
     }
 
-    /// Writes new failures at once, and other changes after a pause.
+    /// Writes new failures immediately, and rate-limits other changes.
     pub(super) async fn store(
         &mut self,
         agent: &AgentHandle,
@@ -70,16 +70,17 @@ impl EvidenceStore {
         evidence: Evidence,
         key: &SecretKey,
     ) {
-        let is_due = self.written.get(&channel).is_none_or(|(stored, next)| {
+        let is_due = self.last_writes.get(&channel).is_none_or(|(stored, next)| {
             evidence.has_failures_since(stored) || (Instant::now() >= *next && evidence != *stored)
         });
         if !is_due {
             return;
         }
         let encoded = evidence.encode(&channel);
-        let pause = Duration::from_secs(encoded.len() as u64 / BYTES_PER_SECOND).max(PAUSE_MIN);
+        let interval =
+            Duration::from_secs(encoded.len() as u64 / BYTES_PER_SECOND).max(INTERVAL_MIN);
         if self.request(write(agent, &channel, encoded, key)).await.is_some() {
-            self.written.insert(channel, (evidence, Instant::now() + pause));
+            self.last_writes.insert(channel, (evidence, Instant::now() + interval));
         }
     }
 }
@@ -91,7 +92,7 @@ fn path(agent: &AgentHandle, channel: &str) -> PathBuf {
 
 async fn read(agent: &AgentHandle, channel: &str) -> Result<Option<Evidence>, String> {
     if let Some(archiver) = &agent.shared.archiver {
-        return within(TIMEOUT, archiver.evidence(channel)).await;
+        return with_timeout(TIMEOUT, archiver.evidence(channel)).await;
     }
     let path = path(agent, channel);
     match tokio::fs::read(&path).await {
@@ -110,9 +111,9 @@ async fn write(
     key: &SecretKey,
 ) -> Result<(), String> {
     if let Some(archiver) = &agent.shared.archiver {
-        return within(TIMEOUT, archiver.store_evidence(channel, encoded, key)).await;
+        return with_timeout(TIMEOUT, archiver.store_evidence(channel, encoded, key)).await;
     }
     let (dir, path) = (agent.store().dir().clone(), path(agent, channel));
-    let written = tokio::task::spawn_blocking(move || dir.write_durable(&path, &encoded)).await;
-    written.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    let result = tokio::task::spawn_blocking(move || dir.write_durable(&path, &encoded)).await;
+    result.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }

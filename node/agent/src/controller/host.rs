@@ -10,107 +10,111 @@ use cairn_gossip::{Dot, EventKey, Replication};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-/// See [`Host::known`].
+/// See [`Host::known_keys`].
 pub type KnownKeys = BTreeMap<EventKey, Option<Dot>>;
 
 /// One event that an instant causes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broadcast {
-    /// The outcome's name: the event's topic.
+    /// The name of the rule's outcome.
     pub topic: String,
-    /// The channel whose timer it is.
     pub channel: String,
     /// Canonical: equal instants give equal bytes.
     pub payload: Bytes,
-    /// Suppresses what another node publishes of the same instant.
+    /// Deduplicates the event if another node fires the same instant.
     pub key: EventKey,
 }
 
-/// Why an event was not published.
+/// A failure to publish a timer event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NotPublished {
-    /// It may go later: a queue or the log is full, the outcome is unknown.
-    Later(String),
-    /// It never will: what the rule set makes of the instant is over a limit.
-    Never(String),
-    /// The agent is gone.
+pub enum FireError {
+    /// Retryable: a queue or the log is full, or the outcome is unknown.
+    Transient(String),
+    /// Not retryable: the evaluation failed, or the event exceeds a limit.
+    Permanent(String),
+    /// The agent has stopped.
     Stopped,
 }
 
-/// What whoever leads sees when it looks.
+/// A snapshot of the clock and all channels.
 #[derive(Debug)]
-pub struct Sight {
-    /// The wall clock, in milliseconds since the Unix epoch; `None` while most peers say another time.
+pub struct Snapshot {
+    /// Wall-clock time in milliseconds since the Unix epoch; `None` while it disagrees with most peers.
     pub now_ms: Option<i64>,
-    /// Every channel of the cluster that has a version, served here or not.
+    /// Every channel of the cluster that has a version, served locally or not.
     pub views: Vec<View>,
 }
 
-/// A node, to its controller. One implementation runs on an agent, one in the tests.
+/// The node that a controller runs on: an agent, or a fake in tests.
 pub trait Host: Send + Sync + 'static {
-    /// Stand for controller.
+    /// Runs in the leader election.
     fn campaign(&self) -> BoxStream<'static, Leadership>;
 
-    /// Tell the node who leads.
-    fn led_by(&self, leadership: &Leadership);
+    /// Reports the current leader to the node.
+    fn report_leadership(&self, leadership: &Leadership);
 
-    /// Ticks when what is live on any channel may have changed. Ends with the agent.
+    /// Yields whenever a channel's live version may have changed. Ends when the agent stops.
     fn changes(&self) -> BoxStream<'static, ()>;
 
-    /// Look at the clock and at all channels. `None` when the agent is gone.
-    fn look(&self) -> BoxFuture<'_, Option<Sight>>;
+    /// Reads the clock and all channels. Returns `None` once the agent has stopped.
+    fn snapshot(&self) -> BoxFuture<'_, Option<Snapshot>>;
 
-    /// Let go what [`Host::look`] keeps in memory: this node does not lead any more.
-    fn rest(&self);
+    /// Frees the versions that [`Host::snapshot`] caches. Called when this node loses leadership.
+    fn clear_cache(&self);
 
-    /// Tell whoever leads later that every instant of a channel up to this one was handled. Never waits
-    /// for it.
-    fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()>;
+    /// Gossips to future leaders that every instant of a channel up to `until_ms` is handled. Does not wait
+    /// for replication.
+    fn gossip_checkpoint(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()>;
 
-    /// Whether this node is the live controller with the lowest id, or without any, the lowest long-lived agent.
+    /// Returns whether this node is the live controller with the lowest id or, if there is no live
+    /// controller, the lowest long-lived agent.
     fn is_lowest(&self) -> BoxFuture<'_, bool>;
 
-    /// The events of an instant.
+    /// Evaluates the events of an instant.
     ///
     /// # Errors
-    /// For people: the version is not here any more, or a rule refuses.
+    /// Returns a message if the version is no longer stored or the evaluation fails.
     fn broadcasts<'a>(
         &'a self,
         instant: &'a Instant,
     ) -> BoxFuture<'a, Result<Vec<Broadcast>, String>>;
 
-    /// Those of the keys that are in use, each with its event while that is in the log.
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys>;
+    /// Returns the keys that are already in use, each with its event id while the event is in the log.
+    fn known_keys<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys>;
 
-    /// The replication of these events. Empty when the agent is gone.
+    /// Returns the replication state of the events. Empty once the agent has stopped.
     fn replication(&self, events: Vec<Dot>) -> BoxFuture<'_, BTreeMap<Dot, Replication>>;
 
-    /// Reads a channel's checkpoint from etcd, within a few seconds.
+    /// Reads a channel's checkpoint from etcd, with a timeout of a few seconds.
     fn load_progress<'a>(
         &'a self,
         channel: &'a str,
     ) -> BoxFuture<'a, Result<Option<Progress>, String>>;
 
-    /// Writes it, within a second.
+    /// Writes a channel's checkpoint to etcd, with a timeout of one second.
     fn store_progress<'a>(
         &'a self,
         channel: &'a str,
         progress: Progress,
     ) -> BoxFuture<'a, Result<(), String>>;
 
-    /// Publishes an event, which is durable here when this returns.
+    /// Publishes an event, and waits until it is durable locally.
     fn publish(
         &self,
         broadcast: Broadcast,
         may_repeat: bool,
-    ) -> BoxFuture<'_, Result<Dot, NotPublished>>;
+    ) -> BoxFuture<'_, Result<Dot, FireError>>;
 
-    /// Put on the record that an instant was fired now, as `count` events.
+    /// Logs and counts an instant that fired `count` events.
     fn fired(&self, instant: &Instant, count: usize);
 
-    /// Put on the record that instants were left out.
+    /// Logs and counts skipped instants.
     fn skipped(&self, skipped: &Skipped);
 
-    /// Put on the record that an instant could not be fired at all.
+    /// Logs and counts an instant that failed permanently.
     fn failed(&self, instant: &Instant, reason: &str);
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{FireError as NotPublished, Snapshot as Sight};

@@ -2,28 +2,28 @@
 
 use cairn_coordinator::Leadership;
 
-/// How long nobody may be known to lead before the lowest live node stands in. Twice the time
-/// that an ordinary change of leader takes: standing in early would be harmless, but busy.
-pub const STAND_IN_AFTER_MS: i64 = 6_000;
+/// Time without a known leader before the lowest live node takes over. Twice a normal failover: an early
+/// takeover would be harmless, but wasteful.
+pub const FALLBACK_AFTER_MS: i64 = 6_000;
 
-/// What this node knows of leadership.
+/// This node's view of the leader election.
 #[derive(Debug)]
-pub struct Leading {
-    /// `None` while nobody is known to lead.
+pub struct LeaderState {
+    /// `None` while no leader is known.
     elected: Option<bool>,
-    /// Since when nobody is known to lead, by a clock that never jumps.
+    /// Monotonic time since which no leader has been known.
     lost_since_ms: i64,
 }
 
-impl Leading {
-    /// Nobody is known to lead, as of `now_ms`.
+impl LeaderState {
+    /// Starts without a known leader.
     #[must_use]
-    pub fn new(now_ms: i64) -> Leading {
-        Leading { elected: None, lost_since_ms: now_ms }
+    pub fn new(now_ms: i64) -> LeaderState {
+        LeaderState { elected: None, lost_since_ms: now_ms }
     }
 
-    /// The coordinator spoke.
-    pub fn told(&mut self, leadership: &Leadership, now_ms: i64) {
+    /// Applies an election result from the coordinator.
+    pub fn update(&mut self, leadership: &Leadership, now_ms: i64) {
         match leadership {
             Leadership::Leader { .. } => self.elected = Some(true),
             Leadership::Follower { .. } => self.elected = Some(false),
@@ -41,39 +41,43 @@ impl Leading {
         self.elected == Some(true)
     }
 
-    /// Whether the question who is the lowest live node matters now.
+    /// Returns whether there has been no leader for long enough that the lowest live node takes over.
     #[must_use]
-    pub fn may_stand_in(&self, now_ms: i64) -> bool {
-        self.elected.is_none() && now_ms.saturating_sub(self.lost_since_ms) >= STAND_IN_AFTER_MS
+    pub fn needs_fallback(&self, now_ms: i64) -> bool {
+        self.elected.is_none() && now_ms.saturating_sub(self.lost_since_ms) >= FALLBACK_AFTER_MS
     }
 
-    /// Whether this node leads: elected, or the lowest live node while nobody is.
+    /// Returns whether this node is the elected leader or the fallback leader.
     #[must_use]
-    pub fn leads(&self, lowest: bool, now_ms: i64) -> bool {
-        self.elected.unwrap_or_else(|| lowest && self.may_stand_in(now_ms))
+    pub fn is_leader(&self, lowest: bool, now_ms: i64) -> bool {
+        self.elected.unwrap_or_else(|| lowest && self.needs_fallback(now_ms))
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::LeaderState as Leading;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_node_stands_in_only_while_nobody_is_elected() {
+    fn lowest_node_leads_only_without_elected_leader() {
         let lost = || Leadership::Lost { reason: "gone".to_owned() };
-        let mut leading = Leading::new(0);
-        assert!(!leading.leads(true, STAND_IN_AFTER_MS - 1));
-        assert!(leading.leads(true, STAND_IN_AFTER_MS));
-        assert!(!leading.leads(false, STAND_IN_AFTER_MS));
-        leading.told(&Leadership::Follower { leader: "b".to_owned() }, 10_000);
-        assert!(!leading.leads(true, 1_000_000));
-        leading.told(&lost(), 1_000_000);
-        leading.told(&lost(), 1_005_000);
-        assert!(!leading.leads(true, 1_005_999), "counted from the first loss");
-        assert!(leading.leads(true, 1_006_000));
-        leading.told(&Leadership::Leader { term: 2 }, 1_006_001);
-        assert!(leading.leads(false, 1_006_001));
-        leading.told(&lost(), 1_006_002);
-        assert!(!leading.leads(true, 1_006_003), "a lost leadership ends at once");
+        let mut state = LeaderState::new(0);
+        assert!(!state.is_leader(true, FALLBACK_AFTER_MS - 1));
+        assert!(state.is_leader(true, FALLBACK_AFTER_MS));
+        assert!(!state.is_leader(false, FALLBACK_AFTER_MS));
+        state.update(&Leadership::Follower { leader: "b".to_owned() }, 10_000);
+        assert!(!state.is_leader(true, 1_000_000));
+        state.update(&lost(), 1_000_000);
+        state.update(&lost(), 1_005_000);
+        assert!(!state.is_leader(true, 1_005_999), "counted from the first loss");
+        assert!(state.is_leader(true, 1_006_000));
+        state.update(&Leadership::Leader { term: 2 }, 1_006_001);
+        assert!(state.is_leader(false, 1_006_001));
+        state.update(&lost(), 1_006_002);
+        assert!(!state.is_leader(true, 1_006_003), "a lost leadership ends at once");
     }
 }

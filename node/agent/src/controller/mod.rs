@@ -37,16 +37,16 @@ use tokio::task::JoinHandle;
 
 use crate::agent::AgentHandle;
 
-/// The longest wait for the coordinator at shutdown.
+/// Timeout for the final writes to the coordinator at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A running controller. Dropping it stops it: it resigns, and another node takes over.
+/// Handle to a running controller. When it is dropped, the controller resigns and another node takes over.
 #[derive(Debug)]
 #[must_use = "dropping the handle stops the controller"]
 pub struct ControllerHandle {
     timers: JoinHandle<()>,
-    releases: JoinHandle<()>,
-    /// Dropping it ends `releases`.
+    rollouts: JoinHandle<()>,
+    /// Dropping this sender stops the rollout task.
     running: Option<oneshot::Sender<()>>,
 }
 
@@ -54,7 +54,7 @@ impl ControllerHandle {
     /// Stores the evidence of running rollouts, and then stops.
     pub async fn stop(mut self) {
         self.running = None;
-        if tokio::time::timeout(STOP_TIMEOUT, &mut self.releases).await.is_err() {
+        if tokio::time::timeout(STOP_TIMEOUT, &mut self.rollouts).await.is_err() {
             tracing::warn!("stopping before the latest evidence of rollouts is stored");
         }
     }
@@ -63,16 +63,16 @@ impl ControllerHandle {
 impl Drop for ControllerHandle {
     fn drop(&mut self) {
         self.timers.abort();
-        self.releases.abort();
+        self.rollouts.abort();
     }
 }
 
-/// Stand for controller on behalf of a running agent, until the handle is dropped or the agent
+/// Spawns the controller's tasks, which run in the leader election until the handle is dropped or the agent
 /// stops.
 pub fn spawn(agent: AgentHandle) -> ControllerHandle {
     let host = Arc::new(agent_host::AgentHost::new(agent.clone()));
     let timers = tokio::spawn(run::run(host));
     let (running, stop) = oneshot::channel();
-    let releases = tokio::spawn(rollout_driver::run(agent, stop));
-    ControllerHandle { timers, releases, running: Some(running) }
+    let rollouts = tokio::spawn(rollout_driver::run(agent, stop));
+    ControllerHandle { timers, rollouts, running: Some(running) }
 }

@@ -11,7 +11,7 @@ use tokio::time::MissedTickBehavior;
 use super::evidence::EvidenceStore;
 use crate::agent::{AgentHandle, ProposeError};
 
-/// How often the control plane is asked for decisions.
+/// Interval between polls of the control plane for decisions.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The backoff after a directive could not be written.
 const BACKOFF: Duration = Duration::from_secs(2);
@@ -53,7 +53,7 @@ pub(super) async fn run(agent: AgentHandle, mut stop: oneshot::Receiver<()>) {
                     log(action, &directive);
                 }
                 Err(ProposeError::Stopped(_)) => return,
-                // Somebody else changed the channel. The next poll starts from that.
+                // The channel changed concurrently. The next poll sees the new state.
                 Err(ProposeError::Conflict { .. }) => {}
                 Err(error) => {
                     let (channel, error) = (directive.channel, error.to_string());

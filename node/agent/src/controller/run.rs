@@ -12,57 +12,55 @@ use futures::stream::BoxStream;
 use tokio::time::{Instant as Monotonic, sleep_until};
 
 use super::checkpoints::Checkpoints;
-use super::host::{Host, NotPublished, Sight};
-use super::leadership::Leading;
+use super::host::{FireError, Host, Snapshot};
+use super::leadership::LeaderState;
 
-/// Longest time between two looks at the clock: it may have been set.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// Maximum interval between clock reads, so that a clock step is noticed.
+const POLL_PERIOD: Duration = Duration::from_millis(500);
 
-/// A clock that is off by more milliseconds than this since the latest look at it was set, or the machine
-/// slept.
-const SET_MS: u64 = 60_000;
+/// A wall-clock jump larger than this between two polls means that the clock was set or the host was
+/// suspended.
+const CLOCK_STEP_MS: u64 = 60_000;
 
-/// Instants whose keys are looked up at once.
-const SURVEY_CHUNK: usize = 64;
+/// Number of instants whose keys are looked up in one batch.
+const LOOKUP_BATCH: usize = 64;
 
-/// Pauses between attempts to publish.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Bounds of the backoff between publish attempts.
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
-/// The loop's state.
-struct Run<H> {
+struct TimerLoop<H> {
     host: Arc<H>,
-    leading: Leading,
-    /// Whether this node leads.
-    leads: bool,
-    /// While it does, and its clock is right.
+    election: LeaderState,
+    is_leader: bool,
+    /// Present while this node is the leader and its clock agrees with its peers.
     timers: Option<Timers>,
-    /// When it looked last, and what its clock said, if that was right.
-    looked: (Monotonic, Option<i64>),
+    /// Monotonic time of the last poll, and the wall-clock time then, unless the clock was skewed.
+    last_poll: (Monotonic, Option<i64>),
     started: Monotonic,
     wake: Monotonic,
-    /// The next instant could not be published: not before this time again.
+    /// Retry time and current backoff, after the next instant failed to publish.
     retry: Option<(Monotonic, Duration)>,
     checkpoints: Checkpoints,
 }
 
-/// Lead, or wait to, until the agent is gone.
+/// Runs as leader or follower until the agent stops.
 pub(super) async fn run<H: Host>(host: Arc<H>) {
     let mut campaign = host.campaign();
     let mut changes = host.changes();
-    let mut run = Run::new(host);
+    let mut run = TimerLoop::new(host);
     while run.step(&mut campaign, &mut changes).await {}
 }
 
-impl<H: Host> Run<H> {
-    fn new(host: Arc<H>) -> Run<H> {
+impl<H: Host> TimerLoop<H> {
+    fn new(host: Arc<H>) -> TimerLoop<H> {
         let started = Monotonic::now();
-        Run {
+        TimerLoop {
             host,
-            leading: Leading::new(0),
-            leads: false,
+            election: LeaderState::new(0),
+            is_leader: false,
             timers: None,
-            looked: (started, Some(0)),
+            last_poll: (started, Some(0)),
             started,
             wake: started,
             retry: None,
@@ -70,49 +68,49 @@ impl<H: Host> Run<H> {
         }
     }
 
-    /// Wait for the next thing to happen and deal with it. `false`: the agent is gone.
+    /// Waits for one event and handles it. Returns false once the agent has stopped.
     async fn step(
         &mut self,
         campaign: &mut BoxStream<'static, Leadership>,
         changes: &mut BoxStream<'static, ()>,
     ) -> bool {
         let now = Monotonic::now();
-        let waits = self.timers.as_ref().is_some_and(|timers| timers.next().is_some());
-        let busy = waits && self.retry.is_none_or(|(at, _)| at <= now);
+        let has_due = self.timers.as_ref().is_some_and(|timers| timers.next().is_some());
+        let busy = has_due && self.retry.is_none_or(|(at, _)| at <= now);
         let wake = if busy { now } else { self.next_wake(now) };
         tokio::select! {
-            // What changes who leads comes first: a lost leadership stops the queue.
+            // Election results take priority, so that a former leader stops firing immediately.
             biased;
-            told = campaign.next() => {
-                // A campaign never ends by itself; without one the fallback decides.
-                let gone = || Leadership::Lost { reason: "campaign ended".to_owned() };
-                let ended = told.is_none();
-                let told = told.unwrap_or_else(gone);
+            leadership = campaign.next() => {
+                // A campaign should never end. If it does, the fallback leader takes over.
+                let lost = || Leadership::Lost { reason: "campaign ended".to_owned() };
+                let ended = leadership.is_none();
+                let leadership = leadership.unwrap_or_else(lost);
                 if ended {
                     *campaign = futures::stream::pending().boxed();
                 }
-                self.host.led_by(&told);
+                self.host.report_leadership(&leadership);
                 let now_ms = self.monotonic_ms();
-                self.leading.told(&told, now_ms);
-                self.decide_leading().await;
-                self.look().await
+                self.election.update(&leadership, now_ms);
+                self.update_leadership().await;
+                self.poll().await
             }
-            change = changes.next() => change.is_some() && self.look().await,
+            change = changes.next() => change.is_some() && self.poll().await,
             () = sleep_until(wake) => {
                 if busy {
                     return self.fire_next().await;
                 }
-                // Who follows has no next instant to wake for, and must not look without a pause.
-                self.wake = Monotonic::now() + LOOK_AGAIN;
-                // A channel that is not served here is not among the changes.
-                self.decide_leading().await;
-                self.look().await
+                // A follower has no next instant to wake for, and must not busy-loop.
+                self.wake = Monotonic::now() + POLL_PERIOD;
+                // Polling is needed because `changes` covers only locally served channels.
+                self.update_leadership().await;
+                self.poll().await
             }
         }
     }
 
     fn next_wake(&self, now: Monotonic) -> Monotonic {
-        let soonest = self.wake.min(now + LOOK_AGAIN);
+        let soonest = self.wake.min(now + POLL_PERIOD);
         self.retry.map_or(soonest, |(at, _)| soonest.min(at))
     }
 
@@ -120,62 +118,62 @@ impl<H: Host> Run<H> {
         i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Begin or end to lead, if that changed.
-    async fn decide_leading(&mut self) {
+    /// Takes or gives up leadership if it has changed.
+    async fn update_leadership(&mut self) {
         let now_ms = self.monotonic_ms();
-        let lowest = self.leading.may_stand_in(now_ms) && self.host.is_lowest().await;
-        let leads = self.leading.leads(lowest, now_ms);
-        if leads == self.leads {
+        let lowest = self.election.needs_fallback(now_ms) && self.host.is_lowest().await;
+        let leads = self.election.is_leader(lowest, now_ms);
+        if leads == self.is_leader {
             return;
         }
         tracing::info!(leads, elected = !lowest, "timer leadership changed");
-        self.leads = leads;
-        // What waits is fired by the next leader.
-        self.begin(None);
+        self.is_leader = leads;
+        // The next leader fires any queued instants.
+        self.reset(None);
         if !leads {
-            self.host.rest();
+            self.host.clear_cache();
         }
     }
 
-    fn begin(&mut self, timers: Option<Timers>) {
+    fn reset(&mut self, timers: Option<Timers>) {
         self.timers = timers;
         self.checkpoints = Checkpoints::default();
         self.retry = None;
     }
 
-    /// Whether the clock went on as time did since the latest look, in which it said `now_ms`.
-    fn goes_on(&self, (now, now_ms): (Monotonic, i64)) -> bool {
-        let (at, Some(at_ms)) = self.looked else { return false };
-        let passed = i64::try_from((now - at).as_millis()).unwrap_or(i64::MAX);
-        at_ms.saturating_add(passed).abs_diff(now_ms) <= SET_MS
+    /// Returns whether the wall clock has advanced in step with the monotonic clock since the last poll.
+    fn is_clock_steady(&self, (now, now_ms): (Monotonic, i64)) -> bool {
+        let (at, Some(at_ms)) = self.last_poll else { return false };
+        let elapsed_ms = i64::try_from((now - at).as_millis()).unwrap_or(i64::MAX);
+        at_ms.saturating_add(elapsed_ms).abs_diff(now_ms) <= CLOCK_STEP_MS
     }
 
-    /// Learn what is in force now, and ask for what is due. `false`: the agent is gone.
-    async fn look(&mut self) -> bool {
-        if !self.leads {
+    /// Refreshes the channels and queues the instants that are due. Returns false once the agent has stopped.
+    async fn poll(&mut self) -> bool {
+        if !self.is_leader {
             return true;
         }
         let now = Monotonic::now();
-        let Some(Sight { now_ms, views }) = self.host.look().await else { return false };
-        let goes_on = now_ms.is_some_and(|now_ms| self.goes_on((now, now_ms)));
-        let (_, before) = std::mem::replace(&mut self.looked, (now, now_ms));
+        let Some(Snapshot { now_ms, views }) = self.host.snapshot().await else { return false };
+        let is_steady = now_ms.is_some_and(|now_ms| self.is_clock_steady((now, now_ms)));
+        let (_, previous_ms) = std::mem::replace(&mut self.last_poll, (now, now_ms));
         let Some(now_ms) = now_ms else {
-            if before.is_some() {
+            if previous_ms.is_some() {
                 tracing::warn!("timers paused: this host's clock disagrees with most peers");
             }
-            self.begin(None);
+            self.reset(None);
             return true;
         };
-        if self.timers.is_none() || !goes_on {
-            self.begin(Some(Timers::new(Limits::default(), now_ms)));
+        if self.timers.is_none() || !is_steady {
+            self.reset(Some(Timers::new(Limits::default(), now_ms)));
         }
         let Some(timers) = &mut self.timers else { return true };
         let (host, checkpoints) = (self.host.as_ref(), &mut self.checkpoints);
-        checkpoints.is_elected = self.leading.is_elected();
+        checkpoints.is_elected = self.election.is_elected();
         for mut view in views {
             let channel = view.channel.clone();
             if checkpoints.restore(host, &mut view, now_ms).await && timers.update(view) {
-                survey(host, timers, checkpoints, &channel).await;
+                recover_fired(host, timers, checkpoints, &channel).await;
             }
         }
         self.tick(now_ms);
@@ -185,7 +183,7 @@ impl<H: Host> Run<H> {
         true
     }
 
-    /// Ask the timers, and take over what they say.
+    /// Advances the timers, reports skipped instants and schedules the next wakeup.
     fn tick(&mut self, now_ms: i64) {
         let Some(timers) = &mut self.timers else { return };
         let mut skipped = Vec::new();
@@ -194,48 +192,49 @@ impl<H: Host> Run<H> {
             self.host.skipped(skipped);
         }
         let ms = next_ms.and_then(|next_ms| u64::try_from(next_ms - now_ms).ok());
-        let until_next = ms.map_or(LOOK_AGAIN, Duration::from_millis);
-        self.wake = Monotonic::now() + until_next.min(LOOK_AGAIN);
+        let until_next = ms.map_or(POLL_PERIOD, Duration::from_millis);
+        self.wake = Monotonic::now() + until_next.min(POLL_PERIOD);
     }
 
-    /// Publish the events of the next instant. `false`: the agent is gone.
+    /// Publishes the events of the next instant. Returns false once the agent has stopped.
     async fn fire_next(&mut self) -> bool {
         let next = self.timers.as_ref().and_then(Timers::next);
         let Some(instant) = next.cloned() else { return true };
         match self.fire(&instant).await {
             Ok(()) => {}
-            Err(NotPublished::Later(reason)) => {
-                let pause = self.retry.map_or(PAUSE_MIN, |(_, pause)| (pause * 2).min(PAUSE_MAX));
+            Err(FireError::Transient(reason)) => {
+                let pause =
+                    self.retry.map_or(BACKOFF_MIN, |(_, pause)| (pause * 2).min(BACKOFF_MAX));
                 tracing::warn!(?instant, reason, ?pause, "cannot fire timer; retrying");
                 self.retry = Some((Monotonic::now() + pause, pause));
                 return true;
             }
-            // Every node would fail the same way: on the record, and on with the next.
-            Err(NotPublished::Never(reason)) => self.host.failed(&instant, &reason),
-            Err(NotPublished::Stopped) => return false,
+            // Every node would fail the same way, so log the failure and continue.
+            Err(FireError::Permanent(reason)) => self.host.failed(&instant, &reason),
+            Err(FireError::Stopped) => return false,
         }
         self.retry = None;
         if let Some(timers) = &mut self.timers {
             timers.done();
-            // Working through a long queue is no pause.
-            if let (at, Some(at_ms)) = self.looked {
+            // Time spent draining a long queue does not count as a process stall.
+            if let (at, Some(at_ms)) = self.last_poll {
                 timers.running(at_ms.saturating_add_unsigned(at.elapsed().as_millis() as u64));
             }
             if timers.next().is_none() {
-                return self.look().await;
+                return self.poll().await;
             }
         }
         true
     }
 
-    async fn fire(&mut self, instant: &Instant) -> Result<(), NotPublished> {
-        let broadcasts = self.host.broadcasts(instant).await.map_err(NotPublished::Never)?;
+    async fn fire(&mut self, instant: &Instant) -> Result<(), FireError> {
+        let broadcasts = self.host.broadcasts(instant).await.map_err(FireError::Permanent)?;
         let keys: Vec<EventKey> = broadcasts.iter().map(|one| one.key.clone()).collect();
-        let known = self.host.known(&keys).await;
+        let known = self.host.known_keys(&keys).await;
         let mut count = 0;
         for broadcast in broadcasts {
-            // Ours from an earlier attempt, or another node's: its duplicate would be suppressed
-            // everywhere, but cost everybody its bytes.
+            // Already published by an earlier attempt or another node. A duplicate would be suppressed, but
+            // still be replicated to every node.
             if let Some(event) = known.get(&broadcast.key) {
                 event.iter().for_each(|dot| self.checkpoints.fired(instant, *dot));
                 continue;
@@ -245,7 +244,7 @@ impl<H: Host> Run<H> {
             self.checkpoints.fired(instant, dot);
             count += 1;
         }
-        // Fired before, by another leader or by a clock that was ahead.
+        // Do not count an instant that was already fired, by another leader or while the clock was ahead.
         if count > 0 || keys.is_empty() {
             self.host.fired(instant, count);
         }
@@ -253,8 +252,8 @@ impl<H: Host> Run<H> {
     }
 }
 
-/// Learn from the replicated keys what was fired on a channel after its record was written.
-async fn survey<H: Host>(
+/// Uses the replicated event keys to find the instants that were fired after a channel's checkpoint.
+async fn recover_fired<H: Host>(
     host: &H,
     timers: &mut Timers,
     checkpoints: &mut Checkpoints,
@@ -262,9 +261,9 @@ async fn survey<H: Host>(
 ) {
     for instants in timers.unhandled(channel) {
         let mut states = Vec::new();
-        for part in instants.chunks(SURVEY_CHUNK) {
-            states.extend(known(host, checkpoints, part).await);
-            // What is complete stands for everything older.
+        for batch in instants.chunks(LOOKUP_BATCH) {
+            states.extend(fired_states(host, checkpoints, batch).await);
+            // A completely fired instant implies that all older instants were handled.
             if states.iter().any(|(_, known)| *known == Presence::All) {
                 break;
             }
@@ -275,7 +274,7 @@ async fn survey<H: Host>(
     }
 }
 
-async fn known<H: Host>(
+async fn fired_states<H: Host>(
     host: &H,
     checkpoints: &mut Checkpoints,
     instants: &[Instant],
@@ -287,14 +286,14 @@ async fn known<H: Host>(
     }
     let keys: Vec<EventKey> =
         evaluated.iter().flatten().flatten().map(|one| one.key.clone()).collect();
-    let arrived = host.known(&keys).await;
+    let arrived = host.known_keys(&keys).await;
     let states = evaluated.iter().zip(instants).map(|(broadcasts, instant)| match broadcasts {
         None => Presence::NotAll,
         Some(broadcasts) if broadcasts.is_empty() => Presence::NoEvents,
         Some(broadcasts) => {
-            let here = broadcasts.iter().filter_map(|one| arrived.get(&one.key));
-            here.clone().flatten().for_each(|dot| checkpoints.fired(instant, *dot));
-            if here.count() == broadcasts.len() { Presence::All } else { Presence::NotAll }
+            let present = broadcasts.iter().filter_map(|one| arrived.get(&one.key));
+            present.clone().flatten().for_each(|dot| checkpoints.fired(instant, *dot));
+            if present.count() == broadcasts.len() { Presence::All } else { Presence::NotAll }
         }
     });
     instants.iter().map(|instant| instant.at_ms).zip(states).collect()

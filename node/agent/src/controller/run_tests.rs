@@ -22,30 +22,30 @@ use crate::controller::host::{Broadcast, KnownKeys};
 const CHANNEL: &str = "hunt/prod";
 const START: i64 = 1_700_000_000_000;
 
-/// What the loop did, as the test sees it.
+/// An observed action of the loop.
 #[derive(Debug, PartialEq, Eq)]
-enum Did {
+enum Action {
     Published(u64),
     Repeated(i64),
     Tombstone(i64),
     Skipped(usize),
     Failed(i64),
-    /// Put on record that everything up to this second is handled.
-    Recorded(i64),
+    /// Gossiped a checkpoint at this second.
+    Checkpoint(i64),
 }
 
-struct Fake {
+struct FakeHost {
     now_ms: AtomicI64,
-    /// Most peers say another time.
-    is_wrong: AtomicBool,
-    did: mpsc::UnboundedSender<Did>,
+    /// Whether the clock disagrees with most peers.
+    is_skewed: AtomicBool,
+    actions: mpsc::UnboundedSender<Action>,
     campaign: Mutex<Option<mpsc::UnboundedReceiver<Leadership>>>,
     changes: Mutex<Option<mpsc::UnboundedReceiver<()>>>,
-    arrived: Mutex<BTreeSet<EventKey>>,
-    /// Answers to the next publications, before they succeed.
-    troubles: Mutex<Vec<NotPublished>>,
+    replicated: Mutex<BTreeSet<EventKey>>,
+    /// Errors that the next calls to `publish` return.
+    errors: Mutex<Vec<FireError>>,
     epoch: LiveVersion,
-    /// What an earlier leader put on record.
+    /// The gossiped checkpoint.
     handled_ms: Mutex<Option<i64>>,
     etcd: Mutex<Progress>,
 }
@@ -54,35 +54,35 @@ fn dot(seq: u64) -> Dot {
     Dot { stream: Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() }, seq }
 }
 
-impl Host for Fake {
+impl Host for FakeHost {
     fn campaign(&self) -> BoxStream<'static, Leadership> {
-        received(self.campaign.lock().unwrap().take().unwrap())
+        into_stream(self.campaign.lock().unwrap().take().unwrap())
     }
 
-    fn led_by(&self, _: &Leadership) {}
+    fn report_leadership(&self, _: &Leadership) {}
 
     fn changes(&self) -> BoxStream<'static, ()> {
-        received(self.changes.lock().unwrap().take().unwrap())
+        into_stream(self.changes.lock().unwrap().take().unwrap())
     }
 
-    fn look(&self) -> BoxFuture<'_, Option<Sight>> {
+    fn snapshot(&self) -> BoxFuture<'_, Option<Snapshot>> {
         let (channel, versions) = (CHANNEL.to_owned(), vec![self.epoch.clone()]);
         let handled_ms = *self.handled_ms.lock().unwrap();
         let views = vec![View { channel, versions, held_from_ms: None, handled_ms }];
-        let is_right = !self.is_wrong.load(Ordering::SeqCst);
-        let now_ms = is_right.then(|| self.now_ms.load(Ordering::SeqCst));
-        async move { Some(Sight { now_ms, views }) }.boxed()
+        let is_in_sync = !self.is_skewed.load(Ordering::SeqCst);
+        let now_ms = is_in_sync.then(|| self.now_ms.load(Ordering::SeqCst));
+        async move { Some(Snapshot { now_ms, views }) }.boxed()
     }
 
-    fn rest(&self) {}
+    fn clear_cache(&self) {}
 
-    fn handled(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()> {
+    fn gossip_checkpoint(&self, channel: String, until_ms: i64) -> BoxFuture<'_, ()> {
         assert_eq!(channel, CHANNEL);
-        // The later one wins.
+        // The later checkpoint wins.
         let mut handled_ms = self.handled_ms.lock().unwrap();
         if handled_ms.is_none_or(|handled_ms| handled_ms < until_ms) {
             *handled_ms = Some(until_ms);
-            let _ = self.did.send(Did::Recorded((until_ms - START) / 1_000));
+            let _ = self.actions.send(Action::Checkpoint((until_ms - START) / 1_000));
         }
         async {}.boxed()
     }
@@ -105,17 +105,17 @@ impl Host for Fake {
         async { Ok(vec![broadcast]) }.boxed()
     }
 
-    fn known<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
-        let arrived = self.arrived.lock().unwrap();
+    fn known_keys<'a>(&'a self, keys: &'a [EventKey]) -> BoxFuture<'a, KnownKeys> {
+        let replicated = self.replicated.lock().unwrap();
         let known = keys
             .iter()
-            .filter_map(|key| Some((arrived.get(key)?.clone(), Some(dot(key.n)))))
+            .filter_map(|key| Some((replicated.get(key)?.clone(), Some(dot(key.n)))))
             .collect();
         async move { known }.boxed()
     }
 
     fn replication(&self, events: Vec<Dot>) -> BoxFuture<'_, BTreeMap<Dot, Replication>> {
-        let has = |dot: Dot| self.arrived.lock().unwrap().iter().any(|key| key.n == dot.seq);
+        let has = |dot: Dot| self.replicated.lock().unwrap().iter().any(|key| key.n == dot.seq);
         let state = |dot| (dot, if has(dot) { Replication::Done } else { Replication::Missing });
         futures::future::ready(events.into_iter().map(state).collect()).boxed()
     }
@@ -137,18 +137,18 @@ impl Host for Fake {
         &self,
         broadcast: Broadcast,
         may_repeat: bool,
-    ) -> BoxFuture<'_, Result<Dot, NotPublished>> {
+    ) -> BoxFuture<'_, Result<Dot, FireError>> {
         let n = broadcast.key.n;
         assert!(self.etcd.lock().unwrap().claimed_ms >= Some(n as i64), "{n} is not claimed");
-        let result = match self.troubles.lock().unwrap().pop() {
-            Some(trouble) => Err(trouble),
+        let result = match self.errors.lock().unwrap().pop() {
+            Some(error) => Err(error),
             None => {
-                let _ = self.did.send(match broadcast.topic.as_str() {
-                    cairn_gossip::tombstone::TOPIC => Did::Tombstone(n as i64 - START),
-                    _ if may_repeat => Did::Repeated(n as i64 - START),
-                    _ => Did::Published(n),
+                let _ = self.actions.send(match broadcast.topic.as_str() {
+                    cairn_gossip::tombstone::TOPIC => Action::Tombstone(n as i64 - START),
+                    _ if may_repeat => Action::Repeated(n as i64 - START),
+                    _ => Action::Published(n),
                 });
-                self.arrived.lock().unwrap().insert(broadcast.key);
+                self.replicated.lock().unwrap().insert(broadcast.key);
                 Ok(dot(n))
             }
         };
@@ -158,37 +158,37 @@ impl Host for Fake {
     fn fired(&self, _: &Instant, _: usize) {}
 
     fn skipped(&self, skipped: &Skipped) {
-        let _ = self.did.send(Did::Skipped(skipped.count));
+        let _ = self.actions.send(Action::Skipped(skipped.count));
     }
 
     fn failed(&self, instant: &Instant, _: &str) {
-        let _ = self.did.send(Did::Failed(instant.at_ms - START));
+        let _ = self.actions.send(Action::Failed(instant.at_ms - START));
     }
 }
 
-fn received<T: Send + 'static>(receiver: mpsc::UnboundedReceiver<T>) -> BoxStream<'static, T> {
+fn into_stream<T: Send + 'static>(receiver: mpsc::UnboundedReceiver<T>) -> BoxStream<'static, T> {
     stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) })
         .boxed()
 }
 
-struct Bench {
-    host: Arc<Fake>,
-    lead: mpsc::UnboundedSender<Leadership>,
+struct Harness {
+    host: Arc<FakeHost>,
+    election: mpsc::UnboundedSender<Leadership>,
     change: mpsc::UnboundedSender<()>,
-    did: mpsc::UnboundedReceiver<Did>,
+    actions: mpsc::UnboundedReceiver<Action>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Bench {
-    /// The loop on the node of [`Bench::prepare`].
-    fn start(missed: Missed, seconds: i64) -> Bench {
-        let mut bench = Bench::prepare(missed, seconds);
-        bench.task = tokio::spawn(run(bench.host.clone()));
-        bench
+impl Harness {
+    /// Like [`Harness::prepare`], but also spawns the loop.
+    fn start(missed: Missed, seconds: i64) -> Harness {
+        let mut harness = Harness::prepare(missed, seconds);
+        harness.task = tokio::spawn(run(harness.host.clone()));
+        harness
     }
 
-    /// A one-second timer that began at `START`, the clock so many seconds later.
-    fn prepare(missed: Missed, seconds: i64) -> Bench {
+    /// Creates a host with a one-second timer that began at `START`, and sets its clock `seconds` later.
+    fn prepare(missed: Missed, seconds: i64) -> Harness {
         let def = TimerDef {
             name: "tick".to_owned(),
             schedule: Schedule::Every { period_ms: 1_000 },
@@ -200,209 +200,211 @@ impl Bench {
         let timers = [Timer::new("hunt", &def).unwrap()].into();
         let digest = Digest::of(b"bundle");
         let epoch = LiveVersion { generation: 1, digest, since_ms: START + 1, timers };
-        let (lead, campaign) = mpsc::unbounded_channel();
+        let (election, campaign) = mpsc::unbounded_channel();
         let (change, changes) = mpsc::unbounded_channel();
-        let (tell, did) = mpsc::unbounded_channel();
-        let host = Arc::new(Fake {
+        let (sender, actions) = mpsc::unbounded_channel();
+        let host = Arc::new(FakeHost {
             now_ms: AtomicI64::new(START + seconds * 1_000),
-            is_wrong: AtomicBool::new(false),
-            did: tell,
+            is_skewed: AtomicBool::new(false),
+            actions: sender,
             campaign: Mutex::new(Some(campaign)),
             changes: Mutex::new(Some(changes)),
-            arrived: Mutex::default(),
-            troubles: Mutex::default(),
+            replicated: Mutex::default(),
+            errors: Mutex::default(),
             epoch,
             handled_ms: Mutex::default(),
             etcd: Mutex::default(),
         });
-        Bench { host, lead, change, did, task: tokio::spawn(async {}) }
+        Harness { host, election, change, actions, task: tokio::spawn(async {}) }
     }
 
-    fn arrive(&self, second: i64) {
+    fn mark_fired(&self, second: i64) {
         let channel = CHANNEL.to_owned();
         let (timer, digest) = ("tick".to_owned(), self.host.epoch.digest);
         let at_ms = START + second * 1_000;
         let instant = Instant { channel, timer, at_ms, digest };
-        self.host.arrived.lock().unwrap().insert(key(&instant, "rule", "spawn", 0));
+        self.host.replicated.lock().unwrap().insert(key(&instant, "rule", "spawn", 0));
     }
 
     fn set_clock(&self, seconds: i64) {
         self.host.now_ms.store(START + seconds * 1_000, Ordering::SeqCst);
     }
 
-    /// What it does next, beside what it records.
-    async fn next(&mut self) -> Did {
+    /// Returns the next action other than a checkpoint.
+    async fn next(&mut self) -> Action {
         loop {
-            match self.any().await {
-                Did::Recorded(_) => {}
-                did => return did,
+            match self.next_any().await {
+                Action::Checkpoint(_) => {}
+                action => return action,
             }
         }
     }
 
-    async fn any(&mut self) -> Did {
-        timeout(Duration::from_secs(20), self.did.recv()).await.expect("in time").expect("alive")
+    async fn next_any(&mut self) -> Action {
+        timeout(Duration::from_secs(20), self.actions.recv())
+            .await
+            .expect("in time")
+            .expect("alive")
     }
 
-    async fn published(&mut self, seconds: impl IntoIterator<Item = i64>) {
+    async fn expect_published(&mut self, seconds: impl IntoIterator<Item = i64>) {
         for second in seconds {
             let n = u64::try_from(START + second * 1_000).unwrap();
-            assert_eq!(self.next().await, Did::Published(n));
+            assert_eq!(self.next().await, Action::Published(n));
         }
     }
 }
 
 #[tokio::test]
-async fn a_new_leader_goes_on_where_the_replicated_keys_end() {
-    let mut bench = Bench::start(Missed::Fire, 5);
-    (1..=3).for_each(|second| bench.arrive(second));
-    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-    bench.published([4, 5]).await;
-    bench.set_clock(7);
-    bench.published([6, 7]).await;
-    // Somebody else fires while we do not lead; then it is our turn again.
-    bench.lead.send(Leadership::Lost { reason: "gone".to_owned() }).unwrap();
-    bench.lead.send(Leadership::Follower { leader: "other".to_owned() }).unwrap();
-    bench.arrive(8);
-    bench.set_clock(9);
-    bench.lead.send(Leadership::Leader { term: 3 }).unwrap();
-    assert_eq!(bench.next().await, Did::Repeated(9_000), "it is within the first claim");
-    drop(bench.change);
-    timeout(Duration::from_secs(20), bench.task).await.expect("ends with the agent").unwrap();
+async fn new_leader_resumes_after_replicated_keys() {
+    let mut harness = Harness::start(Missed::Fire, 5);
+    (1..=3).for_each(|second| harness.mark_fired(second));
+    harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+    harness.expect_published([4, 5]).await;
+    harness.set_clock(7);
+    harness.expect_published([6, 7]).await;
+    // Another node leads and fires one instant, then this node is reelected.
+    harness.election.send(Leadership::Lost { reason: "gone".to_owned() }).unwrap();
+    harness.election.send(Leadership::Follower { leader: "other".to_owned() }).unwrap();
+    harness.mark_fired(8);
+    harness.set_clock(9);
+    harness.election.send(Leadership::Leader { term: 3 }).unwrap();
+    assert_eq!(harness.next().await, Action::Repeated(9_000), "it is within the first claim");
+    drop(harness.change);
+    timeout(Duration::from_secs(20), harness.task).await.expect("ends with the agent").unwrap();
 }
 
 #[tokio::test]
-async fn what_cannot_be_published_now_is_tried_again_in_order() {
-    let mut bench = Bench::start(Missed::Fire, 3);
-    let later = || NotPublished::Later("log is full".to_owned());
-    *bench.host.troubles.lock().unwrap() = vec![later(), later()];
-    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-    bench.published([1, 2, 3]).await;
-    // What can never be published is put on the record and does not stop the rest.
-    let never = NotPublished::Never("payload is 17000 bytes, limit 16384".to_owned());
-    bench.host.troubles.lock().unwrap().push(never);
-    bench.set_clock(5);
-    assert_eq!(bench.next().await, Did::Failed(4_000));
-    bench.published([5]).await;
+async fn transient_publish_failures_are_retried_in_order() {
+    let mut harness = Harness::start(Missed::Fire, 3);
+    let transient = || FireError::Transient("log is full".to_owned());
+    *harness.host.errors.lock().unwrap() = vec![transient(), transient()];
+    harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+    harness.expect_published([1, 2, 3]).await;
+    // A permanent failure is reported and does not block later instants.
+    let permanent = FireError::Permanent("payload is 17000 bytes, limit 16384".to_owned());
+    harness.host.errors.lock().unwrap().push(permanent);
+    harness.set_clock(5);
+    assert_eq!(harness.next().await, Action::Failed(4_000));
+    harness.expect_published([5]).await;
 }
 
 #[tokio::test]
-async fn missed_instants_of_a_skipping_timer_are_on_the_record() {
-    let mut bench = Bench::start(Missed::Skip, 4);
-    bench.arrive(1);
-    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-    assert_eq!(bench.next().await, Did::Skipped(3));
-    bench.set_clock(5);
-    bench.published([5]).await;
+async fn skipped_instants_are_reported() {
+    let mut harness = Harness::start(Missed::Skip, 4);
+    harness.mark_fired(1);
+    harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+    assert_eq!(harness.next().await, Action::Skipped(3));
+    harness.set_clock(5);
+    harness.expect_published([5]).await;
 }
 
-/// What an earlier leader put on record is not looked up among the keys, which may be forgotten; and
-/// the next leader finds a record, too.
+/// Instants before the checkpoint are not looked up by key, because keys may have expired. The new leader
+/// also writes a checkpoint.
 #[tokio::test]
-async fn a_record_stands_for_all_before_it() {
-    let mut bench = Bench::prepare(Missed::Fire, 50);
-    *bench.host.handled_ms.lock().unwrap() = Some(START + 48_000);
-    bench.task = tokio::spawn(run(bench.host.clone()));
-    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-    assert_eq!(bench.any().await, Did::Published(u64::try_from(START + 49_000).unwrap()));
-    assert_eq!(bench.any().await, Did::Published(u64::try_from(START + 50_000).unwrap()));
-    assert_eq!(bench.any().await, Did::Recorded(50));
+async fn checkpoint_covers_all_earlier_instants() {
+    let mut harness = Harness::prepare(Missed::Fire, 50);
+    *harness.host.handled_ms.lock().unwrap() = Some(START + 48_000);
+    harness.task = tokio::spawn(run(harness.host.clone()));
+    harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+    assert_eq!(harness.next_any().await, Action::Published(u64::try_from(START + 49_000).unwrap()));
+    assert_eq!(harness.next_any().await, Action::Published(u64::try_from(START + 50_000).unwrap()));
+    assert_eq!(harness.next_any().await, Action::Checkpoint(50));
 }
 
 #[tokio::test]
-async fn a_leader_without_a_disk_continues_from_etcd() {
-    let mut bench = Bench::start(Missed::Fire, 50);
+async fn leader_with_empty_disk_resumes_from_etcd() {
+    let mut harness = Harness::start(Missed::Fire, 50);
     let last = Fired { instant_ms: START + 48_000, dot: dot(START as u64 + 48_000) };
-    *bench.host.etcd.lock().unwrap() = Progress {
+    *harness.host.etcd.lock().unwrap() = Progress {
         completed_ms: Some(START + 48_500),
         claimed_ms: Some(START + 49_000),
         last: Some(last),
     };
-    bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-    assert_eq!(bench.next().await, Did::Tombstone(48_000));
-    assert_eq!(bench.next().await, Did::Repeated(49_000));
-    bench.published([50]).await;
+    harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+    assert_eq!(harness.next().await, Action::Tombstone(48_000));
+    assert_eq!(harness.next().await, Action::Repeated(49_000));
+    harness.expect_published([50]).await;
 }
 
-/// The loop, driven by hand.
-struct Driven {
-    bench: Bench,
-    run: Run<Fake>,
+/// A loop that the test steps manually.
+struct ManualLoop {
+    harness: Harness,
+    run: TimerLoop<FakeHost>,
     campaign: BoxStream<'static, Leadership>,
     changes: BoxStream<'static, ()>,
 }
 
-impl Driven {
-    /// It leads from its first look on, and an earlier leader handled everything up to `handled`.
-    fn leading(bench: Bench, handled: i64) -> Driven {
-        *bench.host.handled_ms.lock().unwrap() = Some(START + handled * 1_000);
-        let (campaign, changes) = (bench.host.campaign(), bench.host.changes());
-        let run = Run::new(bench.host.clone());
-        bench.lead.send(Leadership::Leader { term: 1 }).unwrap();
-        Driven { bench, run, campaign, changes }
+impl ManualLoop {
+    /// Creates an elected leader whose predecessor left a checkpoint at second `handled`.
+    fn elected(harness: Harness, handled: i64) -> ManualLoop {
+        *harness.host.handled_ms.lock().unwrap() = Some(START + handled * 1_000);
+        let (campaign, changes) = (harness.host.campaign(), harness.host.changes());
+        let run = TimerLoop::new(harness.host.clone());
+        harness.election.send(Leadership::Leader { term: 1 }).unwrap();
+        ManualLoop { harness, run, campaign, changes }
     }
 
-    /// Its clock says so many seconds: which instants it publishes.
+    /// Sets the clock to `seconds`, and returns the instants that the loop then publishes.
     async fn at(&mut self, seconds: i64) -> Vec<i64> {
-        self.bench.set_clock(seconds);
-        self.bench.change.send(()).unwrap();
-        // The election and the change, then whatever they bring about.
+        self.harness.set_clock(seconds);
+        self.harness.change.send(()).unwrap();
+        // Handle the election and the change, then drain the queue.
         for _ in 0..2 {
             assert!(self.run.step(&mut self.campaign, &mut self.changes).await);
         }
         while self.run.timers.as_ref().is_some_and(|timers| timers.next().is_some()) {
             assert!(self.run.step(&mut self.campaign, &mut self.changes).await);
         }
-        let did = std::iter::from_fn(|| self.bench.did.try_recv().ok());
-        let published = did.filter_map(|did| match did {
-            Did::Published(n) => Some((i64::try_from(n).unwrap() - START) / 1_000),
-            Did::Repeated(ms) => Some(ms / 1_000),
+        let observed = std::iter::from_fn(|| self.harness.actions.try_recv().ok());
+        let published = observed.filter_map(|observed| match observed {
+            Action::Published(n) => Some((i64::try_from(n).unwrap() - START) / 1_000),
+            Action::Repeated(ms) => Some(ms / 1_000),
             _ => None,
         });
         published.collect()
     }
 }
 
-/// The clock was ahead and is corrected: the timer goes on, and what came too early does not come twice.
+/// After a fast clock is corrected, the timer keeps firing, and instants that fired early are not repeated.
 #[tokio::test]
-async fn a_corrected_clock_stops_no_timer_and_repeats_nothing() {
-    let bench = Bench::prepare(Missed::Fire, 0);
-    (1..=10).for_each(|second| bench.arrive(second));
-    let mut leader = Driven::leading(bench, 3_600);
+async fn clock_correction_neither_stalls_nor_repeats_timers() {
+    let harness = Harness::prepare(Missed::Fire, 0);
+    (1..=10).for_each(|second| harness.mark_fired(second));
+    let mut leader = ManualLoop::elected(harness, 3_600);
     assert_eq!(leader.at(3_605).await, [3_601, 3_602, 3_603, 3_604, 3_605]);
     assert_eq!(leader.at(10).await, [0; 0]);
     assert_eq!(leader.at(12).await, [11, 12]);
     assert_eq!(leader.at(3_606).await, [3_606]);
 }
 
-/// A host with a dead clock battery leads until the network tells it the time. The keys of what was fired
-/// before are forgotten.
+/// A host with a dead RTC battery leads before NTP sets its clock. The keys of earlier instants have expired.
 #[tokio::test]
-async fn a_clock_that_was_behind_takes_back_nothing_that_is_handled() {
-    let mut leader = Driven::leading(Bench::prepare(Missed::Fire, 0), 50);
+async fn slow_clock_does_not_rewind_checkpoint() {
+    let mut leader = ManualLoop::elected(Harness::prepare(Missed::Fire, 0), 50);
     let long_ago = -1_000_000_000;
     assert_eq!(leader.at(long_ago).await, [0; 0]);
     assert_eq!(leader.at(long_ago + 1).await, [long_ago + 1]);
-    assert_eq!(*leader.bench.host.handled_ms.lock().unwrap(), Some(START + 50_000));
+    assert_eq!(*leader.harness.host.handled_ms.lock().unwrap(), Some(START + 50_000));
     assert_eq!(leader.at(52).await, [51, 52]);
 }
 
 #[tokio::test]
-async fn nothing_is_fired_or_recorded_by_a_clock_that_most_peers_contradict() {
-    let mut leader = Driven::leading(Bench::prepare(Missed::Fire, 0), 50);
-    leader.bench.host.is_wrong.store(true, Ordering::SeqCst);
+async fn skewed_clock_fires_nothing_and_writes_no_checkpoint() {
+    let mut leader = ManualLoop::elected(Harness::prepare(Missed::Fire, 0), 50);
+    leader.harness.host.is_skewed.store(true, Ordering::SeqCst);
     assert_eq!(leader.at(3_600).await, [0; 0]);
-    assert_eq!(*leader.bench.host.handled_ms.lock().unwrap(), Some(START + 50_000));
-    leader.bench.host.is_wrong.store(false, Ordering::SeqCst);
+    assert_eq!(*leader.harness.host.handled_ms.lock().unwrap(), Some(START + 50_000));
+    leader.harness.host.is_skewed.store(false, Ordering::SeqCst);
     assert_eq!(leader.at(52).await, [51, 52]);
 }
 
 #[tokio::test]
-async fn who_follows_pauses_between_two_looks() {
-    let bench = Bench::prepare(Missed::Fire, 5);
-    let (mut campaign, mut changes) = (bench.host.campaign(), bench.host.changes());
-    let mut run = Run::new(bench.host.clone());
+async fn follower_sleeps_between_polls() {
+    let harness = Harness::prepare(Missed::Fire, 5);
+    let (mut campaign, mut changes) = (harness.host.campaign(), harness.host.changes());
+    let mut run = TimerLoop::new(harness.host.clone());
     let before = Monotonic::now();
     assert!(run.step(&mut campaign, &mut changes).await);
-    assert!(run.wake >= before + LOOK_AGAIN, "the next look is due at once");
+    assert!(run.wake >= before + POLL_PERIOD, "the follower busy-loops");
 }

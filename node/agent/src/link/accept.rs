@@ -13,52 +13,52 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::handshake::Greeter;
+use super::handshake::Handshaker;
 use super::refusals::Refusals;
 use super::{LinkError, LinkEvent};
 use crate::descriptors;
 
-/// Connections whose other end is not known yet: about 50 KB each.
-const STRANGERS_MAX: usize = 256;
-/// Pause after `accept` failed: the process is out of descriptors, and spinning frees none.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum number of unauthenticated connections, which use about 50 KB each.
+const PENDING_MAX: usize = 256;
+/// Backoff after `accept` fails: the process is out of descriptors, and spinning frees none.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Accept until dropped.
+/// Accepts connections until the future is dropped.
 pub(super) async fn accept(
     listener: TcpListener,
-    greeter: Arc<Greeter>,
+    handshaker: Arc<Handshaker>,
     refusals: Arc<Refusals>,
     events: mpsc::Sender<LinkEvent>,
 ) {
-    // Dropped with this task, and every stranger with it.
-    let mut greeting = JoinSet::new();
-    let mut strangers: VecDeque<AbortHandle> = VecDeque::new();
-    let strangers_max = descriptors::share(STRANGERS_MAX);
+    // Dropping this set aborts all pending handshakes.
+    let mut handshakes = JoinSet::new();
+    let mut pending: VecDeque<AbortHandle> = VecDeque::new();
+    let pending_max = descriptors::share(PENDING_MAX);
     loop {
         let (stream, from) = tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a gossip connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             },
-            Some(_) = greeting.join_next() => continue,
+            Some(_) = handshakes.join_next() => continue,
         };
-        strangers.retain(|stranger| !stranger.is_finished());
-        if strangers.len() >= strangers_max
-            && let Some(oldest) = strangers.pop_front()
+        pending.retain(|task| !task.is_finished());
+        if pending.len() >= pending_max
+            && let Some(oldest) = pending.pop_front()
         {
             oldest.abort();
-            refusals.note(from.ip(), &LinkError::TooMany { max: strangers_max });
+            refusals.record(from.ip(), &LinkError::TooMany { max: pending_max });
         }
-        let (greeter, refusals, events) = (greeter.clone(), refusals.clone(), events.clone());
-        strangers.push_back(greeting.spawn(async move {
-            match greeter.greet(stream, LinkSide::Dialled).await {
-                // The loop is gone only when the agent stops.
-                Ok(greeted) => drop(events.send(LinkEvent::Accepted(Box::new(greeted))).await),
-                Err(error) => refusals.note(from.ip(), &error),
+        let (handshaker, refusals, events) = (handshaker.clone(), refusals.clone(), events.clone());
+        pending.push_back(handshakes.spawn(async move {
+            match handshaker.handshake(stream, LinkSide::Dialled).await {
+                // Sending fails only while the agent is stopping.
+                Ok(conn) => drop(events.send(LinkEvent::Accepted(Box::new(conn))).await),
+                Err(error) => refusals.record(from.ip(), &error),
             }
         }));
     }

@@ -11,15 +11,15 @@ use cairn_types::deflate;
 pub(super) fn compress(frame: Bytes) -> Bytes {
     let [_, _, _, _, kind, flags, rest @ ..] = &frame[..] else { return frame };
     let Some(rest) = deflate::compress(rest) else { return frame };
-    // It is shorter than the frame was.
+    // The length fits, because the result is shorter than the original frame.
     let length = (2 + rest.len() as u32).to_le_bytes();
     [&length[..], &[*kind, flags | FLAG_DEFLATED], &rest].concat().into()
 }
 
-/// Expands the bytes after a frame's length field; `None` if they are not compressed.
+/// Decompresses the bytes after a frame's length field. Returns `None` if they are not compressed.
 ///
 /// # Errors
-/// If they are corrupt, or expand beyond the limit of a frame.
+/// Fails if the data is corrupt or expands beyond the frame size limit.
 pub(super) fn expand(body: &[u8]) -> Result<Option<Vec<u8>>, FrameError> {
     let [kind, flags, rest @ ..] = body else { return Ok(None) };
     if flags & FLAG_DEFLATED == 0 {
@@ -38,9 +38,10 @@ mod tests {
 
     use super::*;
 
-    /// Every later release must read this frame. Its compressor may write other bytes.
+    /// Every later release must decode this golden frame, although its compressor may produce different
+    /// bytes.
     #[test]
-    fn a_compressed_frame_of_protocol_4_is_read() {
+    fn decodes_golden_protocol_4_frame() {
         let sample = include_bytes!("frozen/compressed-4.bin");
         let bytes = Bytes::from(b"level: 1\n".repeat(1_000));
         let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
@@ -49,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_cannot_expand_beyond_the_limit() {
+    fn expansion_beyond_frame_limit_is_rejected() {
         let frame =
             |length: usize| compress([&[0, 0, 0, 0, 11, 0], &vec![0; length][..]].concat().into());
         assert_eq!(

@@ -16,37 +16,38 @@ use tokio::time::timeout;
 use super::queue::Queue;
 use super::{LinkError, LinkEvent, LinkLimits, reader};
 
-/// Frames handed to one vectored write.
+/// Maximum number of frames in one vectored write.
 const SLICES_MAX: usize = 64;
 
 pub(super) struct Connection {
     pub(super) id: u64,
     pub(super) peer: Peer,
     pub(super) queue: Arc<Queue>,
-    /// Whether the core wants the link to stay while nothing is said on it.
-    pub(super) kept: Arc<AtomicBool>,
-    /// Tells it to say what it has begun, and to end.
+    /// Whether the core wants the link kept open while it is idle.
+    pub(super) keep_alive: Arc<AtomicBool>,
+    /// Signals the connection to finish its current write and close.
     pub(super) stop: Arc<Notify>,
     pub(super) limits: LinkLimits,
     pub(super) events: mpsc::Sender<LinkEvent>,
 }
 
 impl Connection {
-    /// Runs until either side ends it; that is the last that is said of it.
+    /// Runs until either side closes the connection, then sends `Ended` as the final event.
     pub(super) async fn run(self, stream: SecureStream) {
         let (read, write) = tokio::io::split(stream);
-        let heard = AtomicBool::new(true);
+        let peer_active = AtomicBool::new(true);
         let reason = {
-            let (reading, writing) = (self.read(read, &heard), self.write(write, &heard));
+            let (reading, writing) =
+                (self.read(read, &peer_active), self.write(write, &peer_active));
             tokio::pin!(reading, writing);
             tokio::select! {
-                // What was taken from the queue still leaves.
+                // Finish writing the frames that were already dequeued.
                 reason = &mut reading => {
                     self.stop.notify_one();
                     let _ = timeout(self.limits.connect_timeout, writing).await;
                     reason
                 }
-                // What the peer had on its way is still read.
+                // Finish reading the frames that are in flight.
                 ended = &mut writing => match ended {
                     Ok(()) => {
                         let _ = timeout(self.limits.connect_timeout, reading).await;
@@ -57,11 +58,15 @@ impl Connection {
             }
         };
         let (peer, connection) = (self.peer, self.id);
-        // The loop is gone only when the agent stops: then nobody needs to know.
+        // Sending fails only while the agent is stopping.
         let _ = self.events.send(LinkEvent::Ended { peer, connection, reason }).await;
     }
 
-    async fn read(&self, mut stream: ReadHalf<SecureStream>, heard: &AtomicBool) -> LinkError {
+    async fn read(
+        &self,
+        mut stream: ReadHalf<SecureStream>,
+        peer_active: &AtomicBool,
+    ) -> LinkError {
         let mut body = Vec::new();
         let idle = self.limits.idle_timeout;
         loop {
@@ -69,17 +74,18 @@ impl Connection {
             let frame = match timeout(idle, next).await {
                 Ok(Ok(frame)) => frame,
                 Ok(Err(error)) => return error,
-                Err(_) => return LinkError::Timeout { what: "send a frame", limit: idle },
+                Err(_) => return LinkError::Timeout { action: "send a frame", limit: idle },
             };
-            // An answer to our silence is no wish of the other side.
+            // A keepalive acknowledgment does not mean that the peer needs the link.
             if body != KEEPALIVE_ACK[4..] {
-                heard.store(true, Ordering::Relaxed);
+                peer_active.store(true, Ordering::Relaxed);
             }
             let Some(frame) = frame else { continue };
             let (peer, connection) = (self.peer, self.id);
-            // A full channel stops reading here, and TCP stops the peer: nothing else is buffered.
-            let told = self.events.send(LinkEvent::Received { peer, connection, frame }).await;
-            if told.is_err() {
+            // A full channel pauses reading, so TCP applies backpressure to the peer. Nothing else is
+            // buffered.
+            let sent = self.events.send(LinkEvent::Received { peer, connection, frame }).await;
+            if sent.is_err() {
                 return LinkError::Closed;
             }
         }
@@ -88,74 +94,74 @@ impl Connection {
     async fn write(
         &self,
         mut stream: WriteHalf<SecureStream>,
-        heard: &AtomicBool,
+        peer_active: &AtomicBool,
     ) -> Result<(), LinkError> {
-        let (mut taken, mut was_quiet) = (Vec::new(), false);
+        let (mut batch, mut was_idle) = (Vec::new(), false);
         loop {
             let waited = tokio::select! {
-                // A wait that ends with nothing took nothing.
-                waited = timeout(self.limits.idle_timeout / 4, self.queue.take(self.id, &mut taken)) => waited,
+                // `take` is cancel-safe, so a timeout loses no frames.
+                waited = timeout(self.limits.idle_timeout / 4, self.queue.take(self.id, &mut batch)) => waited,
                 () = self.stop.notified() => break,
             };
             if waited.is_err() {
-                let spoke = heard.swap(false, Ordering::Relaxed);
-                // Who keeps a link says so, and the other side leaves it open.
-                match self.kept.load(Ordering::Relaxed) {
-                    true => taken.push(Bytes::from_static(&KEEPALIVE)),
-                    false if spoke => taken.push(Bytes::from_static(&KEEPALIVE_ACK)),
-                    // The other side has the same period: what it says may just have missed this one.
-                    false if !was_quiet => {
-                        was_quiet = true;
+                let was_active = peer_active.swap(false, Ordering::Relaxed);
+                // The side that needs the link sends keepalives, and the other side acknowledges them.
+                match self.keep_alive.load(Ordering::Relaxed) {
+                    true => batch.push(Bytes::from_static(&KEEPALIVE)),
+                    false if was_active => batch.push(Bytes::from_static(&KEEPALIVE_ACK)),
+                    // The peer uses the same period, so its keepalive may have just missed this interval.
+                    false if !was_idle => {
+                        was_idle = true;
                         continue;
                     }
                     false => break,
                 }
             }
-            was_quiet = false;
+            was_idle = false;
             let limit = self.limits.connect_timeout;
-            write_all(&mut stream, &mut taken, limit).await?;
-            taken.clear();
+            write_all(&mut stream, &mut batch, limit).await?;
+            batch.clear();
         }
-        // The peer reads to the end of what we said. It may be gone, and then it need not.
+        // Close cleanly so that the peer reads everything. An error means that the peer is already gone.
         let _ = timeout(self.limits.connect_timeout, stream.shutdown()).await;
         Ok(())
     }
 }
 
-/// Writes all of `frames`. Bounded in time: a peer that takes nothing is as good as gone.
+/// Writes all of `frames`. Each write has a timeout, so a peer that stops reading is treated as dead.
 async fn write_all(
     stream: &mut (impl AsyncWrite + Unpin),
     mut frames: &mut [Bytes],
     limit: Duration,
 ) -> Result<(), LinkError> {
-    let late = |_| LinkError::Timeout { what: "accept a write", limit };
-    let failed = |source| LinkError::Io { what: "write", source };
+    let timed_out = |_| LinkError::Timeout { action: "accept a write", limit };
+    let failed = |source| LinkError::Io { action: "write", source };
     while !frames.is_empty() {
         let slices: Vec<IoSlice<'_>> =
             frames.iter().take(SLICES_MAX).map(|frame| IoSlice::new(frame)).collect();
         let written = timeout(limit, stream.write_vectored(&slices)).await;
-        let written = written.map_err(late)?.map_err(failed)?;
+        let written = written.map_err(timed_out)?.map_err(failed)?;
         if written == 0 {
             return Err(LinkError::Closed);
         }
         frames = advance(frames, written);
     }
-    // TLS keeps the end of what it was given until it is told.
-    timeout(limit, stream.flush()).await.map_err(late)?.map_err(failed)
+    // TLS buffers the last record until it is flushed.
+    timeout(limit, stream.flush()).await.map_err(timed_out)?.map_err(failed)
 }
 
-/// Drop `written` bytes from the front; frames that are written whole leave the slice.
+/// Consumes `written` bytes from the front, and returns the frames that are not fully written.
 fn advance(frames: &mut [Bytes], mut written: usize) -> &mut [Bytes] {
-    let mut whole = 0;
+    let mut completed = 0;
     for frame in frames.iter_mut() {
         if written < frame.len() {
             frame.advance(written);
             break;
         }
         written -= frame.len();
-        whole += 1;
+        completed += 1;
     }
-    &mut frames[whole..]
+    &mut frames[completed..]
 }
 
 #[cfg(test)]
@@ -163,16 +169,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partial_write_leaves_exactly_the_rest() {
-        let whole = b"abcdefghij";
-        for written in 0..=whole.len() {
+    fn partial_write_leaves_unwritten_bytes() {
+        let data = b"abcdefghij";
+        for written in 0..=data.len() {
             let mut frames = [
                 Bytes::from_static(b"abc"),
                 Bytes::from_static(b"defg"),
                 Bytes::from_static(b"hij"),
             ];
             let rest: Vec<u8> = advance(&mut frames, written).concat();
-            assert_eq!(rest, &whole[written..], "{written}");
+            assert_eq!(rest, &data[written..], "{written}");
         }
     }
 }

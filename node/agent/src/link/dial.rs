@@ -9,57 +9,57 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::LinkError;
-use super::handshake::{Greeted, Greeter};
+use super::handshake::{Authenticated, Handshaker};
 
-/// Addresses of one name that are tried.
-const TRIED_MAX: usize = 8;
+/// Maximum number of resolved addresses to try for one name.
+const ADDRESSES_MAX: usize = 8;
 
-/// Dials the addresses that `addr` stands for now, one after another, until `wanted` answers.
-/// Whoever else answered last is given back all the same: it is a peer too.
+/// Resolves `addr` and dials each address in turn until it reaches the target node. Failing that, returns the
+/// last other node that responded, which is also a valid peer.
 ///
 /// # Errors
-/// Why nobody answered: the first reason.
+/// Returns the first error if no peer responded.
 pub(super) async fn dial(
-    greeter: &Greeter,
+    handshaker: &Handshaker,
     addr: &Address,
-    wanted: impl Fn(&NodeId) -> bool,
-) -> Result<Greeted, LinkError> {
-    let late = |_| LinkError::Timeout { what: "respond", limit: greeter.within };
-    let failed = |source| LinkError::Io { what: "resolve the address", source };
-    let found = timeout(greeter.within, lookup_host(addr.parts())).await;
-    let mut found: Vec<SocketAddr> = found.map_err(late)?.map_err(failed)?.collect();
-    // One name may stand for the whole fleet: not everybody begins with the same node.
-    found.shuffle(&mut rand::rng());
+    is_target: impl Fn(&NodeId) -> bool,
+) -> Result<Authenticated, LinkError> {
+    let timed_out = |_| LinkError::Timeout { action: "respond", limit: handshaker.timeout };
+    let failed = |source| LinkError::Io { action: "resolve the address", source };
+    let resolved = timeout(handshaker.timeout, lookup_host(addr.parts())).await;
+    let mut resolved: Vec<SocketAddr> = resolved.map_err(timed_out)?.map_err(failed)?.collect();
+    // A DNS name may resolve to the whole fleet. Shuffling spreads the load.
+    resolved.shuffle(&mut rand::rng());
     let (mut other, mut failures) = (None, Vec::new());
-    for at in found.into_iter().take(TRIED_MAX) {
-        match one(greeter, at).await {
-            Ok(greeted) if wanted(&greeted.peer.node) => return Ok(greeted),
-            Ok(greeted) => other = Some((at, greeted)),
+    for at in resolved.into_iter().take(ADDRESSES_MAX) {
+        match connect(handshaker, at).await {
+            Ok(conn) if is_target(&conn.peer.node) => return Ok(conn),
+            Ok(conn) => other = Some((at, conn)),
             Err(error) => failures.push((at, error)),
         }
     }
-    // A node that finds only itself is alone, unless the name stands for further hosts. An address of the other IP
-    // version is probably its own.
-    let own = NodeId::of_key(&greeter.hello.key);
+    // A node that reaches only itself is alone, unless the name also resolves to other hosts. An address of
+    // the other IP version is probably its own.
+    let own = NodeId::of_key(&handshaker.hello.key);
     failures.retain(|(failed, _)| {
-        other.as_ref().is_none_or(|(at, greeted)| {
-            greeted.peer.node == own && at.is_ipv4() == failed.is_ipv4()
-        })
+        other
+            .as_ref()
+            .is_none_or(|(at, conn)| conn.peer.node == own && at.is_ipv4() == failed.is_ipv4())
     });
     match failures.into_iter().next() {
         Some((_, error)) => Err(error),
-        None => other
-            .map(|(_, greeted)| greeted)
-            .ok_or_else(|| LinkError::NoAddress { addr: addr.clone() }),
+        None => {
+            other.map(|(_, conn)| conn).ok_or_else(|| LinkError::NoAddress { addr: addr.clone() })
+        }
     }
 }
 
-async fn one(greeter: &Greeter, at: SocketAddr) -> Result<Greeted, LinkError> {
-    if greeter.credentials.is_loopback_only() && !at.ip().to_canonical().is_loopback() {
+async fn connect(handshaker: &Handshaker, at: SocketAddr) -> Result<Authenticated, LinkError> {
+    if handshaker.credentials.is_loopback_only() && !at.ip().to_canonical().is_loopback() {
         return Err(LinkError::NoSecret { addr: at });
     }
-    let late = |_| LinkError::Timeout { what: "respond", limit: greeter.within };
-    let failed = |source| LinkError::Io { what: "connect", source };
-    let stream = timeout(greeter.within, TcpStream::connect(at)).await;
-    greeter.greet(stream.map_err(late)?.map_err(failed)?, LinkSide::Dialler).await
+    let timed_out = |_| LinkError::Timeout { action: "respond", limit: handshaker.timeout };
+    let failed = |source| LinkError::Io { action: "connect", source };
+    let stream = timeout(handshaker.timeout, TcpStream::connect(at)).await;
+    handshaker.handshake(stream.map_err(timed_out)?.map_err(failed)?, LinkSide::Dialler).await
 }

@@ -9,113 +9,70 @@ use cairn_merkle::Digest;
 use cairn_trust::tls::HandshakeError;
 use thiserror::Error;
 
-/// A link ended, or never began. What was queued on it is lost; anti-entropy brings it again.
+/// The reason a link closed or could not be established. Queued frames are lost, and anti-entropy repairs the
+/// loss.
 #[derive(Debug, Error)]
 pub enum LinkError {
-    /// The other side does not belong here, or is no agent.
+    /// The TLS handshake failed: the remote end is not a cluster member, or not an agent.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
-    /// The other side sent what is not a frame.
+    /// The peer sent a malformed frame.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// It did not begin with a hello.
     #[error("handshake failed: the peer's first frame is not a hello")]
     NoHello,
-    /// It belongs to another cluster.
     #[error(
         "the peer belongs to cluster {}, but this node belongs to cluster {}",
         actual.short(),
         expected.short()
     )]
-    OtherCluster {
-        /// Its cluster.
-        actual: Digest,
-        /// Ours.
-        expected: Digest,
-    },
-    /// It belongs to another fleet.
+    OtherCluster { actual: Digest, expected: Digest },
     #[error("the peer {0}")]
     OtherFleet(#[from] FleetMismatch),
-    /// This controller does not know its fleet yet.
     #[error("this controller has not read its fleet's id from etcd yet")]
     Unidentified,
-    /// No protocol is spoken by both.
     #[error(
         "no common protocol version: the peer supports {min} to {max}, this node {own_min} to \
          {own_max}"
     )]
-    OtherProtocol {
-        /// Its oldest.
-        min: u16,
-        /// Its newest.
-        max: u16,
-        /// Our oldest.
-        own_min: u16,
-        /// Our newest.
-        own_max: u16,
-    },
-    /// It named a key that it does not own.
+    OtherProtocol { min: u16, max: u16, own_min: u16, own_max: u16 },
+    /// The peer claimed a key that it does not own.
     #[error("peer authentication failed: invalid handshake signature for node {node}")]
-    Forged {
-        /// Whose key it named.
-        node: NodeId,
-    },
-    /// What proved it is no longer accepted.
+    Forged { node: NodeId },
     #[error("the peer's certificate is no longer trusted")]
     Expired,
-    /// It reads more slowly than it is told things.
+    /// The peer's send queue overflowed.
     #[error("the peer reads too slowly: {queued_bytes} bytes queued, limit {bytes_max}")]
-    Slow {
-        /// Bytes waiting.
-        queued_bytes: usize,
-        /// Bytes allowed to wait.
-        bytes_max: usize,
-    },
-    /// Something took too long.
-    #[error("the peer took longer than {limit:?} to {what}")]
+    Slow { queued_bytes: usize, bytes_max: usize },
+    #[error("the peer took longer than {limit:?} to {action}")]
     Timeout {
         /// The action that timed out, such as `complete the handshake` or `finish a frame`.
-        what: &'static str,
-        /// The limit.
+        action: &'static str,
         limit: Duration,
     },
-    /// There are as many links as there may be.
     #[error("link limit of {max} reached")]
-    TooMany {
-        /// The limit.
-        max: usize,
-    },
-    /// Nothing more was to be said on it.
+    TooMany { max: usize },
     #[error("the connection is no longer needed")]
     Unneeded,
-    /// The other side closed it.
     #[error("connection closed by the peer")]
     Closed,
-    /// The name of where to dial stands for no address.
     #[error("{addr} does not resolve to any address")]
-    NoAddress {
-        /// What was to be dialled.
-        addr: Address,
-    },
-    /// Without a secret of the cluster a node speaks on its own machine only.
+    NoAddress { addr: Address },
+    /// Without a cluster secret, a node communicates over loopback only.
     #[error("{addr} is on another host, and this node has no cluster.key")]
-    NoSecret {
-        /// What was to be dialled.
-        addr: SocketAddr,
-    },
+    NoSecret { addr: SocketAddr },
     /// A system call failed.
-    #[error("cannot {what}: {source}")]
+    #[error("cannot {action}: {source}")]
     Io {
         /// The attempted action, as a verb.
-        what: &'static str,
-        /// Why.
+        action: &'static str,
         #[source]
         source: std::io::Error,
     },
 }
 
 impl LinkError {
-    /// What kind of rule the other side broke; `None` when it was the network or its patience.
+    /// Returns the category of the peer's protocol violation, or `None` for network errors and idle timeouts.
     pub fn fault(&self) -> Option<&'static str> {
         match self {
             LinkError::Handshake(HandshakeError::Broken(_)) => None,
@@ -125,7 +82,7 @@ impl LinkError {
             LinkError::OtherCluster { .. } => Some("cluster"),
             LinkError::OtherFleet(_) => Some("fleet"),
             LinkError::OtherProtocol { .. } => Some("protocol"),
-            LinkError::Timeout { what: "complete the handshake" | "finish a frame", .. } => {
+            LinkError::Timeout { action: "complete the handshake" | "finish a frame", .. } => {
                 Some("slow")
             }
             LinkError::TooMany { .. } => Some("limit"),
@@ -133,7 +90,7 @@ impl LinkError {
         }
     }
 
-    /// What to do now.
+    /// Returns advice for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             LinkError::Handshake(error) => Some(error.hint()),

@@ -1,7 +1,8 @@
 //! Links stay within one fleet.
 //!
-//! The handshake refuses a peer of another fleet. A node that joins a fleet while it has links repeats its
-//! hello on each of them, ahead of anything of that fleet, so a node without a fleet cannot bridge two.
+//! The handshake refuses a peer of another fleet. A node that joins a fleet while it has links resends its
+//! hello on each of them before any of that fleet's data, so a node without a fleet cannot connect two
+//! fleets.
 
 use cairn_control::archive::identity::{self, FleetMismatch};
 use cairn_gossip::{Body, Class, FleetId, Frame, Input, Peer};
@@ -12,20 +13,20 @@ use super::Links;
 impl Links {
     /// The fleet that this node belongs to.
     pub fn fleet(&self) -> Option<FleetId> {
-        *self.greeter.fleet.borrow()
+        *self.handshaker.fleet.borrow()
     }
 
     /// Adopts a fleet's id, unless this node has one.
     ///
     /// # Errors
-    /// If it has another.
+    /// Fails if this node belongs, or is pinned, to another fleet.
     pub fn join(
         &mut self,
         fleet: Option<FleetId>,
         inputs: &mut Vec<Input>,
     ) -> Result<(), FleetMismatch> {
-        let fleet = self.greeter.meet(fleet)?;
-        if self.greeter.fleet.send_replace(fleet) != fleet {
+        let fleet = self.handshaker.resolve_fleet(fleet)?;
+        if self.handshaker.fleet.send_replace(fleet) != fleet {
             for peer in self.links.keys().copied().collect::<Vec<_>>() {
                 self.announce(peer, inputs);
             }
@@ -33,31 +34,32 @@ impl Links {
         Ok(())
     }
 
-    /// etcd has answered, so a node that still has no fleet may adopt a peer's.
+    /// Records that etcd has responded, so a node that still has no fleet may adopt a peer's.
     pub fn etcd_answered(&self) {
-        self.greeter.etcd_first_until.send_if_modified(|until| until.take().is_some());
+        self.handshaker.etcd_first_until.send_if_modified(|until| until.take().is_some());
     }
 
-    /// The latest refusal of another fleet's node that is a seed of this one, or keeps dialling it.
+    /// Describes the latest refusal of another fleet's node, which is either a seed or keeps dialing this
+    /// node.
     pub fn foreign_peer(&self) -> Option<String> {
         self.refusals.foreign()
     }
 
-    /// The nodes of other fleets that were refused in the last seconds.
+    /// Returns the nodes of other fleets that were refused in the last few seconds.
     pub fn locked_out(&self) -> Vec<LockedOut> {
-        self.greeter.lockouts.list()
+        self.handshaker.lockouts.list()
     }
 
-    /// Tells a peer this node's fleet.
+    /// Sends this node's fleet id to a peer.
     pub(super) fn announce(&mut self, peer: Peer, inputs: &mut Vec<Input>) {
-        let hello = Frame::new(Body::Hello(self.greeter.hello_of(self.fleet())));
+        let hello = Frame::new(Body::Hello(self.handshaker.hello_of(self.fleet())));
         if self.send(peer, None, Class::Directive, &hello).is_err() {
             inputs.push(Input::Disconnected { peer });
         }
     }
 
-    /// Handles the fleet that a peer has named. Returns false after dropping a peer of another one.
-    pub(super) fn meet(
+    /// Checks, and if necessary adopts, a peer's fleet id. Drops the peer and returns false on a mismatch.
+    pub(super) fn check_fleet(
         &mut self,
         peer: Peer,
         fleet: Option<FleetId>,
@@ -65,7 +67,7 @@ impl Links {
     ) -> bool {
         let Err(foreign) = self.join(fleet, inputs) else { return true };
         tracing::warn!(%peer, hint = identity::FIX, "peer link dropped: the peer {foreign}");
-        self.give_up(&peer);
+        self.drop_link(&peer);
         inputs.push(Input::Disconnected { peer });
         false
     }

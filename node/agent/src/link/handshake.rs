@@ -19,50 +19,53 @@ use tokio::time::{Instant, timeout};
 use super::lockouts::Lockouts;
 use super::{LinkError, reader};
 
-/// What this node says and asks first on every connection.
-pub(super) struct Greeter {
-    /// Without its proof, which is of one connection, and without its fleet.
+/// Performs this node's side of the handshake on every connection.
+pub(super) struct Handshaker {
+    /// Template for the hello. The proof and the fleet are filled in per connection.
     pub(super) hello: Hello,
     /// This node's fleet.
     pub(super) fleet: watch::Sender<Option<FleetId>>,
-    /// Until when a node without a fleet prefers its coordinator's to a peer's. `None` once it has read that.
+    /// Deadline until which a node without a fleet prefers its coordinator's fleet id to a peer's. `None`
+    /// once etcd has responded.
     pub(super) etcd_first_until: watch::Sender<Option<Instant>>,
     pub(super) pin: Pin,
     pub(super) lockouts: Lockouts,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
-    /// For TLS and hellos together.
-    pub(super) within: Duration,
+    /// Timeout for TLS and the hello exchange together.
+    pub(super) timeout: Duration,
 }
 
-/// A connection whose other end is known.
+/// A connection that has completed the handshake.
 #[derive(Debug)]
-pub struct Greeted {
-    /// Who it is.
+pub struct Authenticated {
     pub(super) peer: Peer,
-    /// Where it can be dialled.
+    /// The peer's advertised address.
     pub(super) addr: Address,
-    /// The highest one that both sides speak.
+    /// The highest protocol version that both sides support.
     pub(super) protocol: u16,
-    /// Its fleet.
+    /// The peer's fleet.
     pub(super) fleet: Option<FleetId>,
     /// The fleet that this node named in its hello.
     pub(super) announced: Option<FleetId>,
     pub(super) stream: SecureStream,
 }
 
-/// How long a handshake waits for the first answer of etcd.
+/// Time that a handshake waits for etcd's first response.
 const ETCD_WAIT: Duration = Duration::from_millis(500);
 
-impl Greeter {
-    /// This node's hello as a member of `fleet`, without a proof.
+impl Handshaker {
+    /// Returns this node's hello as a member of `fleet`, without a proof.
     pub(super) fn hello_of(&self, fleet: Option<FleetId>) -> Hello {
         let hello = self.hello.clone();
         Hello { fleet, game_channels: fleet.and(hello.game_channels), ..hello }
     }
 
-    /// The fleet of this node once it has met a member of `other`.
-    pub(super) fn meet(&self, other: Option<FleetId>) -> Result<Option<FleetId>, FleetMismatch> {
+    /// Returns the fleet that this node belongs to after connecting to a member of `other`.
+    pub(super) fn resolve_fleet(
+        &self,
+        other: Option<FleetId>,
+    ) -> Result<Option<FleetId>, FleetMismatch> {
         self.pin.check(other)?;
         identity::reconcile(*self.fleet.borrow(), other)
     }
@@ -73,14 +76,13 @@ impl Greeter {
             && self.etcd_first_until.borrow().is_some_and(|until| Instant::now() < until)
     }
 
-    /// # Errors
-    /// Why the connection is no link. It is closed then.
-    pub(super) async fn greet(
+    /// Authenticates a connection, and closes it on failure.
+    pub(super) async fn handshake(
         &self,
         stream: TcpStream,
         side: LinkSide,
-    ) -> Result<Greeted, LinkError> {
-        let greeting = async {
+    ) -> Result<Authenticated, LinkError> {
+        let exchange = async {
             let mut stream = match side {
                 LinkSide::Dialler => self.credentials.connect(stream).await?,
                 LinkSide::Dialled => self.credentials.accept(stream).await?,
@@ -90,10 +92,10 @@ impl Greeter {
             let announced = *self.fleet.borrow();
             let hello =
                 Frame::new(Body::Hello(Hello { proof, ..self.hello_of(announced) })).encode()?;
-            let failed = |source| LinkError::Io { what: "complete the handshake", source };
+            let failed = |source| LinkError::Io { action: "complete the handshake", source };
             stream.write_all(&hello).await.map_err(failed)?;
             stream.flush().await.map_err(failed)?;
-            let first = reader::next(&mut stream, &mut Vec::new(), self.within).await?;
+            let first = reader::next(&mut stream, &mut Vec::new(), self.timeout).await?;
             let Some(Frame { body: Body::Hello(hello), .. }) = first else {
                 return Err(LinkError::NoHello);
             };
@@ -103,13 +105,13 @@ impl Greeter {
                     timeout(ETCD_WAIT, self.etcd_first_until.subscribe().wait_for(Option::is_none))
                         .await
                         .map(drop);
-                // Whom this node dials, its settings name. Anybody may dial it.
+                // Outbound peers come from this node's settings, but any node may connect inbound.
                 if side == LinkSide::Dialled && self.waits_for_etcd() {
                     return Err(LinkError::Unidentified);
                 }
             }
-            self.meet(hello.fleet).inspect_err(|_| self.lockouts.note(&hello))?;
-            Ok(Greeted {
+            self.resolve_fleet(hello.fleet).inspect_err(|_| self.lockouts.record(&hello))?;
+            Ok(Authenticated {
                 peer: hello.peer(),
                 addr: hello.addr,
                 protocol,
@@ -118,11 +120,12 @@ impl Greeter {
                 stream,
             })
         };
-        let late = |_| LinkError::Timeout { what: "complete the handshake", limit: self.within };
-        timeout(self.within, greeting).await.map_err(late)?
+        let timed_out =
+            |_| LinkError::Timeout { action: "complete the handshake", limit: self.timeout };
+        timeout(self.timeout, exchange).await.map_err(timed_out)?
     }
 
-    /// Returns the protocol to speak.
+    /// Verifies the peer's hello, and returns the negotiated protocol version.
     fn check(&self, hello: &Hello, side: LinkSide, binding: &[u8; 32]) -> Result<u16, LinkError> {
         if hello.cluster != self.hello.cluster {
             let (actual, expected) = (hello.cluster, self.hello.cluster);

@@ -7,22 +7,21 @@ use std::time::Instant;
 use cairn_gossip::{Hello, NodeId};
 use cairn_types::status::LockedOut;
 
-use super::refusals::FOREIGN_FOR;
+use super::refusals::FOREIGN_TTL;
 
-/// Most nodes that are listed. Further ones are refused all the same.
+/// Maximum number of listed nodes. Further nodes are still refused.
 const LISTED_MAX: usize = 256;
 
 type Listed = BTreeMap<NodeId, (LockedOut, Instant)>;
 
-/// See the [module](self).
 #[derive(Default)]
 pub(super) struct Lockouts(Mutex<Listed>);
 
 impl Lockouts {
-    pub(super) fn note(&self, hello: &Hello) {
+    pub(super) fn record(&self, hello: &Hello) {
         let (mut listed, node) = (self.recent(), hello.peer().node);
-        let has_room = listed.len() < LISTED_MAX || listed.contains_key(&node);
-        let Some(fleet) = hello.fleet.filter(|_| has_room) else { return };
+        let has_capacity = listed.len() < LISTED_MAX || listed.contains_key(&node);
+        let Some(fleet) = hello.fleet.filter(|_| has_capacity) else { return };
         let refused = LockedOut {
             name: hello.name.chars().take(64).collect(),
             addr: hello.addr.to_string(),
@@ -38,7 +37,7 @@ impl Lockouts {
 
     fn recent(&self) -> MutexGuard<'_, Listed> {
         let mut listed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        listed.retain(|_, (_, at)| at.elapsed() < FOREIGN_FOR);
+        listed.retain(|_, (_, at)| at.elapsed() < FOREIGN_TTL);
         listed
     }
 }

@@ -45,7 +45,7 @@ use cairn_gossip::frame::PROTOCOL_MIN;
 use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, Peer};
 use cairn_trust::identity::Identity;
 use cairn_trust::tls::{Credentials, Proof};
-use handshake::Greeter;
+use handshake::Handshaker;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -55,106 +55,97 @@ use queue::Queue;
 use refusals::Refusals;
 
 pub use error::LinkError;
-pub use handshake::Greeted;
+pub use handshake::Authenticated;
 
-/// What the tasks of the links tell the loop; [`Links::happened`] makes of it what the core hears.
+/// An event from a link task to the event loop. [`Links::handle_event`] translates it into inputs for the core.
 #[derive(Debug)]
 pub enum LinkEvent {
-    /// Somebody dialled us and is a peer.
-    Accepted(Box<Greeted>),
-    /// Dialling ended.
+    /// An inbound connection completed the handshake.
+    Accepted(Box<Authenticated>),
+    /// A dial succeeded or failed.
     Dialled {
-        /// Whom.
         target: Target,
-        /// Which attempt: one that was given up must not speak for its successor.
+        /// Identifies the attempt, so that the result of an abandoned dial is ignored.
         attempt: u64,
-        /// Who answered.
-        result: Result<Box<Greeted>, LinkError>,
+        result: Result<Box<Authenticated>, LinkError>,
     },
-    /// A peer said something.
     Received {
-        /// Who.
         peer: Peer,
-        /// On which connection.
         connection: u64,
-        /// What.
         frame: Frame,
     },
     /// A connection ended.
     Ended {
-        /// To whom.
         peer: Peer,
-        /// Which.
         connection: u64,
-        /// Why.
         reason: LinkError,
     },
 }
 
-/// Whom a dial is for.
+/// The destination of a dial.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
-    /// A peer that is known.
     Peer(Peer),
-    /// Whoever answers.
+    /// Any node at this address.
     Seed(Address),
 }
 
-/// Seeds that are remembered as unreached. They are dialled again and again, so what is forgotten comes
-/// back.
-const SEEDS_KNOWN_MAX: usize = 256;
+/// Maximum number of recorded seed errors, at which all are cleared. Seeds are redialed continually, so
+/// current errors reappear.
+const SEED_ERRORS_MAX: usize = 256;
 
-/// How long an agent that stops lets its last words leave, and then its links close.
-const LEAVES_WITHIN: Duration = Duration::from_millis(100);
+/// Timeout at shutdown for flushing the queues, and again for closing the links.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Bounds of the links.
+/// Limits and timeouts for links.
 #[derive(Debug, Clone)]
 pub struct LinkLimits {
-    /// Bytes queued for one peer.
+    /// Maximum size of one peer's send queue.
     pub peer_queue_bytes_max: usize,
-    /// Bytes queued for all peers. Beyond it a peer that has not read everything is disconnected.
+    /// Maximum total size of all send queues. Beyond it, a peer with a backlog is disconnected.
     pub queue_bytes_max: usize,
-    /// Links to peers at once. One more is refused.
+    /// Maximum number of links. Further links are refused.
     pub links_count_max: usize,
-    /// Silence before a link is closed.
+    /// Time without a received frame after which a link is closed.
     pub idle_timeout: Duration,
-    /// Time to connect, to be greeted, and to write one portion.
+    /// Timeout for connecting, for the handshake, and for each write.
     pub connect_timeout: Duration,
-    /// How long after the start a node without a fleet waits for its coordinator's before it adopts a peer's.
+    /// Time after startup that a node without a fleet id waits for its coordinator's id before adopting a
+    /// peer's.
     pub fleet_wait: Duration,
-    /// The fleets that it may adopt.
+    /// The fleets that this node may join.
     pub fleet_pin: Pin,
 }
 
 /// All links of one agent.
 pub struct Links {
     own: Peer,
-    greeter: Arc<Greeter>,
+    handshaker: Arc<Handshaker>,
     limits: LinkLimits,
     events: mpsc::Sender<LinkEvent>,
     links: BTreeMap<Peer, Link>,
     dials: BTreeMap<Target, Dial>,
-    /// Seeds where nobody answered last, and why.
-    unreached: BTreeMap<Address, String>,
-    /// Connections and dials so far.
-    count: u64,
+    /// The last error for each seed that is unreachable.
+    seed_errors: BTreeMap<Address, String>,
+    /// The last id given to a connection or dial attempt.
+    last_id: u64,
     queued_bytes: Arc<AtomicUsize>,
     refusals: Arc<Refusals>,
     metrics: Arc<Metrics>,
-    accepting: JoinHandle<()>,
+    accept_task: JoinHandle<()>,
 }
 
-/// A peer and its connections, none while it is dialled.
+/// The send queue and connections of one peer. There is no connection while the peer is being dialed.
 struct Link {
     queue: Arc<Queue>,
-    kept: Arc<AtomicBool>,
-    /// The oldest one, until the peer has greeted.
+    keep_alive: Arc<AtomicBool>,
+    /// The negotiated protocol version, or the oldest supported version before the handshake.
     protocol: u16,
-    /// The newest is the last.
-    connections: Vec<Standing>,
+    /// Ordered oldest first.
+    connections: Vec<ConnectionHandle>,
 }
 
-struct Standing {
+struct ConnectionHandle {
     id: u64,
     from: Option<SocketAddr>,
     proof: Proof,
@@ -168,7 +159,7 @@ struct Dial {
 }
 
 impl Links {
-    /// Accept on `listener` and be ready to dial. `hello` is what this node says first, without its
+    /// Starts accepting on `listener`. `hello` is the template for this node's handshake frame, without a
     /// proof.
     pub fn start(
         listener: TcpListener,
@@ -179,12 +170,12 @@ impl Links {
         events: mpsc::Sender<LinkEvent>,
         metrics: Arc<Metrics>,
     ) -> Links {
-        let (own, within) = (hello.peer(), limits.connect_timeout);
+        let (own, timeout) = (hello.peer(), limits.connect_timeout);
         let (fleet, etcd_first_until) = (
             watch::Sender::new(hello.fleet),
             watch::Sender::new(Some(tokio::time::Instant::now() + limits.fleet_wait)),
         );
-        let greeter = Arc::new(Greeter {
+        let handshaker = Arc::new(Handshaker {
             hello,
             fleet,
             pin: limits.fleet_pin.clone(),
@@ -192,56 +183,56 @@ impl Links {
             etcd_first_until,
             identity,
             credentials,
-            within,
+            timeout,
         });
         let refusals = Arc::new(Refusals::new(metrics.clone()));
-        let accepting = accept::accept(listener, greeter.clone(), refusals.clone(), events.clone());
+        let acceptor =
+            accept::accept(listener, handshaker.clone(), refusals.clone(), events.clone());
         Links {
             own,
-            greeter,
+            handshaker,
             limits,
             events,
             links: BTreeMap::new(),
             dials: BTreeMap::new(),
-            unreached: BTreeMap::new(),
-            count: 0,
+            seed_errors: BTreeMap::new(),
+            last_id: 0,
             queued_bytes: Arc::default(),
             refusals,
             metrics,
-            accepting: tokio::spawn(accepting),
+            accept_task: tokio::spawn(acceptor),
         }
     }
 
-    /// Keep a link to a peer; it is dialled at `addr` unless one stands.
+    /// Keeps a link to a peer open, dialing `addr` if there is no link yet.
     pub fn connect(&mut self, peer: Peer, addr: &Address) {
-        self.reach(peer, addr).kept.store(true, Ordering::Relaxed);
+        self.link_or_dial(peer, addr).keep_alive.store(true, Ordering::Relaxed);
     }
 
-    /// A link need not be kept any more: it ends once neither side has anything to say.
+    /// Stops keeping a link alive. It closes once both sides are idle.
     pub fn release(&mut self, peer: &Peer) {
         if let Some(link) = self.links.get(peer) {
-            link.kept.store(false, Ordering::Relaxed);
+            link.keep_alive.store(false, Ordering::Relaxed);
         }
     }
 
-    /// Dial whoever is at `addr`.
-    pub fn find(&mut self, addr: Address) {
+    pub fn dial_seed(&mut self, addr: Address) {
         let target = Target::Seed(addr.clone());
         if !self.dials.contains_key(&target) {
             self.dial(target, addr);
         }
     }
 
-    /// Why nobody was reached at a seed, the last time that it was dialled.
-    pub fn unreached(&self, seed: &Address) -> Option<&str> {
-        self.unreached.get(seed).map(String::as_str)
+    /// Returns the error of the last dial to a seed, if it failed.
+    pub fn seed_error(&self, seed: &Address) -> Option<&str> {
+        self.seed_errors.get(seed).map(String::as_str)
     }
 
-    /// Queue a frame. A peer without a link is dialled at `at` for it, or never hears it.
+    /// Queues a frame. A peer without a link is dialed at `at`; if that is `None`, the frame is dropped.
     ///
     /// # Errors
-    /// [`LinkError::Slow`] when the peer's queue is full; its link is then gone, and the caller
-    /// owes the core a `Disconnected`.
+    /// [`LinkError::Slow`] if the peer's queue is full. The link is dropped, and the caller must report
+    /// `Disconnected` to the core.
     pub fn send(
         &mut self,
         peer: Peer,
@@ -251,7 +242,7 @@ impl Links {
     ) -> Result<(), LinkError> {
         let link = match (self.links.get(&peer), at) {
             (Some(link), _) => link,
-            (None, Some(addr)) => self.reach(peer, addr),
+            (None, Some(addr)) => self.link_or_dial(peer, addr),
             (None, None) => return Ok(()),
         };
         let bytes = match frame.downgraded(link.protocol).as_ref().unwrap_or(frame).encode() {
@@ -262,7 +253,7 @@ impl Links {
             }
         };
         if let Err(full) = link.queue.push(class, bytes) {
-            self.give_up(&peer);
+            self.drop_link(&peer);
             self.metrics.link_dropped();
             let (queued_bytes, bytes_max) = (full.queued_bytes, full.bytes_max);
             return Err(LinkError::Slow { queued_bytes, bytes_max });
@@ -270,110 +261,110 @@ impl Links {
         Ok(())
     }
 
-    /// Whether one connection to a peer stands, so that frames arrive in the order in which it sent them.
-    pub fn is_one(&self, peer: &Peer) -> bool {
+    /// Returns whether a peer has exactly one connection, so that its frames arrive in order.
+    pub fn has_single_connection(&self, peer: &Peer) -> bool {
         self.links.get(peer).is_some_and(|link| link.connections.len() == 1)
     }
 
-    /// What may be written to a peer from elsewhere than the loop, while its link stands.
+    /// Returns a handle for sending to a linked peer from outside the event loop.
     pub fn queue(&self, peer: &Peer) -> Option<LinkQueue> {
         let link = self.links.get(peer)?;
         Some(LinkQueue { queue: link.queue.clone(), protocol: link.protocol })
     }
 
-    /// Bytes waiting for all peers.
+    /// Returns the total size of all send queues.
     pub fn queued_bytes(&self) -> usize {
         self.queued_bytes.load(Ordering::Relaxed)
     }
 
-    /// Ends every connection that was proved by what is no longer accepted. The core dials again
-    /// whom it wants.
+    /// Closes every connection whose credentials are no longer trusted. The core redials the peers that it
+    /// needs.
     pub fn recheck(&mut self) {
         let now = SystemTime::now();
-        for standing in self.links.values_mut().flat_map(|link| &link.connections) {
-            if !self.greeter.credentials.still_accepts(&standing.proof, now) {
-                tracing::info!(from = ?standing.from, "{}", LinkError::Expired);
-                standing.stop.notify_one();
+        for handle in self.links.values_mut().flat_map(|link| &link.connections) {
+            if !self.handshaker.credentials.still_accepts(&handle.proof, now) {
+                tracing::info!(from = ?handle.from, "{}", LinkError::Expired);
+                handle.stop.notify_one();
             }
         }
     }
 
-    /// Keep the books, and say what the core has to hear, in order.
-    pub fn happened(&mut self, event: LinkEvent, told: &mut Vec<Input>) {
+    /// Updates the link state, and appends the resulting inputs for the core in order.
+    pub fn handle_event(&mut self, event: LinkEvent, inputs: &mut Vec<Input>) {
         match event {
-            LinkEvent::Accepted(greeted) => self.stands(*greeted, told),
+            LinkEvent::Accepted(conn) => self.on_established(*conn, inputs),
             LinkEvent::Dialled { target, attempt, result } => {
                 if self.dials.get(&target).is_none_or(|dial| dial.attempt != attempt) {
                     return;
                 }
                 self.dials.remove(&target);
-                self.dialled(target, result, told);
+                self.on_dialed(target, result, inputs);
             }
             LinkEvent::Received { peer, connection, frame } => {
                 let Some(link) = self.links.get(&peer) else { return };
                 if link.connections.len() > 1 {
-                    link.settle(connection, self.own < peer);
+                    link.deduplicate(connection, self.own < peer);
                 }
                 match frame.body {
                     Body::Hello(hello)
-                        if hello.fleet.is_some() && self.greeter.waits_for_etcd() =>
+                        if hello.fleet.is_some() && self.handshaker.waits_for_etcd() =>
                     {
-                        self.give_up(&peer);
-                        told.push(Input::Disconnected { peer });
+                        self.drop_link(&peer);
+                        inputs.push(Input::Disconnected { peer });
                     }
-                    Body::Hello(hello) => drop(self.meet(peer, hello.fleet, told)),
-                    _ => told.push(Input::Received { from: peer, frame }),
+                    Body::Hello(hello) => drop(self.check_fleet(peer, hello.fleet, inputs)),
+                    _ => inputs.push(Input::Received { from: peer, frame }),
                 }
             }
             LinkEvent::Ended { peer, connection, reason } => {
                 let Some(link) = self.links.get_mut(&peer) else { return };
-                let place = link.connections.iter().position(|standing| standing.id == connection);
-                let Some(ended) = place.map(|place| link.connections.remove(place)) else { return };
+                let index = link.connections.iter().position(|handle| handle.id == connection);
+                let Some(ended) = index.map(|index| link.connections.remove(index)) else { return };
                 match ended.from {
-                    Some(from) => self.refusals.note(from.ip(), &reason),
+                    Some(from) => self.refusals.record(from.ip(), &reason),
                     None => tracing::debug!(%peer, %reason, "peer link closed"),
                 }
                 match link.connections.last() {
-                    Some(other) => link.queue.hand_to(other.id),
+                    Some(other) => link.queue.set_writer(other.id),
                     None => {
                         self.links.remove(&peer);
-                        told.push(Input::Disconnected { peer });
+                        inputs.push(Input::Disconnected { peer });
                     }
                 }
             }
         }
     }
 
-    fn dialled(
+    fn on_dialed(
         &mut self,
         target: Target,
-        result: Result<Box<Greeted>, LinkError>,
-        told: &mut Vec<Input>,
+        result: Result<Box<Authenticated>, LinkError>,
+        inputs: &mut Vec<Input>,
     ) {
-        let answered = match result {
-            Ok(greeted) => {
-                let peer = greeted.peer;
+        let reached = match result {
+            Ok(conn) => {
+                let peer = conn.peer;
                 if let Target::Seed(addr) = &target {
-                    self.unreached.remove(addr);
+                    self.seed_errors.remove(addr);
                 }
-                self.stands(*greeted, told);
+                self.on_established(*conn, inputs);
                 Some(peer)
             }
             Err(reason) => {
                 let hint = reason.hint().unwrap_or_default();
                 match (&target, reason.fault()) {
-                    // Whoever set the seed wants to know; the core asks again and again.
+                    // Operators need to see seed errors. The core retries continually, so log only changes.
                     (Target::Seed(addr), _) => {
-                        self.refusals.note_foreign(addr, &reason);
-                        if self.unreached.len() >= SEEDS_KNOWN_MAX {
-                            self.unreached.clear();
+                        self.refusals.record_foreign(addr, &reason);
+                        if self.seed_errors.len() >= SEED_ERRORS_MAX {
+                            self.seed_errors.clear();
                         }
                         let reason = match hint {
                             "" => reason.to_string(),
                             hint => format!("{reason}; {hint}"),
                         };
-                        let known = self.unreached.insert(addr.clone(), reason.clone());
-                        if known.as_ref() != Some(&reason) {
+                        let previous = self.seed_errors.insert(addr.clone(), reason.clone());
+                        if previous.as_ref() != Some(&reason) {
                             tracing::info!(
                                 %addr,
                                 reason,
@@ -390,65 +381,65 @@ impl Links {
         };
         match target {
             Target::Seed(seed) => {
-                told.extend(answered.map(|peer| Input::Found { seed, peer }));
+                inputs.extend(reached.map(|peer| Input::Found { seed, peer }));
             }
             Target::Peer(peer) => {
-                // It may have dialled us meanwhile.
+                // Keep the link if the peer has dialed this node meanwhile.
                 if self.links.get(&peer).is_some_and(|link| link.connections.is_empty()) {
                     self.links.remove(&peer);
-                    told.push(Input::Disconnected { peer });
+                    inputs.push(Input::Disconnected { peer });
                 }
             }
         }
     }
 
-    /// A connection stands, and its other end is known.
-    fn stands(&mut self, greeted: Greeted, told: &mut Vec<Input>) {
-        let Greeted { peer, addr, protocol, fleet, announced, stream } = greeted;
-        if peer == self.own || !self.meet(peer, fleet, told) {
+    /// Registers an authenticated connection and spawns its task.
+    fn on_established(&mut self, conn: Authenticated, inputs: &mut Vec<Input>) {
+        let Authenticated { peer, addr, protocol, fleet, announced, stream } = conn;
+        if peer == self.own || !self.check_fleet(peer, fleet, inputs) {
             return;
         }
         let from = stream.tcp().peer_addr().ok();
         if !self.links.contains_key(&peer) && self.links.len() >= self.limits.links_count_max {
             if let Some(from) = from {
                 let max = self.limits.links_count_max;
-                self.refusals.note(from.ip(), &LinkError::TooMany { max });
+                self.refusals.record(from.ip(), &LinkError::TooMany { max });
             }
             return;
         }
-        self.count += 1;
-        let id = self.count;
+        self.last_id += 1;
+        let id = self.last_id;
         let link = self.link(peer);
         link.protocol = protocol;
         let (stop, proof) = (Arc::new(Notify::new()), stream.proof().clone());
-        let (queue, kept) = (link.queue.clone(), link.kept.clone());
+        let (queue, keep_alive) = (link.queue.clone(), link.keep_alive.clone());
         let first = link.connections.is_empty();
         let connection = connection::Connection {
             id,
             peer,
             queue: queue.clone(),
-            kept,
+            keep_alive,
             stop: stop.clone(),
             limits: self.limits.clone(),
             events: self.events.clone(),
         };
         let task = tokio::spawn(connection.run(stream));
         let link = self.link(peer);
-        link.connections.push(Standing { id, from, proof, stop, task });
-        // More than two are made by nobody who plays by the rules, or by a network that broke twice.
+        link.connections.push(ConnectionHandle { id, from, proof, stop, task });
+        // A third connection means a misbehaving peer or repeated network failures.
         if link.connections.len() > 2 {
             link.connections.remove(0).stop.notify_one();
         }
-        queue.hand_to(id);
+        queue.set_writer(id);
         if first {
-            told.push(Input::Connected { peer, addr });
+            inputs.push(Input::Connected { peer, addr });
         }
         if announced != self.fleet() {
-            self.announce(peer, told);
+            self.announce(peer, inputs);
         }
     }
 
-    fn reach(&mut self, peer: Peer, addr: &Address) -> &Link {
+    fn link_or_dial(&mut self, peer: Peer, addr: &Address) -> &Link {
         let target = Target::Peer(peer);
         if !self.links.contains_key(&peer) && !self.dials.contains_key(&target) {
             self.dial(target, addr.clone());
@@ -459,10 +450,10 @@ impl Links {
     fn link(&mut self, peer: Peer) -> &mut Link {
         let (limits, total, metrics) = (&self.limits, &self.queued_bytes, &self.metrics);
         self.links.entry(peer).or_insert_with(|| {
-            let (one, all) = (limits.peer_queue_bytes_max, limits.queue_bytes_max);
+            let (peer_max, total_max) = (limits.peer_queue_bytes_max, limits.queue_bytes_max);
             Link {
-                queue: Arc::new(Queue::new(one, total.clone(), all, metrics.clone())),
-                kept: Arc::default(),
+                queue: Arc::new(Queue::new(peer_max, total.clone(), total_max, metrics.clone())),
+                keep_alive: Arc::default(),
                 protocol: PROTOCOL_MIN,
                 connections: Vec::new(),
             }
@@ -470,40 +461,44 @@ impl Links {
     }
 
     fn dial(&mut self, target: Target, addr: Address) {
-        self.count += 1;
-        let attempt = self.count;
-        let (greeter, events, own) = (self.greeter.clone(), self.events.clone(), self.own.node);
-        let dialling = target.clone();
+        self.last_id += 1;
+        let attempt = self.last_id;
+        let (handshaker, events, own) =
+            (self.handshaker.clone(), self.events.clone(), self.own.node);
+        let key = target.clone();
         let task = tokio::spawn(async move {
             let result = match &target {
-                Target::Peer(peer) => dial::dial(&greeter, &addr, |node| *node == peer.node).await,
-                // One name may stand for the whole fleet, this node included.
-                Target::Seed(_) => dial::dial(&greeter, &addr, |node| *node != own).await,
+                Target::Peer(peer) => {
+                    dial::dial(&handshaker, &addr, |node| *node == peer.node).await
+                }
+                // A DNS name may resolve to the whole fleet, including this node.
+                Target::Seed(_) => dial::dial(&handshaker, &addr, |node| *node != own).await,
             };
             let result = result.map(Box::new);
-            // The loop is gone only when the agent stops: then nobody needs to know.
+            // Sending fails only while the agent is stopping.
             let _ = events.send(LinkEvent::Dialled { target, attempt, result }).await;
         });
-        self.dials.insert(dialling, Dial { attempt, task });
+        self.dials.insert(key, Dial { attempt, task });
     }
 
-    /// Drops a link at once. No `Disconnected` follows: the caller knows.
-    fn give_up(&mut self, peer: &Peer) {
+    /// Drops a link immediately. Reporting `Disconnected` is left to the caller.
+    fn drop_link(&mut self, peer: &Peer) {
         if let Some(dial) = self.dials.remove(&Target::Peer(*peer)) {
             dial.task.abort();
         }
         if let Some(link) = self.links.remove(peer) {
-            link.connections.iter().for_each(|standing| standing.task.abort());
+            link.connections.iter().for_each(|handle| handle.task.abort());
         }
     }
 }
 
 impl Link {
-    /// Something was heard on one of two connections. `smaller`: whether this node is the smaller.
-    fn settle(&self, heard: u64, smaller: bool) {
+    /// Converges on one of two connections after a frame was received. `smaller` is whether this node has the
+    /// smaller id.
+    fn deduplicate(&self, received_on: u64, smaller: bool) {
         if !smaller {
-            self.queue.hand_to(heard);
-        } else if self.connections.last().is_some_and(|newest| newest.id == heard)
+            self.queue.set_writer(received_on);
+        } else if self.connections.last().is_some_and(|newest| newest.id == received_on)
             && let Some(older) = self.connections.first()
         {
             older.stop.notify_one();
@@ -518,8 +513,8 @@ pub struct LinkQueue {
 }
 
 impl LinkQueue {
-    /// Queue frames in order, up to the first that does not fit: what is dropped is asked for
-    /// again. Content is compressed for a peer that can read that, so call it on a thread that may block.
+    /// Queues frames in order until the queue is full; the peer requests the rest again. Content is
+    /// compressed if the peer supports it, so call this on a thread that may block.
     pub fn offer(&self, class: Class, frames: &[Frame]) {
         for frame in frames {
             let compresses = self.protocol >= 4 && matches!(frame.body, Body::BlobChunk { .. });
@@ -538,33 +533,37 @@ impl LinkQueue {
 }
 
 impl Links {
-    /// Lets what waits for the peers leave, for a moment, and closes every link.
+    /// Briefly flushes the send queues, then closes every link.
     pub async fn finish(mut self) {
-        let taken = async {
+        let drained = async {
             while self.queued_bytes() > 0 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        // A peer that does not read, or is still dialled, hears nothing.
-        let _ = tokio::time::timeout(LEAVES_WITHIN, taken).await;
-        let standing = self.links.values_mut().flat_map(|link| link.connections.drain(..));
-        let ending = standing.map(|standing| {
-            standing.stop.notify_one();
-            standing.task
+        // Frames for a peer that is not reading, or is still being dialed, are dropped.
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, drained).await;
+        let open = self.links.values_mut().flat_map(|link| link.connections.drain(..));
+        let tasks = open.map(|open| {
+            open.stop.notify_one();
+            open.task
         });
-        let ending: Vec<_> = ending.collect();
-        let late: Vec<_> = ending.iter().map(JoinHandle::abort_handle).collect();
-        let _ = tokio::time::timeout(LEAVES_WITHIN, futures::future::join_all(ending)).await;
-        late.iter().for_each(tokio::task::AbortHandle::abort);
+        let tasks: Vec<_> = tasks.collect();
+        let aborts: Vec<_> = tasks.iter().map(JoinHandle::abort_handle).collect();
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, futures::future::join_all(tasks)).await;
+        aborts.iter().for_each(tokio::task::AbortHandle::abort);
     }
 }
 
 impl Drop for Links {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
         self.dials.values().for_each(|dial| dial.task.abort());
-        for standing in self.links.values().flat_map(|link| &link.connections) {
-            standing.task.abort();
+        for handle in self.links.values().flat_map(|link| &link.connections) {
+            handle.task.abort();
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Authenticated as Greeted;

@@ -9,17 +9,18 @@ use tokio::time::timeout;
 
 use super::{LinkError, compression};
 
-/// Waits for one frame; `None` for what only a later release understands. Once a frame has begun,
-/// all of it has to come `within` a time: who sends a byte now and then holds nothing for long.
-/// `body` is reused, so that a quiet link holds one small allocation.
+/// Reads one frame. Returns `None` for a frame kind from a later release.
+///
+/// The time limit starts at the frame's first byte, so a peer cannot hold resources by trickling data. `body`
+/// is reused, so an idle link holds one small allocation.
 pub(super) async fn next(
     stream: &mut (impl AsyncRead + Unpin),
     body: &mut Vec<u8>,
-    within: Duration,
+    limit: Duration,
 ) -> Result<Option<Frame>, LinkError> {
     let failed = |source: std::io::Error| match source.kind() {
         std::io::ErrorKind::UnexpectedEof => LinkError::Closed,
-        _ => LinkError::Io { what: "read", source },
+        _ => LinkError::Io { action: "read", source },
     };
     let mut field = [0; 4];
     stream.read_exact(&mut field[..1]).await.map_err(failed)?;
@@ -31,6 +32,6 @@ pub(super) async fn next(
         stream.read_exact(body).await.map_err(failed)?;
         Ok(Frame::decode(compression::expand(body)?.as_mut().unwrap_or(body))?)
     };
-    let late = |_| LinkError::Timeout { what: "finish a frame", limit: within };
-    timeout(within, rest).await.map_err(late)?
+    let timed_out = |_| LinkError::Timeout { action: "finish a frame", limit: limit };
+    timeout(limit, rest).await.map_err(timed_out)?
 }

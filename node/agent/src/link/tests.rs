@@ -12,14 +12,14 @@ use tokio::net::TcpStream;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-struct End {
+struct Endpoint {
     links: Links,
     own: Peer,
     addr: Address,
     events: mpsc::Receiver<LinkEvent>,
-    told: Vec<Input>,
+    inputs: Vec<Input>,
 }
 
 fn limits() -> LinkLimits {
@@ -34,7 +34,7 @@ fn limits() -> LinkLimits {
     }
 }
 
-/// What proves membership of a cluster without a secret: its root key.
+/// Returns the credentials of a cluster without a secret, which are derived from its root key.
 fn credentials(cluster: u8) -> Arc<Credentials> {
     let cluster = Digest([cluster; 32]);
     let secret = "/nonexistent/cluster.key".into();
@@ -56,36 +56,36 @@ fn hello(identity: &Identity, cluster: u8, addr: &Address) -> Hello {
     }
 }
 
-async fn end(node: u8, limits: LinkLimits) -> End {
+async fn endpoint(node: u8, limits: LinkLimits) -> Endpoint {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = Address::from(listener.local_addr().unwrap());
-    let (tell, events) = mpsc::channel(16);
+    let (sender, events) = mpsc::channel(16);
     let identity = Identity::from_seed([node; 32]);
     let hello = hello(&identity, 1, &addr);
     let own = hello.peer();
     let metrics = Arc::new(Metrics::new());
-    let links = Links::start(listener, hello, identity, credentials(1), limits, tell, metrics);
-    End { links, own, addr, events, told: Vec::new() }
+    let links = Links::start(listener, hello, identity, credentials(1), limits, sender, metrics);
+    Endpoint { links, own, addr, events, inputs: Vec::new() }
 }
 
-impl End {
-    /// What the core hears next.
+impl Endpoint {
+    /// Returns the next input for the core.
     async fn next(&mut self) -> Input {
-        while self.told.is_empty() {
-            let event = tokio::time::timeout(PATIENCE, self.events.recv()).await.unwrap().unwrap();
-            self.links.happened(event, &mut self.told);
+        while self.inputs.is_empty() {
+            let event = tokio::time::timeout(TIMEOUT, self.events.recv()).await.unwrap().unwrap();
+            self.links.handle_event(event, &mut self.inputs);
         }
-        self.told.remove(0)
+        self.inputs.remove(0)
     }
 
-    /// Links to a peer from here, both sides told.
-    async fn join(&mut self, other: &mut End) {
+    /// Dials `other`, and waits until both sides report the link.
+    async fn join(&mut self, other: &mut Endpoint) {
         self.links.connect(other.own, &other.addr);
         assert!(matches!(self.next().await, Input::Connected { peer, .. } if peer == other.own));
         assert!(matches!(other.next().await, Input::Connected { peer, .. } if peer == self.own));
     }
 
-    async fn refused(&self, count: usize) {
+    async fn await_refusals(&self, count: usize) {
         let counted = format!("cairn_frames_refused_total {count}\n");
         let seen = async {
             while !self.links.metrics.encode().contains(&counted) {
@@ -93,7 +93,7 @@ impl End {
             }
         };
         let metrics = || self.links.metrics.encode();
-        tokio::time::timeout(PATIENCE, seen).await.unwrap_or_else(|_| panic!("{}", metrics()));
+        tokio::time::timeout(TIMEOUT, seen).await.unwrap_or_else(|_| panic!("{}", metrics()));
     }
 }
 
@@ -101,67 +101,69 @@ fn frame(byte: u8) -> Frame {
     Frame::new(Body::BlobNotFound { digest: Digest([byte; 32]) })
 }
 
-/// A member of the cluster that says what it likes once TLS stands.
-async fn member(to: &End) -> SecureStream {
+/// Opens a TLS connection as a cluster member, on which the test can send arbitrary bytes.
+async fn connect_tls(to: &Endpoint) -> SecureStream {
     let stream = TcpStream::connect(to.addr.literal().unwrap()).await.unwrap();
     credentials(1).connect(stream).await.unwrap()
 }
 
-fn greeting(stream: &SecureStream, identity: &Identity, hello: Hello) -> Vec<u8> {
+fn signed_hello(stream: &SecureStream, identity: &Identity, hello: Hello) -> Vec<u8> {
     let proof = identity.prove_link(LinkSide::Dialler, &stream.binding());
     Frame::new(Body::Hello(Hello { proof, ..hello })).encode().unwrap().to_vec()
 }
 
-/// Write bytes, and read until the other side closes.
+/// Writes `bytes`, then reads until the other side closes.
 async fn closed_after(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin), bytes: &[u8]) {
-    // The other side may close before all of it is written.
+    // The other side may close before the write completes.
     let _ = stream.write_all(bytes).await;
     let _ = stream.flush().await;
     let mut rest = Vec::new();
-    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.unwrap();
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_peer_gets_bulletins_in_the_protocol_that_it_speaks() {
-    let mut one = end(1, limits()).await;
-    let (aggregator, number, updates) =
-        (one.own, 1, cairn_gossip::changes::StatusUpdates::default());
-    let packed =
-        Frame::new(Body::PackedStatusBatch { aggregator, number, packed: (&updates).into() });
-    let plain = Frame::new(Body::StatusBatch { aggregator, number, updates });
-    let mut streams = [member(&one).await, member(&one).await];
+async fn frames_are_downgraded_to_peer_protocol() {
+    let mut one = endpoint(1, limits()).await;
+    let (sender, number, updates) = (one.own, 1, cairn_gossip::changes::StatusUpdates::default());
+    let packed = Frame::new(Body::PackedStatusBatch {
+        aggregator: sender,
+        number,
+        packed: (&updates).into(),
+    });
+    let plain = Frame::new(Body::StatusBatch { aggregator: sender, number, updates });
+    let mut streams = [connect_tls(&one).await, connect_tls(&one).await];
     for (stream, (protocol, expected)) in streams.iter_mut().zip([(2, &plain), (3, &packed)]) {
         let identity = Identity::from_seed([protocol; 32]);
         let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
-        let hello = greeting(stream, &identity, hello);
+        let hello = signed_hello(stream, &identity, hello);
         stream.write_all(&hello).await.unwrap();
         stream.flush().await.unwrap();
         let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
         one.links.send(peer, None, Class::Bulk, &packed).unwrap();
-        let mut next = async || super::reader::next(stream, &mut Vec::new(), PATIENCE).await;
+        let mut next = async || super::reader::next(stream, &mut Vec::new(), TIMEOUT).await;
         assert!(matches!(next().await, Ok(Some(Frame { body: Body::Hello(_), .. }))));
         assert_eq!(next().await.unwrap().as_ref(), Some(expected));
     }
 }
 
 #[tokio::test]
-async fn content_is_compressed_only_for_a_peer_of_protocol_4() {
-    let mut one = end(1, limits()).await;
+async fn content_is_compressed_only_for_protocol_4() {
+    let mut one = endpoint(1, limits()).await;
     let bytes = b"level: 1\n".repeat(1_000).into();
     let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
     let content = Frame { trace: Some("trace".to_owned()), body };
-    let mut streams = [member(&one).await, member(&one).await, member(&one).await];
+    let mut streams = [connect_tls(&one).await, connect_tls(&one).await, connect_tls(&one).await];
     for (stream, protocol) in streams.iter_mut().zip([2, 3, 4]) {
         let identity = Identity::from_seed([protocol; 32]);
         let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
-        let hello = greeting(stream, &identity, hello);
+        let hello = signed_hello(stream, &identity, hello);
         stream.write_all(&hello).await.unwrap();
         stream.flush().await.unwrap();
         let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
         one.links.queue(&peer).unwrap().offer(Class::Bulk, std::slice::from_ref(&content));
         let mut wire = Vec::new();
-        super::reader::next(stream, &mut wire, PATIENCE).await.unwrap();
-        let read = super::reader::next(stream, &mut wire, PATIENCE).await.unwrap();
+        super::reader::next(stream, &mut wire, TIMEOUT).await.unwrap();
+        let read = super::reader::next(stream, &mut wire, TIMEOUT).await.unwrap();
         assert_eq!(read.as_ref(), Some(&content));
         assert_eq!(wire.len() < 1_000, protocol == 4, "{protocol}: {} bytes", wire.len());
     }
@@ -169,7 +171,7 @@ async fn content_is_compressed_only_for_a_peer_of_protocol_4() {
 
 #[tokio::test]
 async fn one_connection_carries_both_directions_in_order() {
-    let (mut one, mut two) = (end(1, limits()).await, end(2, limits()).await);
+    let (mut one, mut two) = (endpoint(1, limits()).await, endpoint(2, limits()).await);
     one.join(&mut two).await;
     for byte in 0..100 {
         one.links.send(two.own, None, Class::Event, &frame(byte)).unwrap();
@@ -178,94 +180,96 @@ async fn one_connection_carries_both_directions_in_order() {
     let (first, second) = (one.own, two.own);
     for byte in 0..100 {
         for (to, from) in [(&mut two, first), (&mut one, second)] {
-            let Input::Received { from: said, frame: got } = to.next().await else { panic!() };
-            assert_eq!((said, got), (from, frame(byte)));
+            let Input::Received { from: sender, frame: got } = to.next().await else { panic!() };
+            assert_eq!((sender, got), (from, frame(byte)));
         }
     }
-    // The other end goes away: said once.
+    // The disconnect is reported once.
     drop(two.links);
     assert!(matches!(one.next().await, Input::Disconnected { peer } if peer == two.own));
 }
 
-/// What the core of `to` hears next, while the other one's loop runs as well.
-async fn hear(to: &mut End, other: &mut End) -> Input {
-    let heard = async {
-        while to.told.is_empty() {
+/// Returns the next core input of `to`, while also driving `other`.
+async fn next_input(to: &mut Endpoint, other: &mut Endpoint) -> Input {
+    let input = async {
+        while to.inputs.is_empty() {
             tokio::select! {
-                Some(event) = to.events.recv() => to.links.happened(event, &mut to.told),
-                Some(event) = other.events.recv() => other.links.happened(event, &mut other.told),
+                Some(event) = to.events.recv() => to.links.handle_event(event, &mut to.inputs),
+                Some(event) = other.events.recv() => other.links.handle_event(event, &mut other.inputs),
             }
         }
-        to.told.remove(0)
+        to.inputs.remove(0)
     };
-    tokio::time::timeout(PATIENCE, heard).await.unwrap()
+    tokio::time::timeout(TIMEOUT, input).await.unwrap()
 }
 
 #[tokio::test]
-async fn two_that_dial_each_other_lose_nothing_and_keep_one_connection() {
+async fn simultaneous_dials_lose_no_frames_and_keep_one_connection() {
     for _ in 0..10 {
-        let (mut one, mut two) = (end(1, limits()).await, end(2, limits()).await);
+        let (mut one, mut two) = (endpoint(1, limits()).await, endpoint(2, limits()).await);
         one.links.connect(two.own, &two.addr);
         two.links.connect(one.own, &one.addr);
         let (first, second) = (one.own, two.own);
         assert!(
-            matches!(hear(&mut one, &mut two).await, Input::Connected { peer, .. } if peer == second)
+            matches!(next_input(&mut one, &mut two).await, Input::Connected { peer, .. } if peer == second)
         );
         assert!(
-            matches!(hear(&mut two, &mut one).await, Input::Connected { peer, .. } if peer == first)
+            matches!(next_input(&mut two, &mut one).await, Input::Connected { peer, .. } if peer == first)
         );
         for byte in 0..50 {
             one.links.send(two.own, None, Class::Event, &frame(byte)).unwrap();
             two.links.send(first, None, Class::Event, &frame(byte)).unwrap();
-            for input in [hear(&mut two, &mut one).await, hear(&mut one, &mut two).await] {
+            for input in
+                [next_input(&mut two, &mut one).await, next_input(&mut one, &mut two).await]
+            {
                 assert!(matches!(input, Input::Received { frame: got, .. } if got == frame(byte)));
             }
         }
         let counts =
-            |end: &End| end.links.links.values().map(|l| l.connections.len()).sum::<usize>();
-        // Its end is news to the books only.
+            |end: &Endpoint| end.links.links.values().map(|l| l.connections.len()).sum::<usize>();
+        // Closing the duplicate connection is not reported to the core.
         let settled = async {
             while counts(&one) + counts(&two) > 2 {
                 tokio::select! {
-                    Some(event) = one.events.recv() => one.links.happened(event, &mut one.told),
-                    Some(event) = two.events.recv() => two.links.happened(event, &mut two.told),
+                    Some(event) = one.events.recv() => one.links.handle_event(event, &mut one.inputs),
+                    Some(event) = two.events.recv() => two.links.handle_event(event, &mut two.inputs),
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, settled).await.unwrap();
-        assert!(one.told.is_empty() && two.told.is_empty(), "the link itself stands");
+        tokio::time::timeout(TIMEOUT, settled).await.unwrap();
+        assert!(one.inputs.is_empty() && two.inputs.is_empty(), "the link stays up");
     }
 }
 
 #[tokio::test]
-async fn a_seed_is_found_by_name_and_the_own_address_too() {
-    let (mut one, mut two) = (end(1, limits()).await, end(2, limits()).await);
+async fn seed_dial_resolves_names_and_detects_self() {
+    let (mut one, mut two) = (endpoint(1, limits()).await, endpoint(2, limits()).await);
     let by_name: Address = format!("localhost:{}", two.addr.parts().1).parse().unwrap();
-    one.links.find(by_name.clone());
+    one.links.dial_seed(by_name.clone());
     assert!(matches!(one.next().await, Input::Connected { peer, .. } if peer == two.own));
     assert!(
         matches!(one.next().await, Input::Found { seed, peer } if (&seed, peer) == (&by_name, two.own))
     );
     assert!(matches!(two.next().await, Input::Connected { .. }));
-    one.links.find(one.addr.clone());
+    one.links.dial_seed(one.addr.clone());
     assert!(matches!(one.next().await, Input::Found { peer, .. } if peer == one.own));
 }
 
 #[tokio::test]
-async fn sending_dials_and_a_refused_dial_is_said() {
-    let mut one = end(1, limits()).await;
-    let gone = end(2, limits()).await;
+async fn send_dials_and_reports_failure() {
+    let mut one = endpoint(1, limits()).await;
+    let gone = endpoint(2, limits()).await;
     let (peer, addr) = (gone.own, gone.addr.clone());
     drop(gone);
     one.links.send(peer, None, Class::Member, &frame(1)).unwrap();
-    assert!(one.links.links.is_empty(), "nobody is dialled without an address");
+    assert!(one.links.links.is_empty(), "no dial without an address");
     one.links.send(peer, Some(&addr), Class::Member, &frame(1)).unwrap();
-    assert!(matches!(one.next().await, Input::Disconnected { peer: said } if said == peer));
+    assert!(matches!(one.next().await, Input::Disconnected { peer: lost } if lost == peer));
 }
 
 #[tokio::test]
-async fn another_machine_is_not_dialled_without_a_secret() {
-    let greeter = Greeter {
+async fn remote_host_is_not_dialed_without_cluster_key() {
+    let handshaker = Handshaker {
         pin: Default::default(),
         lockouts: Default::default(),
         fleet: tokio::sync::watch::Sender::new(None),
@@ -273,57 +277,57 @@ async fn another_machine_is_not_dialled_without_a_secret() {
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),
         identity: Identity::from_seed([1; 32]),
         credentials: credentials(1),
-        within: PATIENCE,
+        timeout: TIMEOUT,
     };
-    let elsewhere = "192.0.2.1:7601".parse().unwrap();
-    let refused = dial::dial(&greeter, &elsewhere, |_| true).await.unwrap_err();
+    let remote = "192.0.2.1:7601".parse().unwrap();
+    let refused = dial::dial(&handshaker, &remote, |_| true).await.unwrap_err();
     assert!(matches!(refused, LinkError::NoSecret { .. }), "{refused}");
     assert!(refused.hint().unwrap().contains("cluster.key"));
 }
 
 #[tokio::test]
-async fn who_breaks_a_rule_loses_its_own_connection() {
-    let mut one = end(1, limits()).await;
-    let mut two = end(2, limits()).await;
+async fn protocol_violation_closes_only_offending_connection() {
+    let mut one = endpoint(1, limits()).await;
+    let mut two = endpoint(2, limits()).await;
     one.join(&mut two).await;
     let addr = one.addr.literal().unwrap();
-    let stranger = Identity::from_seed([3; 32]);
+    let rogue = Identity::from_seed([3; 32]);
     let (own, other) = (one.addr.clone(), Identity::from_seed([4; 32]));
-    let good = |cluster| hello(&stranger, cluster, &own);
+    let good = |cluster| hello(&rogue, cluster, &own);
     let mut count = 0;
-    // No TLS at all, and that of another cluster.
+    // Plaintext, then TLS with another cluster's credentials.
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64]] {
         closed_after(&mut TcpStream::connect(addr).await.unwrap(), bytes).await;
         count += 1;
     }
     assert!(credentials(2).connect(TcpStream::connect(addr).await.unwrap()).await.is_err());
     count += 1;
-    // A hello of another cluster, of a later protocol, with somebody else's key, and none.
+    // Hellos with a wrong cluster, a newer protocol and another node's key, then a missing hello.
     let later = Hello { protocol_min: PROTOCOL_MAX + 1, protocol_max: PROTOCOL_MAX + 1, ..good(1) };
     for hello in [good(2), later, hello(&other, 1, &own)] {
-        let mut stream = member(&one).await;
-        let bytes = greeting(&stream, &stranger, hello);
+        let mut stream = connect_tls(&one).await;
+        let bytes = signed_hello(&stream, &rogue, hello);
         closed_after(&mut stream, &bytes).await;
         count += 1;
     }
-    closed_after(&mut member(&one).await, &frame(1).encode().unwrap()).await;
+    closed_after(&mut connect_tls(&one).await, &frame(1).encode().unwrap()).await;
     count += 1;
-    one.refused(count).await;
-    // A peer that is known, and then sends what is no frame.
+    one.await_refusals(count).await;
+    // An authenticated peer that sends malformed frames.
     let over = u32::try_from(FRAME_BYTES_MAX + 1).unwrap().to_le_bytes();
     for bytes in [&over[..], &[0; 4], &[3, 0, 0, 0, 2, 0, 0xff]] {
-        let mut stream = member(&one).await;
-        let greeting = greeting(&stream, &stranger, good(1));
-        stream.write_all(&greeting).await.unwrap();
+        let mut stream = connect_tls(&one).await;
+        let handshake = signed_hello(&stream, &rogue, good(1));
+        stream.write_all(&handshake).await.unwrap();
         assert!(matches!(one.next().await, Input::Connected { .. }));
         closed_after(&mut stream, bytes).await;
         assert!(matches!(one.next().await, Input::Disconnected { .. }));
         count += 1;
     }
-    one.refused(count).await;
-    // Honest peers notice nothing, and what only a later release understands is skipped.
-    let mut stream = member(&one).await;
-    let mut bytes = greeting(&stream, &stranger, good(1));
+    one.await_refusals(count).await;
+    // Well-behaved peers are unaffected, and unknown frame kinds are skipped.
+    let mut stream = connect_tls(&one).await;
+    let mut bytes = signed_hello(&stream, &rogue, good(1));
     bytes.extend(cairn_gossip::frame::KEEPALIVE);
     bytes.extend(frame(7).encode().unwrap());
     stream.write_all(&bytes).await.unwrap();
@@ -335,71 +339,71 @@ async fn who_breaks_a_rule_loses_its_own_connection() {
 }
 
 #[tokio::test]
-async fn a_quiet_link_stands_for_as_long_as_one_side_wants_it() {
+async fn idle_link_stays_open_until_released() {
     let _serial = cairn_harness::deadline::lock();
     let idle = LinkLimits { idle_timeout: Duration::from_secs(2), ..limits() };
-    let (mut one, mut two) = (end(1, idle.clone()).await, end(2, idle).await);
+    let (mut one, mut two) = (endpoint(1, idle.clone()).await, endpoint(2, idle).await);
     one.join(&mut two).await;
-    // For several times as long as a link to nobody would stand.
-    let heard = tokio::time::timeout(Duration::from_secs(5), hear(&mut one, &mut two)).await;
-    assert!(heard.is_err() && two.told.is_empty(), "{heard:?} {:?}", two.told);
+    // Wait for more than twice the idle timeout.
+    let input = tokio::time::timeout(Duration::from_secs(5), next_input(&mut one, &mut two)).await;
+    assert!(input.is_err() && two.inputs.is_empty(), "{input:?} {:?}", two.inputs);
     one.links.release(&two.own);
-    assert!(matches!(hear(&mut one, &mut two).await, Input::Disconnected { .. }));
+    assert!(matches!(next_input(&mut one, &mut two).await, Input::Disconnected { .. }));
 }
 
 #[tokio::test]
-async fn who_sends_a_byte_now_and_then_is_closed() {
+async fn incomplete_frame_times_out() {
     let quick = Duration::from_secs(3);
     let mut one =
-        end(1, LinkLimits { idle_timeout: quick, connect_timeout: PATIENCE, ..limits() }).await;
-    let stranger = Identity::from_seed([3; 32]);
-    let mut stream = member(&one).await;
-    let mut bytes = greeting(&stream, &stranger, hello(&stranger, 1, &one.addr));
+        endpoint(1, LinkLimits { idle_timeout: quick, connect_timeout: TIMEOUT, ..limits() }).await;
+    let rogue = Identity::from_seed([3; 32]);
+    let mut stream = connect_tls(&one).await;
+    let mut bytes = signed_hello(&stream, &rogue, hello(&rogue, 1, &one.addr));
     // The first byte of a frame, and nothing more.
     bytes.push(9);
     stream.write_all(&bytes).await.unwrap();
     stream.flush().await.unwrap();
     assert!(matches!(one.next().await, Input::Connected { .. }));
     assert!(matches!(one.next().await, Input::Disconnected { .. }));
-    one.refused(1).await;
+    one.await_refusals(1).await;
 }
 
 #[tokio::test]
-async fn strangers_that_say_nothing_keep_nobody_out() {
+async fn idle_unauthenticated_connections_do_not_block_peers() {
     let _serial = cairn_harness::deadline::lock();
     // Both ends of 400 connections share the descriptors of this process with other tests.
     crate::descriptors::raise_limit();
-    let mut one = end(1, limits()).await;
+    let mut one = endpoint(1, limits()).await;
     let addr = one.addr.literal().unwrap();
     let mut silent = Vec::new();
     for _ in 0..400 {
         silent.push(TcpStream::connect(addr).await.unwrap());
     }
-    let mut two = end(2, limits()).await;
+    let mut two = endpoint(2, limits()).await;
     two.join(&mut one).await;
-    // The oldest were closed for it.
+    // The oldest connections were evicted.
     let mut byte = [0; 1];
-    let closed = tokio::time::timeout(PATIENCE, silent[0].read(&mut byte)).await.unwrap();
+    let closed = tokio::time::timeout(TIMEOUT, silent[0].read(&mut byte)).await.unwrap();
     assert!(matches!(closed, Ok(0) | Err(_)));
 }
 
 #[tokio::test]
-async fn one_link_too_many_is_refused() {
-    let mut one = end(1, LinkLimits { links_count_max: 1, ..limits() }).await;
-    let (mut two, mut three) = (end(2, limits()).await, end(3, limits()).await);
+async fn link_over_limit_is_refused() {
+    let mut one = endpoint(1, LinkLimits { links_count_max: 1, ..limits() }).await;
+    let (mut two, mut three) = (endpoint(2, limits()).await, endpoint(3, limits()).await);
     two.join(&mut one).await;
     three.links.connect(one.own, &one.addr);
     assert!(matches!(three.next().await, Input::Connected { .. }));
     let event = one.events.recv().await.unwrap();
-    one.links.happened(event, &mut one.told);
-    assert!(one.told.is_empty());
+    one.links.handle_event(event, &mut one.inputs);
+    assert!(one.inputs.is_empty());
     assert!(matches!(three.next().await, Input::Disconnected { .. }));
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_is_dropped_and_a_directive_is_not() {
-    let mut one = end(1, LinkLimits { peer_queue_bytes_max: 200_000, ..limits() }).await;
-    let two = end(2, limits()).await;
+async fn queue_overflow_drops_peer_except_for_directives() {
+    let mut one = endpoint(1, LinkLimits { peer_queue_bytes_max: 200_000, ..limits() }).await;
+    let two = endpoint(2, limits()).await;
     one.links.connect(two.own, &two.addr);
     let big = Frame::new(Body::Swim(bytes::Bytes::from(vec![0; 60_000])));
     for _ in 0..10 {

@@ -70,7 +70,12 @@ pub(super) fn exporter(
         .with_detector(Box::new(TelemetryResourceDetector))
         .with_attributes(resource.into_iter().map(|(key, value)| KeyValue::new(key, value)));
     let provider = SdkTracerProvider::builder()
-        .with_batch_exporter(Exporter { exporter, http, endpoint, fails: AtomicBool::new(false) })
+        .with_batch_exporter(Exporter {
+            exporter,
+            http,
+            endpoint,
+            is_failing: AtomicBool::new(false),
+        })
         .with_resource(resource.build())
         .build();
     Ok(Some((provider, runtime)))
@@ -88,7 +93,7 @@ struct Exporter {
     exporter: SpanExporter,
     http: Option<http::Client>,
     endpoint: String,
-    fails: AtomicBool,
+    is_failing: AtomicBool,
 }
 
 impl opentelemetry_sdk::trace::SpanExporter for Exporter {
@@ -96,7 +101,7 @@ impl opentelemetry_sdk::trace::SpanExporter for Exporter {
         batch.iter_mut().for_each(trace::make_release_root);
         let count = u64::try_from(batch.len()).unwrap_or(u64::MAX);
         let exported = self.exporter.export(batch).await;
-        let failed_before = self.fails.swap(exported.is_err(), Ordering::Relaxed);
+        let failed_before = self.is_failing.swap(exported.is_err(), Ordering::Relaxed);
         match &exported {
             Ok(()) if failed_before => {
                 tracing::info!(endpoint = self.endpoint, "span export resumed");

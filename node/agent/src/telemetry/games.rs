@@ -48,12 +48,13 @@ impl Collector for GameMetrics {
             })
         };
         let encoder = &mut encoder;
-        let about = ("evaluations", "Successful evaluations, by games and by this agent.");
-        counters(encoder, about, by("trigger", |counts| &counts.evaluations))?;
-        let about = ("evaluation_errors", "Evaluations that failed, in games and in this agent.");
-        counters(encoder, about, by("trigger", |counts| &counts.errors))?;
-        let about = ("rule_fires", "Evaluations in which the rule fired.");
-        counters(encoder, about, by("rule", |counts| &counts.fires))?;
+        let descriptor = ("evaluations", "Successful evaluations, by games and by this agent.");
+        counters(encoder, descriptor, by("trigger", |counts| &counts.evaluations))?;
+        let descriptor =
+            ("evaluation_errors", "Evaluations that failed, in games and in this agent.");
+        counters(encoder, descriptor, by("trigger", |counts| &counts.errors))?;
+        let descriptor = ("rule_fires", "Evaluations in which the rule fired.");
+        counters(encoder, descriptor, by("rule", |counts| &counts.fires))?;
         let drops = channels.iter().flat_map(|one| {
             one.counts.drops.iter().flat_map(move |(table, items)| {
                 items.iter().map(move |(item, count)| {
@@ -62,7 +63,7 @@ impl Collector for GameMetrics {
             })
         });
         counters(encoder, ("drops", "Drops of the item, whatever their quantity."), drops)?;
-        for (about, only_stuck) in [
+        for (descriptor, only_stuck) in [
             (("games", "Game processes that are connected through an SDK."), false),
             (("games_stuck", "Game processes that do not follow the live version."), true),
         ] {
@@ -71,7 +72,7 @@ impl Collector for GameMetrics {
                     one.games.iter().filter(|games| !only_stuck || games.stuck_on.is_some());
                 ([("channel", &*one.name)], games.map(|games| u64::from(games.count)).sum())
             });
-            family(encoder, about, samples)?;
+            family(encoder, descriptor, samples)?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio_rustls::TlsConnector;
 
-/// The largest response that is read. A larger one fails the export.
+/// Maximum size of a response. A larger response fails the export.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Sends requests on the exporter's runtime, because the thread of the batch processor has none.

@@ -20,7 +20,7 @@ use super::games::GameMetrics;
 use super::process::Process;
 use super::state::{NodeState, State};
 
-/// The figures of one agent. Recording is a few atomic operations; histograms take a short lock.
+/// The metrics of one agent. Recording takes a few atomic operations, or a short lock for histograms.
 pub struct Metrics {
     registry: Registry,
     state: State,
@@ -34,7 +34,7 @@ pub struct Metrics {
     alarms: Counter,
     frames_refused: Counter,
     links_dropped: Counter,
-    /// By kind, in the order of kinds.
+    /// Indexed by frame kind.
     gossip_sent: Vec<Counter>,
     api_refused: Family<ReasonLabel, Counter>,
     timers_fired: Counter,
@@ -47,11 +47,11 @@ pub struct Metrics {
     log_age_seconds: Gauge,
     event_streams: Gauge,
     consumers: Gauge,
-    events_set_aside: Gauge,
+    dead_letters: Gauge,
     members: Gauge,
     divergence_seconds: Gauge<f64, AtomicU64>,
     coordinator_reachable: Gauge,
-    switched_off: Gauge,
+    disabled_rules: Gauge,
     disk_full: Gauge,
     blocked: Family<KindLabel, Gauge>,
     certificate_expiry: Gauge,
@@ -89,7 +89,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// A registry of its own. One per agent: two agents on one registry would mix their figures.
+    /// Creates the metrics in a new registry, so that agents in one process stay separate.
     pub fn new() -> Metrics {
         let mut all = Registry::default();
         all.register_collector(Box::new(Process::new()));
@@ -122,11 +122,11 @@ impl Metrics {
             log_age_seconds: Gauge::default(),
             event_streams: Gauge::default(),
             consumers: Gauge::default(),
-            events_set_aside: Gauge::default(),
+            dead_letters: Gauge::default(),
             members: Gauge::default(),
             divergence_seconds: Gauge::default(),
             coordinator_reachable: Gauge::default(),
-            switched_off: Gauge::default(),
+            disabled_rules: Gauge::default(),
             disk_full: Gauge::default(),
             blocked: Family::default(),
             certificate_expiry: Gauge::default(),
@@ -230,7 +230,7 @@ impl Metrics {
         registry.register(
             "events_set_aside",
             "Dead-lettered events that await an operator's decision",
-            m.events_set_aside.clone(),
+            m.dead_letters.clone(),
         );
         registry.register("members", "Live peers", m.members.clone());
         registry.register(
@@ -246,7 +246,7 @@ impl Metrics {
         registry.register(
             "switched_off",
             "Rules and fragments disabled by a kill switch, on all channels",
-            m.switched_off.clone(),
+            m.disabled_rules.clone(),
         );
         registry.register(
             "disk_full",
@@ -297,10 +297,10 @@ impl Metrics {
         Metrics { registry: all, ..metrics }
     }
 
-    /// All figures as OpenMetrics text (`application/openmetrics-text; version=1.0.0`).
+    /// Encodes all metrics as OpenMetrics text (`application/openmetrics-text; version=1.0.0`).
     pub fn encode(&self) -> String {
         let mut text = String::new();
-        // Writing to a string fails only if a metric refuses to encode itself; ours do not.
+        // Writing to a string fails only if a metric's encoder fails, and none of these does.
         if prometheus_client::encoding::text::encode(&mut text, &self.registry).is_err() {
             text.clear();
             text.push_str("# EOF\n");
@@ -318,54 +318,54 @@ impl Metrics {
         self.games.watch(table);
     }
 
-    /// Something published elsewhere was accepted here.
-    pub fn propagated(&self, took: Duration) {
-        self.propagation.observe(took.as_secs_f64());
+    /// Records the latency from publication on another node to acceptance on this node.
+    pub fn propagated(&self, elapsed: Duration) {
+        self.propagation.observe(elapsed.as_secs_f64());
     }
 
-    /// A stored bundle became staged.
-    pub fn staged(&self, took: Duration) {
-        self.staging.observe(took.as_secs_f64());
+    /// Records the time taken to stage a stored bundle.
+    pub fn staged(&self, elapsed: Duration) {
+        self.staging.observe(elapsed.as_secs_f64());
     }
 
-    /// A staged version became active.
-    pub fn activated(&self, channel: &str, generation: u64, took: Duration) {
-        self.activation.observe(took.as_secs_f64());
+    /// Records the time taken to activate a staged version, and its generation.
+    pub fn activated(&self, channel: &str, generation: u64, elapsed: Duration) {
+        self.activation.observe(elapsed.as_secs_f64());
         self.generation(channel, generation);
     }
 
-    /// The generation that answers reads on a channel.
+    /// Sets a channel's active generation.
     pub fn generation(&self, channel: &str, generation: u64) {
         let label = ChannelLabel { channel: channel.to_owned() };
         self.generation.get_or_create(&label).set(gauge(generation));
     }
 
-    /// Events were delivered here.
+    /// Counts events delivered on this node.
     pub fn delivered(&self, count: u64) {
         self.delivered.inc_by(count);
     }
 
-    /// Events seen again so far, as the core counts them.
+    /// Advances the duplicate event counter to the core's running total.
     pub fn duplicates_total(&self, total: u64) {
         self.duplicates.inc_by(total.saturating_sub(self.duplicates.get()));
     }
 
-    /// The core raised an alarm.
+    /// Counts an alarm raised by the core.
     pub fn alarm(&self) {
         self.alarms.inc();
     }
 
-    /// A frame broke a rule and its link was closed.
+    /// Counts a link that was closed for a protocol violation.
     pub fn frame_refused(&self) {
         self.frames_refused.inc();
     }
 
-    /// A peer read too slowly.
+    /// Counts a link that was dropped because the peer read too slowly.
     pub fn link_dropped(&self) {
         self.links_dropped.inc();
     }
 
-    /// An encoded frame is on its way to a peer.
+    /// Counts the bytes of an encoded frame that was queued for a peer.
     pub fn frame_sent(&self, frame: &[u8]) {
         let kind = frame.get(4).map(|kind| usize::from(*kind));
         if let Some(sent) = kind.and_then(|kind| self.gossip_sent.get(kind)) {
@@ -373,17 +373,17 @@ impl Metrics {
         }
     }
 
-    /// Something from another machine was refused by the API.
+    /// Counts a rejected remote API connection or request.
     pub fn api_refused(&self, reason: &str) {
         self.api_refused.get_or_create(&ReasonLabel { reason: reason.to_owned() }).inc();
     }
 
-    /// Instants of timers that were fired here.
+    /// Counts timer instants fired by this node.
     pub fn timers_fired(&self, count: u64) {
         self.timers_fired.inc_by(count);
     }
 
-    /// Instants of timers that were skipped here, as the timers declare.
+    /// Counts timer instants skipped by this node.
     pub fn timers_skipped(&self, count: u64) {
         self.timers_skipped.inc_by(count);
     }
@@ -403,51 +403,50 @@ impl Metrics {
         self.state.set(state);
     }
 
-    /// Bytes waiting for all peers.
+    /// Sets the total size of all send queues.
     pub fn queue_bytes(&self, bytes: usize) {
         self.queue_bytes.set(gauge(bytes as u64));
     }
 
-    /// How the event log is: its bytes and how many there may be, and how old its oldest event is.
+    /// Sets the event log's size, its size limit and the age of its oldest event.
     pub fn log(&self, (bytes, bytes_max): (u64, u64), age_ms: u64) {
         self.log_bytes.set(gauge(bytes));
         self.log_bytes_max.set(gauge(bytes_max));
         self.log_age_seconds.set(gauge(age_ms / 1_000));
     }
 
-    /// Event streams that are known, and events that were set aside.
-    pub fn events(&self, streams: usize, consumers: usize, set_aside: u64) {
+    /// Sets the numbers of event streams, consumers and dead-lettered events.
+    pub fn events(&self, streams: usize, consumers: usize, dead_letters: u64) {
         self.consumers.set(gauge(consumers as u64));
         self.event_streams.set(gauge(streams as u64));
-        self.events_set_aside.set(gauge(set_aside));
+        self.dead_letters.set(gauge(dead_letters));
     }
 
-    /// Live peers.
+    /// Sets the number of live peers.
     pub fn members(&self, count: usize) {
         self.members.set(gauge(count as u64));
     }
 
-    /// Age of the oldest difference that has not gone away.
+    /// Sets the age of the oldest unresolved divergence from a peer.
     pub fn divergence(&self, age: Duration) {
         self.divergence_seconds.set(age.as_secs_f64());
     }
 
-    /// Whether the coordinator answers.
     pub fn coordinator(&self, reachable: bool) {
         self.coordinator_reachable.set(i64::from(reachable));
     }
 
-    /// Rules and fragments that are switched off.
-    pub fn switched_off(&self, count: usize) {
-        self.switched_off.set(gauge(count as u64));
+    /// Sets the number of rules and fragments that kill switches disable.
+    pub fn disabled_rules(&self, count: usize) {
+        self.disabled_rules.set(gauge(count as u64));
     }
 
-    /// Whether the disk has no room for what callers bring.
+    /// Sets whether free disk space is too low to accept events and versions.
     pub fn disk_full(&self, full: bool) {
         self.disk_full.set(i64::from(full));
     }
 
-    /// What keeps releases or rollbacks from succeeding now.
+    /// Sets the conditions that currently block rollouts or rollbacks.
     pub fn blocked(&self, blockers: &[Blocker]) {
         for (kind, name) in BlockerKind::ALL {
             let is_blocked = blockers.iter().any(|blocker| blocker.kind == kind);
@@ -455,7 +454,7 @@ impl Metrics {
         }
     }
 
-    /// The coordinator's stored state.
+    /// Sets the gauges for pending coordinator writes and etcd usage.
     pub fn durability(&self, status: &Durability) {
         let content = status.content.unwrap_or_default();
         self.not_durable.set((!status.pending.is_empty()).into());
@@ -463,12 +462,12 @@ impl Metrics {
         self.etcd_budget.set(gauge(content.budget_bytes));
     }
 
-    /// When this node's certificate expires, in seconds since the Unix epoch.
+    /// Sets the expiry of this node's certificate, in seconds since the Unix epoch.
     pub fn certificate_expiry(&self, not_after: Option<u64>) {
         self.certificate_expiry.set(gauge(not_after.unwrap_or(0)));
     }
 
-    /// The content root now.
+    /// Sets the Merkle root of this node's content.
     pub fn root(&self, root: &Digest) {
         let label = RootLabel { root: root.to_string() };
         if self.root.get(&label).is_none() {
@@ -487,7 +486,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_text_that_a_scraper_reads() {
+    fn encodes_openmetrics_text() {
         let metrics = Metrics::new();
         metrics.activated("treasure_hunt/prod", 3, Duration::from_millis(2));
         metrics.duplicates_total(5);

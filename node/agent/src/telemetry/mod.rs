@@ -18,8 +18,8 @@ mod trace;
 pub use exposition::prometheus_text;
 pub use metrics::Metrics;
 pub(crate) use state::NodeState;
-pub(crate) use trace::{Release, of_release};
-pub use trace::{carried, continued_from};
+pub(crate) use trace::{ReleaseSpan, release_context};
+pub use trace::{set_remote_parent, traceparent};
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,39 +33,33 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
-/// How log lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 /// Logging could not be set up. Nothing was installed.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
-    /// The filter of log lines does not parse.
+    /// The log filter is invalid.
     #[error("{reason}; expected error, warn, info, debug or trace, or MODULE=LEVEL,…")]
-    Filter {
-        /// What is wrong with it.
-        reason: String,
-    },
+    Filter { reason: String },
     /// The collector's settings do not parse.
     #[error("setting OTEL_EXPORTER_OTLP_{setting}: {reason}")]
     Exporter {
-        /// Which, after what all of them begin with.
+        /// The variable's name without the `OTEL_EXPORTER_OTLP_` prefix.
         setting: &'static str,
-        /// What is wrong.
         reason: String,
     },
-    /// It was set up before, in this process.
     #[error("logging is already initialized")]
-    Twice,
+    AlreadyInitialized,
 }
 
-/// Keeps the exporter alive. Dropping it sends what is still queued; drop it last.
+/// Keeps the exporter alive, and flushes queued spans when dropped. Drop it last.
 #[must_use = "dropping the guard stops the export of traces"]
 pub struct Guard {
     exporter: Option<(SdkTracerProvider, tokio::runtime::Runtime)>,
@@ -82,7 +76,7 @@ impl Drop for Guard {
     }
 }
 
-/// The filter of this process' log lines, once there is one.
+/// Reload handle for the log filter, set by [`init`].
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Whether this process exports spans.
@@ -93,10 +87,7 @@ pub fn exports_spans() -> bool {
     EXPORTS_SPANS.load(Ordering::Relaxed)
 }
 
-/// A filter in the words of `RUST_LOG`; an empty one is `info`.
-///
-/// # Errors
-/// What does not parse.
+/// Parses a filter in `RUST_LOG` syntax. An empty filter means `info`.
 pub fn filter(text: &str) -> Result<EnvFilter, TelemetryError> {
     EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
@@ -135,22 +126,22 @@ fn with_current_targets(filter: &str) -> String {
     filter.split(',').map(current).collect::<Vec<_>>().join(",")
 }
 
-/// Which log lines are written from here on. Nothing happens before [`init`].
+/// Replaces the log filter. Has no effect before [`init`].
 ///
 /// # Errors
-/// As [`filter`]; the old one stays.
+/// Fails if `text` is invalid, and keeps the old filter.
 pub fn set_filter(text: &str) -> Result<(), TelemetryError> {
     let filter = filter(text)?;
     if let Some(handle) = FILTER.get() {
-        // It fails only when there is no log any more.
+        // Reloading fails only if the subscriber has been dropped.
         let _ = handle.reload(filter);
     }
     Ok(())
 }
 
-/// Install logging and, if the environment enables it, the export of traces. Once per process.
-pub fn init(format: LogFormat, lines_wanted: &str) -> Result<Guard, TelemetryError> {
-    let (filter, handle) = reload::Layer::new(filter(lines_wanted)?);
+/// Installs logging and, if the environment enables it, trace export. Call once per process.
+pub fn init(format: LogFormat, log_filter: &str) -> Result<Guard, TelemetryError> {
+    let (filter, handle) = reload::Layer::new(filter(log_filter)?);
     let lines =
         tracing_subscriber::fmt::layer().with_writer(|| cairn_types::text::Log(std::io::stderr()));
     let lines = match format {
@@ -164,13 +155,15 @@ pub fn init(format: LogFormat, lines_wanted: &str) -> Result<Guard, TelemetryErr
     let mut warnings = Vec::new();
     let exporter = export::exporter(&mut warnings)?;
     let spans = exporter.as_ref().map(|(provider, _)| {
-        tracing_opentelemetry::layer().with_tracer(provider.tracer("cairn")).with_filter(ours())
+        tracing_opentelemetry::layer()
+            .with_tracer(provider.tracer("cairn"))
+            .with_filter(exported_targets())
     });
     tracing_subscriber::registry()
         .with(lines.with_filter(filter))
         .with(spans)
         .try_init()
-        .map_err(|_| TelemetryError::Twice)?;
+        .map_err(|_| TelemetryError::AlreadyInitialized)?;
     let _ = FILTER.set(handle);
     EXPORTS_SPANS.store(exporter.is_some(), Ordering::Relaxed);
     for warning in warnings {
@@ -179,9 +172,9 @@ pub fn init(format: LogFormat, lines_wanted: &str) -> Result<Guard, TelemetryErr
     Ok(Guard { exporter })
 }
 
-/// What is exported: the spans of our own crates. HTTP/2 has spans too, and exporting those over
-/// HTTP/2 would bring about the next ones, for ever.
-fn ours() -> Targets {
+/// Selects only the spans of Cairn's crates. Exporting the HTTP/2 library's spans over HTTP/2 would create an
+/// endless feedback loop.
+fn exported_targets() -> Targets {
     Targets::new().with_target("cairn", Level::DEBUG)
 }
 
@@ -190,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_with_the_targets_of_0_1_0_selects_the_same_modules() {
+    fn targets_of_0_1_0_select_the_same_modules() {
         let filter = filter("warn,cairn::telemetry=debug,cairn::coordinator::etcd=trace").unwrap();
         tracing::subscriber::with_default(Registry::default().with(filter), || {
             assert!(tracing::enabled!(Level::DEBUG) && !tracing::enabled!(Level::TRACE));

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stat_is_parsed_whatever_the_program_is_called() {
+    fn parses_stat_with_parentheses_in_program_name() {
         let text = "7 (a) b (c) S 1 7 7 0 -1 4194560 90 0 0 0 12 30 0 0 20 0 9 0 555 8192000 640 1";
         let expected =
             Stat { cpu_ticks: 42, thread_count: 9, virtual_bytes: 8_192_000, resident_pages: 640 };

@@ -81,18 +81,18 @@ impl Environment {
     /// collector at the default address.
     fn wants_otlp(&self, warnings: &mut Vec<String>) -> bool {
         let names = self.variable("OTEL_TRACES_EXPORTER").unwrap_or_default().to_ascii_lowercase();
-        let mut wanted = None;
+        let mut enabled = None;
         for name in names.split(',').map(str::trim) {
             match name {
-                "otlp" => wanted = Some(true),
-                "none" => wanted = wanted.or(Some(false)),
+                "otlp" => enabled = Some(true),
+                "none" => enabled = enabled.or(Some(false)),
                 "" => {}
                 _ => warnings.push(format!(
                     "OTEL_TRACES_EXPORTER: `{name}` is not supported and is ignored; use otlp or none"
                 )),
             }
         }
-        wanted.unwrap_or_else(|| self.exporter("ENDPOINT").is_some())
+        enabled.unwrap_or_else(|| self.exporter("ENDPOINT").is_some())
     }
 
     fn protocol(&self, warnings: &mut Vec<String>) -> Protocol {
@@ -146,7 +146,7 @@ mod tests {
     use super::Protocol::{Grpc, HttpProtobuf};
     use super::*;
 
-    /// Reads `NAME=VALUE` words, whose names lack the prefix `OTEL_`.
+    /// Parses space-separated `NAME=VALUE` pairs, with the `OTEL_` prefix omitted.
     fn read(variables: &str) -> (Option<Settings>, String) {
         let pairs = variables.split_whitespace().map(|word| word.split_once('=').unwrap());
         let pairs = pairs.map(|(name, value)| (format!("OTEL_{name}"), value.to_owned()));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_select_the_exporter() {
+    fn variables_select_exporter() {
         let with = |more: &str| format!("EXPORTER_OTLP_ENDPOINT=http://a {more}");
         let (grpc, http) = (Some((Grpc, "http://a")), Some((HttpProtobuf, "http://a")));
         check("", None, "");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_service_name_takes_precedence_over_the_resource_attributes() {
+    fn service_name_overrides_resource_attributes() {
         let resource =
             |more: &str| read(&format!("TRACES_EXPORTER=otlp {more}")).0.unwrap().resource;
         let attributes = "RESOURCE_ATTRIBUTES=service.name=b,team=live%20ops%2C%20EU";

@@ -29,7 +29,7 @@ pub(crate) struct NodeState {
     pub(crate) desired: Vec<(String, u64)>,
 }
 
-/// Collects the latest [`NodeState`]. It exports nothing before the first one.
+/// Collects the latest [`NodeState`]. Exports nothing until the first snapshot is set.
 #[derive(Debug, Clone, Default)]
 pub(super) struct State(Arc<Mutex<Option<Arc<NodeState>>>>);
 

@@ -13,7 +13,7 @@ use super::settings::Environment;
 /// The contents of the configured PEM files.
 pub(super) struct Tls {
     /// Replaces the system's certificate authorities.
-    authority: Option<Vec<u8>>,
+    ca: Option<Vec<u8>>,
     /// The client's certificate chain and key.
     identity: Option<(Vec<u8>, Vec<u8>)>,
 }
@@ -27,16 +27,14 @@ impl Tls {
             environment.exporter(setting).map(read).transpose()
         };
         Ok(Tls {
-            authority: file("CERTIFICATE")?,
+            ca: file("CERTIFICATE")?,
             identity: file("CLIENT_CERTIFICATE")?.zip(file("CLIENT_KEY")?),
         })
     }
 
     pub(super) fn for_grpc(self) -> ClientTlsConfig {
-        let tls = match self.authority {
-            Some(authority) => {
-                ClientTlsConfig::new().ca_certificate(Certificate::from_pem(authority))
-            }
+        let tls = match self.ca {
+            Some(ca) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(ca)),
             None => ClientTlsConfig::new().with_native_roots(),
         };
         match self.identity {
@@ -47,7 +45,7 @@ impl Tls {
 
     pub(super) fn for_http(self) -> Result<ClientConfig, TelemetryError> {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.authority {
+        roots.add_parsable_certificates(match &self.ca {
             Some(pem) => certificates("CERTIFICATE", pem)?,
             None => rustls_native_certs::load_native_certs().certs,
         });

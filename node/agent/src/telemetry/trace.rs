@@ -16,18 +16,18 @@ const HEADER: &str = "traceparent";
 /// The name of a release's root span.
 const RELEASE: &str = "release";
 
-/// What a frame carries so that the next hop continues `span`'s trace. `None` when nothing is
-/// exported here or the span is not sampled away from here.
-pub fn carried(span: &Span) -> Option<String> {
+/// Returns the `traceparent` with which the next hop continues `span`'s trace, or `None` if the span is not
+/// exported.
+pub fn traceparent(span: &Span) -> Option<String> {
     let mut carrier = Carrier(BTreeMap::new());
     TraceContextPropagator::new().inject_context(&span.context(), &mut carrier);
     carrier.0.remove(HEADER)
 }
 
-/// Make `span` a child of what a frame carried. Text that is not a trace context is ignored: a
-/// peer must not be able to fail a frame with it.
-pub fn continued_from(span: &Span, carried: Option<&str>) {
-    let Some(text) = carried else { return };
+/// Makes `span` a child of a received trace context. An invalid context is ignored, so that it cannot cause a
+/// frame to be rejected.
+pub fn set_remote_parent(span: &Span, header: Option<&str>) {
+    let Some(text) = header else { return };
     // Fails only when no layer exports spans: then there is no trace to continue.
     let _ = span.set_parent(extract(text));
 }
@@ -37,29 +37,30 @@ pub fn continued_from(span: &Span, carried: Option<&str>) {
 /// Both ids come from the digest of the directive that an operator or a bridge signed, which the leader's later
 /// steps embed as their plan. Every node therefore finds the same trace, even if the directive reaches it
 /// without a context, through the coordinator or anti-entropy.
-pub(crate) fn of_release(signed: &SignedDirective) -> String {
+pub(crate) fn release_context(signed: &SignedDirective) -> String {
     let plan = Directive::decode(&signed.body).ok().and_then(|directive| directive.plan);
     let hex = plan.as_deref().unwrap_or(signed).digest().to_string();
-    // All zero would be no context; a digest is not.
+    // All-zero ids would be invalid, but do not occur in a digest in practice.
     format!("00-{}-{}-01", &hex[..32], &hex[32..48])
 }
 
 /// The root span of a release, from its submission until it is durable on this node.
 ///
-/// A release that is dropped before [`Release::accepted`] is exported as a failed span in a trace of its own.
-pub(crate) struct Release {
+/// A release that is dropped before [`ReleaseSpan::accepted`] is exported as a failed span in a trace of its own.
+pub(crate) struct ReleaseSpan {
     span: Span,
     context: String,
     is_accepted: bool,
 }
 
-impl Release {
-    /// Starts the span. A step of the leader gets none, because its release already has one.
+impl ReleaseSpan {
+    /// Starts the span, except for a rollout step signed by the leader, whose release already has a root
+    /// span.
     pub(crate) fn submitted(
         node: &str,
         signed: &SignedDirective,
         directive: &Directive,
-    ) -> Release {
+    ) -> ReleaseSpan {
         let span = match directive.plan {
             Some(_) => Span::none(),
             None => tracing::info_span!(
@@ -75,19 +76,19 @@ impl Release {
             ),
         };
         span.add_link(Span::current().context().span().span_context().clone());
-        Release { span, context: of_release(signed), is_accepted: false }
+        ReleaseSpan { span, context: release_context(signed), is_accepted: false }
     }
 
     /// Makes the span the root of the release's trace, links the current request to it, and returns its context.
     pub(crate) fn accepted(&mut self) -> &str {
         self.is_accepted = true;
-        continued_from(&self.span, Some(&self.context));
+        set_remote_parent(&self.span, Some(&self.context));
         Span::current().add_link(extract(&self.context).span().span_context().clone());
         &self.context
     }
 }
 
-impl Drop for Release {
+impl Drop for ReleaseSpan {
     fn drop(&mut self) {
         if !self.is_accepted {
             self.span.set_status(Status::error("the directive was not accepted"));
@@ -95,7 +96,7 @@ impl Drop for Release {
     }
 }
 
-/// Gives the span of an accepted [`Release`] the id that all nodes use as their parent.
+/// Gives the span of an accepted [`ReleaseSpan`] the id that all nodes use as their parent.
 ///
 /// The SDK does not let a caller choose a span's id. The span is therefore recorded as a child of the derived
 /// context, which also gives it the nodes' sampling decision, and replaces that parent when it is exported.
@@ -137,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_context_survives_a_hop() {
+    fn context_propagates_across_hop() {
         use opentelemetry::trace::TracerProvider;
         use tracing_subscriber::layer::SubscriberExt;
 
@@ -146,21 +147,21 @@ mod tests {
         let subscriber = tracing_subscriber::registry().with(layer);
         tracing::subscriber::with_default(subscriber, || {
             let publish = tracing::info_span!("publish");
-            let text = carried(&publish).unwrap();
+            let text = traceparent(&publish).unwrap();
             let hop = tracing::info_span!("hop");
-            continued_from(&hop, Some(&text));
-            let next = carried(&hop).unwrap();
-            // Same trace, another span.
+            set_remote_parent(&hop, Some(&text));
+            let next = traceparent(&hop).unwrap();
+            // Same trace id, different span id.
             assert_eq!(text[..36], next[..36]);
             assert_ne!(text, next);
         });
     }
 
     #[test]
-    fn what_is_not_a_context_is_ignored() {
+    fn invalid_context_is_ignored() {
         for text in ["", "00", "zz-zz-zz-zz", "00-00000000000000000000000000000000-0-0"] {
-            continued_from(&Span::none(), Some(text));
+            set_remote_parent(&Span::none(), Some(text));
         }
-        assert_eq!(carried(&Span::none()), None);
+        assert_eq!(traceparent(&Span::none()), None);
     }
 }

@@ -77,7 +77,7 @@ impl Fleet {
                 // All share the first node's machine code: games load it from there, and that node prunes it.
                 code_cache: (!is_first).then(|| self.home.node(1).join("state/code")),
                 defects: options.defects,
-                limits: Limits { hand_over_timeout: None, ..Limits::default() },
+                limits: Limits { drain_timeout: None, ..Limits::default() },
                 ..AgentConfig::new(state, name, trust, coordinator, channels)
             };
             std::fs::create_dir_all(&home).map_err(|error| {

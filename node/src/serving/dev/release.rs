@@ -203,7 +203,7 @@ impl<'a> Releases<'a> {
         let mut last = None;
         for _ in 0..PROPOSALS_MAX {
             let known = agent
-                .known(self.fleet.channel())
+                .channel_view(self.fleet.channel())
                 .await
                 .map_err(|error| Failure::internal(error.to_string()))?;
             let now = known.view().map_err(|problem| Failure::internal(problem.to_string()))?;

@@ -1,4 +1,4 @@
-//! The census in the archive.
+//! Loads and stores the census, the record of the fleet's hosts, in etcd.
 
 use bytes::Bytes;
 use cairn_control::archive::census::KEY;
@@ -8,9 +8,9 @@ use super::{ArchiveError, Archiver, Outcome};
 use crate::agent::event::Request;
 
 impl Archiver {
-    /// Passes the stored census to the control plane, once. A prefix that this node cannot use has none.
-    pub(super) async fn recall_census(&self, is_usable: bool) -> Result<(), ArchiveError> {
-        if self.work().has_recalled {
+    /// Passes the stored census to the control plane, once. An unusable prefix yields an empty census.
+    pub(super) async fn load_census(&self, is_usable: bool) -> Result<(), ArchiveError> {
+        if self.work().is_census_loaded {
             return Ok(());
         }
         let stored = if is_usable { self.archive.get(KEY).await } else { Ok(None) };
@@ -19,11 +19,11 @@ impl Archiver {
             stored => stored.ok().flatten().unwrap_or_default(),
         };
         self.send(Request::Census(value)).await?;
-        self.work().has_recalled = true;
+        self.work().is_census_loaded = true;
         Ok(())
     }
 
-    /// Stores the archivist's census if it has changed. The prefix must be identified.
+    /// Stores the census if it has changed. [`Archiver::identify`] must have succeeded.
     pub(super) async fn store_census(&self, census: Option<Bytes>) -> Outcome {
         let known = self.work().census.take();
         if census.is_some() && census != known && self.archive.get(KEY).await? != census {

@@ -17,26 +17,27 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::{ArchiveError, Archiver};
 use crate::agent::event::{Request, Upload};
 
-/// The period of passes when nothing changes, and while one has left something to do.
+/// Intervals between passes when idle, and while work remains.
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
 
-/// How long a version stays after its retention has ended. A directive that names it may be on its way.
+/// Grace period before an unretained version is deleted, since a directive that names it may be in flight.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// How often a pass starts over because another controller wrote meanwhile. Each time, that one made progress.
+/// Maximum restarts of a pass after concurrent writes. Each restart means that another controller made
+/// progress.
 const ATTEMPTS_MAX: usize = 256;
 
-/// How many bytes of chunks are read from the disk before they are written.
+/// Amount of chunk data that is read from disk before it is written to etcd.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// How many fragments are read back from etcd at a time.
+/// Maximum number of concurrent fragment reads from etcd.
 const READS_MAX: usize = 4;
 
 /// State carried from one pass to the next.
 #[derive(Default)]
-pub(super) struct Memory {
-    /// Since when each stored version has not been retained.
+pub(super) struct PassState {
+    /// The time at which each stored version stopped being retained.
     unretained: BTreeMap<Digest, Instant>,
     /// The fragments whose chunks did not verify. They are written again once this node has them.
     damaged: BTreeMap<BlobRef, Skipped>,
@@ -44,7 +45,7 @@ pub(super) struct Memory {
     is_settled: bool,
 }
 
-impl Memory {
+impl PassState {
     fn expired(&mut self, inventory: &Inventory, retained: &[Retained]) -> BTreeSet<Digest> {
         let retained: BTreeSet<&Digest> = retained.iter().map(|one| &one.version.digest).collect();
         let unretained = inventory.bundles.keys().filter(|digest| !retained.contains(digest));
@@ -67,7 +68,7 @@ impl Archiver {
             let _ = tokio::time::timeout(period, self.content_changed.notified()).await;
             period = BUSY_PERIOD;
             if !self.snapshot().await.is_ok_and(|snapshot| snapshot.is_archiver) {
-                // What this node found as the archivist is another's to report now.
+                // Another controller maintains the archive now, so clear this node's reported errors.
                 let _ = self.report("content", Ok(Vec::new())).await;
                 continue;
             }
@@ -79,14 +80,14 @@ impl Archiver {
         }
     }
 
-    /// Stores the retained versions that fit the budget, and evicts the others. Returns those that are stored.
+    /// Stores the retained versions that fit the budget, and evicts the others. Returns the stored versions.
     ///
     /// The chunks of a version that is being `published` are read back if etcd has them already.
     pub(in crate::agent) async fn reconcile_content(
         &self,
         published: Option<(&BundleHead, &[BlobRef])>,
     ) -> Result<BTreeSet<Digest>, ArchiveError> {
-        let mut memory = self.content.lock().await;
+        let mut state = self.content.lock().await;
         self.identify(false).await?;
         let mut stored = BTreeSet::new();
         let outcome = async {
@@ -97,11 +98,11 @@ impl Archiver {
             };
             let mut checks = stream::iter(blobs).map(check).buffer_unordered(READS_MAX);
             while let Some(damaged) = checks.try_next().await? {
-                memory.damaged.extend(damaged);
+                state.damaged.extend(damaged);
             }
             for _ in 0..ATTEMPTS_MAX {
                 if let Some(skipped) =
-                    self.attempt(&mut memory, published.map(|(head, _)| head), &mut stored).await?
+                    self.attempt(&mut state, published.map(|(head, _)| head), &mut stored).await?
                 {
                     return Ok(skipped);
                 }
@@ -115,10 +116,10 @@ impl Archiver {
         Ok(stored)
     }
 
-    /// `None` if something changed meanwhile.
+    /// Makes one reconciliation attempt. Returns `None` after a concurrent change.
     async fn attempt(
         &self,
-        memory: &mut Memory,
+        state: &mut PassState,
         published: Option<&BundleHead>,
         stored: &mut BTreeSet<Digest>,
     ) -> Result<Option<Vec<Skipped>>, ArchiveError> {
@@ -127,7 +128,7 @@ impl Archiver {
             self.archive.list_changed(
                 content::BUNDLES,
                 content::ENTRY_BYTES_MAX,
-                &mut memory.entries
+                &mut state.entries
             ),
             self.archive.keys(content::CHUNKS)
         )?;
@@ -138,30 +139,30 @@ impl Archiver {
             .filter(|(_, bundle)| self.verifier.head(&bundle.head).is_err());
         inventory.revoked = revoked.map(|(digest, _)| *digest).collect();
         let snapshot = self.exchange(Vec::new(), inventory.heads()).await?;
-        memory
+        state
             .damaged
             .retain(|blob, _| inventory.bundles.values().any(|bundle| bundle.blobs.contains(blob)));
-        for key in memory.damaged.keys().flat_map(|blob| content::chunk_keys(*blob)) {
+        for key in state.damaged.keys().flat_map(|blob| content::chunk_keys(*blob)) {
             inventory.chunks.remove(&key);
         }
         let retained = self.with_heads(snapshot.retained, published.cloned()).await?;
-        let expired = memory.expired(&inventory, &retained);
+        let expired = state.expired(&inventory, &retained);
         let eviction =
             if snapshot.may_evict { Eviction::Expired(&expired) } else { Eviction::Nothing };
         let plan = content::plan(&retained, &inventory, self.budget_bytes, eviction);
         if !self.apply(&plan, &mut fence).await? {
             return Ok(None);
         }
-        memory
+        state
             .damaged
             .retain(|blob, _| plan.uploads.iter().all(|upload| !upload.blobs.contains(blob)));
-        memory.is_settled = snapshot.may_evict && memory.unretained.is_empty();
+        state.is_settled = snapshot.may_evict && state.unretained.is_empty();
         self.send(Request::Stored(Event::Content(plan.usage))).await?;
         *stored = plan.stored;
-        Ok(Some(inventory.skipped.into_iter().chain(memory.damaged.values().cloned()).collect()))
+        Ok(Some(inventory.skipped.into_iter().chain(state.damaged.values().cloned()).collect()))
     }
 
-    /// Finds a head for each version that the key list authorises. Without one, a version cannot be uploaded.
+    /// Finds a head that the key list authorizes for each version. A version without one cannot be uploaded.
     async fn with_heads(
         &self,
         mut retained: Vec<Retained>,
@@ -169,22 +170,24 @@ impl Archiver {
     ) -> Result<Vec<Retained>, ArchiveError> {
         let verifier = self.verifier.clone();
         self.on_disk(move |store| {
-            for one in &mut retained {
+            for entry in &mut retained {
                 let is_valid =
-                    |head: &BundleHead| head.bundle == one.version && verifier.head(head).is_ok();
-                one.head = match one.head.take().into_iter().chain(published.clone()).find(is_valid)
-                {
-                    None => store.version(&one.ruleset, &one.version.version)?.filter(is_valid),
-                    head => head,
-                };
-                one.blobs.take_if(|_| one.head.is_none());
+                    |head: &BundleHead| head.bundle == entry.version && verifier.head(head).is_ok();
+                entry.head =
+                    match entry.head.take().into_iter().chain(published.clone()).find(is_valid) {
+                        None => {
+                            store.version(&entry.ruleset, &entry.version.version)?.filter(is_valid)
+                        }
+                        head => head,
+                    };
+                entry.blobs.take_if(|_| entry.head.is_none());
             }
             Ok(retained)
         })
         .await
     }
 
-    /// False if another controller has written meanwhile, or if this node has dropped a version.
+    /// Applies `plan`. Returns false if another controller wrote concurrently, or local content is missing.
     async fn apply(&self, plan: &Plan<'_>, fence: &mut Fence) -> Result<bool, ArchiveError> {
         let (mut writes, mut bytes) = (plan.deletes.clone(), 0);
         for upload in &plan.uploads {
@@ -192,11 +195,11 @@ impl Archiver {
             if let Some(head) = upload.retained.head.as_ref().filter(|_| upload.is_new) {
                 let Some(envelope) = self.on_disk(move |store| store.envelope(&digest)).await?
                 else {
-                    return self.lost(digest).await;
+                    return self.report_lost(digest).await;
                 };
                 if let Err(reason) = self.verifier.open_envelope(&digest, &envelope) {
                     tracing::warn!(%digest, reason, "the stored envelope no longer verifies; fetching it again");
-                    return self.lost(digest).await;
+                    return self.report_lost(digest).await;
                 }
                 writes.push(content::entry(head, &envelope));
             }
@@ -204,7 +207,7 @@ impl Archiver {
                 let Some(fragment) =
                     self.on_disk(move |store| store.fragment(&blob.digest)).await?
                 else {
-                    return self.lost(blob.digest).await;
+                    return self.report_lost(blob.digest).await;
                 };
                 bytes += fragment.len();
                 writes.extend(content::chunks(blob, fragment));
@@ -219,7 +222,7 @@ impl Archiver {
         Ok(self.archive.write_fenced(fence, &writes).await?)
     }
 
-    async fn lost(&self, digest: Digest) -> Result<bool, ArchiveError> {
+    async fn report_lost(&self, digest: Digest) -> Result<bool, ArchiveError> {
         self.send(Request::ContentLost(digest)).await.map(|()| false)
     }
 
@@ -228,7 +231,7 @@ impl Archiver {
             self.content_needed.notified().await;
             match self.restore_needed().await {
                 Err(ArchiveError::Foreign(foreign)) => return foreign,
-                // The search for the version asks again.
+                // The control plane will request the version again.
                 Err(error) => tracing::debug!(%error, "cannot restore content from etcd"),
                 Ok(()) => {}
             }
@@ -240,9 +243,9 @@ impl Archiver {
         loop {
             let needed = self.work().restores.clone();
             let retained = self.snapshot().await?.retained;
-            let mut lacking =
+            let mut missing =
                 retained.iter().filter(|one| one.blobs.is_none()).map(|one| one.version.digest);
-            let Some(digest) = lacking.find(|digest| needed.contains(digest)) else {
+            let Some(digest) = missing.find(|digest| needed.contains(digest)) else {
                 self.work().restores.retain(|digest| !needed.contains(digest));
                 return Ok(());
             };
@@ -252,11 +255,11 @@ impl Archiver {
         }
     }
 
-    /// Reads a version from the archive, if it is there and verifies.
+    /// Restores a version from the archive, if it exists and verifies.
     async fn restore(&self, digest: Digest) -> Result<(), ArchiveError> {
         let key = content::key(&digest);
         let Some(value) = self.archive.get(&key).await? else { return Ok(()) };
-        // The pass over the content reports an entry that is not ours.
+        // The content pass reports invalid entries.
         let Ok(Bundle { head, envelope, blobs: refs }) =
             Bundle::read(&(key, value), &*self.verifier, &read_envelope)
         else {
@@ -267,8 +270,8 @@ impl Archiver {
             return Ok(());
         }
         let bytes: usize = refs.iter().map(|blob| blob.length_bytes as usize).sum();
-        let room = self.store.check_space(envelope.len() + bytes);
-        room.map_err(|full| ArchiveError::Local(full.to_string()))?;
+        let space = self.store.check_space(envelope.len() + bytes);
+        space.map_err(|full| ArchiveError::Local(full.to_string()))?;
         let mut spool = self.store.spool();
         for blob in refs.iter().copied() {
             let Some(bytes) = self.fragment(blob).await? else { return Ok(()) };
@@ -277,13 +280,13 @@ impl Archiver {
         let (blobs, spool) = (Vec::new(), Some(spool));
         let (ruleset, version) = (head.ruleset.clone(), head.bundle.version.clone());
         let upload = Box::new(Upload { head, envelope, blobs, spool, refs, trace: None });
-        let added = self.ask(|reply| Request::AddBundle { upload, reply }).await?;
+        let added = self.request(|reply| Request::AddBundle { upload, reply }).await?;
         added.map_err(|error| ArchiveError::Local(error.to_string()))?;
         tracing::info!(ruleset, version, "version restored from etcd");
         Ok(())
     }
 
-    /// A fragment from this node's disk, where another version may have it, or else from the archive.
+    /// Reads a fragment from the local disk, where another version may share it, or else from the archive.
     async fn fragment(&self, blob: BlobRef) -> Result<Option<Bytes>, ArchiveError> {
         if let Ok(Some(bytes)) = self.on_disk(move |store| store.fragment(&blob.digest)).await {
             return Ok(Some(bytes));
@@ -298,7 +301,7 @@ impl Archiver {
         }
     }
 
-    /// A fragment from the archive; `None` unless all its chunks are there.
+    /// Reads a fragment from the archive. Returns `None` if a chunk is missing.
     async fn read_chunks(
         &self,
         blob: BlobRef,

@@ -1,7 +1,8 @@
 //! Reconciles the archive in etcd with this controller's state. `cairn_control::archive` makes the decisions.
 //!
 //! Every pass reads etcd, compares, and applies the difference, so it can be interrupted and repeated at any
-//! time. Watchers run the passes after each change and periodically; other controllers only for a request.
+//! time. Controllers that watch etcd run the passes after each change and periodically; the others only on
+//! request.
 
 mod census;
 mod content;
@@ -27,7 +28,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::event::{Event, Request};
 
-/// Why a pass did not finish.
+/// A failed reconciliation pass.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
     #[error("the etcd prefix {0}")]
@@ -38,14 +39,14 @@ pub(crate) enum ArchiveError {
     Local(String),
 }
 
-/// The records that a pass skipped, or why it failed.
+/// The result of a pass, with the invalid records that it skipped.
 type Outcome = Result<Vec<Skipped>, ArchiveError>;
 
-/// See the [module](self).
+/// Runs the reconciliation passes.
 pub(crate) struct Archiver {
     archive: Archive,
     coordinator: Arc<dyn Coordinator>,
-    /// Weak, because an agent without a handle stops.
+    /// Weak, so that the agent stops when its last handle is dropped.
     events: mpsc::WeakSender<Event>,
     store: Store,
     verifier: Arc<Verifier>,
@@ -58,13 +59,13 @@ pub(crate) struct Archiver {
     content_needed: Notify,
     notices: tokio::sync::Mutex<Mirror>,
     /// Held during a pass over the content.
-    content: tokio::sync::Mutex<content::Memory>,
+    content: tokio::sync::Mutex<content::PassState>,
 }
 
 #[derive(Default)]
 struct Work {
     /// Whether the control plane has been given the stored census.
-    has_recalled: bool,
+    is_census_loaded: bool,
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
     /// The channels whose history has been reconciled since it last changed.
@@ -76,7 +77,7 @@ struct Work {
 }
 
 impl Archiver {
-    /// `None` for a coordinator without an archive.
+    /// Returns `None` for a coordinator without an archive.
     pub(super) fn new(
         coordinator: &Arc<dyn Coordinator>,
         events: mpsc::WeakSender<Event>,
@@ -107,7 +108,7 @@ impl Archiver {
         self.budget_bytes
     }
 
-    /// Whether this node's key list authorises a record.
+    /// Returns whether this node's key list authorizes `record`.
     pub(super) fn accepts(&self, record: &cairn_gossip::ChannelRecord) -> bool {
         record.check(&*self.verifier).is_ok()
     }
@@ -116,7 +117,8 @@ impl Archiver {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Anything may differ: etcd is back or was emptied, or this node has become the leader.
+    /// Schedules a full reconciliation, after etcd has recovered or lost its data, or this node became the
+    /// leader.
     pub(super) fn all_changed(&self) {
         self.work().histories.clear();
         self.work().census = None;
@@ -138,13 +140,13 @@ impl Archiver {
         self.content_changed.notify_one();
     }
 
-    /// No peer supplies this version.
-    pub(super) fn needs(&self, digest: Digest) {
+    /// Schedules a restore from etcd of a version that no peer supplies.
+    pub(super) fn request_restore(&self, digest: Digest) {
         self.work().restores.insert(digest);
         self.content_needed.notify_one();
     }
 
-    /// Runs a watcher's passes, until the prefix turns out to be another fleet's.
+    /// Runs the background passes, until the prefix turns out to belong to another fleet.
     pub(super) async fn run(&self) -> FleetMismatch {
         tokio::select! {
             foreign = self.maintain_records() => foreign,
@@ -153,19 +155,19 @@ impl Archiver {
         }
     }
 
-    /// Checks that the prefix is this fleet's, and claims it if it is nobody's. With `has_release`, a fleet
-    /// without an id gets one.
+    /// Checks that the prefix belongs to this fleet, and claims it if it is unowned. With `has_release`, a
+    /// fleet without an id is assigned one.
     ///
-    /// If etcd refuses, that is reported and the fleet works as it did before it had an identity.
+    /// If etcd rejects the request, the error is reported and the fleet continues without the identity check.
     pub(super) async fn identify(&self, has_release: bool) -> Result<(), ArchiveError> {
         let claimed = self.claim(has_release).await;
         match &claimed {
             Err(ArchiveError::Foreign(foreign)) => {
-                self.recall_census(false).await?;
+                self.load_census(false).await?;
                 self.send(Request::Foreign(Some(foreign.to_string()))).await?
             }
             Ok(_) | Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => {
-                self.recall_census(claimed.is_ok()).await?;
+                self.load_census(claimed.is_ok()).await?;
                 self.send(Request::Foreign(None)).await?
             }
             Err(_) => {}
@@ -177,7 +179,7 @@ impl Archiver {
     }
 
     async fn claim(&self, has_release: bool) -> Outcome {
-        let founding =
+        let new_id =
             self.fleet_pin.initial_id(self.coordinator.new_fleet_id()).filter(|_| has_release);
         loop {
             let values =
@@ -186,11 +188,11 @@ impl Archiver {
             let stored = identity::KEYS.into_iter().zip(values);
             let stored: Vec<_> =
                 stored.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
-            let own = self.ask(|reply| Request::JoinFleet { fleet: None, reply }).await??;
+            let own = self.request(|reply| Request::JoinFleet { fleet: None, reply }).await??;
             let Claim { fleet, create, skipped } =
-                identity::claim(self.verifier.cluster(), own, founding, &stored)?;
+                identity::claim(self.verifier.cluster(), own, new_id, &stored)?;
             if fleet != own {
-                self.ask(|reply| Request::JoinFleet { fleet, reply }).await??;
+                self.request(|reply| Request::JoinFleet { fleet, reply }).await??;
             }
             let Some((key, value)) = create else { return Ok(skipped) };
             self.archive.create(&key, &value).await?;
@@ -246,7 +248,7 @@ impl Archiver {
         notices: Vec<Notice>,
         heads: Vec<BundleHead>,
     ) -> Result<Snapshot, ArchiveError> {
-        self.ask(|reply| Request::Restore { notices, heads, reply }).await
+        self.request(|reply| Request::Restore { notices, heads, reply }).await
     }
 
     async fn snapshot(&self) -> Result<Snapshot, ArchiveError> {
@@ -258,16 +260,16 @@ impl Archiver {
         events.send(Event::Request(request)).await.map_err(|_| stopped())
     }
 
-    async fn ask<T>(
+    async fn request<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> Request,
     ) -> Result<T, ArchiveError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(request(reply)).await?;
-        answer.await.map_err(|_| stopped())
+        response.await.map_err(|_| stopped())
     }
 
-    /// Uses the store, on a thread that may wait for the disk.
+    /// Runs a store operation on a blocking thread.
     async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,

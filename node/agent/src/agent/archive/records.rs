@@ -12,10 +12,10 @@ use cairn_gossip::Notice;
 use super::{ArchiveError, Archiver, Outcome};
 use crate::agent::event::Request;
 
-/// The period of passes when nothing changes. They notice an emptied etcd, and retry after errors.
+/// Interval between idle passes, which detect an emptied etcd and retry after errors.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// How long the other watchers leave a change to the archivist, so that it is usually written once.
+/// Delay on controllers that do not maintain the archive, so that a change is usually written only once.
 const HEAD_START: Duration = Duration::from_millis(500);
 
 impl Archiver {
@@ -60,18 +60,19 @@ impl Archiver {
         self.exchange(notices::key_lists(stored, &own, &self.historic), Vec::new()).await
     }
 
-    /// Preconditions of an operator's change: the prefix is this fleet's, and this node has the
-    /// newest key list. After the loss of its disk it may not have received either yet.
+    /// Ensures the preconditions of an operator's change: the prefix belongs to this fleet, and this node has
+    /// the newest key list. A node that lost its disk may have neither the fleet id nor the list yet.
     pub(in crate::agent) async fn admit_change(&self) -> Result<(), ArchiveError> {
         self.identify(false).await?;
         match self.stored_notices(notices::KEYS_PREFIX).await {
-            // The periodic pass reports it.
+            // The periodic pass reports this error.
             Err(CoordinatorError::Refused { .. }) => Ok(()),
             lists => self.restore_keys(&lists?).await.map(drop),
         }
     }
 
-    /// Restores and stores the key list, the epoch, kill switches and receipts. The prefix must be identified.
+    /// Reconciles the key list, epoch, kill switches and receipts. [`Archiver::identify`] must have
+    /// succeeded.
     pub(in crate::agent) async fn reconcile_notices(&self) -> Result<(), ArchiveError> {
         self.report("notices", self.notices().await).await
     }
@@ -87,14 +88,14 @@ impl Archiver {
         if !plan.restore.is_empty() {
             self.exchange(plan.restore, Vec::new()).await?;
         }
-        let written = self.archive.write(&plan.writes).await;
-        let marks = StateDigests::of(&own, if written.is_ok() { &[] } else { &plan.writes });
+        let result = self.archive.write(&plan.writes).await;
+        let marks = StateDigests::of(&own, if result.is_ok() { &[] } else { &plan.writes });
         self.send(Request::Stored(Event::Notices(marks))).await?;
-        written?;
+        result?;
         Ok(plan.skipped)
     }
 
-    /// Restores and stores the history of a channel. The prefix must be identified.
+    /// Reconciles the history of a channel. [`Archiver::identify`] must have succeeded.
     pub(in crate::agent) async fn reconcile_history(
         &self,
         channel: &str,

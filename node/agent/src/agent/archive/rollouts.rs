@@ -1,4 +1,4 @@
-//! The evidence of running rollouts in the archive.
+//! Stores the health evidence of running rollouts in etcd.
 
 use cairn_bundle::key::SecretKey;
 use cairn_control::rollout::Evidence;
@@ -7,7 +7,7 @@ use cairn_trust::rollout_evidence;
 use super::{ArchiveError, Archiver};
 
 impl Archiver {
-    /// The evidence of a channel's latest rollout, if there is a valid record.
+    /// Returns the evidence of a channel's latest rollout, if there is a valid record.
     pub(crate) async fn evidence(&self, channel: &str) -> Result<Option<Evidence>, ArchiveError> {
         let key = Evidence::key(channel);
         let Some(value) = self.archive.get(&key).await? else { return Ok(None) };

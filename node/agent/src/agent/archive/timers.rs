@@ -7,7 +7,7 @@ use super::{ArchiveError, Archiver};
 use crate::agent::event::Request;
 
 impl Archiver {
-    /// A channel's checkpoint, if there is a valid one.
+    /// Returns a channel's checkpoint, if there is a valid one.
     pub(crate) async fn timer_progress(
         &self,
         channel: &str,
@@ -28,7 +28,7 @@ impl Archiver {
         channel: &str,
         progress: Progress,
     ) -> Result<(), ArchiveError> {
-        let key = self.ask(|reply| Request::ControllerKey { reply }).await?;
+        let key = self.request(|reply| Request::ControllerKey { reply }).await?;
         let key = key.ok_or_else(|| {
             ArchiveError::Local("this node has no valid controller.key".to_owned())
         })?;

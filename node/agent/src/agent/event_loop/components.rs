@@ -28,7 +28,7 @@ use crate::agent::retention::Retention;
 use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
 
-/// The I/O side of an agent. Together they are the [`Host`] that the control plane reads.
+/// The I/O components of an agent, which together implement the control plane's [`Host`].
 pub(super) struct Components {
     pub(super) clock: Clock,
     pub(super) live: Arc<LiveTable>,
@@ -45,7 +45,7 @@ pub(super) struct Components {
     pub(super) keys: Keys,
     pub(super) surveys: Surveys,
     pub(super) coordination: Coordination,
-    /// The drain is over, and peers are told that this node stops on purpose.
+    /// The drain has finished, and peers are notified of a graceful shutdown.
     pub(super) is_leaving: bool,
 }
 
@@ -118,7 +118,7 @@ impl Host for Components {
             epoch_age: self
                 .peers
                 .clocks()
-                .right_ms(self.clock.now())
+                .trusted_ms(self.clock.now())
                 .and_then(|_| self.keys.epoch_age()),
         }
     }

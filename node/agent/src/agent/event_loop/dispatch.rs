@@ -11,18 +11,18 @@ use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::drain::Drain;
 use crate::agent::event::{Event, Request};
-use crate::agent::timer_channels::{TimedChannels, handled_ms};
+use crate::agent::timer_channels::{TimerChannels, handled_ms};
 
 impl EventLoop {
     pub(super) fn dispatch(&mut self, event: Event) {
         let (coordination, replica) = (&mut self.io.coordination, self.core.replica());
         match event {
-            Event::Request(request) => self.requested(request),
+            Event::Request(request) => self.on_request(request),
             Event::Coordinator { watch, event } if coordination.is_current(watch) => {
                 if matches!(event, WatchEvent::Corrupt { .. }) {
                     self.shared.metrics.alarm();
                 }
-                coordination.watched(event, replica, &mut self.control, &mut self.fx);
+                coordination.on_watch_event(event, replica, &mut self.control, &mut self.fx);
                 self.io.live.contact().set_watching(self.control.election().is_synced());
             }
             Event::Probed { watch, refusal } if coordination.is_current(watch) => {
@@ -39,15 +39,15 @@ impl EventLoop {
             Event::Coordinator { .. } | Event::Probed { .. } => {}
             Event::Shutdown => {
                 self.io.publishers.abandon();
-                // A node that was always alone has nobody to hand its events to.
-                let timeout = self.drain_timeout.filter(|_| self.knows_others());
+                // A node that never had peers cannot replicate its events, so it does not wait.
+                let timeout = self.drain_timeout.filter(|_| self.expects_peers());
                 self.drain = Some(Drain::begin(self.core.replica(), timeout, self.fx.now()));
             }
         }
         self.drive();
     }
 
-    fn requested(&mut self, request: Request) {
+    fn on_request(&mut self, request: Request) {
         let EventLoop { core, control, io, fx, .. } = self;
         let (replica, now) = (core.replica(), fx.now());
         // A caller that has given up has dropped its receiver, so failed replies are ignored.
@@ -72,7 +72,7 @@ impl EventLoop {
                     older_agents: control.ignoring_channels(),
                 }))
             }
-            Request::StandIn { reply } => _ = reply.send(control.is_fallback_leader(core)),
+            Request::IsTimerFallback { reply } => _ = reply.send(control.is_fallback_leader(core)),
             Request::KnownKeys { keys, reply } => {
                 let known = keys.iter().filter(|key| replica.contains_key(key));
                 drop(reply.send(known.map(|key| (key.clone(), replica.first_copy(key))).collect()));
@@ -90,16 +90,16 @@ impl EventLoop {
                 control.proposed(&record);
                 io.proposals.wait_for(&channel, &record, reply);
                 self.input(Input::Propose { record, trace });
-                // The coordinator's watch may have delivered it first. Then the core says no more about it.
+                // If the coordinator's watch delivered the record first, the core produces no output for it.
                 self.io.proposals.answer(self.core.replica(), &channel);
             }
             Request::Record { channel, reply } => {
                 drop(reply.send(replica.channel(&channel).cloned()))
             }
-            Request::Known { channel: Some(channel), reply } => {
+            Request::ChannelViews { channel: Some(channel), reply } => {
                 drop(reply.send(control.channel_views(core, [channel.as_str()], now)))
             }
-            Request::Known { channel: None, reply } => {
+            Request::ChannelViews { channel: None, reply } => {
                 drop(reply.send(control.channel_views(core, replica.channels(), now)))
             }
             Request::Progress { channel, reply } => {
@@ -117,7 +117,7 @@ impl EventLoop {
             Request::Foreign(reason) => {
                 io.peers.links().etcd_answered();
                 if reason.is_some() {
-                    io.coordination.forget_records();
+                    io.coordination.clear_records();
                 }
                 if control.election().foreign() != reason.as_ref() {
                     control.coordinator(election::Event::Foreign(reason));
@@ -136,21 +136,21 @@ impl EventLoop {
             Request::Stored(event) => control.stored(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {
-                let copies = control.copies(core, &digest, now).map_err(|asks| {
-                    let count = asks.len();
-                    asks.into_iter().for_each(|ask| self.apply(ask));
+                let copies = control.copies(core, &digest, now).map_err(|queries| {
+                    let count = queries.len();
+                    queries.into_iter().for_each(|query| self.apply(query));
                     count
                 });
                 drop(reply.send(copies));
             }
-            Request::Timed { reply } => {
-                drop(reply.send(TimedChannels::of(
+            Request::TimerChannels { reply } => {
+                drop(reply.send(TimerChannels::of(
                     replica,
                     control.kills(),
-                    io.peers.clocks().right_ms(now),
+                    io.peers.clocks().trusted_ms(now),
                 )));
             }
-            Request::TimersHandled { channel, until_ms } => {
+            Request::TimerCheckpoint { channel, until_ms } => {
                 if handled_ms(replica, &channel).is_none_or(|handled_ms| handled_ms < until_ms) {
                     io.keys.sign_checkpoint(&TimerCheckpoint { channel, until_ms }, fx);
                 }
@@ -197,13 +197,13 @@ impl EventLoop {
         self.drive();
     }
 
-    pub(super) fn completed(&mut self, completion: Completion) {
+    pub(super) fn on_completion(&mut self, completion: Completion) {
         let EventLoop { core, control, io, fx, .. } = self;
         let replica = core.replica();
         match completion {
             Completion::Disk(done) => {
                 for ticket in io.disk.written(done, fx) {
-                    self.durable(ticket);
+                    self.on_durable(ticket);
                     self.drive();
                 }
             }
@@ -220,8 +220,8 @@ impl EventLoop {
                 io.activator.prestaged(ruleset, digest, result, core, fx)
             }
             Completion::Files { channel, done } => io.activator.files.done(&channel, done, fx),
-            Completion::Previewed { asker, reply, took } => {
-                io.surveys.previewed((asker, reply, took), replica, &mut io.peers, fx)
+            Completion::Previewed { requester, reply, took } => {
+                io.surveys.on_preview_done((requester, reply, took), replica, &mut io.peers, fx)
             }
             Completion::EnvelopeOpened { digest, result } => {
                 fx.input(Input::EnvelopeOpened { digest, result })
@@ -250,12 +250,12 @@ impl EventLoop {
                     Leadership::Follower { leader } => Some(leader),
                     Leadership::Lost { .. } => None,
                 }));
-                // A new leader takes over what the last one did not write back.
+                // A new leader completes its predecessor's write-backs.
                 io.coordination.write_back_all(replica, control.election(), fx);
                 io.coordination.archiver().into_iter().for_each(Archiver::bundles_changed);
             }
             Completion::SessionDropped(session) => io.consumers.close(session, fx),
-            Completion::SetAside(left) => io.retention.left_aside(left),
+            Completion::DeadLetters(remaining) => io.retention.set_dead_letter_count(remaining),
             Completion::Reload => {
                 io.peers.reload(fx.now());
                 io.keys.reload(fx);

@@ -16,7 +16,7 @@ use crate::agent::archive::Archiver;
 use crate::agent::completion::Completion;
 use crate::agent::error::{AddBundleError, Ended, RenewKeysError};
 use crate::agent::floor_file;
-use crate::telemetry::of_release;
+use crate::telemetry::release_context;
 
 impl EventLoop {
     /// Applies an effect of the control plane.
@@ -29,16 +29,18 @@ impl EventLoop {
                 io.coordination.stop_watching();
                 io.live.contact().set_watching(false);
             }
-            Effect::Candidacy(standing) => {
-                self.standing.send_replace(standing);
+            Effect::Candidacy(candidacy) => {
+                self.candidacy.send_replace(candidacy);
             }
             Effect::SignEpoch(epoch) => io.keys.sign_epoch(epoch, fx),
             Effect::KillLapsed(kill) => io.kill_switches.lapsed(&kill, self.control.kills(), fx),
             Effect::SignKill(expiry) => io.keys.sign_kill(&expiry, fx),
             Effect::Countersign(record) => io.keys.countersign(&record, fx),
-            Effect::Restore(digest) => {
-                io.coordination.archiver().into_iter().for_each(|archiver| archiver.needs(digest))
-            }
+            Effect::Restore(digest) => io
+                .coordination
+                .archiver()
+                .into_iter()
+                .for_each(|archiver| archiver.request_restore(digest)),
             Effect::FallBack(channel) => fx.input(cairn_core::Input::Unavailable { channel }),
             Effect::SaveFloor(floor) => floor_file::save(self.shared.store.dir(), floor),
             Effect::SaveCensus(census) => {
@@ -103,15 +105,16 @@ impl EventLoop {
             }
             Output::Connect { peer, addr } => io.peers.links().connect(peer, &addr),
             Output::Disconnect { peer } => io.peers.links().release(&peer),
-            Output::Find { addr } => io.peers.links().find(addr),
+            Output::Find { addr } => io.peers.links().dial_seed(addr),
             Output::Arm { token, at } => self.timers.arm(token, at),
             Output::Persist { ticket, writes } => {
                 self.prepare_removals(&writes);
                 self.io.disk.persist(Persist::new(TicketId::Replica(ticket), writes, Vec::new()));
             }
             Output::Delivered { position, batch, suppressed, trace, .. } => {
-                io.retention
-                    .delivered(suppressed.iter().filter(|suppressed| !**suppressed).count() as u64);
+                io.retention.record_delivered(
+                    suppressed.iter().filter(|suppressed| !**suppressed).count() as u64,
+                );
                 self.trace_delivery(position, &batch, trace.as_deref());
                 self.io.consumers.appended(position, batch);
             }
@@ -126,8 +129,9 @@ impl EventLoop {
                     "directive accepted"
                 );
                 shared.metrics.propagated(since(directive.time_ms));
-                // Anti-entropy carries no context, and neither does a peer that exports no spans.
-                let trace = trace.or_else(|| replica.channel(&channel)?.newest().map(of_release));
+                // Anti-entropy carries no trace context, and neither does a peer that exports no spans.
+                let trace =
+                    trace.or_else(|| replica.channel(&channel)?.newest().map(release_context));
                 trace.into_iter().for_each(|trace| io.activator.set_trace(&channel, trace));
                 io.proposals.answer(replica, &channel);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
@@ -137,8 +141,8 @@ impl EventLoop {
                     .into_iter()
                     .for_each(|archiver| archiver.channel_changed(&channel));
             }
-            // It arrived by another route first, or another directive beat it. Which of the two is known once
-            // the higher one is durable.
+            // The directive already arrived by another route, or lost to another directive. The outcome is
+            // known once the higher one is durable.
             Output::ProposalRefused { channel, error: ProposeError::NotHigher { .. }, .. } => {
                 io.proposals.answer(replica, &channel);
                 io.coordination.write_back(&channel, replica, control.election(), fx);
@@ -173,17 +177,17 @@ impl EventLoop {
             Output::Truncated { first } => {
                 tracing::debug!(first, "oldest events evicted from the event log")
             }
-            Output::Gap { streams, .. } => {
+            Output::Gap { streams: incarnations, .. } => {
                 tracing::warn!(
-                    lives = streams.len(),
+                    lives = incarnations.len(),
                     "gap in the event log: events of other agents expired before this node \
                      received them"
                 );
             }
-            Output::DeadLettered { events } => io.retention.events_set_aside(events, fx.now()),
-            Output::NoticeApplied(notice) => self.noticed(notice),
+            Output::DeadLettered { events } => io.retention.on_dead_lettered(events, fx.now()),
+            Output::NoticeApplied(notice) => self.on_notice(notice),
             Output::NoticeRevoked(notice) => {
-                // An expiry that a revoked `controller.key` signed stands.
+                // Re-sign an expiry whose `controller.key` was revoked, so that it stays in effect.
                 if let Some(expiry) = io.kill_switches.revoked(&notice, control.kills_mut(), fx) {
                     io.keys.sign_kill(&expiry, fx);
                 }
@@ -194,7 +198,7 @@ impl EventLoop {
                     io.kill_switches.refused(fault.to_string());
                 }
             }
-            Output::NewKeyNeeded(copied) => self.take_new_key(&copied),
+            Output::NewKeyNeeded(copied) => self.replace_node_key(&copied),
             Output::Alarm(alarm) => {
                 shared.metrics.alarm();
                 tracing::warn!(%alarm, "alarm");
@@ -202,7 +206,7 @@ impl EventLoop {
         }
     }
 
-    /// Before bundles are removed: drops their images, and protects the content that is still needed here.
+    /// Drops the images of bundles that are about to be removed, and pins the content that is still needed.
     fn prepare_removals(&mut self, writes: &[Write]) {
         let removed = writes.iter().filter_map(|write| match write {
             Write::RemoveBundle { digest, .. } => Some(*digest),
@@ -211,23 +215,23 @@ impl EventLoop {
         let removed: Vec<Digest> = removed.collect();
         if !removed.is_empty() {
             self.io.activator.removed(&removed, &self.core);
-            let mut kept = self.io.activator.kept_content(&self.core, &self.shared.verifier);
-            kept.extend(self.io.uploads.content());
-            self.shared.store.pin(kept);
+            let mut pinned = self.io.activator.pinned_content(&self.core, &self.shared.verifier);
+            pinned.extend(self.io.uploads.content());
+            self.shared.store.pin(pinned);
         }
     }
 
     fn trace_delivery(&self, local: u64, batch: &Batch, trace: Option<&str>) {
         if batch.stream.origin != self.shared.node {
             let hop = tracing::debug_span!("delivered", stream = %batch.stream, local);
-            crate::telemetry::continued_from(&hop, trace);
+            crate::telemetry::set_remote_parent(&hop, trace);
             if let Some(event) = batch.events.first() {
                 self.shared.metrics.propagated(since(event.time_ms));
             }
         }
     }
 
-    fn noticed(&mut self, notice: Notice) {
+    fn on_notice(&mut self, notice: Notice) {
         if notice.kind != Notice::TIMERS {
             self.io.coordination.archiver().into_iter().for_each(Archiver::notices_changed);
         }
@@ -258,17 +262,17 @@ impl EventLoop {
         renewed
     }
 
-    /// Another node has this one's key: this is a copy of its directory. Take a new one and begin
-    /// again; what was published so far stays what it is.
-    fn take_new_key(&mut self, copied: &DuplicateIdentity) {
+    /// Retires this node's key and restarts, because the state directory was copied and another node uses the
+    /// same key. Already published events are unaffected.
+    fn replace_node_key(&mut self, copied: &DuplicateIdentity) {
         self.shared.metrics.alarm();
-        let taken = self.shared.store.retire_key();
-        let ended = match &taken {
+        let retired = self.shared.store.retire_key();
+        let reason = match &retired {
             Ok(()) => format!("replacing this node's key: {copied}"),
             Err(error) => format!("cannot replace this node's key ({copied}): {error}"),
         };
-        tracing::error!("{ended}");
-        self.fx.stop(Ended { reason: ended, start_again: taken.is_ok() });
+        tracing::error!("{reason}");
+        self.fx.stop(Ended { reason, restart: retired.is_ok() });
     }
 }
 

@@ -20,16 +20,16 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use self::components::Components;
 pub(super) use self::setup::launch;
-use super::completion::{Asker, Completion};
+use super::completion::{Completion, Requester};
 use super::deadlines::{Due, Timers};
 use super::drain::Drain;
+use super::effects::Effects;
 use super::error::Ended;
 use super::event::Event;
-use super::fx::Fx;
 use super::handle::Shared;
 use crate::link::LinkEvent;
 
-/// Link events and requests that are handled before timers and the disk get their turn.
+/// Maximum number of link events or requests that are handled before timers and completions get a turn.
 const BURST_MAX: usize = 64;
 
 /// A running agent.
@@ -39,10 +39,10 @@ struct EventLoop {
     /// Decides rollouts, kill switches and the election.
     control: Control,
     io: Components,
-    fx: Fx,
-    /// What the loop shares with its handles.
+    fx: Effects,
+    /// State shared with the handles.
     shared: Arc<Shared>,
-    standing: watch::Sender<Candidacy>,
+    candidacy: watch::Sender<Candidacy>,
     timers: Timers,
     /// Holds staged versions until a peer has sent its kill switches.
     barrier: Barrier<Input>,
@@ -63,7 +63,7 @@ struct Queues {
 }
 
 impl EventLoop {
-    /// Runs until it is asked to stop, or until a write fails. Returns why it stopped.
+    /// Runs until a shutdown request or a failed write, and returns the reason.
     async fn run(mut self, Queues { mut events, mut links, mut completions }: Queues) -> Ended {
         while self.fx.ended().is_none() {
             let deadlines = [
@@ -78,23 +78,23 @@ impl EventLoop {
             let sleep = tokio::time::sleep_until(self.fx.instant(next));
             let (accepts, has_tasks) = (self.io.disk.accepts_input(), !self.fx.tasks().is_empty());
             tokio::select! {
-                Some(completion) = completions.recv() => self.completed(completion),
+                Some(completion) = completions.recv() => self.on_completion(completion),
                 () = sleep => self.poll(),
                 Some(outcome) = self.io.probes.next() => self.io.probes.record(outcome, &self.io.live),
                 Some(event) = links.recv(), if accepts => {
-                    self.linked(event);
+                    self.on_link_event(event);
                     for _ in 0..BURST_MAX {
                         let Ok(event) = links.try_recv() else { break };
-                        self.linked(event);
+                        self.on_link_event(event);
                     }
                 }
                 event = events.recv(), if accepts && self.drain.is_none() => {
-                    // Without a handle, nobody could ask for a shutdown any more.
+                    // Shut down when the last handle is dropped.
                     self.dispatch(event.unwrap_or(Event::Shutdown));
-                    // Publishes that wait together become one batch, with one signature for peers to verify.
+                    // Queued publishes are coalesced into one batch, so peers verify only one signature.
                     for _ in 0..BURST_MAX {
-                        let goes_on = self.fx.ended().is_none() && self.drain.is_none();
-                        let Some(Ok(event)) = goes_on.then(|| events.try_recv()) else { break };
+                        let is_running = self.fx.ended().is_none() && self.drain.is_none();
+                        let Some(Ok(event)) = is_running.then(|| events.try_recv()) else { break };
                         self.dispatch(event);
                     }
                 }
@@ -109,7 +109,7 @@ impl EventLoop {
         let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
         let all_others_leave = || self.control.all_others_leave(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
-            // The exits of a node that is leaving do not count, so this needs a report of its own.
+            // Server exits on a leaving node are ignored, so report them before setting `is_leaving`.
             if self.io.probes.stop() {
                 self.fx.report();
                 self.drive();
@@ -118,7 +118,7 @@ impl EventLoop {
             self.fx.report();
             self.drive();
             self.input(cairn_gossip::Input::Leaving);
-            self.fx.stop(Ended { reason, start_again: false });
+            self.fx.stop(Ended { reason, restart: false });
         }
     }
 
@@ -148,7 +148,7 @@ impl EventLoop {
         io.keys.poll(fx);
         io.probes.poll(&io.live, &io.activator.files, now);
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
-        io.coordination.remember_peers(self.core.replica());
+        io.coordination.save_peers(self.core.replica());
         io.disk.check_space(fx);
         io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
         if now >= self.control.next_poll() {
@@ -173,7 +173,7 @@ impl EventLoop {
                 self.handle(input);
             }
             let Some(done) = self.io.disk.submit(&mut self.fx) else { return };
-            done.into_iter().for_each(|ticket| self.durable(ticket));
+            done.into_iter().for_each(|ticket| self.on_durable(ticket));
         }
     }
 
@@ -186,8 +186,8 @@ impl EventLoop {
             let input = self.fx.next_input()?;
             match &input {
                 Input::Staged { .. } => {
-                    let knows_others = self.knows_others();
-                    let Some(input) = self.barrier.pass(input, knows_others, self.fx.now()) else {
+                    let expects_peers = self.expects_peers();
+                    let Some(input) = self.barrier.pass(input, expects_peers, self.fx.now()) else {
                         continue;
                     };
                     return Some(input);
@@ -213,19 +213,19 @@ impl EventLoop {
         self.outputs = outputs;
     }
 
-    /// A write counts as done. The core ignores a ticket that it gets twice.
-    fn durable(&mut self, ticket: TicketId) {
+    /// Completes a write. The core ignores duplicate tickets.
+    fn on_durable(&mut self, ticket: TicketId) {
         match ticket {
             TicketId::Replica(ticket) => self.fx.input(cairn_gossip::Input::Persisted { ticket }),
             TicketId::Core(ticket) => self.fx.input(Input::Persisted { ticket }),
             TicketId::Shell(ticket) => {
-                self.io.uploads.written(ticket, self.core.replica(), &mut self.fx)
+                self.io.uploads.on_persisted(ticket, self.core.replica(), &mut self.fx)
             }
         }
     }
 
-    /// Whether this node has, had or expects peers.
-    fn knows_others(&self) -> bool {
+    /// Returns whether this node has, had or expects peers.
+    fn expects_peers(&self) -> bool {
         let replica = self.core.replica();
         replica.others_count() > 0
             || !replica.down().is_empty()
@@ -233,12 +233,12 @@ impl EventLoop {
             || self.io.coordination.has_seeds()
     }
 
-    fn linked(&mut self, event: LinkEvent) {
+    fn on_link_event(&mut self, event: LinkEvent) {
         let mut inputs = std::mem::take(&mut self.link_inputs);
-        self.io.peers.happened(event, &mut inputs);
+        self.io.peers.handle(event, &mut inputs);
         for input in inputs.drain(..) {
             match input {
-                cairn_gossip::Input::Received { from, frame } => self.received(from, frame),
+                cairn_gossip::Input::Received { from, frame } => self.on_frame(from, frame),
                 cairn_gossip::Input::Connected { peer, .. } => {
                     self.input(input);
                     self.io.peers.send_time(peer, &mut self.fx);
@@ -250,42 +250,43 @@ impl EventLoop {
         self.link_inputs = inputs;
     }
 
-    fn received(&mut self, from: Peer, mut frame: Frame) {
-        // The silence makes an ephemeral agent try the next controller.
-        let refuses = matches!(frame.body, Body::Forward(_))
-            && (self.drain.is_some() || !self.io.disk.takes_events());
-        if refuses || self.io.disk.leaves_with_peer(&frame.body) {
+    fn on_frame(&mut self, from: Peer, mut frame: Frame) {
+        // Without a response, an ephemeral agent tries the next controller.
+        let rejects_forward = matches!(frame.body, Body::Forward(_))
+            && (self.drain.is_some() || !self.io.disk.accepts_events());
+        if rejects_forward || self.io.disk.should_drop(&frame.body) {
             return;
         }
         let (io, fx) = (&mut self.io, &mut self.fx);
         match &frame.body {
             Body::Clock { time_ms } => return io.peers.received_time(&from, *time_ms, fx.now()),
-            Body::Reply { id, body } => return io.surveys.replied(from, *id, Reply::decode(body)),
+            Body::Reply { id, body } => return io.surveys.on_reply(from, *id, Reply::decode(body)),
             Body::Query { id, body } => {
-                let (asker, question) =
-                    (Asker { peer: from, id: *id }, SurveyRequest::decode(body));
-                io.surveys.asked(asker, question, self.core.replica(), &mut io.peers, fx);
+                let (requester, question) =
+                    (Requester { peer: from, id: *id }, SurveyRequest::decode(body));
+                io.surveys.on_query(requester, question, self.core.replica(), &mut io.peers, fx);
                 return self.drive();
             }
             _ => {}
         }
         let hop = frame.trace.as_deref().map(|trace| {
             let hop = tracing::info_span!("hop", node = self.shared.name, %from);
-            crate::telemetry::continued_from(&hop, Some(trace));
+            crate::telemetry::set_remote_parent(&hop, Some(trace));
             hop
         });
         let _entered = hop.as_ref().map(tracing::Span::enter);
-        if let Some(next) = hop.as_ref().and_then(crate::telemetry::carried) {
+        if let Some(next) = hop.as_ref().and_then(crate::telemetry::traceparent) {
             frame.trace = Some(next);
         }
         if matches!(frame.body, Body::Heartbeat { .. } | Body::Summary { .. } | Body::Channel(_)) {
             self.io.live.contact().touch();
         }
-        // Of two connections one may be faster: what was said before may be on its way on the other.
-        let begins =
-            matches!(frame.body, Body::Heartbeat { .. }) && self.io.peers.links().is_one(&from);
+        // A heartbeat lifts the barrier only on a peer's sole connection: with two, earlier frames may still
+        // be in flight on the other.
+        let is_synced = matches!(frame.body, Body::Heartbeat { .. })
+            && self.io.peers.links().has_single_connection(&from);
         self.input(cairn_gossip::Input::Received { from, frame });
-        if begins {
+        if is_synced {
             self.barrier.synced(from).into_iter().for_each(|staged| self.handle(staged));
             self.drive();
         }

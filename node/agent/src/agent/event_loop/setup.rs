@@ -33,10 +33,10 @@ use crate::agent::consumers::Consumers;
 use crate::agent::coordination::Coordination;
 use crate::agent::deadlines::{Clock, Timers};
 use crate::agent::disk::Disk;
+use crate::agent::effects::Effects;
 use crate::agent::error::StartError;
 use crate::agent::files::Files;
 use crate::agent::floor_file;
-use crate::agent::fx::Fx;
 use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
 use crate::agent::keys::Keys;
@@ -52,15 +52,15 @@ use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
 use crate::link::{LinkLimits, Links};
 
-/// Link events between the connections and the loop: at most 64 KiB each.
+/// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
 
-/// How long a controller without a fleet waits for etcd's before it adopts that of a peer which dials it.
-/// It serves nothing meanwhile, unless it has seeds.
+/// Time that a controller without a fleet id waits for the id in etcd, before it adopts that of an inbound
+/// peer. It serves nothing meanwhile, unless it has seeds.
 const FLEET_WAIT: Duration = Duration::from_secs(30);
 
-/// Recovers from the state directory, serves what was live, and spawns the loop. All work before that is
-/// bounded and local.
+/// Recovers from the state directory, activates the last live versions, and spawns the loop. All of this work
+/// is bounded and local.
 pub(in crate::agent) fn launch(
     config: AgentConfig,
     credentials: Arc<Credentials>,
@@ -95,9 +95,9 @@ pub(in crate::agent) fn launch(
     let (events, events_rx) = mpsc::channel(limits.requests_count_max);
     let (completions, completions_rx) = mpsc::unbounded_channel();
     let (link_events, links_rx) = mpsc::channel(LINK_EVENTS_MAX);
-    let written = completions.clone();
+    let disk_tx = completions.clone();
     // The loop waits for the writer before it ends, so a failed send loses nothing.
-    let writer = store.writer(move |done| drop(written.send(Completion::Disk(done))))?;
+    let writer = store.writer(move |done| drop(disk_tx.send(Completion::Disk(done))))?;
     let retention = Retention::recover(store.clone(), metrics.clone())?;
     let archiver = config.coordinator.as_ref().and_then(|coordinator| {
         Archiver::new(
@@ -203,11 +203,15 @@ pub(in crate::agent) fn launch(
         start,
         defects: Default::default(),
     };
-    let games =
-        Games { state: dir.root().to_owned(), open: games, channels: channels.clone(), run: boot };
+    let games = Games {
+        state: dir.root().to_owned(),
+        shared: games,
+        channels: channels.clone(),
+        boot: boot,
+    };
     let (stopped_tx, stopped) = watch::channel(None);
-    let (standing_tx, standing) = watch::channel(Candidacy::Follower(None));
-    let fx = Fx::new(clock, completions.clone());
+    let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
+    let fx = Effects::new(clock, completions.clone());
     let shared = Arc::new(Shared {
         node,
         name,
@@ -217,36 +221,36 @@ pub(in crate::agent) fn launch(
         live,
         metrics,
         coordinator,
-        standing,
+        candidacy,
         stopped,
         verifier,
         store,
         archiver,
         fleet_pin,
     });
-    let mut running = EventLoop {
+    let mut event_loop = EventLoop {
         core,
         control: Control::new(profile, kills, clock.now()),
         io,
         fx,
         shared: shared.clone(),
-        standing: standing_tx,
+        candidacy: candidacy_tx,
         timers: Timers::default(),
         barrier: Barrier::default(),
         receipts: Vec::new(),
         drain: None,
-        drain_timeout: limits.hand_over_timeout,
+        drain_timeout: limits.drain_timeout,
         outputs: Vec::new(),
         link_inputs: Vec::new(),
     };
     if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
-        running.control.load_census(&census, clock.now());
+        event_loop.control.load_census(&census, clock.now());
     }
-    running.start(games);
+    event_loop.start(games);
     let starts = cairn_gossip::id::starts(boot);
     tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
     tokio::spawn(async move {
-        let ended = running
+        let ended = event_loop
             .run(Queues { events: events_rx, links: links_rx, completions: completions_rx })
             .await;
         tracing::info!(%node, reason = ended.reason, "agent stopped");
@@ -258,7 +262,7 @@ pub(in crate::agent) fn launch(
 }
 
 impl EventLoop {
-    /// Activates the last known good versions. Nothing has been asked of another machine by then.
+    /// Activates the last known good versions, without depending on any other host.
     fn start(&mut self, games: Games) {
         self.input(Input::Start);
         self.io.keys.gossip(&mut self.fx);
@@ -266,15 +270,15 @@ impl EventLoop {
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
         // Games of other users need write permission to connect.
-        let open = games.open.as_deref().and_then(|open| Socket::bind(open, 0o666));
-        for socket in Socket::bind(&games.state, 0o600).into_iter().chain(open) {
+        let shared = games.shared.as_deref().and_then(|shared| Socket::bind(shared, 0o666));
+        for socket in Socket::bind(&games.state, 0o600).into_iter().chain(shared) {
             self.fx.tasks().spawn(socket.serve(self.io.live.clone()));
         }
-        self.fx.tasks().spawn(games.tell(self.io.live.clone()));
+        self.fx.tasks().spawn(games.serve(self.io.live.clone()));
     }
 }
 
-/// Where operators reach an API that listens on `api`. Other machines must use TLS.
+/// Returns the URL at which operators reach an API that listens on `api`. Remote clients must use TLS.
 fn api_url(api: SocketAddr, gossip: &Address) -> String {
     let gossip = gossip.to_string();
     match gossip.rsplit_once(':') {
@@ -298,7 +302,7 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     let mut gossip = cairn_gossip::Config::new(advertised);
     gossip.seeds = seeds;
     gossip.started_ms = cairn_types::clock::wall_ms();
-    // The registry of the coordinator tells them.
+    // More seeds will come from the coordinator's registry.
     gossip.expects_seeds = !config.routes.is_empty();
     gossip.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());
     gossip.log_bytes_max = config.limits.log_bytes_max;

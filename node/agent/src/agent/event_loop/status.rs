@@ -61,7 +61,7 @@ impl EventLoop {
                     None => "no version has been activated on this node".to_owned(),
                 },
             });
-            // Readiness does not wait for the reload: the program may start only once this node is ready.
+            // Readiness does not wait for the reload: the server may start only once this node is ready.
             checks.extend(self.io.activator.files.reloader(channel).map(|files| Check {
                 name: format!("files {channel}"),
                 ok: files.has_swapped(),
@@ -118,7 +118,7 @@ impl EventLoop {
         let metrics = &self.shared.metrics;
         metrics.coordinator(self.control.election().status().is_usable());
         metrics.durability(&self.control.durability());
-        metrics.switched_off(self.control.kills().disabled_count());
+        metrics.disabled_rules(self.control.kills().disabled_count());
         metrics.blocked(&self.control.blockers(&self.core, &self.io, self.fx.now()));
         metrics.certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
         metrics.state(self.node_state());
@@ -146,8 +146,8 @@ impl EventLoop {
     }
 }
 
-/// Whether this node has the events that the others have. New consumers wait until it has
-/// synchronized, and start from the fleet's present even while it catches up.
+/// Checks whether this node has caught up with its peers' events. New consumers wait for the first
+/// synchronization, and then start at the fleet's latest events even while this node catches up.
 fn events_check(replica: &Replica) -> Check {
     let missing = replica.ahead().missing_from(replica.vector());
     let behind = missing.iter().map(|range| range.last - range.first + 1);

@@ -15,15 +15,12 @@ pub struct FilesConfig {
     pub check: Option<String>,
     /// Runs after the files have changed. Its failure is reported, and reverts nothing.
     pub on_activate: Option<String>,
-    /// The time after which a command is killed and has failed.
+    /// Timeout after which a command is killed and counts as failed.
     pub timeout: Duration,
 }
 
 impl FilesConfig {
-    /// Checks the settings without writing anything.
-    ///
-    /// # Errors
-    /// [`StartError::Setting`] for the first invalid one.
+    /// Validates the settings without writing anything.
     pub fn validate(&self, channels: &[String]) -> Result<(), StartError> {
         let dir = self.dir.display().to_string();
         if self.dir.exists() && !self.dir.is_dir() {

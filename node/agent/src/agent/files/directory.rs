@@ -26,20 +26,20 @@ const VERSIONS: &str = "versions";
 const HISTORY: &str = ".history";
 const RELOADED: &str = ".reloaded";
 const TEMPORARY: &str = ".tmp";
-/// Far above the longest [`History`].
+/// Read limit, far above the size of the longest [`History`].
 const HISTORY_BYTES_MAX: u64 = 1 << 20;
 
-/// See the [module](self). All methods block.
+/// A channel's directory of file sets. All methods block.
 pub(super) struct Directory {
     /// `DIR`, as an absolute path.
     root: PathBuf,
     path: PathBuf,
-    /// Keeps other agents out.
+    /// Excludes other agents.
     lock: File,
     history: History,
     /// The set that was staged last. It is retained although it has not been live.
     candidate: Option<String>,
-    /// The set that was made current last since the start.
+    /// The set that this process last made current.
     swapped: Option<String>,
 }
 
@@ -65,7 +65,7 @@ impl Directory {
         Ok(directory)
     }
 
-    /// Writes a candidate's files. Returns their folder if they need the check: they have never been live.
+    /// Writes a candidate's files. Returns their folder if they have never been live, and so need checking.
     pub(super) fn stage(
         &mut self,
         tree: &Tree<'_>,
@@ -80,8 +80,9 @@ impl Directory {
         Ok((!self.history.contains(&name)).then(|| self.folder(&name)))
     }
 
-    /// Makes these files current, and repairs them if they are missing or were edited. Files that this run has
-    /// made current already are not repaired: that would reload every node at once, outside a rollout's gates.
+    /// Makes these files current, and repairs them if they are missing or were edited. Files that this
+    /// process has already made current are not repaired: that would reload every node at once, outside a
+    /// rollout's gates.
     pub(super) fn swap(&mut self, tree: &Tree<'_>, time_ms: u64) -> Result<Swapped, StoreError> {
         let (name, temporary) = (tree.name(), self.path.join(TEMPORARY));
         let folder = self.folder(&name);
@@ -95,47 +96,47 @@ impl Directory {
         if self.current().as_ref() != Some(&name) {
             self.require_reload()?;
             let current = self.path.join(CURRENT);
-            // A rename cannot replace a directory, which somebody may have copied over the link.
+            // A rename cannot replace a directory, which an operator may have copied over the link.
             if current.symlink_metadata().is_ok_and(|found| found.is_dir()) {
-                let aside = self.path.join(format!("{CURRENT}.replaced-{time_ms}"));
-                rename(&current, &aside)?;
-                tracing::warn!(to = %aside.display(), "`current` was a directory; moved it aside");
+                let backup = self.path.join(format!("{CURRENT}.replaced-{time_ms}"));
+                rename(&current, &backup)?;
+                tracing::warn!(to = %backup.display(), "`current` was a directory; moved it aside");
             }
             std::os::unix::fs::symlink(Path::new(VERSIONS).join(&name), &temporary)
                 .map_err(StoreError::io("create the link", &temporary))?;
             rename(&temporary, &current)?;
         }
-        // Also without a change: an earlier attempt may have ended between the rename and this.
+        // Sync even without a change: an earlier attempt may have been interrupted after the rename.
         sync_dir(&self.path)?;
         self.swapped = Some(name);
         Ok(Swapped { folder, is_reloaded: self.path.join(RELOADED).exists() })
     }
 
-    /// The folder that `current` names, if it exists.
+    /// Returns the folder that `current` points to, if it exists.
     pub(super) fn current_folder(&self) -> Option<PathBuf> {
         self.current().map(|name| self.folder(&name)).filter(|folder| folder.is_dir())
     }
 
-    /// Records that the program has reloaded the current files.
+    /// Records that the server has reloaded the current files.
     pub(super) fn reloaded(&self) -> Result<(), StoreError> {
         let path = self.path.join(RELOADED);
         remove(&path).and_then(|()| write_new(&path, &[]))
     }
 
-    /// Whether no version of the channel has had files. No command runs on such a channel.
+    /// Returns whether the channel has never had files. No command runs on such a channel.
     fn is_unused(&self, tree: &Tree<'_>) -> bool {
         tree.is_empty() && self.current().is_none()
     }
 
-    /// Makes room, and makes a set's folder equal to its tree.
+    /// Deletes expired sets, then writes or repairs the folder of `tree`.
     fn prepare(&mut self, tree: &Tree<'_>, name: &str, time_ms: u64) -> Result<(), StoreError> {
         self.restore()?;
         let temporary = self.path.join(TEMPORARY);
         remove(&temporary)?;
-        warn(self.collect(name, time_ms), "cannot delete old files");
-        let written = self.write(tree, name, &temporary);
-        // A part must not keep the disk full.
-        written.and(remove(&temporary))
+        warn(self.collect_garbage(name, time_ms), "cannot delete old files");
+        let result = self.write(tree, name, &temporary);
+        // Remove partial output, which could keep the disk full.
+        result.and(remove(&temporary))
     }
 
     /// Creates the directories again if they were deleted.
@@ -168,27 +169,29 @@ impl Directory {
         sync_dir(&self.path.join(VERSIONS))
     }
 
-    /// Durable before the change itself, so that a crash at any later point leads to a reload.
+    /// Durably marks a reload as pending. Call this before a change, so that any later crash leads to a
+    /// reload.
     fn require_reload(&self) -> Result<(), StoreError> {
         remove(&self.path.join(RELOADED))?;
         sync_dir(&self.path)
     }
 
-    /// A full disk must not stop a rollback, so a failure only leaves the stored history behind.
+    /// Adds a set to the history. A write failure is only logged, because a full disk must not block a
+    /// rollback.
     fn record(&mut self, name: &str, time_ms: u64) {
         if self.history.record(name, time_ms) {
             let (temporary, text) = (self.path.join(TEMPORARY), self.history.to_string());
-            let written = write_new(&temporary, text.as_bytes())
+            let result = write_new(&temporary, text.as_bytes())
                 .and_then(|()| rename(&temporary, &self.path.join(HISTORY)));
-            warn(written.and(remove(&temporary)), "cannot record which files have been live");
+            warn(result.and(remove(&temporary)), "cannot record which files have been live");
         }
     }
 
-    /// Deletes the sets whose retention has ended, except `wanted`. Each disappears as a whole.
-    fn collect(&self, wanted: &str, time_ms: u64) -> Result<(), StoreError> {
+    /// Deletes expired sets, except `keep`. Each set is removed atomically.
+    fn collect_garbage(&self, keep: &str, time_ms: u64) -> Result<(), StoreError> {
         let (versions, temporary) = (self.path.join(VERSIONS), self.path.join(TEMPORARY));
         let current = self.current();
-        let in_use = [Some(wanted), current.as_deref(), self.candidate.as_deref()];
+        let in_use = [Some(keep), current.as_deref(), self.candidate.as_deref()];
         for entry in names(&versions)? {
             let name = entry.to_string_lossy();
             if Tree::is_name(&name)
@@ -202,7 +205,7 @@ impl Directory {
         Ok(())
     }
 
-    /// The set that `current` names, if it is a link as this agent makes them.
+    /// Returns the name of the set that `current` points to, if it is a link into `versions/`.
     fn current(&self) -> Option<String> {
         let target = fs::read_link(self.path.join(CURRENT)).ok()?;
         let name = target.file_name()?.to_str()?;

@@ -19,7 +19,7 @@ impl Disk {
         Disk(Arc::new(Mutex::new(directory)))
     }
 
-    /// An operation that has begun runs to its end, even if the future is dropped.
+    /// Runs `operation`. Once started, it completes even if the future is dropped.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         operation: impl FnOnce(&mut Directory) -> Result<T, StoreError> + Send + 'static,
@@ -37,7 +37,7 @@ impl Disk {
     }
 }
 
-/// A version's files.
+/// Returns a version's files.
 pub(super) fn tree(staged: &Staged) -> Tree<'_> {
     Tree::new(staged.content().files().map(|file| (file.path, file.bytes)))
 }

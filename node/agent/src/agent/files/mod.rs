@@ -31,8 +31,8 @@ use self::staging::Check;
 pub(super) use self::staging::FileStaging;
 use super::command::{self, CommandError, Subject};
 use super::completion::{Completion, FilesDone};
+use super::effects::Effects;
 use super::error::StartError;
-use super::fx::Fx;
 
 /// The files of all channels; none without `--files`.
 #[derive(Default)]
@@ -44,15 +44,15 @@ struct Channel {
     disk: Disk,
     reloader: Reloader,
     live: Option<Staged>,
-    /// Whether the live version is the candidate. It is not if it was live before this agent started.
+    /// Whether this process staged the live version, as opposed to recovering it at startup.
     was_staged: bool,
-    /// The folder of the last swap, if the program has yet to reload it.
-    due: Option<PathBuf>,
+    /// The folder of the last swap, if the server has yet to reload it.
+    pending_reload: Option<PathBuf>,
     /// The last version whose files went through staging.
     candidate: Option<(Digest, Arrival)>,
     /// Dropping these kills the running check and the running reload.
-    checking: Option<oneshot::Sender<()>>,
-    reloading: Option<oneshot::Sender<()>>,
+    check_guard: Option<oneshot::Sender<()>>,
+    reload_guard: Option<oneshot::Sender<()>>,
 }
 
 impl Files {
@@ -72,10 +72,10 @@ impl Files {
                 reloader: Reloader::default(),
                 live: None,
                 was_staged: false,
-                due: None,
+                pending_reload: None,
                 candidate: None,
-                checking: None,
-                reloading: None,
+                check_guard: None,
+                reload_guard: None,
             };
             files.0.insert(name.clone(), channel);
         }
@@ -95,7 +95,7 @@ impl Files {
     ) -> Option<FileStaging> {
         let files = self.0.get_mut(channel)?;
         let (checking, superseded) = oneshot::channel();
-        files.checking = Some(checking);
+        files.check_guard = Some(checking);
         let known = core.channels().into_iter().find(|known| known.channel == channel)?;
         if known.live.is_some_and(|live| live.digest == digest) {
             return None;
@@ -105,13 +105,13 @@ impl Files {
         Some(FileStaging { check: files.check(arrival), superseded })
     }
 
-    /// A generation has gone live.
+    /// Handles the activation of a generation.
     pub(super) fn activated(
         &mut self,
         channel: &str,
         record: &ActivationRecord,
         staged: &Staged,
-        fx: &mut Fx,
+        fx: &mut Effects,
     ) {
         let Some(files) = self.0.get_mut(channel) else { return };
         let arrival = files.candidate.filter(|(digest, _)| *digest == record.digest);
@@ -121,8 +121,8 @@ impl Files {
         files.perform(action, fx);
     }
 
-    /// A swap or a reload has ended.
-    pub(super) fn done(&mut self, channel: &str, done: FilesDone, fx: &mut Fx) {
+    /// Handles the completion of a swap or a reload.
+    pub(super) fn done(&mut self, channel: &str, done: FilesDone, fx: &mut Effects) {
         let Some(files) = self.0.get_mut(channel) else { return };
         let action = match done {
             FilesDone::Swapped(result) => {
@@ -131,7 +131,7 @@ impl Files {
                 {
                     tracing::warn!(channel, %fault, "cannot make the files current; retrying");
                 }
-                files.due = result.clone().ok().flatten();
+                files.pending_reload = result.clone().ok().flatten();
                 files.reloader.swapped(result.map(|due| due.is_some()), fx.now())
             }
             FilesDone::Reloaded(result) => files.reloader.reloaded(result),
@@ -140,13 +140,13 @@ impl Files {
         fx.report();
     }
 
-    /// The time at which [`Files::poll`] is due.
+    /// Returns the time at which [`Files::poll`] is due.
     pub(super) fn next_poll(&self) -> Option<Time> {
         self.0.values().filter_map(|files| files.reloader.next_poll()).min()
     }
 
-    /// Repeats the failed swaps that are due.
-    pub(super) fn poll(&mut self, fx: &mut Fx) {
+    /// Retries the failed swaps that are due.
+    pub(super) fn poll(&mut self, fx: &mut Effects) {
         for files in self.0.values_mut() {
             let action = files.reloader.poll(fx.now());
             files.perform(action, fx);
@@ -167,16 +167,16 @@ impl Channel {
         Check { config, disk, channel, arrival }
     }
 
-    fn perform(&mut self, action: Option<Action>, fx: &mut Fx) {
+    fn perform(&mut self, action: Option<Action>, fx: &mut Effects) {
         match action {
             Some(Action::Swap) => self.swap(fx),
             Some(Action::Reload) => self.reload(fx),
-            Some(Action::Interrupt) => self.reloading = None,
+            Some(Action::Interrupt) => self.reload_guard = None,
             None => {}
         }
     }
 
-    fn swap(&self, fx: &mut Fx) {
+    fn swap(&self, fx: &mut Effects) {
         let Some(staged) = self.live.clone() else { return };
         let (channel, disk) = (self.name.clone(), self.disk.clone());
         let has_command = self.config.on_activate.is_some();
@@ -198,13 +198,13 @@ impl Channel {
         });
     }
 
-    fn reload(&mut self, fx: &mut Fx) {
-        let (Some(folder), Some(live)) = (self.due.take(), &self.live) else { return };
+    fn reload(&mut self, fx: &mut Effects) {
+        let (Some(folder), Some(live)) = (self.pending_reload.take(), &self.live) else { return };
         let (config, disk) = (self.config.clone(), self.disk.clone());
         let subject =
             Subject { folder, channel: self.name.clone(), version: live.version().to_owned() };
         let (reloading, interrupted) = oneshot::channel();
-        self.reloading = Some(reloading);
+        self.reload_guard = Some(reloading);
         fx.spawn(async move {
             let result = tokio::select! {
                 result = reload(&config, &subject, &disk) => result,

@@ -1,6 +1,7 @@
 //! The last step of staging: writing a candidate's files, and running `--check-files` on them.
 //!
-//! Only a version that a directive wants on this node gets here. Prestaging writes no file and runs no command.
+//! This runs only for versions that a directive assigns to this node. Prestaging writes no files and runs no
+//! commands.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +23,7 @@ pub(in crate::agent) struct FileStaging {
 }
 
 impl FileStaging {
-    /// Writes and checks the files. `None` if another candidate came first, which stops both.
+    /// Writes and checks the files. Returns `None` if a newer candidate cancels the work.
     pub(in crate::agent) async fn run(self, staged: Staged) -> Option<Result<Staged, StageError>> {
         tokio::select! {
             biased;
@@ -55,7 +56,7 @@ impl Check {
         let guard = CancelOnDrop::default();
         let (files, cancelled) = (staged.clone(), guard.0.clone());
         let written = self.disk.run(move |dir| {
-            Ok((dir.stage(&tree(&files).unless(&cancelled), wall_ms())?, dir.current_folder()))
+            Ok((dir.stage(&tree(&files).cancel_on(&cancelled), wall_ms())?, dir.current_folder()))
         });
         let (folder, current) = written.await?;
         let due = folder.zip(self.config.check.as_ref());
@@ -68,10 +69,11 @@ impl Check {
         };
         let Err(error) = check(folder).await else { return Ok(()) };
         if let (Arrival::Rollback, Some(current)) = (self.arrival, current) {
-            // A check that gives no verdict, or that rejects the live files too, says nothing about the target.
-            let has_verdict =
+            // A check that does not finish, or that also rejects the live files, is no evidence against the
+            // target.
+            let has_finished =
                 !matches!(error, CommandError::Start(_) | CommandError::Timeout { .. });
-            if !has_verdict || check(current).await.is_err() {
+            if !has_finished || check(current).await.is_err() {
                 tracing::warn!(self.channel, %error, "--check-files is broken; rolling back anyway");
                 return Ok(());
             }

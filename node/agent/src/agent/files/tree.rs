@@ -17,7 +17,7 @@ use crate::agent::compare::has_bytes;
 
 const DIR_MODE: u32 = 0o755;
 const FILE_MODE: u32 = 0o444;
-/// Hex digits in the name of a set. With `versions/`, ext4 and tmpfs store the link without a block.
+/// Hex digits in the name of a set. Few enough that ext4 and tmpfs store the symlink inline, without a block.
 const NAME_DIGITS: usize = 32;
 
 /// The files of a version, by their relative paths.
@@ -32,9 +32,9 @@ pub(super) struct Tree<'a> {
 /// The differences between a directory and a [`Tree`].
 #[derive(Default)]
 pub(super) struct Damage {
-    /// Entries that do not belong there, and that a rename cannot replace.
+    /// Unexpected entries, which a rename cannot replace.
     foreign: Vec<PathBuf>,
-    /// The relative paths of the files and directories that are as they should be.
+    /// The relative paths of the files and directories that match the tree.
     intact: BTreeSet<PathBuf>,
 }
 
@@ -46,7 +46,7 @@ impl<'a> Tree<'a> {
     }
 
     /// Makes writing fail as soon as `cancelled` is set. Thousands of files take many seconds to sync.
-    pub(super) fn unless(self, cancelled: &'a AtomicBool) -> Tree<'a> {
+    pub(super) fn cancel_on(self, cancelled: &'a AtomicBool) -> Tree<'a> {
         Tree { cancelled: Some(cancelled), ..self }
     }
 
@@ -57,7 +57,7 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Whether [`Tree::name`] could have returned this.
+    /// Returns whether `name` has the format of [`Tree::name`].
     pub(super) fn is_name(name: &str) -> bool {
         name.len() == NAME_DIGITS && name.bytes().all(|byte| byte.is_ascii_hexdigit())
     }
@@ -66,7 +66,8 @@ impl<'a> Tree<'a> {
         self.files.is_empty()
     }
 
-    /// A name that depends on the paths and bytes alone, so versions with equal files share a directory.
+    /// Returns a name derived only from the paths and contents, so versions with equal files share a
+    /// directory.
     pub(super) fn name(&self) -> String {
         let parts = self
             .files
@@ -124,7 +125,7 @@ impl<'a> Tree<'a> {
             .try_for_each(|dir| self.check_cancelled(root).and_then(|()| sync_dir(&root.join(dir))))
     }
 
-    /// The relative paths at which `root` has what this tree has.
+    /// Returns the relative paths at which `root` matches this tree.
     fn matches(&self, root: &Path) -> Result<BTreeSet<PathBuf>, StoreError> {
         let all = || self.files.keys().map(PathBuf::from).collect();
         Ok(self.damage(root)?.map_or_else(all, |damage| damage.intact))
@@ -169,7 +170,7 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     write().map_err(StoreError::io("write", path))
 }
 
-/// Removes whatever is at a path, if anything.
+/// Removes a file or directory tree, if it exists.
 pub(super) fn remove(path: &Path) -> Result<(), StoreError> {
     let removed = path.symlink_metadata().and_then(|found| match found.is_dir() {
         true => fs::remove_dir_all(path),
@@ -189,7 +190,7 @@ pub(super) fn sync_dir(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|dir| dir.sync_all()).map_err(StoreError::io("sync", path))
 }
 
-/// The names in a directory.
+/// Lists the entries of a directory.
 pub(super) fn names(dir: &Path) -> Result<Vec<std::ffi::OsString>, StoreError> {
     let list = || fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>();
     list().map_err(StoreError::io("list", dir))

@@ -20,7 +20,8 @@ pub use self::url::ProbeUrl;
 use super::command::{self, Environment};
 use super::files::{Files, FilesConfig};
 
-/// The time after which a probe has failed. With the longest interval, a healthy server never counts as silent.
+/// Probe timeout. Short enough that a healthy server never counts as unresponsive, even at the longest
+/// interval.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The probes of all channels; none unless one is configured.
@@ -39,7 +40,7 @@ struct Channel {
     due: Option<Time>,
 }
 
-/// A probe that has ended.
+/// The result of one probe.
 pub(super) struct Outcome {
     channel: String,
     version: Digest,
@@ -69,7 +70,7 @@ impl Probes {
         self.channels.get(channel).map(|channel| &channel.probe)
     }
 
-    /// The time at which [`Probes::poll`] is due.
+    /// Returns the time at which [`Probes::poll`] is due.
     pub(super) fn next_poll(&self) -> Option<Time> {
         self.channels.values().filter_map(|channel| channel.due).min()
     }
@@ -80,7 +81,7 @@ impl Probes {
             if channel.due.take_if(|due| *due <= now).is_none() {
                 continue;
             }
-            // Until the reload has ended, the server's answer would be about the previous version.
+            // Until the reload has finished, a probe would test the previous version.
             let reloaded =
                 files.reloader(name).map(|files| files.report(0).0.map(|one| one.digest));
             let is_in_effect = |digest| reloaded.is_none_or(|reloaded| reloaded == Some(digest));
@@ -97,7 +98,7 @@ impl Probes {
         }
     }
 
-    /// Waits for a probe to end; `None` at once if none runs. Safe to cancel.
+    /// Waits for a probe to finish. Returns `None` immediately if none is running. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Outcome> {
         self.running.join_next().await?.ok()
     }
@@ -122,7 +123,7 @@ impl Probes {
         }
     }
 
-    /// The agent stops on purpose. Returns whether it has any probe.
+    /// Notifies the probes of a graceful shutdown. Returns whether any probe is configured.
     pub(super) fn stop(&mut self) -> bool {
         self.channels.values_mut().for_each(|channel| channel.probe.stop());
         !self.channels.is_empty()

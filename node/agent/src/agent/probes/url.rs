@@ -76,7 +76,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn url(scheme: &str, listener: &TcpListener, path: &str) -> ProbeUrl {
         format!("{scheme}://{}{path}", listener.local_addr().unwrap()).parse().unwrap()
@@ -91,11 +91,11 @@ mod tests {
             while !lines.next_line().await.unwrap().unwrap().is_empty() {}
             lines.get_mut().write_all(response.as_bytes()).await.unwrap();
         };
-        tokio::join!(url.probe(PATIENCE), serve).0
+        tokio::join!(url.probe(TIMEOUT), serve).0
     }
 
     #[tokio::test]
-    async fn the_status_decides() {
+    async fn http_status_determines_the_result() {
         assert_eq!(probe("HTTP/1.0 200 OK\r\n\r\nfine").await, Ok(()));
         assert_eq!(probe("HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n").await, Ok(()));
         let error = probe("HTTP/1.1 503 Busy\r\n\r\n").await.unwrap_err();
@@ -104,9 +104,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_hung_server_passes_over_tcp_but_not_over_http() {
+    async fn hung_server_passes_tcp_probe_but_fails_http_probe() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        assert_eq!(url("tcp", &listener, "").probe(PATIENCE).await, Ok(()));
+        assert_eq!(url("tcp", &listener, "").probe(TIMEOUT).await, Ok(()));
         let result = url("http", &listener, "").probe(Duration::from_millis(20)).await;
         assert_eq!(result.unwrap_err(), "timed out after 20ms");
     }

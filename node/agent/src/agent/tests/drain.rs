@@ -7,26 +7,26 @@ use super::super::AgentHandle;
 use super::fleet::{self, Fleet, config, event};
 
 /// Waits until the only other member is in this state.
-async fn other_is(agent: &AgentHandle, state: MemberState) {
+async fn await_peer_state(agent: &AgentHandle, state: MemberState) {
     let seen = async {
         while agent.status().await.unwrap().members.first().map(|one| one.state) != Some(state) {
-            // Nothing tells when a member's record arrives.
+            // Member updates have no notification, so poll.
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(fleet::PATIENCE, seen).await.unwrap();
+    tokio::time::timeout(fleet::TIMEOUT, seen).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_waits_until_a_peer_has_caught_up() {
-    // Many rounds of repair, each of which waits for the one before.
+async fn shutdown_waits_for_peer_to_catch_up() {
+    // Enough to need many sequential anti-entropy rounds.
     const EVENTS: u64 = 1_000;
     let fleet = Fleet::start(1).await;
     let (first, payload) = (fleet.agents[0].clone(), "x".repeat(8_000));
     let published = join_all((0..EVENTS).map(|_| first.publish_event(event("spawn", &payload))));
     assert!(published.await.iter().all(Result::is_ok));
     let second = fleet.start_one(1).await;
-    other_is(&first, MemberState::Up).await;
+    await_peer_state(&first, MemberState::Up).await;
     first.clone().shutdown().await;
     assert_eq!(second.status().await.unwrap().delivered_count, EVENTS);
     assert_eq!(first.wait_stopped().await.reason, "shutdown requested");
@@ -34,13 +34,13 @@ async fn a_stop_waits_until_a_peer_has_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_agent_says_how_many_events_it_alone_has() {
+async fn last_agent_reports_unreplicated_events() {
     let mut fleet = Fleet::start(2).await;
     let (last, other) = (fleet.agents.remove(0), fleet.agents.remove(0));
-    other_is(&last, MemberState::Up).await;
-    other_is(&other, MemberState::Up).await;
+    await_peer_state(&last, MemberState::Up).await;
+    await_peer_state(&other, MemberState::Up).await;
     other.shutdown().await;
-    other_is(&last, MemberState::Stopped).await;
+    await_peer_state(&last, MemberState::Stopped).await;
     for payload in ["dragon", "lich"] {
         last.publish_event(event("spawn", payload)).await.unwrap();
     }
@@ -50,13 +50,13 @@ async fn the_last_agent_says_how_many_events_it_alone_has() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_that_never_reached_its_seed_gives_up_and_says_so() {
+async fn handover_times_out_when_seed_is_unreachable() {
     let fleet = Fleet::start(0).await;
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let dir = fleet.dir.path().join("node-0");
     let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[]);
     config.seeds = vec![silent.local_addr().unwrap().into()];
-    config.limits.hand_over_timeout = Some(std::time::Duration::from_millis(200));
+    config.limits.drain_timeout = Some(std::time::Duration::from_millis(200));
     let agent = super::super::start(config).await.unwrap();
     agent.publish_event(event("spawn", "dragon")).await.unwrap();
     agent.clone().shutdown().await;

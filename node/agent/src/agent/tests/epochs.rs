@@ -9,27 +9,27 @@ use cairn_control::epoch_max;
 use cairn_gossip::{Epoch, Notice, Verify as _};
 use cairn_trust::identity::{Verifier, sign_epoch};
 
-use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
+use super::fleet::{Fleet, TIMEOUT, config, consumer, event, next};
 use crate::agent::AgentHandle;
 use crate::agent::event::Request;
 
-/// Offers notices to an agent as its archive does, and returns the epoch that it has afterwards.
+/// Restores notices to an agent as the archiver does, and returns the agent's resulting epoch notice.
 async fn offer(agent: &AgentHandle, notices: Vec<Notice>) -> Option<Notice> {
     let restore = |reply| Request::Restore { notices, heads: Vec::new(), reply };
-    let own = agent.ask(restore).await.unwrap().notices;
+    let own = agent.request(restore).await.unwrap().notices;
     own.into_iter().find(|notice| notice.kind == Notice::EPOCH)
 }
 
-async fn await_epoch(agent: &AgentHandle, is_wanted: impl Fn(&Notice) -> bool) -> Notice {
-    let wanted = async {
+async fn await_epoch(agent: &AgentHandle, predicate: impl Fn(&Notice) -> bool) -> Notice {
+    let poll = async {
         loop {
-            match offer(agent, Vec::new()).await.filter(&is_wanted) {
+            match offer(agent, Vec::new()).await.filter(&predicate) {
                 Some(epoch) => return epoch,
                 None => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         }
     };
-    tokio::time::timeout(PATIENCE, wanted).await.expect("the epoch did not begin")
+    tokio::time::timeout(TIMEOUT, poll).await.expect("the epoch did not begin")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,7 +64,7 @@ async fn forged_highest_epoch_is_superseded_once_its_key_is_revoked() {
     let epoch = verifier.notice(&replacement).unwrap().epoch.unwrap();
     assert!(epoch.number > epoch_max(1), "{epoch:?}");
 
-    // The old key cannot use the numbers that the new list allows, and the new key can go on.
+    // The old key cannot use the epoch numbers that the new list allows, but the new key can.
     let later = Epoch { number: epoch.number + 1, ..epoch };
     let later = sign_epoch(later, 1, &new_key, SystemTime::now());
     offer(agent, vec![forge(epoch_max(2)), later.clone()]).await;

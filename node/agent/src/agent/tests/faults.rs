@@ -9,24 +9,27 @@ use cairn_coordinator::embedded::Embedded;
 use cairn_merkle::Digest;
 use cairn_types::status::{ChannelStatus, Progress};
 
-use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, active, config};
+use super::fleet::{Bundle, CHANNEL, Fleet, TIMEOUT, await_active, config};
 use crate::agent::AgentHandle;
 
-/// Waits until a node says something of its channel. Nothing tells when it does.
-async fn says(agent: &AgentHandle, holds: impl Fn(&ChannelStatus) -> bool) -> ChannelStatus {
-    let said = async {
+/// Polls the channel's status until it satisfies the predicate.
+async fn await_status(
+    agent: &AgentHandle,
+    predicate: impl Fn(&ChannelStatus) -> bool,
+) -> ChannelStatus {
+    let poll = async {
         loop {
             let status = agent.status().await.unwrap().channels.remove(0);
-            if holds(&status) {
+            if predicate(&status) {
                 return status;
             }
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, said).await.expect("it was not said in time")
+    tokio::time::timeout(TIMEOUT, poll).await.expect("timed out waiting for the status")
 }
 
-fn flip(path: &Path) {
+fn flip_bit(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -42,59 +45,58 @@ fn version(agent: &AgentHandle) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_written_for_a_while_is_live_afterwards() {
+async fn version_activates_after_transient_write_failure() {
     let fleet = Fleet::start(1).await;
     let (agent, state) = (&fleet.agents[0], fleet.dir.path().join("node-0"));
     let first = Bundle::new(&fleet.keys, "1.0.0", 1);
     first.publish(agent).await;
     fleet.roll_out(agent, &first).await;
-    active(agent, 1).await;
+    await_active(agent, 1).await;
     for (generation, folder) in [(2_u32, "images"), (3, "live")] {
         let bundle = Bundle::new(&fleet.keys, &format!("{generation}.0.0"), generation);
-        let (folder, aside) = (state.join(folder), fleet.dir.path().join("aside"));
-        fs::rename(&folder, &aside).unwrap();
+        let (folder, backup) = (state.join(folder), fleet.dir.path().join("aside"));
+        fs::rename(&folder, &backup).unwrap();
         fs::write(&folder, "in the way").unwrap();
         bundle.publish(agent).await;
         fleet.roll_out(agent, &bundle).await;
-        let stuck = says(agent, |status| status.rejected.is_some()).await;
+        let stuck = await_status(agent, |status| status.rejected.is_some()).await;
         assert_eq!(stuck.rejected.unwrap().code, "host.disk");
         assert_ne!(stuck.progress, Progress::Rejected);
-        let before = u64::from(generation) - 1;
-        assert_eq!((stuck.generation, stuck.active_generation), (before + 1, before));
-        assert_eq!(version(agent), format!("{before}.0.0"), "what was live serves on");
+        let previous = u64::from(generation) - 1;
+        assert_eq!((stuck.generation, stuck.active_generation), (previous + 1, previous));
+        assert_eq!(version(agent), format!("{previous}.0.0"), "the old version stays live");
         fs::remove_file(&folder).unwrap();
-        fs::rename(&aside, &folder).unwrap();
-        active(agent, u64::from(generation)).await;
-        let status = says(agent, |status| status.progress == Progress::Active).await;
+        fs::rename(&backup, &folder).unwrap();
+        await_active(agent, u64::from(generation)).await;
+        let status = await_status(agent, |status| status.progress == Progress::Active).await;
         assert_eq!(status.rejected, None);
     }
     fleet.shutdown().await;
 }
 
-/// Waits for a file. Nothing tells when it is there.
-async fn there(path: &Path) {
-    let there = async {
+async fn await_file(path: &Path) {
+    let poll = async {
         while !path.exists() {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
-    let there = tokio::time::timeout(PATIENCE, there).await;
-    there.unwrap_or_else(|_| panic!("{} does not come", path.display()));
+    let poll = tokio::time::timeout(TIMEOUT, poll).await;
+    poll.unwrap_or_else(|_| panic!("timed out waiting for {}", path.display()));
 }
 
-/// Waits until an agent has staged so many versions.
-async fn staged(agent: &AgentHandle, versions: u8) {
-    let said = format!("staging_seconds_count {versions}\n");
+/// Waits until an agent has staged the given number of versions.
+async fn await_staged(agent: &AgentHandle, versions: u8) {
+    let sample = format!("staging_seconds_count {versions}\n");
     let staged = async {
-        while !agent.metrics().encode().contains(&said) {
+        while !agent.metrics().encode().contains(&sample) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, staged).await.expect("a version is not staged");
+    tokio::time::timeout(TIMEOUT, staged).await.expect("a version is not staged");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_version_is_staged_when_it_is_stored_and_a_release_only_swaps() {
+async fn version_is_staged_on_publish_not_on_rollout() {
     let fleet = Fleet::start(2).await;
     let states = [0, 1].map(|index| fleet.dir.path().join(format!("node-{index}")));
     let first = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
@@ -105,34 +107,34 @@ async fn a_version_is_staged_when_it_is_stored_and_a_release_only_swaps() {
         if is_new {
             bundle.publish(&fleet.agents[0]).await;
             for agent in &fleet.agents {
-                staged(agent, generation).await;
+                await_staged(agent, generation).await;
             }
         }
-        // Whoever staged would fail now.
-        let aside = |state: &PathBuf| (state.join("images"), state.join("aside"));
-        for (images, aside) in states.iter().map(aside) {
-            fs::rename(&images, &aside).unwrap();
+        // Make any further staging fail.
+        let backup = |state: &PathBuf| (state.join("images"), state.join("aside"));
+        for (images, backup) in states.iter().map(backup) {
+            fs::rename(&images, &backup).unwrap();
             fs::write(&images, "in the way").unwrap();
         }
         fleet.roll_out(&fleet.agents[1], bundle).await;
         for agent in &fleet.agents {
-            active(agent, generation.into()).await;
+            await_active(agent, generation.into()).await;
         }
-        for (images, aside) in states.iter().map(aside) {
+        for (images, backup) in states.iter().map(backup) {
             fs::remove_file(&images).unwrap();
-            fs::rename(&aside, &images).unwrap();
+            fs::rename(&backup, &images).unwrap();
         }
     }
     fleet.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_version_that_comes_back_after_it_was_removed_is_staged_again() {
+async fn garbage_collected_version_is_staged_again_when_republished() {
     let fleet = Fleet::start(1).await;
     let agent = &fleet.agents[0];
     let bundle = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
     bundle.publish(agent).await;
-    staged(agent, 1).await;
+    await_staged(agent, 1).await;
     let image = format!("node-0/images/{}.img", bundle.head.bundle.digest);
     let image = fleet.dir.path().join(image);
     assert!(image.exists());
@@ -142,55 +144,55 @@ async fn a_version_that_comes_back_after_it_was_removed_is_staged_again() {
             break;
         }
         let version = format!("{number}.0.0");
-        Bundle::of(&fleet.keys, &others, &version, number).publish(agent).await;
+        Bundle::from_program(&fleet.keys, &others, &version, number).publish(agent).await;
     }
-    let again = Bundle::published(&fleet.keys, "1.0.0", 1, 1_000);
-    again.publish(agent).await;
-    fleet.roll_out(agent, &again).await;
-    active(agent, 1).await;
-    assert!(image.exists(), "games map it");
+    let republished = Bundle::published(&fleet.keys, "1.0.0", 1, 1_000);
+    republished.publish(agent).await;
+    fleet.roll_out(agent, &republished).await;
+    await_active(agent, 1).await;
+    assert!(image.exists(), "games need the image");
     fleet.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn content_that_the_disk_changed_comes_from_a_peer() {
+async fn corrupt_fragments_are_refetched_from_peer() {
     let fleet = Fleet::start(2).await;
     let state = fleet.dir.path().join("node-1");
-    // An older version than the newest one waits unstaged.
+    // Only the newest version is staged in advance, so 1.0.0 stays unstaged.
     let newest = Bundle::published(&fleet.keys, "2.0.0", 2, 2);
     newest.publish(&fleet.agents[0]).await;
-    staged(&fleet.agents[1], 1).await;
+    await_staged(&fleet.agents[1], 1).await;
     let bundle = Bundle::published(&fleet.keys, "1.0.0", 1, 1);
     bundle.publish(&fleet.agents[0]).await;
-    there(&state.join(format!("bundles/{}", bundle.head.bundle.digest))).await;
+    await_file(&state.join(format!("bundles/{}", bundle.head.bundle.digest))).await;
     for blob in &bundle.blobs {
-        there(&state.join(format!("fragments/{}", Digest::of(blob)))).await;
+        await_file(&state.join(format!("fragments/{}", Digest::of(blob)))).await;
     }
-    files(&state.join("fragments")).iter().for_each(|fragment| flip(fragment));
+    files(&state.join("fragments")).iter().for_each(|fragment| flip_bit(fragment));
     fleet.roll_out(&fleet.agents[0], &bundle).await;
-    active(&fleet.agents[1], 1).await;
+    await_active(&fleet.agents[1], 1).await;
     fleet.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_serves_first_and_repairs_then() {
+async fn startup_serves_before_repairing_machine_code() {
     let mut fleet = Fleet::start(1).await;
     let agent = fleet.agents.remove(0);
     let bundle = Bundle::new(&fleet.keys, "1.0.0", 3);
     bundle.publish(&agent).await;
     fleet.roll_out(&agent, &bundle).await;
-    active(&agent, 1).await;
+    await_active(&agent, 1).await;
     agent.shutdown().await;
 
     let state = fleet.dir.path().join("node-0");
     let code = state.join("code").join(cairn_sdk::Engine::key());
     assert!(cairn_sdk::code_path(&state, &cairn_sdk::chain::digest()).is_file());
-    files(&state.join("images")).iter().for_each(|image| flip(image));
-    files(&code).iter().for_each(|code| flip(code));
-    // Nobody to ask.
+    files(&state.join("images")).iter().for_each(|image| flip_bit(image));
+    files(&code).iter().for_each(|code| flip_bit(code));
+    // Restart with an empty coordinator and no peers.
     let empty: Arc<dyn Coordinator> = Embedded::in_memory();
     let agent = super::super::start(config(&fleet.keys, &state, empty, &[])).await.unwrap();
-    assert_eq!(version(&agent), "1.0.0", "at once");
+    assert_eq!(version(&agent), "1.0.0", "live immediately");
 
     let engine = cairn_sdk::Engine::new().unwrap();
     let reader = cairn_sdk::Reader::open(&state, CHANNEL).unwrap();
@@ -199,32 +201,32 @@ async fn a_start_serves_first_and_repairs_then() {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, repaired).await.expect("machine code is not made again");
+    tokio::time::timeout(TIMEOUT, repaired).await.expect("machine code was not rebuilt");
     agent.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_power_cut_tore_of_the_caches_is_whole_again() {
+async fn torn_cache_files_are_rebuilt_after_power_loss() {
     let mut fleet = Fleet::start(1).await;
     let agent = fleet.agents.remove(0);
     let bundle = Bundle::new(&fleet.keys, "1.0.0", 3);
     bundle.publish(&agent).await;
     fleet.roll_out(&agent, &bundle).await;
-    active(&agent, 1).await;
+    await_active(&agent, 1).await;
     agent.shutdown().await;
 
     let state = fleet.dir.path().join("node-0");
     let code = state.join("code").join(cairn_sdk::Engine::key());
-    // Nothing of them waits for the disk: the names may be there without what was written last.
-    for kept in [0, 2] {
+    // Caches are not fsynced, so a power loss may leave their files truncated.
+    for thirds in [0, 2] {
         for folder in [state.join("images"), state.join("live"), code.clone()] {
             for path in files(&folder) {
                 let bytes = fs::read(&path).unwrap();
-                fs::write(&path, &bytes[..bytes.len() * kept / 3]).unwrap();
+                fs::write(&path, &bytes[..bytes.len() * thirds / 3]).unwrap();
             }
         }
         let agent = fleet.start_one(0).await;
-        assert_eq!(version(&agent), "1.0.0", "at once");
+        assert_eq!(version(&agent), "1.0.0", "live immediately");
         let reader = cairn_sdk::Reader::open(&state, CHANNEL).unwrap();
         assert_eq!((reader.pin().generation, reader.pin().digest), (1, bundle.head.bundle.digest));
         agent.shutdown().await;
@@ -232,13 +234,13 @@ async fn what_a_power_cut_tore_of_the_caches_is_whole_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_database_and_a_lost_key_end_nothing_that_was_live() {
+async fn live_version_survives_corrupt_database_and_node_key() {
     let mut fleet = Fleet::start(1).await;
     let agent = fleet.agents.remove(0);
     let bundle = Bundle::new(&fleet.keys, "1.0.0", 3);
     bundle.publish(&agent).await;
     fleet.roll_out(&agent, &bundle).await;
-    active(&agent, 1).await;
+    await_active(&agent, 1).await;
     let mut node = agent.node();
     agent.shutdown().await;
 
@@ -251,7 +253,7 @@ async fn a_lost_database_and_a_lost_key_end_nothing_that_was_live() {
             let empty: Arc<dyn Coordinator> = Embedded::in_memory();
             let agent = super::super::start(config(&fleet.keys, &state, empty, &[])).await.unwrap();
             assert_eq!(version(&agent), "1.0.0");
-            assert_eq!(agent.node() != node, start == 0, "a new key, once");
+            assert_eq!(agent.node() != node, start == 0, "the key is regenerated once");
             node = agent.node();
             agent.shutdown().await;
         }

@@ -22,8 +22,8 @@ use crate::agent::{AgentConfig, AgentHandle, Consumer, PublishEvent};
 
 pub(super) const CHANNEL: &str = "hunt/prod";
 
-/// Long enough that only a bug runs into it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+/// Long enough to expire only because of a bug.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Keys {
     pub(super) publisher: SecretKey,
@@ -54,7 +54,7 @@ impl Keys {
     }
 }
 
-/// A rule set in which `bonus` tells the versions apart.
+/// A signed test rule set whose versions differ in the `bonus` parameter.
 pub(super) struct Bundle {
     pub(super) head: cairn_gossip::BundleHead,
     pub(super) envelope: Vec<u8>,
@@ -66,9 +66,9 @@ impl Bundle {
         Bundle::published(keys, version, bonus, 1)
     }
 
-    /// With the time of its publication, by which nodes know the newest bundles.
+    /// Builds a bundle with a publication time, which orders bundles for retention.
     pub(super) fn published(keys: &Keys, version: &str, bonus: u32, published_ms: u64) -> Bundle {
-        Bundle::of(keys, &Bundle::program(bonus), version, published_ms)
+        Bundle::from_program(keys, &Bundle::program(bonus), version, published_ms)
     }
 
     pub(super) fn program(bonus: u32) -> Program {
@@ -106,12 +106,17 @@ rule "drop" {{
 "#
         );
         let source = Source { name: "hunt.rules.hcl".to_owned(), text };
-        let judged = cairn_ruleset::lang::check(&[source]);
-        let diagnostics = format!("{:?}", judged.diagnostics);
-        judged.program.unwrap_or_else(|| panic!("{diagnostics}"))
+        let checked = cairn_ruleset::lang::check(&[source]);
+        let diagnostics = format!("{:?}", checked.diagnostics);
+        checked.program.unwrap_or_else(|| panic!("{diagnostics}"))
     }
 
-    pub(super) fn of(keys: &Keys, program: &Program, version: &str, published_ms: u64) -> Bundle {
+    pub(super) fn from_program(
+        keys: &Keys,
+        program: &Program,
+        version: &str,
+        published_ms: u64,
+    ) -> Bundle {
         let provenance = cairn_bundle::manifest::Provenance {
             revision: "test".to_owned(),
             builder: "test".to_owned(),
@@ -172,14 +177,14 @@ impl Fleet {
         crate::agent::start(config).await.unwrap()
     }
 
-    /// Move the channel to a bundle, through one agent.
+    /// Rolls out a bundle through `agent`, and returns the new generation.
     pub(super) async fn roll_out(&self, agent: &AgentHandle, bundle: &Bundle) -> u64 {
         let record = agent.channel_record(CHANNEL).await.unwrap();
         let (signed, expected) = self.directive(record.as_ref(), bundle, false);
         agent.propose(signed, expected).await.unwrap()
     }
 
-    /// The directive that follows a record, and the generation that it follows.
+    /// Returns the signed directive that follows `record`, and the generation of `record`.
     pub(super) fn directive(
         &self,
         record: Option<&ChannelRecord>,
@@ -214,18 +219,19 @@ impl Fleet {
         (sign_directive(&directive, &self.keys.operator).unwrap(), expected)
     }
 
-    /// Wait until the coordinator holds exactly this record.
-    pub(super) async fn stands(&self, record: &ChannelRecord) {
+    /// Waits until the coordinator stores exactly this record.
+    pub(super) async fn await_record(&self, record: &ChannelRecord) {
         let mut watch = self.coordinator.watch();
-        let told = async {
+        let stored = async {
             while let Some(event) = watch.next().await {
-                if matches!(&event, WatchEvent::Channel { record: told, .. } if told == record) {
+                if matches!(&event, WatchEvent::Channel { record: stored, .. } if stored == record)
+                {
                     return;
                 }
             }
         };
-        let told = tokio::time::timeout(PATIENCE, told).await;
-        told.expect("the coordinator was not told in time");
+        let stored = tokio::time::timeout(TIMEOUT, stored).await;
+        stored.expect("the coordinator did not store the record in time");
     }
 
     pub(super) async fn shutdown(self) {
@@ -235,8 +241,8 @@ impl Fleet {
     }
 }
 
-/// Wait until an agent serves a generation.
-pub(super) async fn active(agent: &AgentHandle, generation: u64) {
+/// Waits until an agent serves at least this generation.
+pub(super) async fn await_active(agent: &AgentHandle, generation: u64) {
     let mut changes = agent.live_changes();
     let reached = async {
         loop {
@@ -246,7 +252,7 @@ pub(super) async fn active(agent: &AgentHandle, generation: u64) {
             changes.changed().await.unwrap();
         }
     };
-    if tokio::time::timeout(PATIENCE, reached).await.is_err() {
+    if tokio::time::timeout(TIMEOUT, reached).await.is_err() {
         panic!("generation {generation} is not active: {:#?}", agent.status().await);
     }
 }
@@ -262,7 +268,7 @@ pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
         may_repeat: false,
         context: None,
         level: Level::Local,
-        timeout: PATIENCE,
+        timeout: TIMEOUT,
     }
 }
 
@@ -273,6 +279,6 @@ pub(super) async fn consumer(agent: &AgentHandle, name: &str) -> Consumer {
 }
 
 pub(super) async fn next(consumer: &mut Consumer) -> crate::agent::Delivery {
-    let delivery = tokio::time::timeout(PATIENCE, consumer.recv()).await;
+    let delivery = tokio::time::timeout(TIMEOUT, consumer.recv()).await;
     delivery.expect("no delivery in time").expect("the session ended")
 }

@@ -9,10 +9,10 @@ use cairn_store::{Persist, StateDir, Store, TicketId, node_key};
 use cairn_trust::identity::sign_epoch;
 use cairn_types::status::LogStatus;
 
-use super::fleet::{Fleet, PATIENCE, config, consumer, event, next};
+use super::fleet::{Fleet, TIMEOUT, config, consumer, event, next};
 use crate::agent::{AgentHandle, Consumer};
 
-async fn starts(fleet: &Fleet, age_max: Duration) -> AgentHandle {
+async fn start_agent(fleet: &Fleet, age_max: Duration) -> AgentHandle {
     let dir = fleet.dir.path().join("node");
     let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[]);
     config.limits.log_age_max = age_max;
@@ -20,9 +20,9 @@ async fn starts(fleet: &Fleet, age_max: Duration) -> AgentHandle {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_that_was_away_for_too_long_is_told_and_goes_on() {
+async fn consumer_offline_past_retention_gets_gap_and_resumes() {
     let fleet = Fleet::start(0).await;
-    let agent = starts(&fleet, Duration::from_millis(800)).await;
+    let agent = start_agent(&fleet, Duration::from_millis(800)).await;
     drop(consumer(&agent, "game").await);
     let mut first = event("spawn", "0");
     first.idempotency = Some("spawn-0".to_owned());
@@ -37,30 +37,30 @@ async fn a_consumer_that_was_away_for_too_long_is_told_and_goes_on() {
     }
     agent.shutdown().await;
 
-    // Also after a restart it is known what there was.
-    let agent = starts(&fleet, Duration::from_secs(3_600)).await;
+    // The gap size and the idempotency key survive a restart.
+    let agent = start_agent(&fleet, Duration::from_secs(3_600)).await;
     let mut session = consumer(&agent, "game").await;
     assert_eq!(session.gap(), Some(Gap { events: Some(3) }));
-    let again = agent.publish_event(first).await.unwrap();
-    assert_eq!((again.dot, again.repeated), (published.dot, true));
+    let retried = agent.publish_event(first).await.unwrap();
+    assert_eq!((retried.dot, retried.repeated), (published.dot, true));
     agent.publish_event(event("spawn", "3")).await.unwrap();
     let delivery = next(&mut session).await;
     assert_eq!(delivery.event.payload, "3");
     agent.ack("game", delivery.cursor, None).await.unwrap();
-    assert_eq!(consumer(&agent, "game").await.gap(), None, "it is told once");
+    assert_eq!(consumer(&agent, "game").await.gap(), None, "the gap is reported once");
     assert!(agent.metrics().encode().contains("cairn_consumer_gaps_total 1\n"));
     agent.shutdown().await;
 }
 
-/// An agent whose fleet has forgotten everything of the first epochs, and a consumer of all that it has.
-/// It seeks the others through the first agent.
-async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, Consumer) {
+/// Starts an agent whose GC horizon is past the first epochs, with `first` as its seed. Returns the agent and
+/// a consumer of its whole log.
+async fn start_in_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, Consumer) {
     let path = fleet.dir.path().join("later");
     let dir = Arc::new(StateDir::open(&path).unwrap());
     let node = node_key::load_or_create(&dir).unwrap().node();
     let (store, _) = Store::open(dir, node, &|_, _| Ok(Vec::new())).unwrap();
-    let (tell, done) = mpsc::channel();
-    let writer = store.writer(move |group| drop(tell.send(group))).unwrap();
+    let (sender, done) = mpsc::channel();
+    let writer = store.writer(move |group| drop(sender.send(group))).unwrap();
     let epoch = Epoch { number: 6, horizon: 2 };
     let notice = sign_epoch(epoch, 0, &fleet.keys.controller, SystemTime::now());
     let write = Write::Notice { kind: notice.kind, name: String::new(), notice };
@@ -79,49 +79,49 @@ async fn in_a_later_epoch(fleet: &Fleet, first: &AgentHandle) -> (AgentHandle, C
     (agent, all)
 }
 
-async fn log(agent: &AgentHandle, holds: impl Fn(&LogStatus) -> bool) {
-    let until = async {
-        while !holds(&agent.status().await.unwrap().log) {
+async fn await_log(agent: &AgentHandle, predicate: impl Fn(&LogStatus) -> bool) {
+    let poll = async {
+        while !predicate(&agent.status().await.unwrap().log) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, until).await.expect("the log does not become so");
+    tokio::time::timeout(TIMEOUT, poll).await.expect("timed out waiting for the log status");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_new_host_took_before_it_heard_of_the_epoch_arrives_by_itself() {
+async fn events_accepted_before_learning_epoch_are_republished() {
     let mut fleet = Fleet::start(1).await;
     let fresh = fleet.agents.remove(0);
     fresh.publish_event(event("spawn", "early")).await.unwrap();
-    let (later, mut all) = in_a_later_epoch(&fleet, &fresh).await;
+    let (later, mut all) = start_in_later_epoch(&fleet, &fresh).await;
     assert_eq!(next(&mut all).await.event.payload, "early");
-    log(&fresh, |log| log.set_aside == 0).await;
+    await_log(&fresh, |log| log.set_aside == 0).await;
     later.shutdown().await;
     fresh.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_agent_took_while_it_was_alone_for_days_waits_for_a_decision() {
+async fn events_from_long_partition_stay_dead_lettered_until_republished() {
     let mut fleet = Fleet::start(1).await;
-    let alone = fleet.agents.remove(0);
-    let published = alone.publish_event(event("spawn", "old")).await.unwrap();
-    alone.shutdown().await;
-    let alone = fleet.start_one(0).await;
-    let (later, mut all) = in_a_later_epoch(&fleet, &alone).await;
-    log(&alone, |log| log.set_aside == 1 && log.problem.is_some()).await;
-    // It is counted a moment before it is written.
-    let aside = loop {
-        let aside = alone.aside().await.unwrap();
-        if !aside.is_empty() {
-            break aside;
+    let isolated = fleet.agents.remove(0);
+    let published = isolated.publish_event(event("spawn", "old")).await.unwrap();
+    isolated.shutdown().await;
+    let isolated = fleet.start_one(0).await;
+    let (later, mut all) = start_in_later_epoch(&fleet, &isolated).await;
+    await_log(&isolated, |log| log.set_aside == 1 && log.problem.is_some()).await;
+    // The count is updated shortly before the events are written.
+    let dead_letters = loop {
+        let dead_letters = isolated.dead_letters().await.unwrap();
+        if !dead_letters.is_empty() {
+            break dead_letters;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
-    assert_eq!((aside.len(), aside[0].0), (1, published.dot));
+    assert_eq!((dead_letters.len(), dead_letters[0].0), (1, published.dot));
     assert!(all.try_recv().is_none());
-    assert_eq!(alone.publish_aside().await.unwrap(), 1);
+    assert_eq!(isolated.republish_dead_letters().await.unwrap(), 1);
     assert_eq!(next(&mut all).await.event.payload, "old");
-    log(&alone, |log| log.set_aside == 0 && log.problem.is_none()).await;
+    await_log(&isolated, |log| log.set_aside == 0 && log.problem.is_none()).await;
     later.shutdown().await;
-    alone.shutdown().await;
+    isolated.shutdown().await;
 }

@@ -12,7 +12,7 @@ use cairn_trust::identity::sign_directive;
 use cairn_types::clock::wall_ms;
 use serde::Deserialize;
 
-use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, config, consumer, next};
+use super::fleet::{Bundle, CHANNEL, Fleet, TIMEOUT, config, consumer, next};
 use crate::agent::{AgentHandle, Consumer};
 use crate::controller;
 
@@ -39,12 +39,12 @@ struct Tick {
 
 fn bundle(fleet: &Fleet, version: &str, dialect: u32) -> Bundle {
     let source = Source { name: "hunt.rules.hcl".to_owned(), text: RULES.to_owned() };
-    let mut program = cairn_ruleset::lang::check(&[source]).program.expect("sound rules");
+    let mut program = cairn_ruleset::lang::check(&[source]).program.expect("valid rules");
     program.dialect = dialect;
-    Bundle::of(&fleet.keys, &program, version, 1)
+    Bundle::from_program(&fleet.keys, &program, version, 1)
 }
 
-/// Makes a version live: on the whole channel, or as the first step of a release that leaves another.
+/// Rolls out `to`: on the whole channel, or as the first step of a staged rollout with baseline `from`.
 async fn release(fleet: &Fleet, agent: &AgentHandle, to: &Bundle, from: Option<&Bundle>) {
     to.publish(agent).await;
     let record = agent.channel_record(CHANNEL).await.unwrap();
@@ -66,12 +66,12 @@ async fn release(fleet: &Fleet, agent: &AgentHandle, to: &Bundle, from: Option<&
     agent.propose(signed, expected).await.unwrap();
 }
 
-/// Reads on to the first instant after `after_ms`; every instant comes once.
+/// Returns the first tick after `after_ms`, asserting that no tick is delivered twice.
 async fn tick_after(session: &mut Consumer, seen: &mut BTreeSet<u64>, after_ms: u64) -> Tick {
     loop {
         let event = next(session).await.event;
         let tick: Tick = serde_json::from_slice(&event.payload).unwrap();
-        assert!(seen.insert(tick.instant_ms), "{tick:?} came twice");
+        assert!(seen.insert(tick.instant_ms), "{tick:?} was delivered twice");
         if tick.instant_ms > after_ms {
             return tick;
         }
@@ -79,51 +79,51 @@ async fn tick_after(session: &mut Consumer, seen: &mut BTreeSet<u64>, after_ms: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_leads_fires_the_timers_of_channels_that_it_does_not_serve() {
+async fn leader_fires_timers_of_channels_it_does_not_serve() {
     let mut fleet = Fleet::start(1).await;
     let dir = fleet.dir.path().join("leader");
     let mut other = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[&fleet.agents[0]]);
     other.channels = vec!["hunt/elsewhere".to_owned()];
     other.controller = SecretKey::from_file(&fleet.keys.controller.to_file()).ok().map(Arc::new);
     let leader = crate::agent::start(other).await.unwrap();
-    let leads = controller::spawn(leader.clone());
+    let leader_task = controller::spawn(leader.clone());
     let elected = async {
         while leader.status().await.unwrap().coordinator.leader.is_none() {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, elected).await.unwrap();
+    tokio::time::timeout(TIMEOUT, elected).await.unwrap();
     let agent = fleet.agents[0].clone();
-    let follows = controller::spawn(agent.clone());
+    let follower_task = controller::spawn(agent.clone());
 
     let (mut session, mut seen) = (consumer(&agent, "game").await, BTreeSet::new());
     let (one, two) = (bundle(&fleet, "1.0.0", 1), bundle(&fleet, "2.0.0", 1));
-    let began_ms = wall_ms();
+    let started_ms = wall_ms();
     release(&fleet, &agent, &one, None).await;
     let first = tick_after(&mut session, &mut seen, 0).await;
     assert_eq!(first.version, "1.0.0");
     assert!(leader.live(CHANNEL).is_none());
 
-    // While a release is under way most nodes serve the version that it leaves.
+    // During a staged rollout, timers use the baseline, which most nodes serve.
     release(&fleet, &agent, &two, Some(&one)).await;
     assert_eq!(tick_after(&mut session, &mut seen, wall_ms() + 1_000).await.version, "1.0.0");
     release(&fleet, &agent, &two, None).await;
     let changed =
         async { while tick_after(&mut session, &mut seen, 0).await.version != "2.0.0" {} };
-    tokio::time::timeout(PATIENCE, changed).await.unwrap();
-    // A version that no node takes changes nothing.
+    tokio::time::timeout(TIMEOUT, changed).await.unwrap();
+    // A version that every node rejects has no effect.
     release(&fleet, &agent, &bundle(&fleet, "3.0.0", DIALECT + 1), None).await;
     assert_eq!(tick_after(&mut session, &mut seen, wall_ms() + 1_000).await.version, "2.0.0");
 
-    // The next leader goes on, and knows how far the one before it was.
-    let handled_ms = agent.timed().await.unwrap().channels[0].handled_ms.unwrap();
-    assert!(u64::try_from(handled_ms).unwrap() >= began_ms);
-    drop(leads);
+    // The next leader resumes from its predecessor's checkpoint.
+    let handled_ms = agent.timer_channels().await.unwrap().channels[0].handled_ms.unwrap();
+    assert!(u64::try_from(handled_ms).unwrap() >= started_ms);
+    drop(leader_task);
     leader.shutdown().await;
     let last = *seen.last().unwrap();
     assert_eq!(tick_after(&mut session, &mut seen, last).await.version, "2.0.0");
     assert!(seen.iter().zip(seen.iter().skip(1)).all(|(one, next)| next - one == 1_000));
-    drop(follows);
+    drop(follower_task);
     fleet.agents.clear();
     agent.shutdown().await;
 }

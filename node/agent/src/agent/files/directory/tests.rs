@@ -24,7 +24,7 @@ fn sets_count(directory: &Directory) -> usize {
 }
 
 #[test]
-fn a_swap_leaves_the_resolved_folder_whole_and_shares_unchanged_files() {
+fn swap_keeps_the_old_folder_intact_and_links_unchanged_files() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
     let old = directory.swap(&tree("one"), 0).unwrap().folder;
@@ -41,13 +41,13 @@ fn a_swap_leaves_the_resolved_folder_whole_and_shares_unchanged_files() {
 }
 
 #[test]
-fn a_reload_is_due_from_a_change_until_it_is_recorded_also_across_restarts() {
+fn reload_stays_pending_across_restarts_until_recorded() {
     let home = TempDir::new().unwrap();
     let is_reloaded = |motd| open(&home).swap(&tree(motd), 0).unwrap().is_reloaded;
     assert!(!is_reloaded("one") && !is_reloaded("one"));
     open(&home).reloaded().unwrap();
     assert!(is_reloaded("one"));
-    // The program may have read "two" before the crash.
+    // The server may have read "two" before the crash.
     assert!(!is_reloaded("two") && !is_reloaded("one"));
 }
 
@@ -85,7 +85,7 @@ fn every_kind_of_edit_is_repaired_without_writing_outside() {
 }
 
 #[test]
-fn the_leftovers_of_a_crash_are_cleared_and_the_operators_files_are_kept() {
+fn crash_leftovers_are_removed_and_operator_files_are_kept() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
     let stale = format!("versions/{}", tree("stale").name());
@@ -99,7 +99,7 @@ fn the_leftovers_of_a_crash_are_cleared_and_the_operators_files_are_kept() {
 }
 
 #[test]
-fn a_generation_with_the_same_files_touches_nothing() {
+fn swap_to_identical_files_is_a_no_op() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
     let own = directory.swap(&tree("one"), 0).unwrap().folder.join("config/users.db");
@@ -112,12 +112,12 @@ fn a_generation_with_the_same_files_touches_nothing() {
 fn cancelled_staging_leaves_nothing() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
-    assert!(directory.stage(&tree("one").unless(&true.into()), 0).is_err());
+    assert!(directory.stage(&tree("one").cancel_on(&true.into()), 0).is_err());
     assert!(sets_count(&directory) == 0 && !directory.path.join(TEMPORARY).exists());
 }
 
 #[test]
-fn old_and_rejected_sets_are_deleted_but_those_that_were_live_need_no_check() {
+fn old_sets_are_deleted_and_formerly_live_sets_skip_the_check() {
     let home = TempDir::new().unwrap();
     let mut directory = open(&home);
     for index in 0..6 {
@@ -132,7 +132,7 @@ fn old_and_rejected_sets_are_deleted_but_those_that_were_live_need_no_check() {
 }
 
 #[test]
-fn a_version_without_files_matters_only_after_one_with_files() {
+fn empty_version_is_ignored_until_the_channel_has_had_files() {
     let (home, empty) = (TempDir::new().unwrap(), Tree::new(std::iter::empty()));
     let mut directory = open(&home);
     assert_eq!(directory.stage(&empty, 0).unwrap(), None);
@@ -145,7 +145,7 @@ fn a_version_without_files_matters_only_after_one_with_files() {
 }
 
 #[test]
-fn a_second_agent_and_a_linked_channel_directory_are_refused() {
+fn second_agent_and_symlinked_channel_directory_are_rejected() {
     let (home, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let first = open(&home);
     let refusal = |channel| with_sources(&Directory::open(&first.root, channel, 0).err().unwrap());

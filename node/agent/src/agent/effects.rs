@@ -13,7 +13,7 @@ use super::deadlines::Clock;
 use super::error::Ended;
 
 /// Collects effects. The loop applies them after the component has returned, so the core is never re-entered.
-pub(super) struct Fx {
+pub(super) struct Effects {
     clock: Clock,
     inputs: VecDeque<Input>,
     tasks: JoinSet<()>,
@@ -22,9 +22,9 @@ pub(super) struct Fx {
     ended: Option<Ended>,
 }
 
-impl Fx {
-    pub(super) fn new(clock: Clock, completions: mpsc::UnboundedSender<Completion>) -> Fx {
-        Fx {
+impl Effects {
+    pub(super) fn new(clock: Clock, completions: mpsc::UnboundedSender<Completion>) -> Effects {
+        Effects {
             clock,
             inputs: VecDeque::new(),
             tasks: JoinSet::new(),
@@ -51,7 +51,7 @@ impl Fx {
         self.inputs.pop_front()
     }
 
-    /// The background tasks. A shutdown aborts them, and waits for those that block.
+    /// Returns the background tasks. A shutdown aborts them, and waits for the blocking ones.
     pub(super) fn tasks(&mut self) -> &mut JoinSet<()> {
         &mut self.tasks
     }
@@ -74,7 +74,7 @@ impl Fx {
         });
     }
 
-    /// Something has changed that this node reports to its peers.
+    /// Schedules an update of the status that this node reports to its peers.
     pub(super) fn report(&mut self) {
         self.is_report_due = true;
     }
@@ -83,20 +83,20 @@ impl Fx {
         std::mem::take(&mut self.is_report_due)
     }
 
-    /// Stops the agent. The first reason stays.
+    /// Stops the agent. The first reason wins.
     pub(super) fn stop(&mut self, ended: Ended) {
         self.ended.get_or_insert(ended);
     }
 
-    /// Stops the agent after a disk error. What the write was about may not be durable, so nothing more may
-    /// be acknowledged; the next start recovers from what is on disk.
-    pub(super) fn fail(&mut self, error: &dyn std::error::Error, start_again: bool) {
+    /// Stops the agent after a disk error. The failed write may not be durable, so nothing more may be
+    /// acknowledged. The next start recovers from disk.
+    pub(super) fn fail(&mut self, error: &dyn std::error::Error, restart: bool) {
         let reason = with_sources(error);
         tracing::error!(reason, "disk I/O failed; stopping (the next start recovers from disk)");
-        self.stop(Ended { reason, start_again });
+        self.stop(Ended { reason, restart });
     }
 
-    /// Why the agent stops, once it does.
+    /// Returns the stop reason, once the agent is stopping.
     pub(super) fn ended(&self) -> Option<&Ended> {
         self.ended.as_ref()
     }

@@ -5,14 +5,14 @@ use cairn_bundle::limits::DIALECT;
 use cairn_bundle::manifest::MANIFEST_FORMAT;
 use cairn_types::status::{Progress, Rejection};
 
-use super::fleet::{Bundle, CHANNEL, Fleet, PATIENCE, active};
+use super::fleet::{Bundle, CHANNEL, Fleet, TIMEOUT, await_active};
 use super::{AddBundleError, bonus};
 use crate::agent::AgentHandle;
 
-/// Wait until an agent has rejected a generation of the channel.
-async fn rejected(agent: &AgentHandle, generation: u64) -> Rejection {
+/// Waits until an agent has rejected a generation of the channel.
+async fn await_rejection(agent: &AgentHandle, generation: u64) -> Rejection {
     let mut changes = agent.live_changes();
-    let told = async {
+    let poll = async {
         loop {
             changes.mark_unchanged();
             let status = agent.status().await.unwrap();
@@ -26,53 +26,53 @@ async fn rejected(agent: &AgentHandle, generation: u64) -> Rejection {
             changes.changed().await.unwrap();
         }
     };
-    tokio::time::timeout(PATIENCE, told).await.expect("the version was not rejected in time")
+    tokio::time::timeout(TIMEOUT, poll).await.expect("the version was not rejected in time")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_dialect_is_rejected_and_what_is_live_stays() {
+async fn newer_dialect_is_rejected_and_live_version_kept() {
     let fleet = Fleet::start(2).await;
     let live = Bundle::new(&fleet.keys, "1.0.0", 3);
     live.publish(&fleet.agents[0]).await;
     fleet.roll_out(&fleet.agents[0], &live).await;
     for agent in &fleet.agents {
-        active(agent, 1).await;
+        await_active(agent, 1).await;
     }
 
     let mut program = Bundle::program(4);
     program.dialect = DIALECT + 1;
-    // Kept and handed on: agents that were upgraded already can serve it.
-    let newer = Bundle::of(&fleet.keys, &program, "2.0.0", 2);
+    // The bundle is still stored and gossiped, because upgraded agents can serve it.
+    let newer = Bundle::from_program(&fleet.keys, &program, "2.0.0", 2);
     newer.publish(&fleet.agents[0]).await;
     let generation = fleet.roll_out(&fleet.agents[0], &newer).await;
     for agent in &fleet.agents {
-        let rejection = rejected(agent, generation).await;
+        let rejection = await_rejection(agent, generation).await;
         assert_eq!(rejection.code, "stage.dialect");
-        let said =
+        let expected =
             format!("rules are in dialect {}, this agent supports 1 to {DIALECT}", DIALECT + 1);
-        assert!(rejection.reason.starts_with(&said), "{}", rejection.reason);
-        let serves = agent.live(CHANNEL).unwrap();
-        assert_eq!((serves.version(), serves.generation()), ("1.0.0", 1));
+        assert!(rejection.reason.starts_with(&expected), "{}", rejection.reason);
+        let served = agent.live(CHANNEL).unwrap();
+        assert_eq!((served.version(), served.generation()), ("1.0.0", 1));
         assert_eq!(bonus(agent), "3");
     }
 
-    // And the way on is open.
+    // Later rollouts still work.
     let next = Bundle::published(&fleet.keys, "1.0.1", 5, 3);
     next.publish(&fleet.agents[1]).await;
     let generation = fleet.roll_out(&fleet.agents[1], &next).await;
     for agent in &fleet.agents {
-        active(agent, generation).await;
+        await_active(agent, generation).await;
         assert_eq!(bonus(agent), "5");
     }
     fleet.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_format_is_refused_at_the_door() {
+async fn newer_manifest_format_is_rejected_on_upload() {
     let fleet = Fleet::start(1).await;
     let bundle = Bundle::new(&fleet.keys, "1.0.0", 3);
     let mut envelope = Envelope::decode(&bundle.envelope).unwrap();
-    // The format is the manifest's first number: one byte as long as it is below 128.
+    // The manifest starts with its format as a varint, which is one byte below 128.
     assert_eq!(u16::from(envelope.manifest[0]), MANIFEST_FORMAT);
     envelope.manifest[0] += 1;
     envelope.signatures = vec![fleet.keys.publisher.sign(MANIFEST_DOMAIN, &envelope.manifest)];
@@ -82,7 +82,8 @@ async fn a_newer_format_is_refused_at_the_door() {
     let Err(AddBundleError::Rejected { code, reason }) = refused else { panic!("{refused:?}") };
     assert_eq!(code, "bundle.format");
     let (found, known) = (MANIFEST_FORMAT + 1, MANIFEST_FORMAT);
-    let said = format!("the manifest has format {found}, this build reads format {known}; upgrade");
-    assert!(reason.starts_with(&said), "{reason}");
+    let expected =
+        format!("the manifest has format {found}, this build reads format {known}; upgrade");
+    assert!(reason.starts_with(&expected), "{reason}");
     fleet.shutdown().await;
 }
