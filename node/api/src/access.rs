@@ -24,34 +24,34 @@ use http_body_util::BodyExt as _;
 use crate::Api;
 use crate::routes::ROUTES;
 
-/// How long a refused client may go on sending its request.
+/// Timeout for draining the body of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lets a request through if its token may do what it asks for.
+/// Middleware that rejects a request unless its token authorizes it.
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
-    let Err(problem) = permit(&api, &request) else { return next.run(request).await };
+    let Err(problem) = authorize(&api, &request) else { return next.run(request).await };
     api.agent.metrics().api_refused(&problem.code);
     tracing::debug!(code = problem.code, detail = problem.detail, "API request refused");
-    // A client that is still sending would see a broken connection in place of the reason.
+    // A client that is still sending would otherwise see a connection reset instead of the error.
     let mut body = request.into_body();
     let drain = async { while let Some(Ok(_)) = body.frame().await {} };
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
-    let unknown = problem.status == StatusCode::UNAUTHORIZED.as_u16();
+    let is_unauthorized = problem.status == StatusCode::UNAUTHORIZED.as_u16();
     let mut response = problem.into_response();
-    if unknown {
+    if is_unauthorized {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
     response
 }
 
-fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
+fn authorize(api: &Api, request: &Request) -> Result<(), Problem> {
     let method = match request.method().as_str() {
         "HEAD" => "GET",
         method => method,
     };
     let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let route = ROUTES.iter().find(|route| route.method.as_str() == method && route.path == path);
-    // Whether it lives and is ready: yes or no. Details are for readers.
+    // Plain health probes need no token. Their details require the reader role.
     if route.is_some_and(|route| route.role.is_none()) && request.uri().query().is_none() {
         return Ok(());
     }
@@ -69,7 +69,7 @@ fn permit(api: &Api, request: &Request) -> Result<(), Problem> {
         .map_err(|error| unauthorized(error.code(), &error.to_string()))?;
     let Some(route) = route else {
         return match path {
-            // Nothing is there: the answer of every agent.
+            // An unknown path falls through to the usual 404.
             "" => Ok(()),
             _ => Err(Problem::of(
                 StatusCode::FORBIDDEN,

@@ -12,16 +12,16 @@ use cairn_types::problem::Problem;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use serde::Serialize;
 
-/// How long a body may take to arrive. The largest bundle takes seconds; a client that stops in the
-/// middle would keep its place, and a shutdown, for ever.
-const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for reading a body. The largest bundle takes seconds; without a timeout, a stalled client would
+/// hold its connection slot and block shutdown forever.
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Reads a body of at most `limit_bytes`. A body that announces more is refused unread.
+/// Reads a body of at most `limit_bytes`. A larger `Content-Length` is rejected without reading.
 ///
 /// # Errors
-/// 413 with the limit, 408 when it does not arrive in time, 400 when the connection broke.
+/// 413 if the body exceeds the limit, 408 on timeout, 400 if the connection breaks.
 pub async fn read(headers: &HeaderMap, body: Body, limit_bytes: usize) -> Result<Bytes, Problem> {
-    read_within(ARRIVAL_TIMEOUT, headers, body, limit_bytes).await
+    read_within(READ_TIMEOUT, headers, body, limit_bytes).await
 }
 
 async fn read_within(
@@ -31,12 +31,12 @@ async fn read_within(
     limit_bytes: usize,
 ) -> Result<Bytes, Problem> {
     let limit = limit_bytes as u64;
-    let announced = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-    if let Some(announced) = announced.filter(|announced: &u64| *announced > limit) {
-        return Err(Problem::too_large("the body", Some(announced), limit));
+    let declared = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+    if let Some(declared) = declared.filter(|declared: &u64| *declared > limit) {
+        return Err(Problem::too_large("the body", Some(declared), limit));
     }
-    let arrived = tokio::time::timeout(timeout, Limited::new(body, limit_bytes).collect()).await;
-    let Ok(arrived) = arrived else {
+    let result = tokio::time::timeout(timeout, Limited::new(body, limit_bytes).collect()).await;
+    let Ok(result) = result else {
         let problem =
             Problem::of(StatusCode::REQUEST_TIMEOUT, "slow-body", "request body timed out");
         let limit = timeout.as_secs();
@@ -44,7 +44,7 @@ async fn read_within(
             .detail(format!("the body was incomplete after the limit of {limit} s"))
             .hint("send the complete body without pausing"));
     };
-    match arrived {
+    match result {
         Ok(collected) => Ok(collected.to_bytes()),
         Err(error) if error.downcast_ref::<LengthLimitError>().is_some() => {
             Err(Problem::too_large("the body", None, limit))
@@ -57,11 +57,11 @@ async fn read_within(
     }
 }
 
-/// JSON for an answer that games wait for.
-pub fn answer(value: &impl Serialize) -> Response {
-    // Most answers fit, and memory of this size is at hand.
+/// Encodes a JSON response on a latency-sensitive route.
+pub fn json_response(value: &impl Serialize) -> Response {
+    // Large enough for most responses, and small enough to allocate cheaply.
     let mut text = Vec::with_capacity(1_000);
-    // What is written has names for keys, and a vector takes everything.
+    // This cannot fail: all map keys are strings, and the writer is a `Vec`.
     let _ = serde_json::to_writer(&mut text, value);
     let mut response = Response::new(Body::from(text));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -73,14 +73,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_body_that_does_not_end_is_given_up() {
+    async fn endless_body_times_out() {
         let headers = HeaderMap::new();
         let endless =
             Body::from_stream(futures::stream::pending::<Result<Bytes, std::io::Error>>());
         let problem = read_within(Duration::ZERO, &headers, endless, 10).await.unwrap_err();
         assert_eq!((problem.status, problem.code.as_str()), (408, "slow-body"));
-        // What is there is taken, however little time there is.
-        let whole = read_within(Duration::ZERO, &headers, Body::from("{}"), 10).await.unwrap();
-        assert_eq!(whole, "{}");
+        // A body that is already buffered is read even with a zero timeout.
+        let complete = read_within(Duration::ZERO, &headers, Body::from("{}"), 10).await.unwrap();
+        assert_eq!(complete, "{}");
     }
 }

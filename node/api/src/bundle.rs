@@ -22,62 +22,62 @@ use serde::Deserialize;
 
 use crate::{Api, etag};
 
-/// The type of an answer: the bytes of [`cairn_bundle::upload`].
+/// Media type of the response, whose format is [`cairn_bundle::upload`].
 pub const MEDIA_TYPE: &str = "application/vnd.cairn.bundle";
 
-/// Query of a bundle.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct BundleQuery {
     channel: Option<String>,
-    /// Another version than the live one.
+    /// Selects a version other than the live version.
     digest: Option<Digest>,
     /// Leave out files, data tables, and text and list parameters. The result is not signed.
     #[serde(default)]
     rules_only: bool,
 }
 
-/// Bytes read from disk at a time: what a slow client makes us hold.
-const PIECE_BYTES: u32 = 64 << 10;
+/// Size of each disk read, which bounds the memory held for a slow client.
+const CHUNK_BYTES: u32 = 64 << 10;
 
-/// A fragment that is still to be sent, from an offset on.
-struct Rest {
+/// The unsent remainder of a fragment.
+struct Unsent {
     digest: Digest,
     offset: u32,
     length: u32,
 }
 
-/// The bundle that was live when the answer began. The reader checks it: every byte of it is
-/// covered by a digest that the signed manifest names.
+/// Streams the requested bundle, by default the version that is live when the response starts. The client can
+/// verify every byte against the digests in the signed manifest.
 ///
 /// # Errors
-/// See [`Api::live`]; 404 for a version that this agent does not hold, 500 when the disk no longer has what is live, which the log tells, too.
+/// See [`Api::live`]. 404 if the version is not stored, 500 (also logged) if the live version is missing from
+/// disk.
 pub async fn read(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<BundleQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let digest = match which.digest {
+    let digest = match query.digest {
         Some(digest) => digest,
-        None => live_digest(&api, which.channel.as_deref()).await?,
+        None => live_digest(&api, query.channel.as_deref()).await?,
     };
-    let tag = format!("\"{digest}{}\"", if which.rules_only { "-rules" } else { "" });
+    let tag = format!("\"{digest}{}\"", if query.rules_only { "-rules" } else { "" });
     if etag::matches(&headers, &tag) {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, tag)]).into_response());
     }
     let store = api.agent.store().clone();
     let opened = tokio::task::spawn_blocking({
         let store = store.clone();
-        move || open(&store, digest, which.rules_only)
+        move || open(&store, digest, query.rules_only)
     });
     let opened = opened.await.map_err(Problem::stopped)?;
-    let (head, fragments) = opened.map_err(|reason| match which.digest {
+    let (head, fragments) = opened.map_err(|reason| match query.digest {
         Some(_) => Problem::missing("unknown-version", "version not stored on this agent", reason)
             .hint(
                 "agents retain the versions that their channels name; controllers also retain the \
                  newest published versions",
             ),
-        None => lost(digest, &reason),
+        None => bundle_lost(digest, &reason),
     })?;
     let length: u64 =
         head.len() as u64 + fragments.iter().map(|rest| u64::from(rest.length)).sum::<u64>();
@@ -90,36 +90,37 @@ pub async fn read(
             let Some(next) = rest.pop_front() else { return Ok(None) };
             let reading = tokio::task::spawn_blocking({
                 let store = store.clone();
-                move || piece(&store, next)
+                move || read_chunk(&store, next)
             });
-            // An error ends the connection before the announced length: the client sees a bundle
-            // that is cut short, never a wrong one.
-            let (bytes, left) = reading.await.map_err(io::Error::other)??;
-            if let Some(left) = left {
-                rest.push_front(left);
+            // An error closes the connection before `Content-Length` is reached, so the client sees a
+            // truncated bundle, never a wrong one.
+            let (bytes, remainder) = reading.await.map_err(io::Error::other)??;
+            if let Some(remainder) = remainder {
+                rest.push_front(remainder);
             }
             Ok(Some((bytes, (store, None, rest))))
         },
     ));
     let mut response = body.into_response();
-    let answer = response.headers_mut();
-    answer.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    answer.insert(CONTENT_LENGTH, HeaderValue::from(length));
-    answer.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    let out = response.headers_mut();
+    out.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
+    out.insert(CONTENT_LENGTH, HeaderValue::from(length));
+    out.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     if let Ok(tag) = HeaderValue::from_str(&tag) {
-        answer.insert(ETAG, tag);
+        out.insert(ETAG, tag);
     }
     Ok(response)
 }
 
-/// The version that this agent serves. For a controller's other channels, the one that nodes outside a canary serve.
-async fn live_digest(api: &Api, named: Option<&str>) -> Result<Digest, Problem> {
-    let channel = api.operated_or_only(named).await?;
+/// Returns the digest of the version that this agent serves, or of the baseline for a channel that a
+/// controller does not serve.
+async fn live_digest(api: &Api, requested: Option<&str>) -> Result<Digest, Problem> {
+    let channel = api.managed_or_default(requested).await?;
     if api.agent.channels().contains(&channel) {
         return Ok(api.live(Some(&channel))?.digest());
     }
-    let standing = api.recorded(&channel).await?.stable_versions();
-    standing.first().map(|version| version.digest).ok_or_else(|| {
+    let current = api.channel_state(&channel).await?.stable_versions();
+    current.first().map(|version| version.digest).ok_or_else(|| {
         Problem::of(StatusCode::SERVICE_UNAVAILABLE, "nothing-live", "no version is live yet")
             .detail(format!("channel `{channel}` has no version"))
             .hint("publish a version and roll it out")
@@ -130,7 +131,7 @@ fn open(
     store: &Store,
     digest: Digest,
     rules_only: bool,
-) -> Result<(Bytes, VecDeque<Rest>), String> {
+) -> Result<(Bytes, VecDeque<Unsent>), String> {
     let mut bytes = store
         .envelope(&digest)
         .map_err(|error| error.to_string())?
@@ -144,7 +145,7 @@ fn open(
         chunk::detach(&mut manifest);
         bytes = Envelope::seal(&manifest, &[]).map_err(|error| error.to_string())?.encode().into();
     }
-    let rest = upload::distinct(&manifest).map(|entry| Rest {
+    let rest = upload::distinct(&manifest).map(|entry| Unsent {
         digest: entry.digest,
         offset: 0,
         length: entry.length_bytes,
@@ -152,19 +153,20 @@ fn open(
     Ok((Bytes::from(upload::head(&bytes)), rest.collect()))
 }
 
-fn piece(store: &Store, next: Rest) -> io::Result<(Bytes, Option<Rest>)> {
-    let Rest { digest, offset, length } = next;
-    let read = store.piece(&digest, offset, PIECE_BYTES).map_err(io::Error::other)?;
+fn read_chunk(store: &Store, next: Unsent) -> io::Result<(Bytes, Option<Unsent>)> {
+    let Unsent { digest, offset, length } = next;
+    let read = store.piece(&digest, offset, CHUNK_BYTES).map_err(io::Error::other)?;
     let Some((total, bytes)) = read.filter(|(total, _)| *total == length) else {
         return Err(io::Error::other(format!("fragment {digest} is missing or corrupt")));
     };
-    // A fragment without bytes has no piece after its first, either.
+    // An empty read also ends the fragment.
     let offset = offset.saturating_add(bytes.len() as u32);
-    let left = (offset < total && !bytes.is_empty()).then_some(Rest { digest, offset, length });
-    Ok((bytes, left))
+    let remainder =
+        (offset < total && !bytes.is_empty()).then_some(Unsent { digest, offset, length });
+    Ok((bytes, remainder))
 }
 
-fn lost(digest: Digest, reason: &str) -> Problem {
+fn bundle_lost(digest: Digest, reason: &str) -> Problem {
     tracing::error!(%digest, reason, "cannot read the live bundle");
     Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "bundle-lost", "cannot read the live bundle")
         .detail(format!("{digest}: {reason}"))
@@ -173,3 +175,7 @@ fn lost(digest: Digest, reason: &str) -> Problem {
              content",
         )
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::BundleQuery as Which;

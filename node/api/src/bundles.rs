@@ -14,38 +14,38 @@ use cairn_types::versions::{Missing, Stored, UPLOAD_BYTES_MAX};
 use hyper::body::Body as _;
 use tokio::sync::Semaphore;
 
-use crate::arrival::Arrival;
+use crate::upload_body::UploadBody;
 use crate::{Api, versions};
 
-/// Uploads in one piece that are read at once; others wait. Each holds its bytes twice until it is on disk.
-static PACKAGES: Semaphore = Semaphore::const_new(2);
-/// The same for streamed uploads, each of which holds one fragment at a time.
-static OFFERS: Semaphore = Semaphore::const_new(8);
+/// Limits concurrent buffered uploads. Each holds two copies of its bytes until it is on disk.
+static BUFFERED_UPLOADS: Semaphore = Semaphore::const_new(2);
+/// Limits concurrent streamed uploads. Each holds one fragment at a time.
+static STREAMED_UPLOADS: Semaphore = Semaphore::const_new(8);
 
-/// Body: an encoded [`Package`], or an [`Offer`] and its fragments. 201 when the bundle is new, 200 when the
-/// very same was there, 202 when an offer leaves out fragments that this controller lacks.
+/// Accepts an encoded [`Package`], or an [`Offer`] and its fragments. Responds with 201 for a new bundle, 200
+/// for an identical existing bundle, and 202 if an offer omits fragments that this controller is missing.
 ///
 /// # Errors
-/// 409 when the version exists with other content, 413 when it is too large, 422 when something in
-/// the upload does not hold, 503 `coordinator-unreachable`.
+/// 409 if the version exists with other content, 413 if it is too large, 422 if verification fails, 503
+/// `coordinator-unreachable`.
 pub async fn upload(State(api): State<Api>, body: Body) -> Result<Response, Problem> {
-    let (announced, limit) = (body.size_hint().lower(), UPLOAD_BYTES_MAX as u64);
-    if announced > limit {
-        return Err(Problem::too_large("the body", Some(announced), limit)
+    let (declared, limit) = (body.size_hint().lower(), UPLOAD_BYTES_MAX as u64);
+    if declared > limit {
+        return Err(Problem::too_large("the body", Some(declared), limit)
             .hint("a version holds at most 64 MiB; remove or split its largest files and tables"));
     }
-    let mut arrival = Arrival::new(body, limit);
-    let response = match arrival.peek().await? {
-        Some(OFFER_FORMAT) => streamed(&api, &mut arrival).await,
-        _ => whole(&api, &mut arrival).await,
+    let mut reader = UploadBody::new(body, limit);
+    let response = match reader.peek().await? {
+        Some(OFFER_FORMAT) => streamed(&api, &mut reader).await,
+        _ => buffered(&api, &mut reader).await,
     };
-    arrival.drain();
+    reader.drain();
     response
 }
 
-async fn whole(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem> {
-    let _turn = PACKAGES.acquire().await.map_err(Problem::stopped)?;
-    let bytes = arrival.take(usize::MAX).await?;
+async fn buffered(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
+    let _permit = BUFFERED_UPLOADS.acquire().await.map_err(Problem::stopped)?;
+    let bytes = reader.take(usize::MAX).await?;
     let (head, upload) = blocking(move || {
         let Package { head, upload } = Package::decode(&bytes).map_err(malformed)?;
         drop(bytes);
@@ -54,15 +54,15 @@ async fn whole(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem> {
     })
     .await?;
     let (envelope, blobs) = (upload.envelope.encode(), upload.blobs.into_values().collect());
-    api.agent.add_bundle(head, envelope, blobs).await.map(stored).map_err(refused)
+    api.agent.add_bundle(head, envelope, blobs).await.map(stored).map_err(to_problem)
 }
 
-async fn streamed(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem> {
-    let _turn = OFFERS.acquire().await.map_err(Problem::stopped)?;
-    arrival.take(1).await?;
-    let offer = part(arrival, "the offer", OFFER_BYTES_MAX).await?;
+async fn streamed(api: &Api, reader: &mut UploadBody) -> Result<Response, Problem> {
+    let _permit = STREAMED_UPLOADS.acquire().await.map_err(Problem::stopped)?;
+    reader.take(1).await?;
+    let offer = part(reader, "the offer", OFFER_BYTES_MAX).await?;
     let Offer { head, envelope, included } = Offer::decode(&offer).map_err(malformed)?;
-    let intake = api.agent.begin_bundle(head, envelope).await.map_err(refused)?;
+    let intake = api.agent.begin_bundle(head, envelope).await.map_err(to_problem)?;
     let fragments = intake.fragments();
     let lengths = included.iter().map(|at| match fragments.get(usize::from(*at)) {
         Some(blob) => Ok(blob.length_bytes as usize),
@@ -74,42 +74,42 @@ async fn streamed(api: &Api, arrival: &mut Arrival) -> Result<Response, Problem>
         Err(missing) => return Ok((StatusCode::ACCEPTED, Json(missing)).into_response()),
     };
     for length in lengths {
-        let bytes = part(arrival, "a fragment", length).await?;
+        let bytes = part(reader, "a fragment", length).await?;
         intake = blocking(move || {
             let bytes = match bytes.len() < length {
                 true => deflate::expand(&bytes, length).map_err(malformed)?,
                 false => bytes,
             };
-            intake.add(bytes).map(|()| intake).map_err(refused)
+            intake.add(bytes).map(|()| intake).map_err(to_problem)
         })
         .await?;
     }
-    if arrival.peek().await?.is_some() {
+    if reader.peek().await?.is_some() {
         return Err(malformed("the upload continues after its last fragment"));
     }
-    api.agent.finish_bundle(intake).await.map(stored).map_err(refused)
+    api.agent.finish_bundle(intake).await.map(stored).map_err(to_problem)
 }
 
-/// Takes the fragments that are not `included` from the store.
+/// Loads the fragments that are not `included` from the store.
 fn reuse_others(mut intake: Intake, included: &[u16]) -> Result<Result<Intake, Missing>, Problem> {
     let mut missing = Vec::new();
     for (at, blob) in (0..=u16::MAX).zip(intake.fragments().to_vec()) {
-        if included.binary_search(&at).is_err() && !intake.reuse(blob.digest).map_err(refused)? {
+        if included.binary_search(&at).is_err() && !intake.reuse(blob.digest).map_err(to_problem)? {
             missing.push(at);
         }
     }
     Ok(if missing.is_empty() { Ok(intake) } else { Err(Missing { missing }) })
 }
 
-/// Reads a length, and that many bytes.
-async fn part(arrival: &mut Arrival, what: &str, bytes_max: usize) -> Result<Vec<u8>, Problem> {
-    let truncated = || malformed(format!("the upload ends within {what}"));
-    let length = arrival.take(4).await?.try_into().map_err(|_| truncated())?;
+/// Reads a length-prefixed part.
+async fn part(reader: &mut UploadBody, label: &str, bytes_max: usize) -> Result<Vec<u8>, Problem> {
+    let truncated = || malformed(format!("the upload ends within {label}"));
+    let length = reader.take(4).await?.try_into().map_err(|_| truncated())?;
     let length = u32::from_le_bytes(length) as usize;
     if length > bytes_max {
-        return Err(malformed(format!("{what} is {length} bytes, limit {bytes_max}")));
+        return Err(malformed(format!("{label} is {length} bytes, limit {bytes_max}")));
     }
-    Some(arrival.take(length).await?).filter(|bytes| bytes.len() == length).ok_or_else(truncated)
+    Some(reader.take(length).await?).filter(|bytes| bytes.len() == length).ok_or_else(truncated)
 }
 
 async fn blocking<T: Send + 'static>(
@@ -129,7 +129,7 @@ fn malformed(reason: impl std::fmt::Display) -> Problem {
         .hint("upload with `cairn publish`, using the same Cairn version as the agent")
 }
 
-fn refused(error: AddBundleError) -> Problem {
+fn to_problem(error: AddBundleError) -> Problem {
     let (status, code) = match &error {
         AddBundleError::Rejected { .. } | AddBundleError::MissingFragment { .. } => {
             (StatusCode::UNPROCESSABLE_ENTITY, "bundle-rejected")

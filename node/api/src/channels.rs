@@ -23,10 +23,10 @@ use crate::{Api, body, versions};
 const IF_MATCH_HINT: &str =
     "send If-Match: \"N\" with the generation that a GET of this path returns";
 
-/// Largest body of a proposal: a directive, its key and its signature.
+/// Maximum size of a proposal: a directive, its key and its signature.
 const PROPOSAL_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 256;
 
-/// `GET …/history`: what was live, since when, by whom and why.
+/// `GET …/history`: lists each generation with its version, time, author and reason.
 ///
 /// # Errors
 /// 404 for a channel that this agent does not serve.
@@ -34,37 +34,38 @@ pub async fn history(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
-    let named = format!("{ruleset}/{name}");
-    let channel = api.operated(Some(&named)).await?.to_owned();
+    let full_name = format!("{ruleset}/{name}");
+    let channel = api.managed_channel(Some(&full_name)).await?.to_owned();
     api.agent.restore_history(&channel).await;
     let record = api.agent.channel_record(&channel).await.map_err(Problem::stopped)?;
     let chain = record.map(|record| record.chain).unwrap_or_default();
-    let (store, of) = (api.agent.store().clone(), channel.clone());
-    let heard = tokio::task::spawn_blocking(move || store.history(&of));
-    let heard = heard.await.map_err(Problem::stopped)?.map_err(|error| {
+    let (store, key) = (api.agent.store().clone(), channel.clone());
+    let stored = tokio::task::spawn_blocking(move || store.history(&key));
+    let stored = stored.await.map_err(Problem::stopped)?.map_err(|error| {
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "corrupt", "cannot read the channel history")
             .detail(error.to_string())
     })?;
     let mut generations = chain.iter().map(Step::of).collect::<Result<Vec<_>, _>>()?;
-    // The record says it of the last ones, also where they were heard by an older program.
+    // The record covers the latest generations, even if an older release received them without storing
+    // history.
     let oldest = generations.last().map_or(u64::MAX, |step| step.generation);
-    for signed in &heard {
+    for signed in &stored {
         let step = Step::of(signed)?;
         if step.generation < oldest {
             generations.push(step);
         }
     }
-    // What whoever leads only confirmed is no change of its own.
-    let at_once =
+    // Omit the leader's confirmations of immediate releases, which are not separate changes.
+    let immediate =
         |step: &&Step| step.policy.is_some() && step.plan.is_none() && step.step.is_none();
-    let at_once: BTreeSet<Digest> =
-        generations.iter().filter(at_once).map(|step| step.directive).collect();
-    generations.retain(|step| step.plan.is_none_or(|plan| !at_once.contains(&plan)));
+    let immediate: BTreeSet<Digest> =
+        generations.iter().filter(immediate).map(|step| step.directive).collect();
+    generations.retain(|step| step.plan.is_none_or(|plan| !immediate.contains(&plan)));
     name_signers(&api, &mut generations);
     Ok(Json(History { channel, generations }).into_response())
 }
 
-/// `GET …/rollout`: how the release in steps does that is under way.
+/// `GET …/rollout`: returns the progress of the running staged rollout.
 ///
 /// # Errors
 /// 404 for a channel that this agent does not serve.
@@ -72,16 +73,16 @@ pub async fn rollout(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
-    let named = format!("{ruleset}/{name}");
-    let channel = api.operated(Some(&named)).await?.to_owned();
+    let full_name = format!("{ruleset}/{name}");
+    let channel = api.managed_channel(Some(&full_name)).await?.to_owned();
     Ok(Json(api.agent.progress(&channel).await.map_err(Problem::stopped)?).into_response())
 }
 
-/// What this agent knows about a channel that it serves, or that has a record.
+/// Returns this agent's state of a channel that it serves or that has a record.
 async fn known(api: &Api, channel: &str) -> Result<ChannelView, Problem> {
     let known = api.agent.channel_view(channel).await.map_err(Problem::stopped)?;
     if known.record.is_none() {
-        api.operated(Some(channel)).await?;
+        api.managed_channel(Some(channel)).await?;
     }
     Ok(known)
 }
@@ -108,32 +109,31 @@ fn name_signers(api: &Api, steps: &mut [Step]) {
     }
 }
 
-/// The query of the listing.
 #[derive(Debug, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Listing {
+pub struct ListQuery {
     /// Whether deleted channels are included.
     #[serde(default)]
     deleted: bool,
 }
 
-/// `GET /v1/channels`: every channel of the cluster that has a version, served here or not.
+/// `GET /v1/channels`: lists every channel of the cluster that has a version, served locally or not.
 ///
 /// # Errors
 /// 503 while the agent stops.
 pub async fn list(
     State(api): State<Api>,
-    Query(listing): Query<Listing>,
+    Query(query): Query<ListQuery>,
 ) -> Result<Response, Problem> {
     let known = api.agent.channel_views().await.map_err(Problem::stopped)?;
     let mut channels =
         known.iter().map(|known| view(&api, known)).collect::<Result<Vec<_>, _>>()?;
-    channels.retain(|channel| listing.deleted || !channel.deleted);
+    channels.retain(|channel| query.deleted || !channel.deleted);
     Ok(Json(Channels { channels }).into_response())
 }
 
-/// `GET`: the channel's history as this node knows it. The `ETag` is the generation, for
-/// `If-Match` of a proposal.
+/// `GET`: returns the channel's state on this node. The `ETag` is the generation, for use in a proposal's
+/// `If-Match`.
 ///
 /// # Errors
 /// 404 for a channel that this agent does not serve.
@@ -141,30 +141,30 @@ pub async fn read(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Response, Problem> {
-    let named = format!("{ruleset}/{name}");
-    let shown = view(&api, &known(&api, &named).await?)?;
-    let tag = HeaderValue::from_str(&format!("\"{}\"", shown.generation));
-    let mut response = Json(shown).into_response();
+    let full_name = format!("{ruleset}/{name}");
+    let channel = view(&api, &known(&api, &full_name).await?)?;
+    let tag = HeaderValue::from_str(&format!("\"{}\"", channel.generation));
+    let mut response = Json(channel).into_response();
     if let Ok(tag) = tag {
         response.headers_mut().insert(ETAG, tag);
     }
     Ok(response)
 }
 
-/// `POST`: a signed directive (postcard of [`SignedDirective`]) with `If-Match: "generation"`.
+/// `POST`: proposes a postcard-encoded [`SignedDirective`], with `If-Match: "generation"`.
 ///
 /// # Errors
-/// 428 without `If-Match`, 400 for one that is no generation, 412 when the channel is elsewhere, 503 `coordinator-unreachable`,
-/// 403 when the signature or the chain does not hold.
+/// 428 without `If-Match`, 400 if it is not a number, 412 if the generation differs, 403 if the signature or
+/// chain is invalid, 503 `coordinator-unreachable`.
 pub async fn propose(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let named = format!("{ruleset}/{name}");
-    known(&api, &named).await?;
-    let channel = named.as_str();
+    let full_name = format!("{ruleset}/{name}");
+    known(&api, &full_name).await?;
+    let channel = full_name.as_str();
     let expected = headers
         .get(IF_MATCH)
         .ok_or_else(|| {
@@ -178,8 +178,8 @@ pub async fn propose(
         .and_then(|value| {
             let text = String::from_utf8_lossy(value.as_bytes());
             text.trim_matches('"').parse::<u64>().map_err(|_| {
-                let shown: String = text.chars().take(64).collect();
-                let detail = format!("If-Match is `{shown}`");
+                let truncated: String = text.chars().take(64).collect();
+                let detail = format!("If-Match is `{truncated}`");
                 Problem::bad("bad-generation", "the expected generation is not a number", detail)
                     .hint(IF_MATCH_HINT)
             })
@@ -203,13 +203,13 @@ pub async fn propose(
         return Err(malformed(detail));
     }
     if !directive.deleted {
-        api.operated(Some(channel)).await?;
+        api.managed_channel(Some(channel)).await?;
     }
-    let generation = api.agent.propose(signed, expected).await.map_err(refused)?;
+    let generation = api.agent.propose(signed, expected).await.map_err(to_problem)?;
     Ok(Json(Proposed { channel: channel.to_owned(), generation }).into_response())
 }
 
-fn refused(error: ProposeError) -> Problem {
+fn to_problem(error: ProposeError) -> Problem {
     let (status, code) = match &error {
         ProposeError::Conflict { .. } => (StatusCode::PRECONDITION_FAILED, "conflict"),
         ProposeError::NoCoordinator(error) => return versions::no_coordinator(error),
@@ -227,3 +227,7 @@ fn refused(error: ProposeError) -> Problem {
     problem.hint = error.hint().map(str::to_owned);
     problem.detail(error.to_string())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ListQuery as Listing;

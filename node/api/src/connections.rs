@@ -19,30 +19,29 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use crate::idle::{Answer, Busy, Connections, Held, USAGE};
+use crate::idle::{Busy, CONNECTION_STATE, Connections, GuardedBody, StreamPermit};
 use crate::wait;
 
-/// Bounds of one socket.
+/// Limits of one listener.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    /// Connections served at once. One more takes the place of the one that has been silent longest,
-    /// or waits when all are used: games and tools of one machine need some dozens, and a program that
-    /// leaks connections must not take the agent's file descriptors.
+    /// Maximum number of concurrent connections. A new connection evicts the longest-idle connection, or
+    /// waits if all are busy. A host's games and tools need a few dozen, and a client that leaks connections
+    /// must not exhaust the agent's file descriptors.
     pub(super) count_max: usize,
-    /// Streams and long polls at once. One more is refused.
-    pub(super) held_max: usize,
-    /// How long a connection may take to say what it wants, also between two requests. One that
-    /// says nothing is closed.
+    /// Maximum number of concurrent streams and long polls. Further requests are rejected.
+    pub(super) streams_max: usize,
+    /// Timeout for receiving request headers, which also closes idle keep-alive connections.
     pub(super) header_timeout: Duration,
 }
 
 impl Limits {
-    /// How many requests may be waiting for this one to be served; `None` if it does not wait. A publish is usually
-    /// short, but can wait for other nodes, so it leaves a few connections to health probes.
-    fn of<B>(&self, request: &Request<B>) -> Option<usize> {
-        let spare = self.count_max.saturating_sub(self.held_max).div_ceil(4);
-        match is_held(request) {
-            true => Some(self.held_max),
+    /// Returns the concurrency limit for a long-lived request, or `None` for a short request. A publish is
+    /// usually short, but can wait for other nodes, so it leaves a few connections for health probes.
+    fn for_request<B>(&self, request: &Request<B>) -> Option<usize> {
+        let spare = self.count_max.saturating_sub(self.streams_max).div_ceil(4);
+        match is_long_lived(request) {
+            true => Some(self.streams_max),
             false => request.uri().path().starts_with("/v1/events").then(|| self.count_max - spare),
         }
     }
@@ -51,86 +50,91 @@ impl Limits {
 impl Default for Limits {
     fn default() -> Limits {
         let count_max = descriptors::share(1_280);
-        Limits { count_max, held_max: count_max * 4 / 5, header_timeout: Duration::from_secs(60) }
+        Limits {
+            count_max,
+            streams_max: count_max * 4 / 5,
+            header_timeout: Duration::from_secs(60),
+        }
     }
 }
 
-/// Accepts until `stopping` is true, then lets open requests end. `speak` is all that happens on one
-/// connection.
+/// Runs the handler on each accepted connection until `stopping` is true, then waits for open requests to
+/// finish.
 pub(super) async fn serve<L, C>(
     mut listener: L,
     mut stopping: watch::Receiver<bool>,
     limits: Limits,
-    speak: impl Fn(L::Io, L::Addr) -> C,
+    handler: impl Fn(L::Io, L::Addr) -> C,
 ) where
     L: Listener,
     C: Future<Output = ()> + Send + 'static,
 {
-    let places = Arc::new(Semaphore::new(limits.count_max));
+    let permits = Arc::new(Semaphore::new(limits.count_max));
     let mut open = JoinSet::new();
     let mut connections = Connections::new();
-    let mut arrived = None;
+    let mut pending = None;
     loop {
         let accepted = async {
-            if arrived.is_none() {
-                arrived = Some(listener.accept().await);
+            if pending.is_none() {
+                pending = Some(listener.accept().await);
             }
-            if places.available_permits() == 0 {
+            if permits.available_permits() == 0 {
                 connections.close_idle().await;
             }
-            places.clone().acquire_owned().await
+            permits.clone().acquire_owned().await
         };
-        let place = tokio::select! {
-            place = accepted => place,
-            // The sender is gone only when the server is.
+        let permit = tokio::select! {
+            permit = accepted => permit,
+            // The sender is dropped only with the server.
             _ = stopping.wait_for(|stopping| *stopping) => break,
             Some(_) = open.join_next(), if !open.is_empty() => continue,
         };
-        let Some((io, peer)) = arrived.take() else { continue };
-        let connection = speak(io, peer);
-        open.spawn(USAGE.scope(connections.add(), async move {
+        let Some((io, peer)) = pending.take() else { continue };
+        let connection = handler(io, peer);
+        open.spawn(CONNECTION_STATE.scope(connections.add(), async move {
             connection.await;
-            drop(place);
+            drop(permit);
         }));
     }
     while open.join_next().await.is_some() {}
 }
 
-/// Answers requests until the client leaves or the server stops.
-pub(super) async fn answer(
+/// Serves requests until the client disconnects or the server stops.
+pub(super) async fn serve_connection(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     routes: Router,
     mut stopping: watch::Receiver<bool>,
     limits: Limits,
 ) {
-    let usage = USAGE.get();
-    let (routes, used) = (TowerToHyperService::new(routes), usage.clone());
-    let answered = service_fn(move |request: Request<_>| {
-        let _busy = Busy::new(used.clone());
-        let held_max = limits.of(&request);
-        let (_held, answer) = match held_max.map(|held_max| Held::take(&used, held_max)) {
-            Some(None) => (None, None),
-            held => (held.flatten(), Some(routes.call(request))),
-        };
-        async move {
-            let response = match answer {
-                Some(answer) => answer.await?,
-                None => overloaded(held_max.unwrap_or_default()),
+    let state = CONNECTION_STATE.get();
+    let (routes, shared) = (TowerToHyperService::new(routes), state.clone());
+    let service = service_fn(move |request: Request<_>| {
+        let _busy = Busy::new(shared.clone());
+        let streams_max = limits.for_request(&request);
+        let (_permit, future) =
+            match streams_max.map(|streams_max| StreamPermit::acquire(&shared, streams_max)) {
+                Some(None) => (None, None),
+                permit => (permit.flatten(), Some(routes.call(request))),
             };
-            Ok::<_, Infallible>(response.map(|body| Answer { body, _busy, _held }))
+        async move {
+            let response = match future {
+                Some(future) => future.await?,
+                None => overloaded(streams_max.unwrap_or_default()),
+            };
+            Ok::<_, Infallible>(response.map(|body| GuardedBody { body, _busy, _permit }))
         }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.header_timeout)
-        .serve_connection(TokioIo::new(io), answered)
+        .serve_connection(TokioIo::new(io), service)
         .with_upgrades();
     let mut connection = std::pin::pin!(connection);
     let stop = async {
         tokio::select! {
-            // The sender is gone only when the server is.
+            // The sender is dropped only with the server.
             _ = stopping.wait_for(|stopping| *stopping) => {}
-            () = usage.closed() => {}
+            () = state.closed() => {}
         }
     };
     let ended = tokio::select! {
@@ -140,17 +144,17 @@ pub(super) async fn answer(
             connection.await
         }
     };
-    // How a client's connection ends is the client's business.
+    // Connection errors are caused by clients, so log them at debug level only.
     if let Err(error) = ended {
         tracing::debug!(%error, "API connection closed with an error");
     }
-    if let Some(next) = usage.next() {
+    if let Some(next) = state.take_upgrade() {
         next.await;
     }
 }
 
-/// Whether a request asks for a stream, or may be held until something changes.
-fn is_held<B>(request: &Request<B>) -> bool {
+/// Returns whether a request is a stream or a long poll.
+fn is_long_lived<B>(request: &Request<B>) -> bool {
     let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok());
     let mut waits = request
         .uri()
@@ -162,13 +166,13 @@ fn is_held<B>(request: &Request<B>) -> bool {
         || waits.any(|wait| wait::parse(Some(wait)) != Ok(Duration::ZERO))
 }
 
-fn overloaded(held_max: usize) -> Response {
+fn overloaded(streams_max: usize) -> Response {
     let problem = Problem::of(
         StatusCode::SERVICE_UNAVAILABLE,
         "too-many-streams",
         "too many streams, long polls and publishes are open",
     )
-    .detail(format!("the limit of {held_max} on this listener is reached"))
+    .detail(format!("the limit of {streams_max} on this listener is reached"))
     .hint("close unused streams, or retry");
     ([(CONNECTION, "close")], problem).into_response()
 }
@@ -187,103 +191,103 @@ mod tests {
         let (stop, stopping) = watch::channel(false);
         let routes = Router::new().route("/", get(|| async { "here" }));
         let routes = routes.route("/long", get(std::future::pending::<&str>));
-        let routes = routes.route("/other", get(other));
-        let until = stopping.clone();
+        let routes = routes.route("/other", get(upgrade_and_idle));
+        let shutdown = stopping.clone();
         tokio::spawn(serve(listener, stopping, limits, move |io, _| {
-            answer(io, routes.clone(), until.clone(), limits)
+            serve_connection(io, routes.clone(), shutdown.clone(), limits)
         }));
         (addr, stop)
     }
 
-    /// Speaks no HTTP after this, and nothing else either.
-    async fn other(request: axum::extract::Request) -> axum::http::StatusCode {
-        let (usage, upgraded) = (USAGE.get(), hyper::upgrade::on(request));
-        let own = usage.clone();
-        usage.goes_on_with(async move {
+    /// Upgrades the connection, and leaves it idle.
+    async fn upgrade_and_idle(request: axum::extract::Request) -> axum::http::StatusCode {
+        let (state, upgraded) = (CONNECTION_STATE.get(), hyper::upgrade::on(request));
+        let own = state.clone();
+        state.set_upgrade(async move {
             let _io = upgraded.await.unwrap();
             own.closed().await;
         });
         axum::http::StatusCode::SWITCHING_PROTOCOLS
     }
 
-    async fn ask(stream: &mut TcpStream) {
+    async fn round_trip(stream: &mut TcpStream) {
         stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"here") {
-            assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "it was closed");
+        let mut response = Vec::new();
+        while !response.ends_with(b"here") {
+            assert_ne!(stream.read_buf(&mut response).await.unwrap(), 0, "unexpected EOF");
         }
-        assert!(answer.starts_with(b"HTTP/1.1 200"));
+        assert!(response.starts_with(b"HTTP/1.1 200"));
     }
 
     #[tokio::test]
-    async fn one_connection_too_many_takes_the_place_of_the_one_that_was_silent_longest() {
+    async fn connection_over_limit_evicts_longest_idle() {
         let limits = Limits { count_max: 2, ..Limits::default() };
         let (addr, _stop) = server(limits).await;
         let mut open = Vec::new();
         for _ in 0..2 {
             open.push(TcpStream::connect(addr).await.unwrap());
-            ask(open.last_mut().unwrap()).await;
+            round_trip(open.last_mut().unwrap()).await;
         }
-        ask(&mut open[0]).await;
+        round_trip(&mut open[0]).await;
         let mut third = TcpStream::connect(addr).await.unwrap();
-        ask(&mut third).await;
-        assert_eq!(open[1].read(&mut [0]).await.unwrap(), 0, "it is closed");
-        ask(&mut open[0]).await;
+        round_trip(&mut third).await;
+        assert_eq!(open[1].read(&mut [0]).await.unwrap(), 0, "expected EOF");
+        round_trip(&mut open[0]).await;
     }
 
     #[tokio::test]
-    async fn a_connection_that_speaks_no_http_any_more_gives_way_like_others() {
+    async fn idle_upgraded_connection_is_evicted() {
         let limits = Limits { count_max: 1, ..Limits::default() };
         let (addr, _stop) = server(limits).await;
         let mut stream = TcpStream::connect(addr).await.unwrap();
         let request =
             b"GET /other HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: x\r\n\r\n";
         stream.write_all(request).await.unwrap();
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\r\n\r\n") {
-            assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "it was closed");
+        let mut response = Vec::new();
+        while !response.ends_with(b"\r\n\r\n") {
+            assert_ne!(stream.read_buf(&mut response).await.unwrap(), 0, "unexpected EOF");
         }
-        ask(&mut TcpStream::connect(addr).await.unwrap()).await;
-        assert_eq!(stream.read(&mut [0]).await.unwrap(), 0, "it is closed");
+        round_trip(&mut TcpStream::connect(addr).await.unwrap()).await;
+        assert_eq!(stream.read(&mut [0]).await.unwrap(), 0, "expected EOF");
     }
 
     #[tokio::test]
-    async fn one_connection_too_many_waits_while_all_are_used() {
+    async fn connection_over_limit_waits_while_all_are_busy() {
         let limits = Limits { count_max: 2, ..Limits::default() };
         let (addr, _stop) = server(limits).await;
         let mut open = Vec::new();
         for _ in 0..2 {
             let mut stream = TcpStream::connect(addr).await.unwrap();
-            ask(&mut stream).await;
+            round_trip(&mut stream).await;
             stream.write_all(b"GET /long HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
             open.push(stream);
         }
         let mut third = TcpStream::connect(addr).await.unwrap();
-        let waits = tokio::time::timeout(Duration::from_millis(50), ask(&mut third)).await;
-        assert!(waits.is_err(), "the third was served");
+        let result = tokio::time::timeout(Duration::from_millis(50), round_trip(&mut third)).await;
+        assert!(result.is_err(), "the third was served");
         drop(open.pop());
-        let mut answer = [0; 12];
-        third.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"HTTP/1.1 200");
+        let mut response = [0; 12];
+        third.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"HTTP/1.1 200");
     }
 
     #[tokio::test]
-    async fn who_says_nothing_or_half_a_request_is_closed() {
+    async fn missing_or_partial_headers_time_out() {
         let limits = Limits { header_timeout: Duration::from_millis(20), ..Limits::default() };
         let (addr, _stop) = server(limits).await;
-        for said in ["", "GET / HT"] {
+        for sent in ["", "GET / HT"] {
             let mut stream = TcpStream::connect(addr).await.unwrap();
-            stream.write_all(said.as_bytes()).await.unwrap();
+            stream.write_all(sent.as_bytes()).await.unwrap();
             let mut rest = Vec::new();
             stream.read_to_end(&mut rest).await.unwrap();
         }
     }
 
     #[tokio::test]
-    async fn a_stop_ends_idle_connections() {
+    async fn shutdown_closes_idle_connections() {
         let (addr, stop) = server(Limits::default()).await;
         let mut stream = TcpStream::connect(addr).await.unwrap();
-        ask(&mut stream).await;
+        round_trip(&mut stream).await;
         stop.send(true).unwrap();
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).await.unwrap();

@@ -16,7 +16,7 @@ use cairn_types::query::Path;
 
 use crate::{Api, body, cursor};
 
-/// The consumers whose cursors this agent stores.
+/// Lists the consumers whose cursors this agent stores.
 ///
 /// # Errors
 /// 503 when the agent stops.
@@ -24,7 +24,7 @@ pub async fn list(State(api): State<Api>) -> Result<Json<Consumers>, Problem> {
     api.agent.consumers().await.map(Json).map_err(Problem::stopped)
 }
 
-/// Forgets a consumer and ends its session; answers once that is fsynced.
+/// Deletes a consumer and ends its session. Responds after the fsync.
 ///
 /// # Errors
 /// 404 for an unknown name.
@@ -39,14 +39,14 @@ pub async fn delete(
             ..
         }) => Err(Problem::missing("unknown-consumer", "unknown consumer", reason.to_string())
             .hint("names are per agent; GET /v1/consumers lists them")),
-        Err(error) => Err(refused(error)),
+        Err(error) => Err(to_problem(error)),
     }
 }
 
-/// Moves the stored cursor; answers once that is fsynced. It never moves back.
+/// Advances the stored cursor, which never moves backward. Responds after the fsync.
 ///
 /// # Errors
-/// 400 for a cursor that is not one of ours.
+/// 400 for an invalid cursor.
 pub async fn ack(
     State(api): State<Api>,
     Path(name): Path<String>,
@@ -57,7 +57,7 @@ pub async fn ack(
     let request: Ack = from_json(&bytes)?;
     let vector = cursor::decode(&request.cursor)?;
     let number = instance(&headers)?.map(|instance| instance.number);
-    api.agent.ack(&name, vector, number).await.map_err(refused)?;
+    api.agent.ack(&name, vector, number).await.map_err(to_problem)?;
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())
 }
 
@@ -90,8 +90,7 @@ fn bad_instance(detail: String) -> Problem {
     Problem::bad("bad-instance", "invalid consumer instance", detail)
 }
 
-/// A consumer's error as a problem.
-pub fn refused(error: ConsumeError) -> Problem {
+pub fn to_problem(error: ConsumeError) -> Problem {
     let (status, code) = match &error {
         ConsumeError::Refused { reason, .. } => match reason {
             ConsumerError::NotSynchronized | ConsumerError::TooManySessions { .. } => {

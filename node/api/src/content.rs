@@ -14,22 +14,21 @@ use serde::Deserialize;
 use crate::etag::{self, Read};
 use crate::{Api, wait};
 
-/// Names on each side of an unknown one that are compared with it.
+/// Number of sorted names on each side of an unknown name that are considered for a suggestion.
 const NEIGHBOURS_COUNT: usize = 128;
-/// Longest name that is suggested or repeated in full.
+/// Maximum length of a name that is suggested or echoed in full.
 const NAME_BYTES_MAX: usize = 256;
 
-/// Query of a read of content.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct ContentQuery {
     pub(crate) channel: Option<String>,
     pub(crate) wait: Option<String>,
     /// The version that the client expects, so that several reads are consistent.
     pub(crate) digest: Option<Digest>,
 }
 
-impl Which {
+impl ContentQuery {
     pub(crate) fn channel(&self) -> Option<&str> {
         self.channel.as_deref()
     }
@@ -50,31 +49,31 @@ impl Which {
     }
 }
 
-/// Responds with `show`, under the live version's entity tag and with long polling.
+/// Renders a response with the live version's entity tag, supporting `If-None-Match` and long polling.
 ///
 /// # Errors
 /// 409 if the expected version is not the live one; see [`Api::live`].
 pub async fn conditional<F: Future<Output = Result<Response, Problem>>>(
     api: &Api,
-    which: &Which,
+    query: &ContentQuery,
     headers: &HeaderMap,
-    show: impl FnOnce(Arc<Live>) -> F,
+    render: impl FnOnce(Arc<Live>) -> F,
 ) -> Result<Response, Problem> {
-    let tag = |live: &Live| which.check(live).map(|()| live.etag());
-    Ok(match etag::changed(api, which.channel(), headers, which.wait()?, tag).await? {
-        Read::Changed(live, tag) => etag::tagged(show(live).await?, &tag),
+    let tag = |live: &Live| query.check(live).map(|()| live.etag());
+    Ok(match etag::changed(api, query.channel(), headers, query.wait()?, tag).await? {
+        Read::Changed(live, tag) => etag::tagged(render(live).await?, &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
 
 /// The 404 for a `file`, a `table` or a `key`.
-pub(crate) fn unknown(live: &Live, what: &str, name: &str) -> Problem {
+pub(crate) fn unknown(live: &Live, kind: &str, name: &str) -> Problem {
     let name: String = name.chars().take(NAME_BYTES_MAX).collect();
     let detail = format!("`{name}` in {} {}", live.ruleset(), live.version());
-    Problem::missing(&format!("unknown-{what}"), &format!("unknown {what}"), detail)
+    Problem::missing(&format!("unknown-{kind}"), &format!("unknown {kind}"), detail)
 }
 
-/// The nearest of `count` names in ascending order. It compares only the neighbours of `name` in that order,
+/// Returns the most similar of `count` sorted names. Only the neighbors of `name` in sort order are compared,
 /// so a miss in a large table stays cheap.
 pub(crate) fn nearest<'a>(
     name: &str,
@@ -89,3 +88,7 @@ pub(crate) fn nearest<'a>(
     let near = low.saturating_sub(NEIGHBOURS_COUNT)..count.min(low + NEIGHBOURS_COUNT);
     suggest::nearest_by_edits(name, near.map(name_at).filter(|known| known.len() <= NAME_BYTES_MAX))
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ContentQuery as Which;

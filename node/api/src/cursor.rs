@@ -6,24 +6,21 @@ use cairn_gossip::event::format1::OldVector;
 use cairn_gossip::{Cursor, VersionVector};
 use cairn_types::problem::Problem;
 
-/// Format of the bytes inside. That of the first release, a whole vector, is read for ever; another
-/// one is refused, never guessed at.
+/// Format of the encoded cursor. Format 1, the full version vector of the initial 0.1.0 build, stays
+/// readable. Unknown formats are rejected.
 const FORMAT: u8 = 2;
-/// Longest cursor that is read: one of all 16,384 streams fits.
+/// Maximum length of a cursor, enough for all 16,384 streams.
 pub const CURSOR_CHARS_MAX: usize = 512 << 10;
 
-/// The cursor as base64url text, which may stand in a path, a query and a header.
+/// Encodes a cursor as base64url, which is safe in paths, queries and headers.
 pub fn encode(cursor: &Cursor) -> String {
-    // Encoding into memory cannot fail; an empty rest would be refused when it is presented.
+    // Encoding into memory cannot fail, and `decode` would reject the empty fallback.
     URL_SAFE_NO_PAD.encode(postcard::to_extend(cursor, vec![FORMAT]).unwrap_or_default())
 }
 
-/// The cursor in a text.
-///
-/// # Errors
-/// 400 for everything that this or another agent did not hand out.
+/// Decodes a cursor. Fails with 400 if it is malformed, and 413 if it is too long.
 pub fn decode(text: &str) -> Result<Cursor, Problem> {
-    let wrong = |reason: &str| {
+    let invalid = |reason: &str| {
         Problem::bad("bad-cursor", "invalid cursor", reason).hint(
             "send a cursor exactly as an agent returned it, or omit it to use the stored \
              cursor",
@@ -36,24 +33,24 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
             CURSOR_CHARS_MAX as u64,
         ));
     }
-    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong("it is not base64url"))?;
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| invalid("it is not base64url"))?;
     let Some((&format, rest)) = bytes.split_first() else {
-        return Err(wrong("it is empty"));
+        return Err(invalid("it is empty"));
     };
     let read = match format {
         1 => postcard::take_from_bytes::<OldVector>(rest)
             .map(|(old, rest)| (Cursor::from(&VersionVector::from(old)), rest)),
         FORMAT => postcard::take_from_bytes(rest),
         _ => {
-            return Err(wrong(&format!(
+            return Err(invalid(&format!(
                 "it has format {format}, but this agent supports 1 to {FORMAT}"
             )));
         }
     };
     match read {
         Ok((cursor, [])) => Ok(cursor),
-        Ok((_, rest)) => Err(wrong(&format!("{} trailing bytes", rest.len()))),
-        Err(error) => Err(wrong(&error.to_string())),
+        Ok((_, rest)) => Err(invalid(&format!("{} trailing bytes", rest.len()))),
+        Err(error) => Err(invalid(&error.to_string())),
     }
 }
 
@@ -64,17 +61,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_of_the_first_release_is_read() {
+    fn decodes_format_1_cursor() {
         let stream =
             Stream { origin: NodeId([7; 16]), incarnation: Incarnation { epoch: 0, boot: 3 } };
         let seen: VersionVector = [(stream, 300)].into_iter().collect();
-        // One stream: its origin, its third life, event 300.
+        // One stream: its origin, incarnation 3, event 300.
         let old = [&[1, 1][..], &[7; 16], &[3, 0xac, 0x02]].concat();
         assert_eq!(decode(&URL_SAFE_NO_PAD.encode(old)), Ok(Cursor::from(&seen)));
     }
 
     #[test]
-    fn a_foreign_cursor_is_refused() {
+    fn malformed_cursor_is_rejected() {
         let empty = encode(&Cursor::new());
         assert_eq!(decode(&empty), Ok(Cursor::new()));
         for text in ["", "AQ", "Ag", "Aw", "!!", &format!("{empty}AAAA")] {

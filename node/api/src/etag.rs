@@ -11,7 +11,7 @@ use cairn_types::problem::Problem;
 
 use crate::Api;
 
-/// The tag that the client has, when it is still the current one.
+/// Returns whether `If-None-Match` matches `etag`.
 pub fn matches(headers: &HeaderMap, etag: &str) -> bool {
     headers.get_all(IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok()).any(|value| {
         value.split(',').any(|tag| {
@@ -21,15 +21,15 @@ pub fn matches(headers: &HeaderMap, etag: &str) -> bool {
     })
 }
 
-/// What a conditional read found.
+/// The result of a conditional read.
 pub enum Read {
-    /// The client has something else, or nothing. The tag of what is live, too.
+    /// The client's tag is stale or absent. Holds the live version and its tag.
     Changed(Arc<Live>, String),
-    /// The client has this.
+    /// The client's tag is current.
     Unchanged(String),
 }
 
-/// An answer with its tag.
+/// Adds the `ETag` and `Cache-Control` headers to a response.
 pub fn tagged(mut response: Response, tag: &str) -> Response {
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{tag}\"")) {
         response.headers_mut().insert(ETAG, tag);
@@ -43,14 +43,13 @@ pub fn not_modified(tag: &str) -> Response {
     tagged(StatusCode::NOT_MODIFIED.into_response(), tag)
 }
 
-/// What is live, held back for up to `wait` while the client's tag is the current one, which `tag`
-/// makes of it.
+/// Waits up to `wait` for the live version's tag, as computed by `tag`, to differ from the client's.
 ///
-/// The tag of the answer must be that of the version which was compared, in a 304 too: a tag of
-/// a version that came since would make the client take its old body for that one, for ever.
+/// The response, even a 304, must carry the tag of the version that was compared. With a newer version's tag,
+/// the client would treat its stale body as current forever.
 ///
 /// # Errors
-/// As [`Api::live`]; with `wait`, a channel without a version waits for its first one.
+/// As [`Api::live`], except that a channel without a version first waits up to `wait` for an activation.
 pub async fn changed(
     api: &Api,
     channel: Option<&str>,
@@ -62,9 +61,6 @@ pub async fn changed(
 }
 
 /// [`changed`] for a tag that is computed asynchronously.
-///
-/// # Errors
-/// As [`changed`].
 pub async fn changed_async<F: Future<Output = Result<String, Problem>>>(
     api: &Api,
     channel: Option<&str>,
@@ -75,7 +71,7 @@ pub async fn changed_async<F: Future<Output = Result<String, Problem>>>(
     let deadline = tokio::time::Instant::now() + wait;
     let mut changes = api.agent.live_changes();
     loop {
-        // Marked seen before the look: an activation between the two wakes us again.
+        // Mark before reading, so that a concurrent activation is not missed.
         changes.mark_unchanged();
         let outcome = match api.live(channel) {
             Ok(live) => tag(live.clone()).await.map(|tag| match matches(headers, &tag) {

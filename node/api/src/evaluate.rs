@@ -14,15 +14,13 @@ use serde_json::value::to_raw_value;
 
 use crate::{Api, body};
 
-/// Query of the batch.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct ChannelQuery {
     channel: Option<String>,
 }
 
-impl Which {
-    /// The channel that is named.
+impl ChannelQuery {
     pub fn channel(&self) -> Option<&str> {
         self.channel.as_deref()
     }
@@ -39,53 +37,57 @@ fn hint_at_wrapper(problem: Problem) -> Problem {
     )
 }
 
-/// Evaluates the batch on one version. What is refused of it keeps nothing else from its answer.
+/// Evaluates the batch on one version. A failed request does not affect the others.
 ///
 /// # Errors
-/// 400 naming the request and the field where none of them can be answered.
+/// 400 with the request index and field if every request fails.
 pub async fn evaluate(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ChannelQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let batch: Batch<'_> = from_json(&bytes).map_err(hint_at_wrapper)?;
-    let given = batch.requests.items("requests")?;
-    let count = given.len();
-    let live = api.live(which.channel())?;
-    let mut all: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
-    let (mut requests, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
-    for ((index, request), answer) in given.into_iter().enumerate().zip(&mut all) {
+    let items = batch.requests.items("requests")?;
+    let count = items.len();
+    let live = api.live(query.channel())?;
+    let mut slots: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
+    let (mut requests, mut indices) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    for ((index, request), slot) in items.into_iter().enumerate().zip(&mut slots) {
         match borrow_request(request) {
             Ok(request) => {
                 requests.push(request);
-                places.push(index);
+                indices.push(index);
             }
             Err((field, reason)) => {
                 let problem = Problem::bad("bad-value", "invalid value", reason);
-                *answer = Some(Err(problem.field(format!("requests[{index}].{field}"))));
+                *slot = Some(Err(problem.field(format!("requests[{index}].{field}"))));
             }
         }
     }
     let encoded =
         live.evaluate_with(&requests, |one| to_raw_value(&one.into_body::<Payload<'_>, _>()));
-    for (index, result) in places.into_iter().zip(encoded) {
+    for (index, result) in indices.into_iter().zip(encoded) {
         let result = result.map_err(|error| {
             let problem = eval_problem(&error);
             let field = problem.location.field.as_deref().unwrap_or_default();
-            let place = format!("requests[{index}]{field}");
-            problem.field(place)
+            let path = format!("requests[{index}]{field}");
+            problem.field(path)
         });
-        if let Some(answer) = all.get_mut(index) {
-            *answer = Some(result.and_then(|json| json.map_err(|error| unencodable(&error))));
+        if let Some(slot) = slots.get_mut(index) {
+            *slot = Some(result.and_then(|json| json.map_err(|error| unencodable(&error))));
         }
     }
-    let results = batch_items(all.into_iter().flatten().collect())?;
-    Ok(body::answer(&BatchResponse { served: live.served(), results }))
+    let results = batch_items(slots.into_iter().flatten().collect())?;
+    Ok(body::json_response(&BatchResponse { served: live.served(), results }))
 }
 
 fn unencodable(error: &serde_json::Error) -> Problem {
     Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "cannot encode the result")
         .detail(error.to_string())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ChannelQuery as Which;

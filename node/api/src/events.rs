@@ -25,20 +25,20 @@ use serde_json::value::RawValue;
 
 use crate::{Api, consumers, cursor, wait};
 
-/// Most events in one long poll's answer; the rest comes with the next.
+/// Maximum number of events in one long-poll response.
 pub const EVENTS_COUNT_MAX: usize = 256;
-/// Silence on a stream before a comment keeps it alive. Below the idle limits of common proxies.
+/// Interval between keepalive comments on an idle stream. It is below the idle timeouts of common proxies.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 const LAST_EVENT_ID: &str = "last-event-id";
-/// The id of a stream's last message when another session took the name. A browser that reconnects by
-/// itself shows it, and is told to stop: the two would end each other for ever.
+/// The id of a stream's last message after another session took over the consumer name. A browser sends it
+/// when it reconnects automatically, and gets a 204 that stops it. Otherwise the two sessions would evict
+/// each other forever.
 const REPLACED: &str = "replaced";
 
-/// Query of a consume.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct ConsumeQuery {
     consumer: Option<String>,
     cursor: Option<String>,
     topics: Option<String>,
@@ -57,7 +57,7 @@ fn parse_age(text: &str) -> Result<Duration, Problem> {
 }
 
 fn delivered(delivery: Delivery) -> Delivered {
-    let (payload, payload_base64url) = shown_payload(&delivery.event.payload);
+    let (payload, payload_base64url) = render_payload(&delivery.event.payload);
     Delivered {
         id: delivery.event.id(delivery.dot).to_string(),
         key: delivery.event.own_key().map(|key| Key { scope: key.scope.clone(), n: key.n }),
@@ -70,8 +70,8 @@ fn delivered(delivery: Delivery) -> Delivered {
     }
 }
 
-/// A payload for JSON: as it was written when it is JSON, anything else as base64url.
-pub(super) fn shown_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<String>) {
+/// Returns a payload verbatim if it is JSON, and as base64url otherwise.
+pub(super) fn render_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<String>) {
     let text = std::str::from_utf8(payload).ok();
     let json = text.and_then(|text| serde_json::from_str::<Box<RawValue>>(text).ok());
     let is_opaque = json.is_none() && !payload.is_empty();
@@ -80,17 +80,17 @@ pub(super) fn shown_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<St
 
 /// `GET`: a long poll, or a stream when the client accepts `text/event-stream`.
 ///
-/// The stored cursor moves on ack only. A cursor in the request wins over the stored one, and
-/// `Last-Event-ID` (a stream that reconnects) over both.
+/// Only an ack moves the stored cursor. A cursor in the query overrides it, and the `Last-Event-ID` of a
+/// reconnecting stream overrides both.
 ///
 /// # Errors
 /// 409 when another session of the same name takes over.
 pub async fn consume(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ConsumeQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let name = which.consumer.ok_or_else(|| {
+    let name = query.consumer.ok_or_else(|| {
         Problem::bad(
             "consumer-missing",
             "a consumer name is required",
@@ -99,18 +99,17 @@ pub async fn consume(
         .hint("add ?consumer=NAME; the cursor is stored under that name")
         .field("consumer")
     })?;
-    let hold = wait::parse(which.wait.as_deref())?;
-    let age_max = which.max_age.as_deref().map(parse_age).transpose()?;
+    let max_wait = wait::parse(query.wait.as_deref())?;
+    let age_max = query.max_age.as_deref().map(parse_age).transpose()?;
     let instance = consumers::instance(&headers)?;
-    // One that is no text is refused like any other that is not ours: to leave it out would go on
-    // from elsewhere.
+    // A non-ASCII id is rejected like any invalid cursor. Ignoring it would resume from the wrong position.
     let resumed = headers.get(LAST_EVENT_ID).map(|value| value.to_str().unwrap_or("?"));
     if resumed == Some(REPLACED) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let presented = resumed.filter(|text| !text.is_empty()).or(which.cursor.as_deref());
+    let presented = resumed.filter(|text| !text.is_empty()).or(query.cursor.as_deref());
     let cursor = presented.filter(|text| !text.is_empty()).map(cursor::decode).transpose()?;
-    let [topics, channels] = [which.topics, which.channel].map(|list| -> Vec<String> {
+    let [topics, channels] = [query.topics, query.channel].map(|list| -> Vec<String> {
         list.unwrap_or_default()
             .split(',')
             .filter(|name| !name.is_empty())
@@ -124,12 +123,12 @@ pub async fn consume(
         .agent
         .consume(Subscription { name, cursor, topics, channels, age_max, instance })
         .await
-        .map_err(consumers::refused)?;
-    let streams = headers
+        .map_err(consumers::to_problem)?;
+    let is_stream = headers
         .get(ACCEPT)
         .and_then(|accept| accept.to_str().ok())
         .is_some_and(|accept| accept.contains("text/event-stream"));
-    if streams {
+    if is_stream {
         let stream = Sse::new(stream(api, consumer));
         // Without this header nginx buffers the stream.
         let unbuffered = [("x-accel-buffering", "no")];
@@ -137,17 +136,17 @@ pub async fn consume(
             (unbuffered, stream.keep_alive(KeepAlive::new().interval(HEARTBEAT))).into_response()
         );
     }
-    poll(&api, consumer, hold).await
+    poll(&api, consumer, max_wait).await
 }
 
-async fn poll(api: &Api, mut consumer: Consumer, hold: Duration) -> Result<Response, Problem> {
+async fn poll(api: &Api, mut consumer: Consumer, max_wait: Duration) -> Result<Response, Problem> {
     let mut events = Vec::new();
-    let mut covered = cursor::encode(consumer.start());
+    let mut last_cursor = cursor::encode(consumer.start());
     let first = tokio::select! {
-        delivery = tokio::time::timeout(hold, consumer.recv()) => delivery,
+        delivery = tokio::time::timeout(max_wait, consumer.recv()) => delivery,
         () = api.stopped() => return Err(Problem::stopped("the server is shutting down")),
     };
-    // Without an event in time the answer is empty, not an error.
+    // A timeout gives an empty response, not an error.
     if let Ok(first) = first {
         if first.is_none() && consumer.is_replaced() {
             return Err(replaced(consumer.name()));
@@ -155,7 +154,7 @@ async fn poll(api: &Api, mut consumer: Consumer, hold: Duration) -> Result<Respo
         let mut next = first;
         while let Some(delivery) = next {
             let delivered = delivered(delivery);
-            covered.clone_from(&delivered.cursor);
+            last_cursor.clone_from(&delivered.cursor);
             events.push(delivered);
             next = match events.len() < EVENTS_COUNT_MAX {
                 true => consumer.try_recv(),
@@ -165,7 +164,7 @@ async fn poll(api: &Api, mut consumer: Consumer, hold: Duration) -> Result<Respo
     }
     Ok(Json(Polled {
         events,
-        cursor: covered,
+        cursor: last_cursor,
         gap: consumer.gap(),
         new_consumer: consumer.is_new(),
     })
@@ -188,24 +187,24 @@ struct Opened<'a> {
     new_consumer: bool,
 }
 
-enum Turn {
+enum Phase {
     Open,
     Events,
     End,
 }
 
 fn stream(api: Api, consumer: Consumer) -> impl Stream<Item = Result<Message, Infallible>> {
-    futures::stream::unfold((api, consumer, Turn::Open), |(api, mut consumer, turn)| async move {
-        match turn {
-            Turn::Open => {
+    futures::stream::unfold((api, consumer, Phase::Open), |(api, mut consumer, phase)| async move {
+        match phase {
+            Phase::Open => {
                 let at = cursor::encode(consumer.start());
                 let opened =
                     Opened { cursor: &at, gap: consumer.gap(), new_consumer: consumer.is_new() };
                 let data = serde_json::to_string(&opened).unwrap_or_default();
                 let message = Message::default().event("open").id(at).data(data);
-                Some((Ok(message), (api, consumer, Turn::Events)))
+                Some((Ok(message), (api, consumer, Phase::Events)))
             }
-            Turn::Events => {
+            Phase::Events => {
                 let delivery = tokio::select! {
                     delivery = consumer.recv() => delivery,
                     () = api.stopped() => None,
@@ -213,14 +212,18 @@ fn stream(api: Api, consumer: Consumer) -> impl Stream<Item = Result<Message, In
                 let Some(delivery) = delivery else {
                     let end = Message::default().event("end").data("{}");
                     let message = if consumer.is_replaced() { end.id(REPLACED) } else { end };
-                    return Some((Ok(message), (api, consumer, Turn::End)));
+                    return Some((Ok(message), (api, consumer, Phase::End)));
                 };
                 let delivered = delivered(delivery);
                 let data = serde_json::to_string(&delivered).unwrap_or_default();
                 let message = Message::default().id(delivered.cursor).data(data);
-                Some((Ok(message), (api, consumer, Turn::Events)))
+                Some((Ok(message), (api, consumer, Phase::Events)))
             }
-            Turn::End => None,
+            Phase::End => None,
         }
     })
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ConsumeQuery as Which;

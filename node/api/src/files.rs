@@ -18,15 +18,15 @@ use cairn_types::served::Served;
 use serde::Serialize;
 
 use crate::Api;
-use crate::content::{self, Which};
+use crate::content::{self, ContentQuery};
 use crate::etag::{self, Read};
 
-/// Bytes handed to the connection at a time, which bounds what it copies for a slow client.
-const PIECE_BYTES: usize = 64 << 10;
+/// Size of each body chunk, which bounds the data copied for a slow client.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A file comes from a rule set's author, and a page of the agent's origin could use the whole local API. These
 /// headers keep a browser from rendering or running it, and other sites from embedding it.
-const INERT: [(&str, &str); 5] = [
+const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("content-type", "application/octet-stream"),
     ("x-content-type-options", "nosniff"),
     ("content-disposition", "attachment"),
@@ -48,16 +48,13 @@ struct Entry<'a> {
     etag: Digest,
 }
 
-/// Every file's path, size and entity tag.
-///
-/// # Errors
-/// See [`content::conditional`].
+/// Lists every file's path, size and entity tag.
 pub async fn list(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ContentQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let show = |live: Arc<Live>| async move {
+    let render = |live: Arc<Live>| async move {
         let mut files = Vec::new();
         for file in live.content().files().collect::<Vec<_>>() {
             let etag = live.file_part(file).digest().await.map_err(Problem::stopped)?;
@@ -65,11 +62,11 @@ pub async fn list(
         }
         Ok(Json(List { served: live.served(), files }).into_response())
     };
-    content::conditional(&api, &which, &headers, show).await
+    content::conditional(&api, &query, &headers, render).await
 }
 
-/// One file, byte for byte. Its entity tag is the hash of its bytes, so a long poll outlasts versions that
-/// leave the file unchanged.
+/// Returns a file's raw bytes. The entity tag is their hash, so a long poll keeps waiting across versions
+/// that leave the file unchanged.
 ///
 /// # Errors
 /// 404 with the nearest path, also during a long poll if a new version removes the file; 409 if `digest` is
@@ -77,14 +74,14 @@ pub async fn list(
 pub async fn read(
     State(api): State<Api>,
     Path(path): Path<String>,
-    Query(which): Query<Which>,
+    Query(query): Query<ContentQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let tag = |live: Arc<Live>| {
-        let part = which.check(&live).and_then(|()| find(&live, &path));
+        let part = query.check(&live).and_then(|()| find(&live, &path));
         async move { Ok(part?.digest().await.map_err(Problem::stopped)?.to_string()) }
     };
-    let read = etag::changed_async(&api, which.channel(), &headers, which.wait()?, tag).await?;
+    let read = etag::changed_async(&api, query.channel(), &headers, query.wait()?, tag).await?;
     Ok(match read {
         Read::Changed(live, tag) => etag::tagged(download(&live, &find(&live, &path)?), &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
@@ -96,9 +93,10 @@ fn find(live: &Arc<Live>, path: &str) -> Result<Part, Problem> {
         return Ok(live.file_part(file));
     }
     let paths: Vec<&str> = live.content().files().map(|file| file.path).collect();
-    // The usual mistake is to leave out the name of the `files` block.
-    let longer = |known: &&str| known.strip_suffix(path).is_some_and(|start| start.ends_with('/'));
-    let nearest = paths.iter().copied().find(longer);
+    // Callers often omit the name of the `files` block.
+    let has_suffix =
+        |known: &&str| known.strip_suffix(path).is_some_and(|start| start.ends_with('/'));
+    let nearest = paths.iter().copied().find(has_suffix);
     let nearest = nearest.or_else(|| content::nearest(path, paths.len(), |at| paths[at]));
     Err(content::unknown(live, "file", path).hint(match nearest {
         Some(nearest) => format!("did you mean `{nearest}`?"),
@@ -109,9 +107,9 @@ fn find(live: &Arc<Live>, path: &str) -> Result<Part, Problem> {
 fn download(live: &Live, part: &Part) -> Response {
     let bytes = part.bytes();
     let length = bytes.len();
-    let piece = move |at| Ok::<_, Infallible>(bytes.slice(at..length.min(at + PIECE_BYTES)));
+    let chunk = move |at| Ok::<_, Infallible>(bytes.slice(at..length.min(at + CHUNK_BYTES)));
     let body =
-        Body::from_stream(futures::stream::iter((0..length).step_by(PIECE_BYTES).map(piece)));
+        Body::from_stream(futures::stream::iter((0..length).step_by(CHUNK_BYTES).map(chunk)));
     let version = [
         ("cairn-channel", live.channel().to_owned()),
         ("cairn-version", live.version().to_owned()),
@@ -119,5 +117,5 @@ fn download(live: &Live, part: &Part) -> Response {
         ("cairn-digest", live.digest().to_string()),
         ("cairn-staleness-ms", live.staleness_ms().to_string()),
     ];
-    (INERT, version, [(CONTENT_LENGTH, HeaderValue::from(length))], body).into_response()
+    (SECURITY_HEADERS, version, [(CONTENT_LENGTH, HeaderValue::from(length))], body).into_response()
 }

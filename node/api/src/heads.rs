@@ -10,11 +10,11 @@ use cairn_types::query::Path;
 
 use crate::Api;
 
-/// The announcement of a version that this agent holds (postcard of [`cairn_gossip::BundleHead`]): who signs
-/// a directive under a policy shows it.
+/// Returns the postcard-encoded [`cairn_gossip::BundleHead`] of a stored version. A directive that is signed
+/// under a policy embeds it in its delegation proof.
 ///
 /// # Errors
-/// 404 for a version that this agent does not hold.
+/// 404 if the version is not stored on this agent.
 pub async fn read(State(api): State<Api>, Path(digest): Path<Digest>) -> Result<Response, Problem> {
     let store = api.agent.store().clone();
     let heads = tokio::task::spawn_blocking(move || store.heads()).await;

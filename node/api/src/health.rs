@@ -16,16 +16,16 @@ pub struct Verbosity {
     verbose: Option<String>,
 }
 
-/// The process answers.
+/// Succeeds whenever the process is responsive.
 pub async fn live() -> &'static str {
     "ok\n"
 }
 
-/// Whether a last-good rule set answers reads on every channel. Never whether the coordinator is
-/// reachable: that is one of the lines that `?verbose` adds.
+/// Reports whether every channel has a live version. Coordinator reachability never affects readiness, and
+/// appears only with `?verbose`.
 ///
 /// # Errors
-/// 503 when it is not ready, with the same body as a success.
+/// 503 if the agent is not ready, with the same body format.
 pub async fn ready(
     State(api): State<Api>,
     Query(query): Query<Verbosity>,
@@ -33,11 +33,8 @@ pub async fn ready(
     respond(&api, query.verbose.is_some()).await
 }
 
-/// The same without details.
-///
-/// # Errors
-/// As [`ready`].
-pub async fn ready_briefly(State(api): State<Api>) -> Result<Response, Problem> {
+/// Like [`ready`], but ignores `?verbose`.
+pub async fn ready_plain(State(api): State<Api>) -> Result<Response, Problem> {
     respond(&api, false).await
 }
 
@@ -47,9 +44,9 @@ async fn respond(api: &Api, is_verbose: bool) -> Result<Response, Problem> {
         true => StatusCode::OK,
         false => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let word = if readiness.ready { "ok\n" } else { "not ready\n" };
+    let text = if readiness.ready { "ok\n" } else { "not ready\n" };
     Ok(match is_verbose {
         true => (status, Json(readiness)).into_response(),
-        false => (status, word).into_response(),
+        false => (status, text).into_response(),
     })
 }

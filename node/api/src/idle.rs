@@ -10,53 +10,52 @@ use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use tokio::sync::Notify;
 
-/// What [`Usage::silent`] is while a request is answered.
+/// The value of [`ConnectionState::idle_since`] while a request is in progress.
 const BUSY: u64 = 0;
 
 tokio::task_local! {
-    /// Of the connection that a task serves.
-    pub(super) static USAGE: Arc<Usage>;
+    /// The state of the connection that the current task serves.
+    pub(super) static CONNECTION_STATE: Arc<ConnectionState>;
 }
 
-/// The order in which the connections of one listener fall silent.
+/// State shared by a listener's connections, including the logical clock that orders them by idle time.
 #[derive(Debug)]
-struct Order {
-    next: AtomicU64,
-    fell_silent: Notify,
-    /// The streams and long polls that are open.
-    held_count: AtomicUsize,
+struct ListenerState {
+    clock: AtomicU64,
+    became_idle: Notify,
+    /// Number of open streams and long polls.
+    stream_count: AtomicUsize,
 }
 
-/// What a connection does once it speaks no HTTP any more.
-type Next = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// The future that takes over a connection after a protocol upgrade.
+type UpgradeTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Whether a connection is used, as its own task says.
-pub(super) struct Usage {
-    /// Since when it is silent, in that order.
-    silent: AtomicU64,
-    order: Arc<Order>,
+/// The idle state of one connection, updated by its task.
+pub(super) struct ConnectionState {
+    /// Logical time at which the connection became idle.
+    idle_since: AtomicU64,
+    listener: Arc<ListenerState>,
     close: Notify,
-    next: Mutex<Option<Next>>,
+    upgrade: Mutex<Option<UpgradeTask>>,
 }
 
-impl Usage {
-    /// Says what the connection does after the answer to this request, which is its last one.
-    pub(super) fn goes_on_with(&self, next: impl Future<Output = ()> + Send + 'static) {
-        *self.next.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::pin(next));
+impl ConnectionState {
+    /// Sets the future to run after the response to the current request, which ends HTTP on this connection.
+    pub(super) fn set_upgrade(&self, task: impl Future<Output = ()> + Send + 'static) {
+        *self.upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::pin(task));
     }
 
-    /// That, if anything.
-    pub(super) fn next(&self) -> Option<Next> {
-        self.next.lock().unwrap_or_else(PoisonError::into_inner).take()
+    pub(super) fn take_upgrade(&self) -> Option<UpgradeTask> {
+        self.upgrade.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    fn rests(&self) {
-        let place = self.order.next.fetch_add(1, Ordering::Relaxed);
-        self.silent.store(place, Ordering::Relaxed);
-        self.order.fell_silent.notify_one();
+    fn mark_idle(&self) {
+        let tick = self.listener.clock.fetch_add(1, Ordering::Relaxed);
+        self.idle_since.store(tick, Ordering::Relaxed);
+        self.listener.became_idle.notify_one();
     }
 
-    /// Completes when the connection is to end although its client says nothing.
+    /// Completes when the connection is evicted.
     pub(super) async fn closed(&self) {
         self.close.notified().await;
     }
@@ -64,86 +63,95 @@ impl Usage {
 
 /// The connections of one listener.
 pub(super) struct Connections {
-    open: Vec<Arc<Usage>>,
-    order: Arc<Order>,
+    open: Vec<Arc<ConnectionState>>,
+    listener: Arc<ListenerState>,
 }
 
 impl Connections {
     pub(super) fn new() -> Connections {
-        let (next, fell_silent) = (AtomicU64::new(BUSY + 1), Notify::new());
+        let (clock, became_idle) = (AtomicU64::new(BUSY + 1), Notify::new());
         Connections {
             open: Vec::new(),
-            order: Arc::new(Order { next, fell_silent, held_count: AtomicUsize::new(0) }),
+            listener: Arc::new(ListenerState {
+                clock,
+                became_idle,
+                stream_count: AtomicUsize::new(0),
+            }),
         }
     }
 
-    /// One more; it is silent until it asks something.
-    pub(super) fn add(&mut self) -> Arc<Usage> {
-        self.open.retain(|usage| Arc::strong_count(usage) > 1);
-        let (silent, order) = (AtomicU64::new(BUSY), self.order.clone());
-        let usage = Usage { silent, order, close: Notify::new(), next: Mutex::default() };
-        let usage = Arc::new(usage);
-        usage.rests();
-        self.open.push(usage.clone());
-        usage
+    /// Registers a connection, which is idle until its first request.
+    pub(super) fn add(&mut self) -> Arc<ConnectionState> {
+        self.open.retain(|state| Arc::strong_count(state) > 1);
+        let (idle_since, listener) = (AtomicU64::new(BUSY), self.listener.clone());
+        let state = ConnectionState {
+            idle_since,
+            listener,
+            close: Notify::new(),
+            upgrade: Mutex::default(),
+        };
+        let state = Arc::new(state);
+        state.mark_idle();
+        self.open.push(state.clone());
+        state
     }
 
-    /// Ends the connection that has been silent longest; waits until one is silent.
+    /// Evicts the longest-idle connection. Waits if all are busy.
     pub(super) async fn close_idle(&mut self) {
-        self.open.retain(|usage| Arc::strong_count(usage) > 1);
-        let silent = |usage: &&Arc<Usage>| usage.silent.load(Ordering::Relaxed);
+        self.open.retain(|state| Arc::strong_count(state) > 1);
+        let idle_since = |state: &&Arc<ConnectionState>| state.idle_since.load(Ordering::Relaxed);
         loop {
-            let idle = self.open.iter().filter(|usage| silent(usage) != BUSY);
-            if let Some(oldest) = idle.min_by_key(silent) {
+            let idle = self.open.iter().filter(|state| idle_since(state) != BUSY);
+            if let Some(oldest) = idle.min_by_key(idle_since) {
                 return oldest.close.notify_one();
             }
-            self.order.fell_silent.notified().await;
+            self.listener.became_idle.notified().await;
         }
     }
 }
 
-/// Held while a request is answered, to the last byte of its body.
-pub(super) struct Busy(Arc<Usage>);
+/// Marks a connection as busy until the last byte of the response is sent.
+pub(super) struct Busy(Arc<ConnectionState>);
 
 impl Busy {
-    pub(super) fn new(usage: Arc<Usage>) -> Busy {
-        usage.silent.store(BUSY, Ordering::Relaxed);
-        Busy(usage)
+    pub(super) fn new(state: Arc<ConnectionState>) -> Busy {
+        state.idle_since.store(BUSY, Ordering::Relaxed);
+        Busy(state)
     }
 }
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        self.0.rests();
+        self.0.mark_idle();
     }
 }
 
-/// The place of a stream or a long poll. They have fewer than there are connections, so that short requests are
+/// A permit for a stream or long poll. There are fewer permits than connections, so that short requests are
 /// always served.
-pub(super) struct Held(Arc<Order>);
+pub(super) struct StreamPermit(Arc<ListenerState>);
 
-impl Held {
-    /// `None` if `count_max` are taken on this listener.
-    pub(super) fn take(usage: &Usage, count_max: usize) -> Option<Held> {
-        let before = usage.order.held_count.fetch_add(1, Ordering::Relaxed);
-        Some(Held(usage.order.clone())).filter(|_| before < count_max)
+impl StreamPermit {
+    /// Returns `None` if `count_max` permits are in use on this listener.
+    pub(super) fn acquire(state: &ConnectionState, count_max: usize) -> Option<StreamPermit> {
+        let before = state.listener.stream_count.fetch_add(1, Ordering::Relaxed);
+        Some(StreamPermit(state.listener.clone())).filter(|_| before < count_max)
     }
 }
 
-impl Drop for Held {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
-        self.0.held_count.fetch_sub(1, Ordering::Relaxed);
+        self.0.stream_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// The body of an answer.
-pub(super) struct Answer {
+/// A response body that holds its guards until it is dropped.
+pub(super) struct GuardedBody {
     pub(super) body: Body,
     pub(super) _busy: Busy,
-    pub(super) _held: Option<Held>,
+    pub(super) _permit: Option<StreamPermit>,
 }
 
-impl hyper::body::Body for Answer {
+impl hyper::body::Body for GuardedBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -11,21 +11,22 @@ use cairn_types::problem::Problem;
 
 use crate::{Api, body};
 
-/// Body: a signed list, as it lies in `keys.list`. 200 also when the agent has a later one.
+/// Installs a signed key list in the format of `keys.list`. Also responds with 200 if the agent already has a
+/// newer list.
 ///
 /// # Errors
-/// 422 when the list is not to be believed, 500 when it is in force and could not be kept.
-pub async fn renew(
+/// 422 if verification fails, 500 if the list took effect but could not be saved.
+pub async fn install(
     State(api): State<Api>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
     let list = body::read(&headers, body, KEY_LIST_BYTES_MAX).await?;
-    let renewed = api.agent.renew_keys(list).await.map_err(|error| refused(&error))?;
+    let renewed = api.agent.renew_keys(list).await.map_err(|error| to_problem(&error))?;
     Ok(Json(renewed).into_response())
 }
 
-fn refused(error: &RenewKeysError) -> Problem {
+fn to_problem(error: &RenewKeysError) -> Problem {
     let (status, code, title) = match error {
         RenewKeysError::Refused(_) => {
             (StatusCode::UNPROCESSABLE_ENTITY, "keys-refused", "the key list was refused")

@@ -16,24 +16,26 @@ use serde::Deserialize;
 use crate::stored::Rules;
 use crate::{Api, body};
 
-/// Largest body: a record that shows the one which it ends, with both signatures.
+/// Maximum body size: a record that embeds the record it ends, with both signatures.
 const BODY_BYTES_MAX: usize = 2 * KILL_BYTES_MAX + 512;
 
-/// Query of the read.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct KillsQuery {
     channel: Option<String>,
 }
 
-/// Every record of the cluster, or those of one channel.
+/// Lists the kill switches of the cluster, or of one channel.
 ///
 /// # Errors
 /// 404 for a channel that this agent does not serve.
-pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<Response, Problem> {
-    let channel = match which.channel.as_deref() {
+pub async fn list(
+    State(api): State<Api>,
+    Query(query): Query<KillsQuery>,
+) -> Result<Response, Problem> {
+    let channel = match query.channel.as_deref() {
         None => None,
-        named => Some(api.operated(named).await?),
+        requested => Some(api.managed_channel(requested).await?),
     };
     let kills = api.agent.kills(channel).await.map_err(Problem::stopped)?;
     let fragments = match channel {
@@ -45,14 +47,14 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
     Ok(Json(Kills { kills, names, fragments }).into_response())
 }
 
-/// The rules of the version that this agent serves. Without one, those of the channel's recorded version, and
-/// during a rollout also of its baseline.
+/// Returns the rules of the version that this agent serves. If it serves none, uses the channel's recorded
+/// version and, during a rollout, also its baseline.
 async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
     if let Some(live) = api.agent.live(channel) {
         return Ok(live.rules_by_fragment().collect());
     }
-    let now = api.recorded(channel).await?;
-    let versions = now.digest.into_iter().chain(now.rollout.map(|rollout| rollout.from.digest));
+    let state = api.channel_state(channel).await?;
+    let versions = state.digest.into_iter().chain(state.rollout.map(|rollout| rollout.from.digest));
     let (store, names) = (api.agent.store().clone(), api.rule_names.clone());
     let read = tokio::task::spawn_blocking(move || {
         let mut all = Rules::new();
@@ -66,12 +68,13 @@ async fn rules(api: &Api, channel: &str) -> Result<Rules, Problem> {
     read.await.map_err(Problem::stopped)
 }
 
-/// Body: the record as an operator signed it. 200 once it is in force here and on its way to all.
+/// Accepts a kill switch record signed by an operator. Responds with 200 once it is in effect locally and is
+/// being gossiped.
 ///
 /// # Errors
-/// 400 for what is no record, 403 when it is not to be believed, 404 for a channel that this agent does not serve, 409 when
-/// somebody else was faster.
-pub async fn switch(
+/// 400 for a malformed record, 403 if verification fails, 404 for an unknown channel, 409 after a concurrent
+/// change.
+pub async fn submit(
     State(api): State<Api>,
     headers: HeaderMap,
     body: Body,
@@ -80,7 +83,7 @@ pub async fn switch(
     let signed = Notice { kind: Notice::KILL, body };
     let register = api.agent.verifier().kill(&signed).map_err(|fault| match fault {
         Fault::KeyNotAllowed { .. } | Fault::BadSignature { .. } => {
-            refused(&KillError::Refused { reason: fault.to_string() })
+            to_problem(&KillError::Refused { reason: fault.to_string() })
         }
         _ => Problem::bad(
             "bad-kill",
@@ -89,13 +92,13 @@ pub async fn switch(
         )
         .hint("use `cairn kill` or `cairn unkill` from the same Cairn version as the agent"),
     })?;
-    api.operated(Some(&register.effective().channel)).await?;
-    let kill = api.agent.kill(signed).await.map_err(|error| refused(&error))?;
+    api.managed_channel(Some(&register.effective().channel)).await?;
+    let kill = api.agent.kill(signed).await.map_err(|error| to_problem(&error))?;
     let (channel, rule, off, counter) = (kill.channel, kill.rule, kill.off, kill.counter);
     Ok(Json(KillResponse { channel, rule, off, counter }).into_response())
 }
 
-fn refused(error: &KillError) -> Problem {
+fn to_problem(error: &KillError) -> Problem {
     let (status, code) = match error {
         KillError::Refused { .. } => (StatusCode::FORBIDDEN, "kill-refused"),
         KillError::Superseded { .. } => (StatusCode::CONFLICT, "conflict"),
@@ -105,3 +108,7 @@ fn refused(error: &KillError) -> Problem {
         .detail(error.to_string())
         .hint(error.hint())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::KillsQuery as Which;

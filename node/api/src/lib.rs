@@ -14,8 +14,6 @@
 )]
 
 pub mod access;
-mod arrival;
-pub mod aside;
 pub mod body;
 pub mod bundle;
 pub mod bundles;
@@ -24,6 +22,7 @@ mod connections;
 pub mod consumers;
 pub mod content;
 pub mod cursor;
+pub mod dead_letters;
 pub mod etag;
 pub mod evaluate;
 pub mod events;
@@ -52,6 +51,7 @@ mod stored;
 pub mod surveys;
 pub mod tables;
 mod trace;
+mod upload_body;
 pub mod versions;
 pub mod wait;
 
@@ -69,25 +69,25 @@ use tokio::sync::watch;
 pub use routes::{probes, router};
 pub use server::{ApiConfig, ApiError, ApiServer};
 
-/// What every handler sees.
+/// The state shared by all handlers.
 #[derive(Clone)]
 pub struct Api {
-    /// The agent that answers.
     pub agent: AgentHandle,
-    /// Turns true when the server stops: whoever holds an answer back gives it now.
+    /// Becomes true at shutdown, so that long polls respond immediately.
     pub stopping: watch::Receiver<bool>,
     rule_names: Arc<stored::RuleNames>,
 }
 
 impl Api {
-    /// The name of the channel that a request means: the one it names, else the only one.
+    /// Resolves a request's channel, which defaults to the only served channel.
     ///
     /// # Errors
-    /// 400 when there are several and none is named, 404 when this agent does not serve it.
-    pub fn channel<'a>(&'a self, named: Option<&'a str>) -> Result<&'a str, Problem> {
+    /// 400 if the request names no channel and there are several, 404 if this agent does not serve the
+    /// channel.
+    pub fn channel<'a>(&'a self, requested: Option<&'a str>) -> Result<&'a str, Problem> {
         let channels = self.agent.channels();
         let known = || channels.iter().map(String::as_str);
-        match (named, channels) {
+        match (requested, channels) {
             (_, []) => Err(Problem::missing(
                 "unknown-channel",
                 "this agent does not serve the channel",
@@ -111,14 +111,14 @@ impl Api {
         }
     }
 
-    /// The channel that an operator's request means. A controller also takes those that it does not serve, if
-    /// they have a record or another node serves them.
-    ///
-    /// # Errors
-    /// As [`Api::channel`].
-    pub async fn operated<'a>(&'a self, named: Option<&'a str>) -> Result<&'a str, Problem> {
-        let served = self.channel(named);
-        let Some(name) = named.filter(|_| served.is_err() && self.agent.is_controller()) else {
+    /// Like [`Api::channel`], for operator requests. A controller also accepts a channel that it does not
+    /// serve, if the channel has a record or another node serves it.
+    pub async fn managed_channel<'a>(
+        &'a self,
+        requested: Option<&'a str>,
+    ) -> Result<&'a str, Problem> {
+        let served = self.channel(requested);
+        let Some(name) = requested.filter(|_| served.is_err() && self.agent.is_controller()) else {
             return served;
         };
         let status = self.agent.status().await.map_err(Problem::stopped)?;
@@ -134,10 +134,10 @@ impl Api {
         })
     }
 
-    /// As [`Api::operated`], but a controller without a channel defaults to the fleet's only one.
-    async fn operated_or_only(&self, named: Option<&str>) -> Result<String, Problem> {
-        if named.is_some() || !self.agent.channels().is_empty() {
-            return self.operated(named).await.map(str::to_owned);
+    /// Like [`Api::managed_channel`], but a controller that serves no channel defaults to the fleet's only channel.
+    async fn managed_or_default(&self, requested: Option<&str>) -> Result<String, Problem> {
+        if requested.is_some() || !self.agent.channels().is_empty() {
+            return self.managed_channel(requested).await.map(str::to_owned);
         }
         let status = self.agent.status().await.map_err(Problem::stopped)?;
         let known = self.agent.channel_views().await.map_err(Problem::stopped)?;
@@ -156,16 +156,17 @@ impl Api {
         }
     }
 
-    /// The recorded state of a channel, which this agent need not serve.
-    async fn recorded(&self, channel: &str) -> Result<Channel, Problem> {
+    /// Returns the recorded state of a channel, which this agent need not serve.
+    async fn channel_state(&self, channel: &str) -> Result<Channel, Problem> {
         let record = self.agent.channel_record(channel).await.map_err(Problem::stopped)?;
         Channel::of(channel, record.as_ref())
     }
 
-    /// Checks a channel of events: this agent serves it, or the fleet has a record of it.
+    /// Checks that this agent serves an event's channel, or that the fleet has a record of it.
     ///
     /// # Errors
-    /// 404 otherwise: with a mistyped name, events would reach nobody. 503 while the agent cannot know.
+    /// 404 otherwise, because events on a mistyped channel would reach no consumer. 503 until the agent has
+    /// synchronized.
     pub async fn check_event_channel(&self, name: &str) -> Result<EventChannel, Problem> {
         let (served, known) = (
             self.agent.channels(),
@@ -179,21 +180,21 @@ impl Api {
             return Err(Problem::of(StatusCode::SERVICE_UNAVAILABLE, "unavailable", title)
                 .hint("retry; if this persists, check the agent's seeds"));
         }
-        let shown: String = name.chars().take(128).collect();
+        let truncated: String = name.chars().take(128).collect();
         Err(Problem::missing(
             "unknown-channel",
             "this agent does not know the channel",
-            format!("channel `{shown}`"),
+            format!("channel `{truncated}`"),
         )
         .hint(suggest::hint(name, served.iter().map(String::as_str))))
     }
 
-    /// What answers reads on a channel.
+    /// Returns a channel's live version.
     ///
     /// # Errors
     /// As [`Api::channel`]; 503 before the first activation.
-    pub fn live(&self, named: Option<&str>) -> Result<Arc<Live>, Problem> {
-        let channel = self.channel(named)?;
+    pub fn live(&self, requested: Option<&str>) -> Result<Arc<Live>, Problem> {
+        let channel = self.channel(requested)?;
         self.agent.live(channel).ok_or_else(|| {
             Problem::of(StatusCode::SERVICE_UNAVAILABLE, "nothing-live", "no version is live yet")
                 .detail(format!("channel `{channel}` has never been activated on this node"))
@@ -204,7 +205,11 @@ impl Api {
     /// Completes when the server stops.
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.clone();
-        // An error means that the server is gone already.
+        // An error means that the server has already stopped.
         let _ = stopping.wait_for(|stopping| *stopping).await;
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::dead_letters as aside;

@@ -32,21 +32,21 @@ use serde_json::value::RawValue;
 
 use crate::{Api, body, etag};
 
-/// Behind the name of a rule: all that it decides instead of whether it fires.
+/// Key suffix that selects a rule's outcomes instead of whether it fires.
 const OUTCOMES: &str = ".outcomes";
 
-/// Body of both requests. Providers send what their own SDK merged, which is more than a flag needs.
+/// The body of both requests. Providers send their SDK's merged context, which may have unrelated attributes.
 #[derive(Debug, Default, Deserialize)]
-struct Asked {
+struct FlagRequest {
     #[serde(default)]
     context: BTreeMap<String, Box<RawValue>>,
 }
 
-/// One flag's value, and how it came about.
+/// The result of evaluating one flag.
 #[derive(Debug, Serialize)]
 struct Flag {
     key: String,
-    value: Decided,
+    value: FlagValue,
     reason: &'static str,
     variant: &'static str,
     metadata: Metadata,
@@ -54,7 +54,7 @@ struct Flag {
 
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Decided {
+enum FlagValue {
     Param(ParamValue),
     /// OFREP has no array type.
     List {
@@ -76,7 +76,7 @@ struct Flags {
     flags: Vec<Flag>,
 }
 
-/// Why there is no value, in the protocol's words.
+/// An OFREP error response.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Failure {
@@ -99,7 +99,7 @@ impl Failure {
         Failure::context(format!("{error}{hint}"))
     }
 
-    /// What keeps an agent from answering anything.
+    /// Converts an error that affects the whole request.
     fn of_request(problem: &Problem) -> Failure {
         let hint = problem.hint.iter().map(|hint| format!("; {hint}"));
         let error_details = hint.fold(problem.to_string(), |all, hint| all + &hint);
@@ -110,26 +110,26 @@ impl Failure {
         Failure { key: String::new(), error_code, error_details, status }
     }
 
-    fn answer(self, key: &str) -> Response {
+    fn respond(self, key: &str) -> Response {
         let status = self.status;
         (status, Json(Failure { key: key.to_owned(), ..self })).into_response()
     }
 }
 
-/// What a context says of itself, and the rest of it.
-struct Circumstances {
+/// An OFREP evaluation context: the parsed `cairn.…` inputs, and the raw attributes.
+struct FlagContext {
     channel: Option<String>,
     request: EvalRequest,
     attributes: BTreeMap<String, Box<RawValue>>,
 }
 
-impl Circumstances {
-    fn read(bytes: &[u8]) -> Result<Circumstances, Failure> {
-        let asked = match bytes.trim_ascii() {
-            [] => Asked::default(),
+impl FlagContext {
+    fn read(bytes: &[u8]) -> Result<FlagContext, Failure> {
+        let parsed = match bytes.trim_ascii() {
+            [] => FlagRequest::default(),
             some => from_json(some).map_err(|problem| Failure::of_request(&problem))?,
         };
-        let attributes = asked.context;
+        let attributes = parsed.context;
         let text = |name: &str| match attributes.get(name) {
             None => Ok(None),
             Some(raw) => serde_json::from_str::<Option<String>>(raw.get())
@@ -142,13 +142,14 @@ impl Circumstances {
         let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let request = EvalRequest {
             player,
-            // So that chance differs from player to player, and a flag stays what it is.
+            // Seeding with the player varies random draws between players, and keeps each player's flag
+            // stable.
             seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
             now_ms: now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX)),
             location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
             ..EvalRequest::default()
         };
-        Ok(Circumstances { channel: text("cairn.channel")?, request, attributes })
+        Ok(FlagContext { channel: text("cairn.channel")?, request, attributes })
     }
 
     fn live(&self, api: &Api) -> Result<std::sync::Arc<Live>, Failure> {
@@ -160,11 +161,11 @@ impl Circumstances {
         })
     }
 
-    /// What this trigger's fields are here, those that are missing left out.
+    /// Returns the attributes that are fields of the trigger.
     fn fields_of(&self, live: &Live, on: On) -> BTreeMap<String, Box<RawValue>> {
         let On::Trigger(trigger) = on else { return BTreeMap::new() };
-        let given = |name: &str| Some((name.to_owned(), self.attributes.get(name)?.clone()));
-        live.image().fields(trigger).filter_map(|field| given(field.name)).collect()
+        let lookup = |name: &str| Some((name.to_owned(), self.attributes.get(name)?.clone()));
+        live.image().fields(trigger).filter_map(|field| lookup(field.name)).collect()
     }
 
     fn request(&self, live: &Live, on: On) -> Result<EvalRequest, Failure> {
@@ -182,48 +183,48 @@ fn attribute<T: DeserializeOwned>(
     value.map_err(|error| Failure::context(format!("`{name}`: {error}")))
 }
 
-/// One flag.
-pub async fn one(
+/// Evaluates one flag.
+pub async fn single(
     State(api): State<Api>,
     Path(key): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Response {
-    let answer = async {
+    let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
-        let at = Circumstances::read(&bytes)?;
-        let live = at.live(&api)?;
-        let scope = live.scope(&at.request.location);
+        let ctx = FlagContext::read(&bytes)?;
+        let live = ctx.live(&api)?;
+        let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
         let flag = match live.param(&key, &scope) {
             Some(param) => Ok(of_param(param, metadata(&live))),
-            None => of_rule(&live, &key, &at),
+            None => of_rule(&live, &key, &ctx),
         };
         // A missing key may have been a parameter or a rule, so both share one error rate.
         let is_missing = matches!(&flag, Err(failure) if failure.status == StatusCode::NOT_FOUND);
         live.count_read(Read::Param, &key, (!is_missing).then_some(()));
         flag
     };
-    match answer.await {
+    match result.await {
         Ok(flag) => Json(flag).into_response(),
-        Err(failure) => failure.answer(&key),
+        Err(failure) => failure.respond(&key),
     }
 }
 
-/// Every parameter, and every rule whose trigger's fields are all in the context. The `ETag` is of the
-/// answer, since time and context have a say in it.
-pub async fn all(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
-    let answer = async {
+/// Evaluates every parameter, and every rule whose trigger fields are all in the context. The `ETag` hashes
+/// the response, which also depends on the time and the context.
+pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
+    let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::of_request(&problem))?;
-        let at = Circumstances::read(&bytes)?;
-        let live = at.live(&api)?;
-        let scope = live.scope(&at.request.location);
+        let ctx = FlagContext::read(&bytes)?;
+        let live = ctx.live(&api)?;
+        let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::of_evaluation(&error))?;
-        Ok::<_, Failure>(flags(&live, &scope, &at))
+        Ok::<_, Failure>(flags(&live, &scope, &ctx))
     };
-    let flags = match answer.await {
+    let flags = match result.await {
         Ok(flags) => serde_json::to_vec(&Flags { flags }).unwrap_or_default(),
         Err(failure) => return (failure.status, Json(failure)).into_response(),
     };
@@ -245,13 +246,13 @@ fn of_param(param: ParamInfo, metadata: Metadata) -> Flag {
     let reason = if param.overrides.is_empty() { "STATIC" } else { "TARGETING_MATCH" };
     let variant = param.origin.word();
     let value = match param.value {
-        one @ ParamValue::One(_) => Decided::Param(one),
-        items @ ParamValue::List(_) => Decided::List { items },
+        one @ ParamValue::One(_) => FlagValue::Param(one),
+        items @ ParamValue::List(_) => FlagValue::List { items },
     };
     Flag { key: param.name, value, reason, variant, metadata }
 }
 
-fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> {
+fn of_rule(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure> {
     let name = key.strip_suffix(OUTCOMES).unwrap_or(key);
     let rules = live.fragments().iter().flat_map(|meta| meta.rules.iter().map(move |r| (meta, r)));
     let Some((fragment, _)) = rules.clone().find(|(_, rule)| rule.name == name) else {
@@ -262,9 +263,10 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
         let (key, status) = (String::new(), StatusCode::NOT_FOUND);
         return Err(Failure { key, error_code: "FLAG_NOT_FOUND", error_details, status });
     };
-    // A rule that is off answers whoever asks, also with a context that does not fit.
-    let is_off = [fragment.name.as_str(), name].into_iter().any(|name| live.kills().contains(name));
-    let evaluated = match is_off {
+    // A disabled rule has a result even if the context is invalid.
+    let is_disabled =
+        [fragment.name.as_str(), name].into_iter().any(|name| live.kills().contains(name));
+    let evaluated = match is_disabled {
         true => Evaluated {
             fired: Vec::new(),
             disabled: vec![name],
@@ -273,24 +275,24 @@ fn of_rule(live: &Live, key: &str, at: &Circumstances) -> Result<Flag, Failure> 
             unknown_pity: Vec::new(),
         },
         false => {
-            let request = at.request(live, fragment.on)?;
+            let request = ctx.request(live, fragment.on)?;
             let request = EvalRequest { rule: Some(name.to_owned()), ..request };
-            let answer = live.evaluate(&[request]).into_iter().next();
-            let answer = answer
+            let result = live.evaluate(&[request]).into_iter().next();
+            let result = result
                 .ok_or_else(|| Failure::context("the evaluation returned no result".to_owned()))?;
-            answer.map_err(|error| Failure::of_evaluation(&error))?
+            result.map_err(|error| Failure::of_evaluation(&error))?
         }
     };
-    let (reason, variant) = reason(is_off, !evaluated.fired.is_empty());
+    let (reason, variant) = reason(is_disabled, !evaluated.fired.is_empty());
     let value = match name == key {
-        true => Decided::Fired(!evaluated.fired.is_empty()),
-        false => Decided::Outcomes(Box::new(Outcome::from(evaluated))),
+        true => FlagValue::Fired(!evaluated.fired.is_empty()),
+        false => FlagValue::Outcomes(Box::new(Outcome::from(evaluated))),
     };
     Ok(Flag { key: key.to_owned(), value, reason, variant, metadata: metadata(live) })
 }
 
-fn reason(is_off: bool, fires: bool) -> (&'static str, &'static str) {
-    match (is_off, fires) {
+fn reason(is_disabled: bool, fires: bool) -> (&'static str, &'static str) {
+    match (is_disabled, fires) {
         // On `DISABLED` the Go and Ruby providers return the caller's default, which may be true. The Python
         // provider rejects custom reasons.
         (true, _) => ("STATIC", "off"),
@@ -299,23 +301,23 @@ fn reason(is_off: bool, fires: bool) -> (&'static str, &'static str) {
     }
 }
 
-fn flags(live: &Live, scope: &Scope, at: &Circumstances) -> Vec<Flag> {
+fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
     let metadata = metadata(live);
     let mut flags: Vec<Flag> =
         live.params(scope).into_iter().map(|param| of_param(param, metadata.clone())).collect();
     let image = live.image();
     for trigger in 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX) {
         let on = On::Trigger(trigger);
-        let Some(about) = image.trigger(trigger) else { continue };
-        let on_it = live.fragments().iter().filter(|meta| meta.on == on);
+        let Some(info) = image.trigger(trigger) else { continue };
+        let matching = live.fragments().iter().filter(|meta| meta.on == on);
         let rules: Vec<&str> =
-            on_it.flat_map(|meta| &meta.rules).map(|rule| rule.name.as_str()).collect();
-        if rules.is_empty() || at.fields_of(live, on).len() < about.field_count {
+            matching.flat_map(|meta| &meta.rules).map(|rule| rule.name.as_str()).collect();
+        if rules.is_empty() || ctx.fields_of(live, on).len() < info.field_count {
             continue;
         }
-        // What is called like a field may be something else, or be meant for another trigger.
-        let Ok(request) = at.request(live, on) else { continue };
-        let request = EvalRequest { trigger: Some(about.name.to_owned()), ..request };
+        // An attribute with a field's name may be unrelated, or meant for another trigger.
+        let Ok(request) = ctx.request(live, on) else { continue };
+        let request = EvalRequest { trigger: Some(info.name.to_owned()), ..request };
         let Some(Ok(evaluated)) = live.evaluate(&[request]).into_iter().next() else { continue };
         for name in rules {
             if image.param_index(name).is_some() || live.content().param(name).is_some() {
@@ -324,7 +326,7 @@ fn flags(live: &Live, scope: &Scope, at: &Circumstances) -> Vec<Flag> {
             let has = |names: &[&str]| names.contains(&name);
             let fires = has(&evaluated.fired);
             let (reason, variant) = reason(has(&evaluated.disabled), fires);
-            let (key, value) = (name.to_owned(), Decided::Fired(fires));
+            let (key, value) = (name.to_owned(), FlagValue::Fired(fires));
             flags.push(Flag { key, value, reason, variant, metadata: metadata.clone() });
         }
     }

@@ -20,23 +20,21 @@ use crate::etag::{self, Read};
 use crate::served::Scope;
 use crate::{Api, wait};
 
-/// Query of both reads.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct ParamsQuery {
     channel: Option<String>,
     wait: Option<String>,
     zone: Option<String>,
     shard: Option<String>,
 }
 
-/// One parameter.
 #[derive(Debug, Serialize)]
 struct Param {
     #[serde(flatten)]
     ty: JsonType,
     value: ParamValue,
-    /// What decided the value: `default`, `zone`, `shard`, `zone and shard`.
+    /// Source of the value: `default`, `zone`, `shard` or `zone and shard`.
     origin: &'static str,
     default: ParamValue,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -64,7 +62,7 @@ struct List {
 }
 
 #[derive(Debug, Serialize)]
-struct One {
+struct ParamResponse {
     #[serde(flatten)]
     served: Served,
     #[serde(flatten)]
@@ -92,36 +90,37 @@ impl Param {
     }
 }
 
-/// All parameters, conditional and held back like `/v1/ruleset`.
+/// Lists all parameters. Supports conditional requests and long polling like `/v1/ruleset`.
 ///
 /// # Errors
 /// See [`Api::live`].
 pub async fn list(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ParamsQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let show = |live: &Live, at: &cairn_sdk::Scope| {
-        let params = live.params(at).into_iter();
+    let render = |live: &Live, resolved: &cairn_sdk::Scope| {
+        let params = live.params(resolved).into_iter();
         let params = params.map(|info| (info.name.clone(), Param::of(info))).collect();
-        let (served, scope) = (live.served(), Scope::of(at));
+        let (served, scope) = (live.served(), Scope::of(resolved));
         Ok(Json(List { served, scope, params }).into_response())
     };
-    answer(&api, &which, &headers, show).await
+    respond(&api, &query, &headers, render).await
 }
 
-/// One parameter.
+/// Returns one parameter.
 ///
 /// # Errors
 /// 404 with the nearest name.
 pub async fn read(
     State(api): State<Api>,
     Path(name): Path<String>,
-    Query(which): Query<Which>,
+    Query(query): Query<ParamsQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let show = |live: &Live, at: &cairn_sdk::Scope| {
-        let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, at)) else {
+    let render = |live: &Live, resolved: &cairn_sdk::Scope| {
+        let Some(info) = live.count_read(report::Read::Param, &name, live.param(&name, resolved))
+        else {
             return Err(Problem::missing(
                 "unknown-param",
                 "unknown parameter",
@@ -129,35 +128,39 @@ pub async fn read(
             )
             .hint(suggest::hint(&name, live.param_names())));
         };
-        let (served, scope) = (live.served(), Scope::of(at));
-        let body = One { served, scope, name: info.name.clone(), param: Param::of(info) };
+        let (served, scope) = (live.served(), Scope::of(resolved));
+        let body = ParamResponse { served, scope, name: info.name.clone(), param: Param::of(info) };
         Ok(Json(body).into_response())
     };
-    answer(&api, &which, &headers, show).await
+    respond(&api, &query, &headers, render).await
 }
 
-async fn answer(
+async fn respond(
     api: &Api,
-    which: &Which,
+    query: &ParamsQuery,
     headers: &HeaderMap,
-    show: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response, Problem>,
+    render: impl Fn(&Live, &cairn_sdk::Scope) -> Result<Response, Problem>,
 ) -> Result<Response, Problem> {
-    let hold = wait::parse(which.wait.as_deref())?;
-    let channel = which.channel.as_deref();
-    let place = Location { zone: which.zone.clone(), shard: which.shard.clone() };
-    let scope = |live: &Live| match live.scope(&place) {
+    let max_wait = wait::parse(query.wait.as_deref())?;
+    let channel = query.channel.as_deref();
+    let location = Location { zone: query.zone.clone(), shard: query.shard.clone() };
+    let scope = |live: &Live| match live.scope(&location) {
         Ok(scope) => Ok(scope.into_owned()),
         Err(error) => {
             let mut problem = eval_problem(&error);
-            // In the query there is no request around it.
+            // A query parameter is not nested in a request, so strip the leading dot.
             problem.location.field = error.field().map(|field| field.replacen('.', "", 1));
             Err(problem)
         }
     };
-    // One zone must never be taken for another, by a cache or by a client.
+    // The tag includes the scope, so that caches and clients never confuse two zones.
     let tag = |live: &Live| Ok(live.etag_at(&scope(live)?));
-    Ok(match etag::changed(api, channel, headers, hold, tag).await? {
-        Read::Changed(live, tag) => etag::tagged(show(&live, &scope(&live)?)?, &tag),
+    Ok(match etag::changed(api, channel, headers, max_wait, tag).await? {
+        Read::Changed(live, tag) => etag::tagged(render(&live, &scope(&live)?)?, &tag),
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ParamsQuery as Which;

@@ -18,13 +18,12 @@ use serde::Serialize;
 
 use crate::{Api, body, cursor};
 
-/// How long a publish waits for its level when the client names no time.
+/// Default timeout for reaching the requested durability level.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest that a publish waits.
 const PUBLISH_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 const IDEMPOTENCY_SCOPE: &str = "idempotency-scope";
-/// Most bytes of a batch's idempotency key: each event's index and the count are appended to it.
+/// Maximum size of a batch's idempotency key, which leaves space for the appended event index and count.
 const BATCH_KEY_BYTES_MAX: usize = IDEMPOTENCY_BYTES_MAX - 8;
 
 /// The options that the events of one request share.
@@ -90,12 +89,12 @@ impl Settings {
     }
 }
 
-/// Publishes one event. Returns once it is as durable as was asked: 201 the first time, 200 for a retry with the
-/// same `Idempotency-Key`.
+/// Publishes one event, and waits for the requested durability level. Responds with 201, or with 200 for a
+/// retry with the same `Idempotency-Key`.
 ///
 /// # Errors
-/// 503 if it was not stored and may be retried; 504 if the outcome is unknown.
-pub async fn one(
+/// 503 if the event was not stored and may be retried, 504 if the outcome is unknown.
+pub async fn single(
     State(api): State<Api>,
     headers: HeaderMap,
     body: Body,
@@ -108,16 +107,16 @@ pub async fn one(
     }
     let event =
         settings.event(BatchEvent { topic, channel, payload, key }, settings.idempotency.clone());
-    let published = api.agent.publish_event(event.clone()).await.map_err(refused)?;
+    let published = api.agent.publish_event(event.clone()).await.map_err(to_problem)?;
     check_retry(&api, &event, &published).await?;
     let Published { id, level, repeated, .. } = published;
     Ok(accepted(&Accepted { id: id.to_string(), level: show_level(level), repeated }, repeated))
 }
 
-/// Publishes several events in order, with one write. An invalid one refuses them all.
+/// Publishes several events in order, with one write. An invalid event rejects the whole batch.
 ///
 /// # Errors
-/// As [`one`]. After a 504 some may be stored, and a retry with the same key stores the others.
+/// As [`single`]. After a 504 some events may be stored, and a retry with the same key stores the rest.
 pub async fn batch(
     State(api): State<Api>,
     headers: HeaderMap,
@@ -137,13 +136,13 @@ pub async fn batch(
     let (events, mut all) = (events.items("events")?, Vec::new());
     let count = events.len();
     for (index, event) in events.into_iter().enumerate() {
-        // No header holds a NUL, so this is not the key of a single event. Without the count, a longer batch under a
-        // used key would be refused for its first events and publish the others.
+        // Headers cannot contain NUL, so this key cannot collide with a single event's. Without the count, a
+        // longer batch under a used key would be rejected for its first events and still publish the others.
         let event = settings.event(
             event,
             settings.idempotency.as_ref().map(|key| format!("{key}\0{index}/{count}")),
         );
-        event.check().map_err(|error| refused(error).field(format!("events[{index}]")))?;
+        event.check().map_err(|error| to_problem(error).field(format!("events[{index}]")))?;
         let is_checked =
             all.last().is_some_and(|last: &PublishEvent| last.channel == event.channel);
         if let Some(channel) = event.channel.as_ref().filter(|_| !is_checked) {
@@ -153,7 +152,7 @@ pub async fn batch(
         all.push(event);
     }
     let retried = if settings.idempotency.is_some() { all.clone() } else { Vec::new() };
-    let published = api.agent.publish_events(all).await.map_err(refused)?;
+    let published = api.agent.publish_events(all).await.map_err(to_problem)?;
     for (index, (event, published)) in retried.iter().zip(&published).enumerate() {
         check_retry(&api, event, published)
             .await
@@ -175,13 +174,14 @@ async fn check_channel(api: &Api, channel: &str) -> Result<(), Problem> {
     .hint("upgrade them, or publish without a channel"))
 }
 
-fn accepted(answer: &impl Serialize, is_repeated: bool) -> Response {
-    let mut response = body::answer(answer);
+fn accepted(value: &impl Serialize, is_repeated: bool) -> Response {
+    let mut response = body::json_response(value);
     *response.status_mut() = if is_repeated { StatusCode::OK } else { StatusCode::CREATED };
     response
 }
 
-/// Refuses a retry that differs from the first attempt. One that this agent does not hold cannot be compared.
+/// Rejects a retry that differs from the original event. The check is skipped if this agent does not store
+/// the original.
 async fn check_retry(
     api: &Api,
     retry: &PublishEvent,
@@ -201,10 +201,10 @@ async fn check_retry(
         .map_or(Ok(()), |first| Err(reused(&published.id.to_string(), &first.topic)))
 }
 
-/// Whether two payloads say the same: a client may write the fields of a retry in another order.
-fn is_same(one: &[u8], other: &[u8]) -> bool {
+/// Returns whether two payloads are equal as bytes or as JSON. A client may reorder fields in a retry.
+fn is_same(left: &[u8], right: &[u8]) -> bool {
     let read = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
-    one == other || read(one).is_some_and(|one| Some(one) == read(other))
+    left == right || read(left).is_some_and(|left| Some(left) == read(right))
 }
 
 fn reused(first: &str, topic: &str) -> Problem {
@@ -216,7 +216,7 @@ fn reused(first: &str, topic: &str) -> Problem {
         .hint("use a unique key for each event, and reuse it only for retries of that event")
 }
 
-fn refused(error: PublishError) -> Problem {
+fn to_problem(error: PublishError) -> Problem {
     let (status, code) = match &error {
         PublishError::Limit { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
         PublishError::Refused { .. } => (StatusCode::BAD_REQUEST, "event-refused"),
@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_retry_may_write_its_payload_in_another_way() {
+    fn payloads_compare_as_json() {
         assert!(is_same(b"", b"") && is_same(b"\xff", b"\xff"));
         assert!(is_same(br#"{"a":1,"b":[2]}"#, br#"{ "b": [2], "a": 1 }"#));
         for other in [&br#"{"a":2,"b":[2]}"#[..], b"", b"\xff"] {

@@ -11,10 +11,10 @@ use cairn_types::problem::Problem;
 
 use crate::{Api, body};
 
-/// The longest wait for the disk.
+/// Timeout for the disk write.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Answers with 204 once the receipt is on this node's disk, and on its way to the others.
+/// Responds with 204 once the receipt is on this node's disk and is being gossiped.
 ///
 /// # Errors
 /// 400 for a malformed receipt, 403 for a wrong signature, 409 if it was not stored.

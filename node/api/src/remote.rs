@@ -13,21 +13,19 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::connections::{self, Limits};
 
-/// Connections at once. [`Limits`] allows more: the rest is for this machine, whatever comes from
-/// outside.
+/// Maximum number of remote connections. The rest of [`Limits`] is reserved for local clients.
 const COUNT_MAX: usize = 896;
-/// Streams and long polls on the listener, beyond which one from outside is refused.
-const HELD_MAX: usize = 768;
+/// Number of open streams and long polls on the listener above which remote ones are rejected.
+const STREAMS_MAX: usize = 768;
 
-/// How long a handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a connection from elsewhere is led to.
+/// Serves connections from other hosts.
 pub(super) struct Remote {
     tls: HttpsServer,
     listen: SocketAddr,
     routes: Router,
-    places: Semaphore,
+    permits: Semaphore,
     metrics: Arc<Metrics>,
 }
 
@@ -38,37 +36,37 @@ impl Remote {
         routes: Router,
         metrics: Arc<Metrics>,
     ) -> Remote {
-        Remote { tls, listen, routes, places: Semaphore::new(COUNT_MAX), metrics }
+        Remote { tls, listen, routes, permits: Semaphore::new(COUNT_MAX), metrics }
     }
 
-    /// Whether a peer is to prove itself.
-    pub(super) fn concerns(&self, peer: SocketAddr) -> bool {
-        concerns(self.listen, peer)
+    pub(super) fn requires_auth(&self, peer: SocketAddr) -> bool {
+        requires_auth(self.listen, peer)
     }
 
-    /// One connection, from its handshake to its end.
-    pub(super) async fn answer(
+    /// Performs the TLS handshake and serves the connection.
+    pub(super) async fn serve(
         &self,
         io: TcpStream,
         stopping: watch::Receiver<bool>,
         limits: Limits,
     ) {
-        let Ok(_place) = self.places.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return self.metrics.api_refused("connections-too-many");
         };
         let limits = Limits {
             count_max: limits.count_max.min(COUNT_MAX),
-            held_max: limits.held_max.min(HELD_MAX),
+            streams_max: limits.streams_max.min(STREAMS_MAX),
             ..limits
         };
-        if let Ok(true) = tokio::time::timeout(HANDSHAKE_TIMEOUT, speaks_plainly(&io)).await {
+        if let Ok(true) = tokio::time::timeout(HANDSHAKE_TIMEOUT, is_plaintext(&io)).await {
             self.metrics.api_refused("no-tls");
-            let routes = Router::new().fallback(async || wants_tls());
-            return connections::answer(io, routes, stopping, limits).await;
+            let routes = Router::new().fallback(async || tls_required());
+            return connections::serve_connection(io, routes, stopping, limits).await;
         }
         let reason = match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(io)).await {
             Ok(Ok(tls)) => {
-                return connections::answer(tls, self.routes.clone(), stopping, limits).await;
+                return connections::serve_connection(tls, self.routes.clone(), stopping, limits)
+                    .await;
             }
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("TLS handshake timed out after {HANDSHAKE_TIMEOUT:?}"),
@@ -78,20 +76,20 @@ impl Remote {
     }
 }
 
-/// Whether a client begins with a request instead of a handshake, whose first byte is no letter.
-async fn speaks_plainly(io: &TcpStream) -> bool {
+/// Returns whether the client sent plain HTTP. A TLS handshake does not start with a letter.
+async fn is_plaintext(io: &TcpStream) -> bool {
     let mut first = [0];
     matches!(io.peek(&mut first).await, Ok(1)) && first[0].is_ascii_uppercase()
 }
 
-fn wants_tls() -> Problem {
+fn tls_required() -> Problem {
     Problem::bad("no-tls", "this address requires HTTPS", "the request used plain HTTP")
         .hint("use https:// in the address; `cairn` also needs --token and --trust")
 }
 
-/// Nothing from outside arrives with a loopback address. Where the API listens on one, its
-/// certificate is for who comes there.
-fn concerns(listen: SocketAddr, peer: SocketAddr) -> bool {
+/// Loopback peers are local and need no authentication, unless the listener is bound to loopback: then its
+/// certificate can only be meant for them.
+fn requires_auth(listen: SocketAddr, peer: SocketAddr) -> bool {
     listen.ip().is_loopback() || !peer.ip().to_canonical().is_loopback()
 }
 
@@ -100,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_from_this_machine_is_not_asked_unless_nobody_else_can_come() {
+    fn loopback_peers_skip_auth_unless_listener_is_loopback() {
         for (listen, peer, expected) in [
             ("0.0.0.0:1", "127.0.0.1:9", false),
             ("[::]:1", "[::1]:9", false),
@@ -111,7 +109,7 @@ mod tests {
             ("127.0.0.1:1", "127.0.0.1:9", true),
         ] {
             let [listen, peer] = [listen, peer].map(|addr| addr.parse().unwrap());
-            assert_eq!(concerns(listen, peer), expected, "{listen} {peer}");
+            assert_eq!(requires_auth(listen, peer), expected, "{listen} {peer}");
         }
     }
 }

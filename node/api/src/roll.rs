@@ -12,22 +12,22 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use cairn_types::roll::{Request, RollResponse};
 
-use crate::evaluate::Which;
+use crate::evaluate::ChannelQuery;
 use crate::{Api, body};
 
-/// Rolls: the same seed on the same version gives the same loot, everywhere.
+/// Rolls a loot table. The same seed on the same version gives the same loot on every node.
 ///
 /// # Errors
-/// 400 naming the field, with the nearest name of a table.
+/// 400 with the invalid field, and a suggestion for an unknown table.
 pub async fn roll(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ChannelQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let request: Request = from_json(&bytes)?;
-    let live = api.live(which.channel())?;
+    let live = api.live(query.channel())?;
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)

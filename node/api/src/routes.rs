@@ -12,16 +12,16 @@ use cairn_types::suggest;
 
 use self::Method::{Delete, Get, Post, Put};
 use crate::{
-    Api, aside, bundle, bundles, channels, consumers, evaluate, events, files, heads, health, keys,
-    kills, metrics, ofrep, openapi, params, publish, receipts, roll, ruleset, signals, socket,
-    status, surveys, tables, trace, versions,
+    Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
+    health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, roll, ruleset,
+    signals, socket, status, surveys, tables, trace, versions,
 };
 
 /// One method on one path.
 pub struct Route {
-    /// Its method. `GET` also answers `HEAD`.
+    /// `GET` routes also serve `HEAD`.
     pub method: Method,
-    /// Its path, with parameters in braces.
+    /// The path, with parameters in braces.
     pub path: &'static str,
     /// The lowest role that a remote client's token must have; `None` if it needs no token.
     pub role: Option<TokenRole>,
@@ -31,13 +31,9 @@ pub struct Route {
 /// The HTTP methods that routes use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// `GET`.
     Get,
-    /// `POST`.
     Post,
-    /// `PUT`.
     Put,
-    /// `DELETE`.
     Delete,
 }
 
@@ -61,10 +57,10 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/socket", READER, |method| on(method, socket::open)),
     route(Post, "/v1/roll", READER, |method| on(method, roll::roll)),
     route(Get, "/v1/events", READER, |method| on(method, events::consume)),
-    route(Post, "/v1/events", PUBLISHER, |method| on(method, publish::one)),
+    route(Post, "/v1/events", PUBLISHER, |method| on(method, publish::single)),
     route(Post, "/v1/events/batch", PUBLISHER, |method| on(method, publish::batch)),
-    route(Get, "/v1/events/aside", READER, |method| on(method, aside::list)),
-    route(Post, "/v1/events/aside", PUBLISHER, |method| on(method, aside::decide)),
+    route(Get, "/v1/events/aside", READER, |method| on(method, dead_letters::list)),
+    route(Post, "/v1/events/aside", PUBLISHER, |method| on(method, dead_letters::resolve)),
     route(Get, "/v1/consumers", READER, |method| on(method, consumers::list)),
     route(Delete, "/v1/consumers/{name}", READER, |method| on(method, consumers::delete)),
     route(Post, "/v1/consumers/{name}/ack", READER, |method| on(method, consumers::ack)),
@@ -77,16 +73,16 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, |method| on(method, channels::rollout)),
     route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, |method| on(method, surveys::traffic)),
     route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, |method| on(method, surveys::preview)),
-    route(Post, "/v1/signals", PUBLISHER, |method| on(method, signals::tell)),
+    route(Post, "/v1/signals", PUBLISHER, |method| on(method, signals::report)),
     route(Get, "/v1/versions", READER, |method| on(method, versions::list)),
     route(Get, "/v1/heads/{digest}", READER, |method| on(method, heads::read)),
     route(Get, "/v1/kills", READER, |method| on(method, kills::list)),
-    route(Post, "/v1/kills", READER, |method| on(method, kills::switch)),
+    route(Post, "/v1/kills", READER, |method| on(method, kills::submit)),
     route(Post, "/v1/receipts", READER, |method| on(method, receipts::store)),
-    route(Post, "/v1/keys", READER, |method| on(method, keys::renew)),
+    route(Post, "/v1/keys", READER, |method| on(method, keys::install)),
     route(Get, "/v1/status", READER, |method| on(method, status::read)),
-    route(Post, "/ofrep/v1/evaluate/flags", READER, |method| on(method, ofrep::all)),
-    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, |method| on(method, ofrep::one)),
+    route(Post, "/ofrep/v1/evaluate/flags", READER, |method| on(method, ofrep::bulk)),
+    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, |method| on(method, ofrep::single)),
     route(Get, "/openapi.json", READER, |method| on(method, openapi::read)),
     route(Get, "/livez", ANYONE, |method| on(method, health::live)),
     route(Get, "/readyz", ANYONE, |method| on(method, health::ready)),
@@ -114,7 +110,6 @@ impl Route {
 }
 
 impl Method {
-    /// Its name in a request.
     pub fn as_str(self) -> &'static str {
         match self {
             Get => "GET",
@@ -140,7 +135,7 @@ pub fn router(api: Api) -> Router {
         router.route(route.path, (route.handler)(route.method.filter()))
     };
     let mut routes = ROUTES.iter().fold(Router::new(), add);
-    // Only then, because a layer costs every evaluation an allocation.
+    // Added only when needed, because a layer costs every evaluation an allocation.
     if cairn_agent::telemetry::exports_spans() {
         routes = routes.layer(axum::middleware::from_fn(trace::continue_trace));
     }
@@ -151,12 +146,12 @@ pub fn router(api: Api) -> Router {
         .with_state(api)
 }
 
-/// What a supervisor and a collector of figures need, for a listener that asks nobody who they are. It
-/// changes nothing and tells no content of rules.
+/// The health and metrics routes, for an unauthenticated listener. They are read-only and expose no rule
+/// content.
 pub fn probes(api: Api) -> Router {
     Router::new()
         .route("/livez", get(health::live))
-        .route("/readyz", get(health::ready_briefly))
+        .route("/readyz", get(health::ready_plain))
         .route("/metrics", get(metrics::read))
         .fallback(async || {
             Problem::missing(
@@ -190,7 +185,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_mistyped_path_gets_the_nearest_route_as_a_hint() {
+    async fn unknown_path_suggests_nearest_route() {
         for (path, expected) in [
             ("/v1/statsu", "/v1/status"),
             ("/v1/head/DIGEST", "/v1/heads/DIGEST"),

@@ -13,39 +13,38 @@ use serde::{Deserialize, Serialize};
 use crate::etag::{self, Read};
 use crate::{Api, wait};
 
-/// Query of the read.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct RulesetQuery {
     channel: Option<String>,
     wait: Option<String>,
 }
 
-/// What answers reads.
+/// The description of the live version.
 #[derive(Debug, Serialize)]
 struct Ruleset {
     #[serde(flatten)]
     served: Served,
-    /// Equal to the constant in code that `cairn codegen` made for the same schema.
+    /// The schema hash, which equals the constant that `cairn codegen` generates for the same schema.
     schema: String,
-    /// Rules and fragments that are switched off, of any version.
+    /// Rules and fragments disabled by a kill switch, including names from other versions.
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     off: Vec<String>,
 }
 
-/// Version, generation, digest, hash of the schema, what is switched off. With `If-None-Match` 304 when nothing changed; with `?wait=30s`
-/// held back until it does. Only a change of what answers reads ends the wait.
+/// Returns the version, generation, digest, schema hash and disabled rules. With `If-None-Match`, responds
+/// with 304 if nothing changed. With `?wait=30s`, first waits for the content or the kill switches to change.
 ///
 /// # Errors
 /// See [`Api::live`].
 pub async fn read(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<RulesetQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let hold = wait::parse(which.wait.as_deref())?;
+    let max_wait = wait::parse(query.wait.as_deref())?;
     let tag = |live: &Live| Ok(live.etag());
-    let read = etag::changed(&api, which.channel.as_deref(), &headers, hold, tag).await?;
+    let read = etag::changed(&api, query.channel.as_deref(), &headers, max_wait, tag).await?;
     Ok(match read {
         Read::Changed(live, tag) => {
             let schema = live.schema_hash().to_string();
@@ -56,3 +55,7 @@ pub async fn read(
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::RulesetQuery as Which;

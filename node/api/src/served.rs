@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// Where an answer holds; what there is none of is left out.
+/// The zone and shard that a response applies to.
 #[derive(Clone, Debug, Serialize)]
 pub struct Scope {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -12,7 +12,6 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// As JSON.
     pub fn of(scope: &cairn_sdk::Scope) -> Scope {
         Scope { zone: scope.zone.clone(), shard: scope.shard.clone() }
     }

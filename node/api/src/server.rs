@@ -20,58 +20,49 @@ use crate::connections::{self, Limits};
 use crate::remote::Remote;
 use crate::{Api, access, probes, router};
 
-/// How long open requests may take to end once the server stops. They are cut off after that.
+/// Grace period for open requests at shutdown, after which they are aborted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connections for [`probes`] at once: they may come from anywhere, and must not take the place of games.
+/// Maximum number of connections for [`probes`]. They are unauthenticated, and must not starve games.
 const PROBES_COUNT_MAX: usize = 64;
 
-/// Where the API listens.
+/// The API's listener settings.
 #[derive(Clone)]
 pub struct ApiConfig {
-    /// Any but a loopback address wants `https`. Port 0 asks the OS.
+    /// A non-loopback address requires `https`. With port 0 the OS picks a port.
     pub listen: SocketAddr,
-    /// With it, every request from outside this machine needs TLS and a token; where `listen` is a
-    /// loopback address, every request there does.
+    /// If set, remote requests need TLS and a token. If `listen` is a loopback address, all its requests do.
     pub https: Option<HttpsServer>,
-    /// A Unix socket beside it. A dead socket at this path is replaced, a living one is refused.
+    /// An additional Unix socket. A stale socket at this path is replaced; a socket in use is an error.
     pub socket: Option<PathBuf>,
-    /// Where to answer [`probes`] alone, to everybody.
+    /// An unauthenticated listener that serves only [`probes`].
     pub metrics: Option<SocketAddr>,
 }
 
-/// Why the API does not listen. Nothing is bound.
+/// A failure to bind the API's listeners. Nothing stays bound.
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
-    /// Other machines can reach the address, and nothing protects it.
     #[error(
         "the API address {addr} is not a loopback address, and no TLS certificate is available \
          for it"
     )]
-    NoCertificate {
-        /// What was given.
-        addr: SocketAddr,
-    },
-    /// The address is taken or not allowed.
-    #[error("cannot listen on {place}: {reason}")]
+    NoCertificate { addr: SocketAddr },
+    /// The address is in use or not permitted.
+    #[error("cannot listen on {address}: {reason}")]
     Bind {
-        /// Which setting names it.
+        /// The setting that specifies the address.
         setting: &'static str,
         /// Address or path.
-        place: String,
-        /// The system's words.
+        address: String,
+        /// The operating system's error message.
         reason: String,
     },
-    /// Something else lies where the socket should be.
     #[error("{} exists and is not a stale socket", path.display())]
-    SocketTaken {
-        /// Where.
-        path: PathBuf,
-    },
+    SocketTaken { path: PathBuf },
 }
 
 impl ApiError {
-    /// What to do about it.
+    /// Returns advice for the operator.
     pub fn hint(&self) -> String {
         match self {
             ApiError::NoCertificate { addr } => format!(
@@ -92,7 +83,7 @@ impl ApiError {
 
 /// Sockets that are bound and not served yet, so that a process can refuse a bad address before
 /// it starts anything else.
-pub struct Bound {
+pub struct Listeners {
     tcp: TcpListener,
     https: Option<HttpsServer>,
     unix: Option<(UnixListener, PathBuf)>,
@@ -100,12 +91,9 @@ pub struct Bound {
     addr: SocketAddr,
 }
 
-impl Bound {
-    /// Binds the sockets.
-    ///
-    /// # Errors
-    /// Any [`ApiError`]; nothing stays bound.
-    pub async fn bind(config: ApiConfig) -> Result<Bound, ApiError> {
+impl Listeners {
+    /// Binds all sockets, or none on failure.
+    pub async fn bind(config: ApiConfig) -> Result<Listeners, ApiError> {
         if !config.listen.ip().is_loopback() && config.https.is_none() {
             return Err(ApiError::NoCertificate { addr: config.listen });
         }
@@ -119,7 +107,7 @@ impl Bound {
             Some(path) => Some((bind_unix(&path).await?, path)),
             None => None,
         };
-        Ok(Bound { tcp, https: config.https, unix, metrics, addr })
+        Ok(Listeners { tcp, https: config.https, unix, metrics, addr })
     }
 
     /// The address with the port that the OS chose.
@@ -131,7 +119,7 @@ impl Bound {
     pub fn discard(self) {
         if let Some((listener, path)) = self.unix {
             drop(listener);
-            // Gone already is as good.
+            // The file may already be gone.
             let _ = fs::remove_file(path);
         }
     }
@@ -148,17 +136,17 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Serves `agent` on sockets that are bound, and `pages` beside it to browsers on this machine.
-    pub fn start(agent: AgentHandle, bound: Bound, pages: fn(Api) -> Router) -> ApiServer {
+    /// Serves the API on the bound sockets, and additionally serves `pages` to local browsers.
+    pub fn start(agent: AgentHandle, bound: Listeners, pages: fn(Api) -> Router) -> ApiServer {
         let (stop, stopping) = watch::channel(false);
         let metrics = agent.metrics().clone();
         let api = Api { agent, stopping: stopping.clone(), rule_names: Default::default() };
         let local = router(api.clone())
             .merge(pages(api.clone()))
             .layer(axum::middleware::from_fn(host::guard));
-        // No web page reaches the Unix socket, and its clients name whatever host they like.
-        let on_socket = router(api.clone());
-        let for_all = probes(api.clone());
+        // Web pages cannot reach the Unix socket, so it needs no `Host` check.
+        let unix_routes = router(api.clone());
+        let probe_routes = probes(api.clone());
         let limits = Limits::default();
         let url = url(bound.addr, bound.https.is_some());
         let remote = bound.https.map(|tls| {
@@ -166,54 +154,55 @@ impl ApiServer {
             Arc::new(Remote::new(tls, bound.addr, router(api).layer(guard), metrics))
         });
         let mut tasks = Vec::new();
-        let (routes, until) = (local, stopping.clone());
-        let speak = move |io, peer| {
-            let (routes, until) = (routes.clone(), until.clone());
-            let remote = remote.clone().filter(|remote| remote.concerns(peer));
+        let (routes, shutdown) = (local, stopping.clone());
+        let handler = move |io, peer| {
+            let (routes, shutdown) = (routes.clone(), shutdown.clone());
+            let remote = remote.clone().filter(|remote| remote.requires_auth(peer));
             async move {
                 match remote {
-                    Some(remote) => remote.answer(io, until, limits).await,
-                    None => connections::answer(io, routes, until, limits).await,
+                    Some(remote) => remote.serve(io, shutdown, limits).await,
+                    None => connections::serve_connection(io, routes, shutdown, limits).await,
                 }
             }
         };
-        let serving = connections::serve(NoDelay(bound.tcp), stopping.clone(), limits, speak);
+        let serving = connections::serve(NoDelay(bound.tcp), stopping.clone(), limits, handler);
         tasks.push(tokio::spawn(serving));
         let metrics = bound.metrics.map(|listener| {
-            let (addr, until) = (listener.local_addr().ok(), stopping.clone());
-            let speak =
-                move |io, _| connections::answer(io, for_all.clone(), until.clone(), limits);
+            let (addr, shutdown) = (listener.local_addr().ok(), stopping.clone());
+            let handler = move |io, _| {
+                connections::serve_connection(io, probe_routes.clone(), shutdown.clone(), limits)
+            };
             let limits = Limits { count_max: PROBES_COUNT_MAX, ..limits };
             let stopping = stopping.clone();
-            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, speak)));
+            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, handler)));
             addr
         });
         let socket = bound.unix.map(|(listener, path)| {
-            let until = stopping.clone();
-            let speak =
-                move |io, _| connections::answer(io, on_socket.clone(), until.clone(), limits);
-            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, speak)));
+            let shutdown = stopping.clone();
+            let handler = move |io, _| {
+                connections::serve_connection(io, unix_routes.clone(), shutdown.clone(), limits)
+            };
+            tasks.push(tokio::spawn(connections::serve(listener, stopping, limits, handler)));
             path
         });
         ApiServer { url, socket, metrics: metrics.flatten(), stop, tasks }
     }
 
-    /// Where this machine reaches it.
+    /// Returns the URL for local clients.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// The Unix socket, if there is one.
     pub fn socket(&self) -> Option<&Path> {
         self.socket.as_deref()
     }
 
-    /// Where it answers probes alone, if it does.
+    /// Returns the address of the probe and metrics listener, if any.
     pub fn metrics(&self) -> Option<SocketAddr> {
         self.metrics
     }
 
-    /// Stops: accepts nothing more, lets open requests end, removes the socket file.
+    /// Stops accepting connections, drains open requests and removes the socket file.
     pub async fn stop(self) {
         let _ = self.stop.send(true);
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
@@ -223,13 +212,13 @@ impl ApiServer {
             }
         }
         if let Some(path) = self.socket {
-            // Gone already is as good.
+            // The file may already be gone.
             let _ = fs::remove_file(path);
         }
     }
 }
 
-/// An address that stands for all of a machine's is not one to dial.
+/// Formats a dialable URL, replacing a wildcard address with loopback.
 fn url(addr: SocketAddr, is_secure: bool) -> String {
     let port = addr.port();
     match addr {
@@ -240,7 +229,7 @@ fn url(addr: SocketAddr, is_secure: bool) -> String {
     }
 }
 
-/// Small answers must not wait for an acknowledgement (Nagle).
+/// Disables Nagle's algorithm, which would delay small responses.
 struct NoDelay(TcpListener);
 
 impl axum::serve::Listener for NoDelay {
@@ -249,7 +238,7 @@ impl axum::serve::Listener for NoDelay {
 
     async fn accept(&mut self) -> (Self::Io, Self::Addr) {
         let (io, addr) = axum::serve::Listener::accept(&mut self.0).await;
-        // A socket that refuses the option is slower, not broken.
+        // Without the option the socket still works, only slower.
         let _ = io.set_nodelay(true);
         (io, addr)
     }
@@ -262,7 +251,7 @@ impl axum::serve::Listener for NoDelay {
 async fn bind_tcp(addr: SocketAddr, setting: &'static str) -> Result<TcpListener, ApiError> {
     TcpListener::bind(addr).await.map_err(|error| ApiError::Bind {
         setting,
-        place: addr.to_string(),
+        address: addr.to_string(),
         reason: error.to_string(),
     })
 }
@@ -270,15 +259,15 @@ async fn bind_tcp(addr: SocketAddr, setting: &'static str) -> Result<TcpListener
 async fn bind_unix(path: &Path) -> Result<UnixListener, ApiError> {
     let failed = |error: std::io::Error| ApiError::Bind {
         setting: "--socket (CAIRN_SOCKET)",
-        place: path.display().to_string(),
+        address: path.display().to_string(),
         reason: error.to_string(),
     };
-    if let Ok(about) = fs::symlink_metadata(path) {
-        // Any other error, such as a full queue, comes from somebody who listens.
-        let refuses = |error: std::io::Error| error.kind() == ErrorKind::ConnectionRefused;
-        let dead =
-            about.file_type().is_socket() && UnixStream::connect(path).await.is_err_and(refuses);
-        if !dead {
+    if let Ok(metadata) = fs::symlink_metadata(path) {
+        // Any other error, such as a full backlog, means that a process is listening.
+        let is_refused = |error: std::io::Error| error.kind() == ErrorKind::ConnectionRefused;
+        let is_stale = metadata.file_type().is_socket()
+            && UnixStream::connect(path).await.is_err_and(is_refused);
+        if !is_stale {
             return Err(ApiError::SocketTaken { path: path.to_owned() });
         }
         fs::remove_file(path).map_err(failed)?;
@@ -287,3 +276,7 @@ async fn bind_unix(path: &Path) -> Result<UnixListener, ApiError> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o660)).map_err(failed)?;
     Ok(listener)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Listeners as Bound;

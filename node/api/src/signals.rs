@@ -11,37 +11,37 @@ use cairn_types::problem::Problem;
 use cairn_types::query::Query;
 use serde::Deserialize;
 
-use crate::evaluate::Which;
+use crate::evaluate::ChannelQuery;
 use crate::{Api, body};
 
-/// Most characters of a reason that count.
+/// Longer reasons are truncated.
 const REASON_CHARS_MAX: usize = 160;
-/// The longest name of a game.
+/// Maximum size of a game's name.
 const GAME_BYTES_MAX: usize = 128;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Signal {
-    /// False: the version is bad, and a release in steps goes back.
+    /// False reports the version as unhealthy, which rolls back a staged rollout.
     ok: bool,
-    /// Why; wanted when it is bad.
+    /// Required if `ok` is false.
     #[serde(default)]
     reason: String,
-    /// The version that it is about; refused when another one is live.
+    /// If set, the signal is rejected unless this version is live.
     version: Option<String>,
     /// Identifies the sender. Only a signal with the same name clears its failure.
     #[serde(default)]
     game: String,
 }
 
-/// Takes the signal of a game on this machine. It stays until the game says the opposite, or another
-/// version is live.
+/// Records a game's health signal. It stays in effect until the game reverses it or another version goes
+/// live.
 ///
 /// # Errors
-/// 400 for a bad signal without a reason, 409 when another version is live here.
-pub async fn tell(
+/// 400 for a failure signal without a reason, 409 if another version is live on this node.
+pub async fn report(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ChannelQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
@@ -64,7 +64,7 @@ pub async fn tell(
             .hint("use a short id, such as the match's or the pod's name")
             .field("game"));
     }
-    let live = api.live(which.channel())?;
+    let live = api.live(query.channel())?;
     if let Some(version) = signal.version.filter(|version| version != live.version()) {
         let title = "another version is live on this node";
         return Err(Problem::of(StatusCode::CONFLICT, "version-elsewhere", title)

@@ -8,13 +8,13 @@ use cairn_types::problem::Problem;
 
 use crate::Api;
 
-/// The node, its members, its channels and the coordinator as seen from here.
+/// Returns this node's view of itself, its peers, its channels and the coordinator.
 ///
 /// # Errors
 /// 503 when the agent is stopping.
 pub async fn read(State(api): State<Api>, headers: HeaderMap) -> Result<Response, Problem> {
     let mut status = api.agent.status().await.map_err(Problem::stopped)?;
-    // Command lines and bridges before 0.6 send none.
+    // CLIs and bridges before 0.6 send no `User-Agent`.
     if !headers.contains_key(header::USER_AGENT) {
         status.add_placeholders();
     }

@@ -1,4 +1,4 @@
-//! Reads facts about bundles that a controller stores but need not serve. Every function waits for the disk.
+//! Reads metadata of bundles that a controller stores but need not serve. Every function blocks on disk I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use cairn_bundle::whitelist;
 use cairn_merkle::Digest;
 use cairn_store::Store;
 
-/// Most versions whose rule names are cached. The oldest entry is evicted first.
+/// Maximum number of versions whose rule names are cached. The oldest entry is evicted first.
 const CACHED_MAX: usize = 16;
 
 /// The names of each fragment's rules.

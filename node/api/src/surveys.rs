@@ -15,7 +15,8 @@ use cairn_types::traffic::Traffic;
 
 use crate::{Api, body};
 
-/// `GET …/traffic`: what games have evaluated, fired and dropped in the current generation, by version.
+/// `GET …/traffic`: returns the games' evaluation, rule and drop counts in the current generation, by
+/// version.
 ///
 /// # Errors
 /// 404 for an unknown channel, 503 while too many surveys are running.
@@ -23,12 +24,12 @@ pub async fn traffic(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
 ) -> Result<Json<Traffic>, Problem> {
-    let named = format!("{ruleset}/{name}");
-    let channel = api.operated(Some(&named)).await?;
-    api.agent.traffic(channel).await.map(Json).map_err(refused)
+    let full_name = format!("{ruleset}/{name}");
+    let channel = api.managed_channel(Some(&full_name)).await?;
+    api.agent.traffic(channel).await.map(Json).map_err(to_problem)
 }
 
-/// `POST …/preview`: what a published version would decide on the games' recent inputs.
+/// `POST …/preview`: evaluates a published version against the games' recent inputs.
 ///
 /// # Errors
 /// As [`traffic`].
@@ -40,13 +41,13 @@ pub async fn preview(
 ) -> Result<Json<Preview>, Problem> {
     let Request { digest, timeout_ms } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
-    let named = format!("{ruleset}/{name}");
-    let channel = api.operated(Some(&named)).await?;
+    let full_name = format!("{ruleset}/{name}");
+    let channel = api.managed_channel(Some(&full_name)).await?;
     let timeout = Duration::from_millis(timeout_ms.into());
-    api.agent.preview(channel, digest, timeout).await.map(Json).map_err(refused)
+    api.agent.preview(channel, digest, timeout).await.map(Json).map_err(to_problem)
 }
 
-fn refused(error: SurveyError) -> Problem {
+fn to_problem(error: SurveyError) -> Problem {
     match error {
         SurveyError::Stopped(stopped) => Problem::stopped(stopped),
         SurveyError::Busy => {

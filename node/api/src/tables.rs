@@ -21,19 +21,18 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::Api;
-use crate::content::{self, Which};
+use crate::content::{self, ContentQuery};
 
-/// Rows of a page unless the request sets `limit`.
+/// Default `limit`, in rows per page.
 const ROWS_COUNT_DEFAULT: usize = 1_000;
-/// Largest `limit`.
+/// Maximum `limit`.
 const ROWS_COUNT_MAX: usize = 10_000;
 /// A page ends with the row that takes it to this size.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Query of a page.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WhichPage {
+pub struct PageQuery {
     channel: Option<String>,
     wait: Option<String>,
     digest: Option<Digest>,
@@ -84,7 +83,7 @@ struct Page<'a> {
 }
 
 #[derive(Serialize)]
-struct One<'a> {
+struct RowResponse<'a> {
     #[serde(flatten)]
     served: Served,
     table: &'a str,
@@ -117,7 +116,7 @@ impl<'a> Column<'a> {
             name: &column.name,
             ty: JsonType::of_cells(&column.ty),
             values: match &column.ty.kind {
-                Kind::Enum(of) => Some(&of.values),
+                Kind::Enum(def) => Some(&def.values),
                 _ => None,
             },
             optional: column.is_optional,
@@ -131,32 +130,29 @@ impl<'a> Column<'a> {
     }
 }
 
-/// Every table's key, columns and number of rows.
-///
-/// # Errors
-/// See [`content::conditional`].
+/// Lists every table's key, columns and row count.
 pub async fn list(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<ContentQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let show = |live: Arc<Live>| {
+    let render = |live: Arc<Live>| {
         let tables = live.content().tables();
         let tables = tables.map(|table| (table.def().name.as_str(), Declaration::of(table)));
         ready(Ok(Json(List { served: live.served(), tables: tables.collect() }).into_response()))
     };
-    content::conditional(&api, &which, &headers, show).await
+    content::conditional(&api, &query, &headers, render).await
 }
 
-/// A page of rows, in ascending order of their keys.
+/// Returns a page of rows in ascending key order.
 ///
 /// # Errors
-/// 400 for an invalid `limit` or `cursor`, 404 with the nearest name, 409 if the cursor is of a version that is
-/// no longer live.
+/// 400 for an invalid `limit` or `cursor`, 404 with the nearest name, 409 if the cursor's version is no
+/// longer live.
 pub async fn page(
     State(api): State<Api>,
     Path(name): Path<String>,
-    Query(query): Query<WhichPage>,
+    Query(query): Query<PageQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let limit = query.limit.unwrap_or(ROWS_COUNT_DEFAULT);
@@ -170,9 +166,9 @@ pub async fn page(
         Some(cursor) => decode(cursor, query.digest)?,
         None => (0, query.digest),
     };
-    let show = |live: Arc<Live>| blocking(move || encode(&live, &name, first, limit));
-    let which = Which { channel: query.channel, wait: query.wait, digest };
-    content::conditional(&api, &which, &headers, show).await
+    let render = |live: Arc<Live>| blocking(move || encode(&live, &name, first, limit));
+    let common = ContentQuery { channel: query.channel, wait: query.wait, digest };
+    content::conditional(&api, &common, &headers, render).await
 }
 
 /// A cursor is the position of the next row, a dot, and the version's digest.
@@ -184,7 +180,7 @@ fn decode(cursor: &str, expected: Option<Digest>) -> Result<(usize, Option<Diges
             Ok((first, Some(digest)))
         }
         _ => {
-            Err(Problem::bad("bad-cursor", "invalid cursor", "it is not of a page of this version")
+            Err(Problem::bad("bad-cursor", "invalid cursor", "not a page cursor for this version")
                 .hint("pass the `cursor` of the previous page unchanged")
                 .field("cursor"))
         }
@@ -210,24 +206,25 @@ fn encode(live: &Live, name: &str, first: usize, limit: usize) -> Result<Respons
     Ok(Json(Page { served: live.served(), table: name, row_count, rows, cursor }).into_response())
 }
 
-/// The row with a key.
+/// Returns the row with the given key.
 ///
 /// # Errors
 /// 404 with the nearest name or key; see [`content::conditional`].
 pub async fn row(
     State(api): State<Api>,
     Path((name, key)): Path<(String, String)>,
-    Query(which): Query<Which>,
+    Query(query): Query<ContentQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let show = |live: Arc<Live>| {
+    let render = |live: Arc<Live>| {
         blocking(move || {
             let table = find(&live, &name)?;
             let row = table.row_named(&key).ok_or_else(|| unknown_key(&live, table, &key))?;
-            Ok(Json(One { served: live.served(), table: &name, row: Cells(row) }).into_response())
+            Ok(Json(RowResponse { served: live.served(), table: &name, row: Cells(row) })
+                .into_response())
         })
     };
-    content::conditional(&api, &which, &headers, show).await
+    content::conditional(&api, &query, &headers, render).await
 }
 
 /// Encodes rows on a blocking thread, because a single cell may be large.
@@ -262,3 +259,7 @@ fn unknown_key(live: &Live, table: Table<'_>, key: &str) -> Problem {
     };
     content::unknown(live, "key", key).hint(hint)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::PageQuery as WhichPage;

@@ -13,10 +13,9 @@ use serde::Deserialize;
 
 use crate::{Api, stored};
 
-/// Query of the list.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct VersionsQuery {
     ruleset: Option<String>,
     channel: Option<String>,
     /// Include the content digests.
@@ -24,22 +23,25 @@ pub struct Which {
     content: bool,
 }
 
-/// The versions of the rule set of the only channel, of `?channel=` or of `?ruleset=`.
+/// Lists the versions of a rule set, selected by `?ruleset=`, by `?channel=`, or by the only channel.
 ///
 /// # Errors
-/// 503 `coordinator-unreachable`: which versions exist is the coordinator's to say.
-pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<Response, Problem> {
-    let ruleset = match &which.ruleset {
+/// 503 `coordinator-unreachable`, because the coordinator is authoritative for the list.
+pub async fn list(
+    State(api): State<Api>,
+    Query(query): Query<VersionsQuery>,
+) -> Result<Response, Problem> {
+    let ruleset = match &query.ruleset {
         Some(ruleset) => ruleset.clone(),
         None => {
-            let channel = api.operated_or_only(which.channel.as_deref()).await?;
+            let channel = api.managed_or_default(query.channel.as_deref()).await?;
             channel.split('/').next().unwrap_or(&channel).to_owned()
         }
     };
     let source = api.agent.coordinator().await.map_err(|error| no_coordinator(&error))?;
     let records = api.agent.versions(source, &ruleset).await;
     let mut versions: Vec<Version> = records
-        .map_err(|error| coordinator(&error))?
+        .map_err(|error| coordinator_problem(&error))?
         .into_iter()
         .map(|record| Version {
             version: record.version,
@@ -50,7 +52,7 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
         })
         .collect();
     versions.sort_by(|a, b| (a.published_ms, &a.version).cmp(&(b.published_ms, &b.version)));
-    if which.content {
+    if query.content {
         let store = api.agent.store().clone();
         let read = tokio::task::spawn_blocking(move || {
             versions.iter_mut().for_each(|one| one.content = stored::content(&store, one.digest));
@@ -61,7 +63,7 @@ pub async fn list(State(api): State<Api>, Query(which): Query<Which>) -> Result<
     Ok(Json(Versions { ruleset, versions }).into_response())
 }
 
-/// The answer of a node that cannot use a coordinator.
+/// Returns the error response of a node that cannot use a coordinator.
 pub fn no_coordinator(error: &NoCoordinator) -> Problem {
     let (status, code) = match error {
         NoCoordinator::NotController { .. } => {
@@ -75,8 +77,7 @@ pub fn no_coordinator(error: &NoCoordinator) -> Problem {
     Problem::of(status, code, "nothing was changed").detail(error.to_string()).hint(error.hint())
 }
 
-/// A coordinator's error as a problem.
-pub fn coordinator(error: &CoordinatorError) -> Problem {
+pub fn coordinator_problem(error: &CoordinatorError) -> Problem {
     let (status, code) = match error {
         CoordinatorError::Unreachable { .. } => {
             (StatusCode::SERVICE_UNAVAILABLE, "coordinator-unreachable")
@@ -91,3 +92,7 @@ pub fn coordinator(error: &CoordinatorError) -> Problem {
         .detail(error.to_string())
         .hint(error.hint())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::VersionsQuery as Which;

@@ -5,14 +5,11 @@ use std::time::Duration;
 use cairn_types::duration;
 use cairn_types::problem::Problem;
 
-/// Longest a request is held. Longer ones are shortened: proxies and clients give up around a
-/// minute, and a client asks again anyway.
+/// Maximum long-poll duration. Longer values are clamped: proxies and clients time out at about a minute, and
+/// clients poll again anyway.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Parses the query parameter; none means that nothing is held back.
-///
-/// # Errors
-/// 400 when it is no duration.
+/// Parses the query parameter, which defaults to zero. Fails with 400 if it is not a duration.
 pub fn parse(text: Option<&str>) -> Result<Duration, Problem> {
     let Some(text) = text else { return Ok(Duration::ZERO) };
     duration::parse(text)

@@ -9,7 +9,7 @@ use std::path::Path;
 use cairn_agent::agent::{self, AgentConfig, AgentHandle, StartError};
 use cairn_agent::controller::{self, ControllerHandle};
 use cairn_agent::telemetry::{self, TelemetryError};
-use cairn_api::server::Bound;
+use cairn_api::server::Listeners;
 use cairn_api::{ApiConfig, ApiError, ApiServer};
 use serde::Serialize;
 
@@ -85,7 +85,7 @@ impl Node {
     /// Any [`NodeError`].
     pub async fn start(config: AgentConfig, api: ApiConfig) -> Result<Node, NodeError> {
         // Bound first: a wrong address is refused before anything is written.
-        let bound = Bound::bind(api).await?;
+        let bound = Listeners::bind(api).await?;
         let games = config.games.clone();
         let agent = match agent::start(AgentConfig { api: Some(bound.addr()), ..config }).await {
             Ok(agent) => agent,

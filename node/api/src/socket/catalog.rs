@@ -16,7 +16,7 @@ pub(super) struct Listing {
     pub(super) files: Vec<(String, Digest)>,
 }
 
-/// The text and list parameters in one scope, and a [`Listing`]. Numbers of 64 bits are strings.
+/// The text and list parameters in one scope, and a [`Listing`]. 64-bit numbers are encoded as strings.
 #[derive(Debug, Serialize)]
 pub(super) struct Catalog<'a> {
     params: Vec<Param<'a>>,
@@ -28,7 +28,7 @@ pub(super) struct Catalog<'a> {
 struct Param<'a> {
     name: &'a str,
     #[serde(rename = "type")]
-    word: &'static str,
+    type_name: &'static str,
     list: bool,
     /// One item unless it is a list.
     items: Vec<Item<'a>>,
@@ -53,7 +53,7 @@ struct Table<'a> {
 struct Column<'a> {
     name: &'a str,
     #[serde(rename = "type")]
-    word: &'static str,
+    type_name: &'static str,
     list: bool,
     optional: bool,
     values: &'a [String],
@@ -75,7 +75,7 @@ impl<'a> Catalog<'a> {
                 Some(list) => list.map(Item::of).collect(),
                 None => vec![Item::of(value)],
             };
-            Param { name: &def.name, word: word(&def.ty), list: def.ty.is_list, items }
+            Param { name: &def.name, type_name: type_name(&def.ty), list: def.ty.is_list, items }
         });
         let tables = listing.tables.iter().filter_map(|(name, part)| {
             let table = live.content().table(name)?;
@@ -104,11 +104,11 @@ impl<'a> Column<'a> {
         let ty = &column.ty;
         Column {
             name: &column.name,
-            word: word(ty),
+            type_name: type_name(ty),
             list: ty.is_list,
             optional: column.is_optional,
             values: match &ty.kind {
-                Kind::Enum(of) => &of.values,
+                Kind::Enum(def) => &def.values,
                 _ => &[],
             },
             min: ty.min.to_string(),
@@ -118,6 +118,6 @@ impl<'a> Column<'a> {
 }
 
 /// The protocol's name for a type; the HTTP API appends the unit.
-fn word(ty: &CellType) -> &'static str {
+fn type_name(ty: &CellType) -> &'static str {
     cairn_types::value::kind_name(&ty.kind).trim_end_matches("_ms")
 }

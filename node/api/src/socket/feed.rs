@@ -17,20 +17,20 @@ use super::frame::{PIECE, Writer};
 
 /// The request header that selects content: `*`, or names of tables and `files` blocks.
 const HEADER: &str = "cairn-content";
-/// Content that is sent at a time, and so the most that delays a response.
+/// Size of one content chunk, which bounds the data that a response can wait behind.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// The content side of one connection.
+/// The content transfer state of one connection.
 pub(super) struct Feed {
     selected: BTreeSet<String>,
     /// The parts that the client has in full.
-    held: BTreeSet<Digest>,
-    /// The digest of the version that the remaining fields are about.
+    sent: BTreeSet<Digest>,
+    /// Digest of the version being transferred.
     version: Option<Digest>,
     /// Computes `plan`. It is a task, so that requests do not interrupt it.
     planning: Option<JoinHandle<Result<Plan, JoinError>>>,
     plan: Plan,
-    /// The number of bytes of the last unsent part that have been sent.
+    /// Number of bytes already sent of the part in progress.
     offset: usize,
 }
 
@@ -41,12 +41,12 @@ struct Plan {
 }
 
 impl Feed {
-    /// `None` for a client that does not ask for content.
+    /// Returns `None` if the client did not request content.
     pub(super) fn requested(headers: &HeaderMap) -> Option<Feed> {
         let names = String::from_utf8_lossy(headers.get(HEADER)?.as_bytes());
         Some(Feed {
             selected: names.split(',').map(|name| name.trim().to_owned()).collect(),
-            held: BTreeSet::new(),
+            sent: BTreeSet::new(),
             version: None,
             planning: None,
             plan: Plan::default(),
@@ -62,7 +62,7 @@ impl Feed {
         }
         let full = outbox.len() + PIECE_BYTES;
         while let Some((digest, bytes)) = self.plan.unsent.last().filter(|_| outbox.len() < full) {
-            if !self.held.contains(digest) {
+            if !self.sent.contains(digest) {
                 let end = bytes.len().min(self.offset + PIECE_BYTES);
                 let mut writer = Writer::new(outbox, PIECE);
                 writer.bytes(digest.as_bytes());
@@ -75,7 +75,7 @@ impl Feed {
                 if end < bytes.len() {
                     continue;
                 }
-                self.held.insert(*digest);
+                self.sent.insert(*digest);
             }
             self.plan.unsent.pop();
             self.offset = 0;
@@ -85,7 +85,7 @@ impl Feed {
         }
         // The client drops every other part when it receives the version.
         let Listing { tables, files } = &self.plan.listing;
-        self.held = tables.iter().chain(files).map(|(_, digest)| *digest).collect();
+        self.sent = tables.iter().chain(files).map(|(_, digest)| *digest).collect();
         Some(&self.plan.listing)
     }
 

@@ -13,46 +13,46 @@ use cairn_types::problem::Problem;
 
 use super::problem_of;
 
-/// The protocol's name and version, as a client asks for it in `Upgrade`.
+/// The protocol's name and version in the `Upgrade` header.
 pub const PROTOCOL: &str = "cairn/1";
 
 /// Length of the body (`u32`), kind (`u32`).
-const HEAD_BYTES: usize = 8;
-/// An evaluation whose context has no slot.
+const HEADER_BYTES: usize = 8;
+/// Size of an evaluation with an empty context.
 const PACKED_BYTES_MIN: usize = 8 + context_bytes(0);
 
-/// Asks for a batch of evaluations.
+/// Requests a batch of evaluations.
 const EVALUATE: u32 = 1;
-/// Asks for a roll on a loot table.
+/// Requests a roll of a loot table.
 const ROLL: u32 = 2;
 /// Reports evaluations that the client could not encode. It has no response.
 const FAILED: u32 = 3;
 /// Reports the game's activity and its reads. It has no response.
 const PROGRESS: u32 = 4;
-/// Tells the version that everything after it is of.
+/// Announces the version that all subsequent responses use.
 pub const VERSION: u32 = 16;
-/// Answers `EVALUATE`.
-pub const ANSWERS: u32 = 17;
-/// Answers `ROLL`.
+/// The response to `EVALUATE`.
+pub const RESULTS: u32 = 17;
+/// The response to `ROLL`.
 pub const ROLLED: u32 = 18;
-/// Answers a frame that cannot be read.
+/// The response to an invalid frame.
 pub const REFUSED: u32 = 19;
 /// Carries a piece of a file or a table of the next version.
 pub const PIECE: u32 = 20;
 
-/// How an answer begins that says what the rules decided.
-const DECIDED: u16 = 0;
-/// How one begins that is a problem.
-const NOT_DECIDED: u16 = 1;
+/// Status of a successful evaluation.
+const STATUS_OK: u16 = 0;
+/// Status of a failed evaluation, which is followed by a JSON problem.
+const STATUS_ERROR: u16 = 1;
 
-/// What a client sent.
+/// A decoded frame from a client.
 #[derive(Debug)]
-pub enum Asked<'a> {
-    /// To be evaluated one after the other.
+pub enum ClientFrame<'a> {
+    /// Evaluations to run in order.
     Evaluate(Vec<Packed<'a>>),
-    /// A table, how often, and for whom.
+    /// The table, the number of rolls and the context.
     Roll(&'a str, u32, Packed<'a>),
-    /// A trigger, how many of its evaluations failed in the client, and why.
+    /// A trigger, the number of its evaluations that failed in the client, and an error message.
     Failed(&'a str, u32, String),
     /// The game's activity, and its reads since the last such frame.
     Progress {
@@ -67,64 +67,65 @@ pub enum Asked<'a> {
     },
 }
 
-/// Takes the first frame out of what arrived: its kind and its body; `None` when it is not whole yet.
+/// Removes the first frame from the buffer, and returns its kind and body. Returns `None` if it is
+/// incomplete.
 ///
 /// # Errors
-/// 413 when it announces more than a request may have. Nothing after it can be read.
-pub fn cut(inbox: &mut BytesMut) -> Result<Option<(u32, Bytes)>, Problem> {
+/// 413 if the declared length exceeds the limit. The rest of the stream is then unreadable.
+pub fn split(inbox: &mut BytesMut) -> Result<Option<(u32, Bytes)>, Problem> {
     let Some((length, rest)) = inbox.split_first_chunk::<4>() else { return Ok(None) };
     let length = u32::from_le_bytes(*length);
     if length as usize > BODY_BYTES_MAX {
         return Err(Problem::too_large("the frame", Some(length.into()), BODY_BYTES_MAX as u64));
     }
     let kind = rest.first_chunk::<4>().map_or(0, |kind| u32::from_le_bytes(*kind));
-    let whole = HEAD_BYTES + length as usize;
-    if inbox.len() < whole {
-        // Room for all of it at once, and for the head of the next one.
-        inbox.reserve(whole + HEAD_BYTES - inbox.len());
+    let total = HEADER_BYTES + length as usize;
+    if inbox.len() < total {
+        // Reserve space for the whole frame and the next header.
+        inbox.reserve(total + HEADER_BYTES - inbox.len());
         return Ok(None);
     }
-    let mut frame = inbox.split_to(whole).freeze();
-    frame.advance(HEAD_BYTES);
+    let mut frame = inbox.split_to(total).freeze();
+    frame.advance(HEADER_BYTES);
     Ok(Some((kind, frame)))
 }
 
-/// Reads a frame's body.
+/// Decodes a frame's body.
 ///
 /// # Errors
-/// 400 says where it ends too early or what is unknown, 413 that it asks for too much.
-pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
+/// 400 for a malformed body or an unknown kind, 413 for too many evaluations.
+pub fn read(kind: u32, body: &[u8]) -> Result<ClientFrame<'_>, Problem> {
     let mut body = Reader { rest: body, length: body.len() };
     match kind {
         EVALUATE => {
-            let mut all =
+            let mut batch =
                 Vec::with_capacity((body.length / PACKED_BYTES_MIN).min(REQUESTS_COUNT_MAX));
             while !body.rest.is_empty() {
-                if all.len() == REQUESTS_COUNT_MAX {
+                if batch.len() == REQUESTS_COUNT_MAX {
                     let title = "the batch has too many evaluations";
                     let status = axum::http::StatusCode::PAYLOAD_TOO_LARGE;
                     let problem = Problem::of(status, "too-many", title);
                     let detail = format!("the limit is {REQUESTS_COUNT_MAX}");
                     return Err(problem.detail(detail).hint("split the batch"));
                 }
-                all.push(body.packed()?);
+                batch.push(body.packed()?);
             }
-            Ok(Asked::Evaluate(all))
+            Ok(ClientFrame::Evaluate(batch))
         }
         ROLL => {
             let (count, table) = (body.u32()?, body.text()?);
-            let one = body.packed()?;
+            let request = body.packed()?;
             match body.rest.len() {
-                0 => Ok(Asked::Roll(table, count, one)),
+                0 => Ok(ClientFrame::Roll(table, count, request)),
                 more => Err(malformed(format!("{more} trailing bytes after the roll request"))),
             }
         }
         FAILED => {
             let count = body.u32()?.min(REQUESTS_COUNT_MAX as u32);
             let (trigger, message) = (body.name()?, body.name()?);
-            // A refusal would be taken for the response to the next request.
+            // The client would mistake an error frame for the response to its next request.
             let trigger = std::str::from_utf8(trigger).unwrap_or_default();
-            Ok(Asked::Failed(trigger, count, String::from_utf8_lossy(message).into_owned()))
+            Ok(ClientFrame::Failed(trigger, count, String::from_utf8_lossy(message).into_owned()))
         }
         PROGRESS => {
             let activity = Activity::from_code(body.u32()?);
@@ -134,7 +135,7 @@ pub fn read(kind: u32, body: &[u8]) -> Result<Asked<'_>, Problem> {
             }
             let version = body.text()?;
             let message = String::from_utf8_lossy(body.name()?).into_owned();
-            Ok(Asked::Progress { activity, reads, version, message })
+            Ok(ClientFrame::Progress { activity, reads, version, message })
         }
         _ => Err(Problem::bad("unknown-kind", "unknown frame kind", kind.to_string())
             .hint("docs/socket.md lists the frame kinds")),
@@ -155,14 +156,14 @@ impl<'a> Reader<'a> {
     #[inline]
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], Problem> {
         let Some((bytes, rest)) = self.rest.split_at_checked(count) else {
-            return Err(self.short_of(count));
+            return Err(self.truncated(count));
         };
         self.rest = rest;
         Ok(bytes)
     }
 
     #[cold]
-    fn short_of(&self, count: usize) -> Problem {
+    fn truncated(&self, count: usize) -> Problem {
         let (at, left) = (self.length - self.rest.len(), self.rest.len());
         malformed(format!("truncated at byte {at}: {count} bytes expected, {left} remain"))
     }
@@ -192,17 +193,17 @@ impl<'a> Reader<'a> {
             .map_err(|error| malformed(format!("a name is not UTF-8: {error}")))
     }
 
-    /// What a context is for, then the context, then the player's misses.
+    /// Reads the context kind, the context and the player's pity counters.
     #[inline]
     fn packed(&mut self) -> Result<Packed<'a>, Problem> {
-        let (about, misses) = (self.u16()?, self.u16()?);
+        let (kind, misses) = (self.u16()?, self.u16()?);
         let length = self.u32()?;
         let context = self.bytes(length as usize)?;
         let index = context.get(4..).and_then(|rest| rest.first_chunk::<4>());
         let index = index.map_or(0, |index| u32::from_le_bytes(*index));
-        // No version has so many: one that does not fit is as unknown as the last.
+        // No version has this many entries, so a saturated index is still reported as unknown.
         let index = u16::try_from(index).unwrap_or(u16::MAX);
-        let on = match about {
+        let on = match kind {
             0 => Some(On::Trigger(index)),
             1 => Some(On::Timer(index)),
             2 => None,
@@ -219,16 +220,16 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A frame being written behind others.
+/// Appends one frame to the write buffer.
 pub struct Writer<'a> {
     outbox: &'a mut Vec<u8>,
     start: usize,
-    /// Where the answer begins that is not whole yet, or the next one.
-    answer: usize,
-    /// Where the outcomes of that answer are counted.
-    outcomes: usize,
-    /// Where the things are counted that fall for the last of them.
-    drops: usize,
+    /// Offset of the result in progress, or of the next result.
+    result_at: usize,
+    /// Offset of the current result's outcome count.
+    outcomes_at: usize,
+    /// Offset of the current outcome's drop count.
+    drops_at: usize,
 }
 
 impl<'a> Writer<'a> {
@@ -237,58 +238,57 @@ impl<'a> Writer<'a> {
         let start = outbox.len();
         outbox.extend_from_slice(&[0; 4]);
         outbox.extend_from_slice(&kind.to_le_bytes());
-        Writer { answer: outbox.len(), outbox, start, outcomes: start, drops: start }
+        Writer { result_at: outbox.len(), outbox, start, outcomes_at: start, drops_at: start }
     }
 
-    /// Ends it: its length is known now.
+    /// Completes the frame by filling in its length.
     pub fn finish(mut self) {
-        let length = self.outbox.len() - self.start - HEAD_BYTES;
+        let length = self.outbox.len() - self.start - HEADER_BYTES;
         self.add(self.start, length);
     }
 
-    /// Bytes as they are.
     #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.outbox.extend_from_slice(bytes);
     }
 
-    /// How old the newest word about the channel is. The largest number stands for more.
+    /// Writes the channel's staleness, saturating at `u32::MAX`.
     pub fn staleness(&mut self, staleness_ms: u64) {
         self.bytes(&u32::try_from(staleness_ms).unwrap_or(u32::MAX).to_le_bytes());
-        self.answer = self.outbox.len();
+        self.result_at = self.outbox.len();
     }
 
-    /// What fell.
+    /// Writes a count-prefixed list of drops.
     pub fn loot(&mut self, drops: &[Drop<'_>]) {
-        self.drops = self.count();
+        self.drops_at = self.reserve_count();
         drops.iter().for_each(|drop| self.dropped(*drop));
     }
 
-    /// A player's misses, but for those that are 0.
+    /// Writes a player's nonzero pity counters.
     #[inline]
     pub fn misses(&mut self, misses: &[u32]) {
-        let count = self.count();
+        let count = self.reserve_count();
         for (slot, misses) in (0_u64..).zip(misses).filter(|(_, misses)| **misses > 0) {
-            self.lowest::<8>(slot | u64::from(*misses) << 32);
+            self.put_le::<8>(slot | u64::from(*misses) << 32);
             self.add(count, 1);
         }
     }
 
-    /// Several numbers in one write: the `N` lowest bytes of `value`.
+    /// Writes the `N` low bytes of `value`, so that several packed numbers need one write.
     #[inline]
-    fn lowest<const N: usize>(&mut self, value: impl Into<u128>) {
+    fn put_le<const N: usize>(&mut self, value: impl Into<u128>) {
         self.bytes(&value.into().to_le_bytes()[..N]);
     }
 
-    /// Writes a count of 0, and says where.
+    /// Writes a zero count to be patched later, and returns its offset.
     #[inline]
-    fn count(&mut self) -> usize {
+    fn reserve_count(&mut self) -> usize {
         let at = self.outbox.len();
         self.bytes(&[0; 4]);
         at
     }
 
-    /// Raises a count or a length. Nothing that a version can hold or roll needs more than 32 bits.
+    /// Adds to the count or length at offset `at`. The limits of a version keep it within 32 bits.
     #[inline]
     fn add(&mut self, at: usize, more: usize) {
         if let Some(count) = self.outbox.get_mut(at..at + 4).and_then(<[u8]>::first_chunk_mut) {
@@ -298,51 +298,51 @@ impl<'a> Writer<'a> {
 
     #[inline]
     fn rule(&mut self, (fragment, rule): (u16, u16)) {
-        self.lowest::<4>(u32::from(fragment) | u32::from(rule) << 16);
+        self.put_le::<4>(u32::from(fragment) | u32::from(rule) << 16);
     }
 
-    /// Begins an answer: room for its length, and whether it is decided.
+    /// Begins a result with a length placeholder and its status.
     #[inline]
     fn open(&mut self, status: u16) {
-        self.lowest::<6>(u64::from(status) << 32);
+        self.put_le::<6>(u64::from(status) << 32);
     }
 
     #[inline]
     fn close(&mut self) {
         let end = self.outbox.len();
-        self.add(self.answer, end - self.answer - 4);
-        self.answer = end;
+        self.add(self.result_at, end - self.result_at - 4);
+        self.result_at = end;
     }
 }
 
 impl ResultSink for Writer<'_> {
     #[inline(always)]
     fn begin(&mut self, decision: &Decision<'_>) {
-        self.open(DECIDED);
-        let fired = self.count();
+        self.open(STATUS_OK);
+        let fired = self.reserve_count();
         decision.fired().for_each(|rule| self.rule(rule));
         self.add(fired, (self.outbox.len() - fired) / 4 - 1);
-        self.lowest::<4>(decision.off().len() as u64);
+        self.put_le::<4>(decision.off().len() as u64);
         decision.off().iter().for_each(|rule| self.rule(*rule));
-        self.outcomes = self.count();
+        self.outcomes_at = self.reserve_count();
     }
 
     #[inline(always)]
     fn emitted(&mut self, emission: Emission<'_>) {
-        let (place, payload) = (emission.place(), emission.payload());
-        let place = u64::from(place.0) | u64::from(place.1) << 16 | u64::from(place.2) << 32;
-        self.lowest::<10>(u128::from(place) | (payload.len() as u128) << 48);
+        let (index, payload) = (emission.place(), emission.payload());
+        let index = u64::from(index.0) | u64::from(index.1) << 16 | u64::from(index.2) << 32;
+        self.put_le::<10>(u128::from(index) | (payload.len() as u128) << 48);
         payload.iter().for_each(|value| self.bytes(value));
-        self.drops = self.count();
-        self.add(self.outcomes, 1);
+        self.drops_at = self.reserve_count();
+        self.add(self.outcomes_at, 1);
     }
 
     #[inline(always)]
     fn dropped(&mut self, Drop { item, count, .. }: Drop<'_>) {
-        // A bundle's names have 128 bytes at most.
-        self.lowest::<6>(u64::from(count) | (item.len() as u64) << 32);
+        // Names in a bundle are at most 128 bytes.
+        self.put_le::<6>(u64::from(count) | (item.len() as u64) << 32);
         self.bytes(item.as_bytes());
-        self.add(self.drops, 1);
+        self.add(self.drops_at, 1);
     }
 
     #[inline]
@@ -351,41 +351,45 @@ impl ResultSink for Writer<'_> {
         self.close();
     }
 
-    fn fail(&mut self, why: &EvalError) {
-        self.outbox.truncate(self.answer);
-        self.open(NOT_DECIDED);
-        self.bytes(&serde_json::to_vec(&problem_of(why)).unwrap_or_default());
+    fn fail(&mut self, error: &EvalError) {
+        self.outbox.truncate(self.result_at);
+        self.open(STATUS_ERROR);
+        self.bytes(&serde_json::to_vec(&problem_of(error)).unwrap_or_default());
         self.close();
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ClientFrame as Asked;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_takes_the_place_of_what_was_told_of_its_answer() {
-        let why = EvalError::from_pity(&cairn_sdk::PityError::NoTable { table: "boss".into() });
-        let written = |is_begun: bool| {
+    fn error_replaces_partially_written_result() {
+        let error = EvalError::from_pity(&cairn_sdk::PityError::NoTable { table: "boss".into() });
+        let encode = |is_partial: bool| {
             let mut outbox = Vec::new();
-            let mut writer = Writer::new(&mut outbox, ANSWERS);
+            let mut writer = Writer::new(&mut outbox, RESULTS);
             writer.staleness(9);
             for _ in 0..2 {
-                if is_begun {
-                    writer.open(DECIDED);
+                if is_partial {
+                    writer.open(STATUS_OK);
                     writer.loot(&[Drop { table: 0, entry: 1, item: "gold", count: 5 }]);
                 }
-                writer.fail(&why);
-                writer.open(DECIDED);
+                writer.fail(&error);
+                writer.open(STATUS_OK);
                 writer.end(&[]);
             }
             writer.finish();
             outbox
         };
-        assert_eq!(written(true), written(false));
-        let problem = serde_json::to_vec(&problem_of(&why)).unwrap();
+        assert_eq!(encode(true), encode(false));
+        let problem = serde_json::to_vec(&problem_of(&error)).unwrap();
         let length = u32::try_from(2 + problem.len()).unwrap().to_le_bytes();
         let both = [&length[..], &[1, 0], &problem, &[6, 0, 0, 0], &[0; 6]].concat();
-        assert_eq!(written(true)[HEAD_BYTES..], [&[9, 0, 0, 0][..], &both, &both].concat());
+        assert_eq!(encode(true)[HEADER_BYTES..], [&[9, 0, 0, 0][..], &both, &both].concat());
     }
 }

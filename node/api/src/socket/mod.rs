@@ -29,67 +29,67 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::Api;
-use crate::idle::{Busy, USAGE, Usage};
+use crate::idle::{Busy, CONNECTION_STATE, ConnectionState};
 use catalog::Listing;
 use feed::Feed;
-use frame::{Asked, Writer};
-use version::Described;
+use frame::{ClientFrame, Writer};
+use version::VersionInfo;
 
-/// Room for the next frame; a longer one gets more.
+/// Initial capacity of the read buffer, which grows for longer frames.
 const INBOX_BYTES: usize = 16 << 10;
-/// Answers that are made before they are sent. One may be longer, and a client may ask for many at once.
+/// Size at which buffered responses are flushed, since a client may pipeline many requests. A single response
+/// may exceed it.
 const OUTBOX_BYTES: usize = 64 << 10;
-/// What a silent client keeps of that: the answers to a batch of 64 are some 16 KB.
+/// Write buffer capacity that an idle connection retains. The response to a batch of 64 is about 16 KB.
 const OUTBOX_KEPT_BYTES: usize = 32 << 10;
-/// The longest wait for more bytes from a client that no longer reads.
+/// Timeout for each read while draining a client that no longer reads.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Query of the request.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Which {
+pub struct SocketQuery {
     channel: Option<String>,
     zone: Option<String>,
     shard: Option<String>,
 }
 
-/// Opens the connection.
+/// Upgrades the connection to the socket protocol.
 ///
 /// # Errors
-/// 426 when the client asks for no protocol that is spoken here; see [`Api::live`]; 400 for a zone or a
-/// shard that cannot be.
+/// 426 if the client requests no supported protocol, 400 for an invalid zone or shard. See also
+/// [`Api::live`].
 pub async fn open(
     State(api): State<Api>,
-    Query(which): Query<Which>,
+    Query(query): Query<SocketQuery>,
     request: Request,
 ) -> Result<Response, Problem> {
-    if !asks_for(request.headers(), frame::PROTOCOL) {
+    if !offers_upgrade(request.headers(), frame::PROTOCOL) {
         let title = "this path requires a protocol upgrade";
         return Err(Problem::of(StatusCode::UPGRADE_REQUIRED, "no-upgrade", title)
             .detail(format!("the request has no `Upgrade: {}`", frame::PROTOCOL))
             .hint("docs/socket.md describes the upgrade; the Go and Node packages perform it"));
     }
-    let live = api.live(which.channel.as_deref())?;
-    let place = Location { zone: which.zone, shard: which.shard };
-    live.scope(&place).map_err(|error| problem_of(&error))?;
-    let usage = USAGE.try_with(Arc::clone).map_err(|_| {
-        // Every connection of the server has one.
+    let live = api.live(query.channel.as_deref())?;
+    let location = Location { zone: query.zone, shard: query.shard };
+    live.scope(&location).map_err(|error| problem_of(&error))?;
+    let state = CONNECTION_STATE.try_with(Arc::clone).map_err(|_| {
+        // The server sets this task-local for every connection.
         Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "connection state is missing")
     })?;
     let feed = Feed::requested(request.headers());
     let (presence, game) =
         (live.channel_usage().map(ChannelUsage::connect), game(request.headers()));
-    let conversation =
-        Conversation { api, place, live, caller: None, feed, presence, outbox: Vec::new() };
-    let speaks = usage.clone();
+    let connection =
+        Connection { api, location, live, session: None, feed, presence, outbox: Vec::new() };
+    let shared = state.clone();
     let upgraded = hyper::upgrade::on(request);
-    usage.goes_on_with(async move {
+    state.set_upgrade(async move {
         let Ok(io) = upgraded.await else { return };
-        if let Some(presence) = &conversation.presence {
+        if let Some(presence) = &connection.presence {
             presence.describe(game);
         }
-        // How a client's connection ends is the client's business.
-        if let Err(error) = conversation.hold(TokioIo::new(io), &speaks).await {
+        // Connection errors are caused by clients, so log them at debug level only.
+        if let Err(error) = connection.run(TokioIo::new(io), &shared).await {
             tracing::debug!(%error, "socket protocol connection closed with an error");
         }
     });
@@ -101,7 +101,7 @@ pub async fn open(
     Ok(response)
 }
 
-/// The client, as its headers describe it.
+/// Reads the client's description from its request headers.
 fn game(headers: &HeaderMap) -> Game {
     let header = |name: &str| {
         let value = headers.get(name).map_or(&b"unknown"[..], HeaderValue::as_bytes);
@@ -111,56 +111,56 @@ fn game(headers: &HeaderMap) -> Game {
     Game { process, program: header("cairn-program"), sdk: header("cairn-sdk"), version: None }
 }
 
-/// A header may name several protocols.
-fn asks_for(headers: &HeaderMap, protocol: &str) -> bool {
-    let named = headers.get_all(UPGRADE).iter().filter_map(|value| value.to_str().ok());
-    named.flat_map(|value| value.split(',')).any(|one| one.trim().eq_ignore_ascii_case(protocol))
+/// Returns whether `protocol` is among those listed in the `Upgrade` headers.
+fn offers_upgrade(headers: &HeaderMap, protocol: &str) -> bool {
+    let offered = headers.get_all(UPGRADE).iter().filter_map(|value| value.to_str().ok());
+    offered.flat_map(|value| value.split(',')).any(|one| one.trim().eq_ignore_ascii_case(protocol))
 }
 
-/// What to do after some answers.
+/// The next action after processing buffered frames.
 enum Next {
-    /// More frames have arrived.
-    Answer,
-    /// None is whole.
+    /// More frames may be buffered.
+    Process,
+    /// No complete frame is buffered.
     Read,
-    /// Nothing more can be read.
+    /// A framing error makes the rest of the stream unreadable.
     Close,
 }
 
-/// One client, from its first frame to its last.
-struct Conversation {
+/// The state of one upgraded connection.
+struct Connection {
     api: Api,
-    place: Location,
+    location: Location,
     /// The newest version that this connection knows of.
     live: Arc<Live>,
     /// Evaluates on the last version that was announced; `None` before the first.
-    caller: Option<EvalSession>,
+    session: Option<EvalSession>,
     feed: Option<Feed>,
     presence: Option<Presence>,
     outbox: Vec<u8>,
 }
 
-impl Conversation {
-    /// Answers until the client leaves, sends what cannot be read on from, or the server stops.
-    async fn hold<S>(mut self, mut io: S, usage: &Arc<Usage>) -> std::io::Result<()>
+impl Connection {
+    /// Serves requests until the client disconnects, a framing error occurs, or the server stops.
+    async fn run<S>(mut self, mut io: S, state: &Arc<ConnectionState>) -> std::io::Result<()>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let mut inbox = BytesMut::with_capacity(INBOX_BYTES);
         let api = self.api.clone();
         let mut changes = api.agent.live_changes();
-        let mut ends = pin!(async {
+        let mut shutdown = pin!(async {
             tokio::select! {
-                () = usage.closed() => {}
+                () = state.closed() => {}
                 () = api.stopped() => {}
             }
         });
         loop {
             changes.mark_unchanged();
-            self.follow();
-            let next = self.answer(&mut inbox, usage);
+            self.sync_version();
+            let next = self.process(&mut inbox, state);
             if !self.outbox.is_empty() {
-                let _busy = Busy::new(usage.clone());
+                let _busy = Busy::new(state.clone());
                 if let Err(error) = io.write_all(&self.outbox).await {
                     self.drain(io, inbox).await;
                     return Err(error);
@@ -169,33 +169,34 @@ impl Conversation {
                 self.outbox.shrink_to(OUTBOX_KEPT_BYTES);
             }
             match next {
-                Next::Answer => continue,
+                Next::Process => continue,
                 Next::Read => {}
                 Next::Close => break,
             }
-            // Without room nothing can be read, which looks like the end. Between two frames this takes
-            // back the room of those before, so that most are one read.
+            // Reading into a full buffer returns 0, which looks like EOF. Between frames this also reclaims
+            // consumed capacity, so that most frames need one read.
             inbox.reserve(if inbox.is_empty() { INBOX_BYTES } else { 1 });
             tokio::select! {
-                // Requests wait in the socket until there is a version to answer them.
-                read = io.read_buf(&mut inbox), if self.caller.is_some() => {
+                // Requests stay in the socket until a version has been announced.
+                read = io.read_buf(&mut inbox), if self.session.is_some() => {
                     if read? == 0 { return Ok(()) }
                 }
                 Some(ready) = OptionFuture::from(self.feed.as_mut().map(Feed::ready)) => ready?,
-                // The sender is gone only when the agent is.
+                // The sender is dropped only when the agent stops.
                 changed = changes.changed() => if changed.is_err() { break },
-                () = &mut ends => break,
+                () = &mut shutdown => break,
             }
         }
         self.presence.iter().for_each(Presence::close);
         io.shutdown().await
     }
 
-    /// Reads the rest from a client that has left with responses outstanding: it may have exited in order.
+    /// Reads the remaining frames of a client that disconnected with responses outstanding. They may report a
+    /// clean exit.
     async fn drain(&mut self, mut io: impl AsyncRead + Unpin, mut inbox: BytesMut) {
-        while let Ok(next) = frame::cut(&mut inbox) {
+        while let Ok(next) = frame::split(&mut inbox) {
             if let Some((kind, body)) = next {
-                if let Ok(Asked::Progress { activity: Some(activity), .. }) =
+                if let Ok(ClientFrame::Progress { activity: Some(activity), .. }) =
                     frame::read(kind, &body)
                 {
                     self.presence.iter().for_each(|presence| presence.report(activity));
@@ -208,75 +209,74 @@ impl Conversation {
     }
 
     /// Announces the live version if it is new, once the client has its content.
-    fn follow(&mut self) {
+    fn sync_version(&mut self) {
         if let Some(live) = self.api.agent.live(self.live.channel()) {
             self.live = live;
         }
-        if self.caller.as_ref().is_some_and(|caller| Arc::ptr_eq(caller.live(), &self.live)) {
+        if self.session.as_ref().is_some_and(|session| Arc::ptr_eq(session.live(), &self.live)) {
             return;
         }
         let listing = match self.feed.as_mut().map(|feed| feed.send(&self.live, &mut self.outbox)) {
             Some(None) => return,
             sent => sent.flatten(),
         };
-        self.caller = Some(meet(self.live.clone(), &self.place, listing, &mut self.outbox));
+        self.session = Some(announce(self.live.clone(), &self.location, listing, &mut self.outbox));
     }
 
-    /// Answers the frames that are whole, on the last version that was announced.
-    fn answer(&mut self, inbox: &mut BytesMut, usage: &Arc<Usage>) -> Next {
-        let Some(caller) = &mut self.caller else { return Next::Read };
+    /// Processes the complete frames, on the last version that was announced.
+    fn process(&mut self, inbox: &mut BytesMut, state: &Arc<ConnectionState>) -> Next {
+        let Some(session) = &mut self.session else { return Next::Read };
         // Content that is already in the outbox must not keep requests waiting.
         let full = self.outbox.len() + OUTBOX_BYTES;
         while self.outbox.len() < full {
-            match frame::cut(inbox) {
+            match frame::split(inbox) {
                 Ok(None) => return Next::Read,
                 Ok(Some((kind, body))) => {
-                    let _busy = Busy::new(usage.clone());
+                    let _busy = Busy::new(state.clone());
                     if let Err(problem) =
-                        one(caller, self.presence.as_ref(), &mut self.outbox, kind, &body)
+                        handle_frame(session, self.presence.as_ref(), &mut self.outbox, kind, &body)
                     {
-                        refuse(&mut self.outbox, &problem);
+                        write_error(&mut self.outbox, &problem);
                     }
                 }
                 Err(problem) => {
-                    refuse(&mut self.outbox, &problem);
+                    write_error(&mut self.outbox, &problem);
                     return Next::Close;
                 }
             }
         }
-        Next::Answer
+        Next::Process
     }
 }
 
-/// Answers one frame.
-fn one(
-    caller: &mut EvalSession,
+fn handle_frame(
+    session: &mut EvalSession,
     presence: Option<&Presence>,
     outbox: &mut Vec<u8>,
     kind: u32,
     body: &[u8],
 ) -> Result<(), Problem> {
-    let staleness_ms = caller.live().staleness_ms();
+    let staleness_ms = session.live().staleness_ms();
     match frame::read(kind, body)? {
-        Asked::Evaluate(all) => {
-            let mut writer = Writer::new(outbox, frame::ANSWERS);
+        ClientFrame::Evaluate(batch) => {
+            let mut writer = Writer::new(outbox, frame::RESULTS);
             writer.staleness(staleness_ms);
-            caller.evaluate(&all, &mut writer);
+            session.evaluate(&batch, &mut writer);
             writer.finish();
         }
-        Asked::Failed(trigger, count, message) => {
-            caller.live().record_errors(trigger, count, &message)
+        ClientFrame::Failed(trigger, count, message) => {
+            session.live().record_errors(trigger, count, &message)
         }
-        Asked::Progress { activity, reads, version, message } => {
-            if version == caller.live().version() {
-                caller.live().record_reads(reads, &message);
+        ClientFrame::Progress { activity, reads, version, message } => {
+            if version == session.live().version() {
+                session.live().record_reads(reads, &message);
             }
             if let Some((presence, activity)) = presence.zip(activity) {
                 presence.report(activity);
             }
         }
-        Asked::Roll(table, count, one) => {
-            let rolled = caller.roll(table, count, &one, |drops, misses| {
+        ClientFrame::Roll(table, count, request) => {
+            let rolled = session.roll(table, count, &request, |drops, misses| {
                 let mut writer = Writer::new(outbox, frame::ROLLED);
                 writer.staleness(staleness_ms);
                 writer.loot(drops);
@@ -289,32 +289,37 @@ fn one(
     Ok(())
 }
 
-/// Tells a version, for whoever asks it from now on.
-fn meet(
+/// Announces a version, and returns the session that evaluates subsequent requests on it.
+fn announce(
     live: Arc<Live>,
-    place: &Location,
+    location: &Location,
     listing: Option<&Listing>,
     outbox: &mut Vec<u8>,
 ) -> EvalSession {
-    // It fitted when the connection was opened, and a version has no say in it.
-    let scope =
-        live.scope(place).map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
+    // The scope was validated at connection time, and its validity does not depend on the version.
+    let scope = live
+        .scope(location)
+        .map_or_else(|_| live.default_scope().clone(), |scope| scope.into_owned());
     let mut writer = Writer::new(outbox, frame::VERSION);
-    writer.bytes(&serde_json::to_vec(&Described::of(&live, &scope, listing)).unwrap_or_default());
+    writer.bytes(&serde_json::to_vec(&VersionInfo::of(&live, &scope, listing)).unwrap_or_default());
     writer.finish();
     EvalSession::new(live, scope)
 }
 
-fn refuse(outbox: &mut Vec<u8>, problem: &Problem) {
+fn write_error(outbox: &mut Vec<u8>, problem: &Problem) {
     let mut writer = Writer::new(outbox, frame::REFUSED);
     writer.bytes(&serde_json::to_vec(problem).unwrap_or_default());
     writer.finish();
 }
 
-/// Without a request around it, a field has no dot before it.
+/// Converts an error, stripping the field's leading dot because there is no enclosing request.
 fn problem_of(error: &EvalError) -> Problem {
     let mut problem = eval_problem(error);
     let field = problem.location.field.take();
     problem.location.field = field.map(|field| field.trim_start_matches('.').to_owned());
     problem
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::SocketQuery as Which;

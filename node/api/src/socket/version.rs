@@ -11,16 +11,16 @@ use serde::Serialize;
 use super::catalog::{Catalog, Listing};
 use crate::served::Scope;
 
-/// One version at one place. Everything is found by its index in these lists. Numbers of 64 bits are
-/// texts, since JSON of many languages has room for 53.
+/// A version in one scope. Frames refer to items by their index in these lists. 64-bit numbers are encoded as
+/// strings, because many JSON parsers have only 53 bits of precision.
 #[derive(Debug, Serialize)]
-pub struct Described<'a> {
+pub struct VersionInfo<'a> {
     #[serde(flatten)]
     served: Served,
     #[serde(flatten)]
     scope: Scope,
     schema: String,
-    /// Rules and fragments that are switched off, of any version.
+    /// Rules and fragments disabled by a kill switch, including names from other versions.
     off: &'a [String],
     params: Vec<Param<'a>>,
     enums: Vec<Enum<'a>>,
@@ -28,25 +28,25 @@ pub struct Described<'a> {
     triggers: Vec<Trigger<'a>>,
     counters: Vec<&'a str>,
     timers: Vec<&'a str>,
-    /// Table and entry of each count of misses.
+    /// Table and entry of each pity counter.
     pity: Vec<(&'a str, &'a str)>,
     fragments: Vec<Fragment<'a>>,
-    /// Always true: this agent takes `FAILED` frames, and signals that name their game.
+    /// Always true: this agent accepts `FAILED` frames, and signals that name their game.
     reports: bool,
-    /// Always true: this agent takes `PROGRESS` frames.
+    /// Always true: this agent accepts `PROGRESS` frames.
     progress: bool,
-    /// Only for a client that asks for content.
+    /// Present only if the client requested content.
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<Catalog<'a>>,
 }
 
-/// A type: its word, and which enum it is.
+/// A type's name and, for an enum, its index.
 #[derive(Debug, Serialize)]
 struct Kind {
     #[serde(rename = "type")]
-    word: &'static str,
+    name: &'static str,
     #[serde(rename = "enum", skip_serializing_if = "Option::is_none")]
-    of: Option<u16>,
+    enum_index: Option<u16>,
 }
 
 #[derive(Debug, Serialize)]
@@ -66,7 +66,7 @@ struct Enum<'a> {
 #[derive(Debug, Serialize)]
 struct Trigger<'a> {
     name: &'a str,
-    /// What a context says it was made for.
+    /// Hash of the trigger's name and fields. A context carries it to identify its layout.
     shape: u32,
     fields: Vec<Field<'a>>,
 }
@@ -108,26 +108,26 @@ struct Payload<'a> {
 
 impl Kind {
     fn of(ty: Type) -> Kind {
-        let (word, of) = match ty {
+        let (name, enum_index) = match ty {
             Type::Bool => ("bool", None),
             Type::Int => ("int", None),
             Type::Decimal => ("decimal", None),
             Type::Duration => ("duration", None),
             Type::Instant => ("instant", None),
-            Type::Enum(of) => ("enum", Some(of)),
+            Type::Enum(enum_index) => ("enum", Some(enum_index)),
             Type::Symbol => ("symbol", None),
         };
-        Kind { word, of }
+        Kind { name, enum_index }
     }
 }
 
-impl<'a> Described<'a> {
-    /// What is live, where the client's games run. Linear in the rule set.
+impl<'a> VersionInfo<'a> {
+    /// Describes the live version in the client's scope. Linear in the size of the rule set.
     pub(super) fn of(
         live: &'a Live,
         scope: &cairn_sdk::Scope,
         listing: Option<&'a Listing>,
-    ) -> Described<'a> {
+    ) -> VersionInfo<'a> {
         let image = live.image();
         let page = image.page(scope);
         let params = image.params().zip(&page.values).map(|(param, raw)| {
@@ -135,20 +135,20 @@ impl<'a> Described<'a> {
             Param { name, kind, raw: raw.to_string() }
         });
         let index = |count: usize| 0..u16::try_from(count).unwrap_or(u16::MAX);
-        let enums = index(image.enum_count()).map(|of| Enum {
-            name: image.enum_name(of).unwrap_or_default(),
-            values: image.enum_values(of).collect(),
+        let enums = index(image.enum_count()).map(|id| Enum {
+            name: image.enum_name(id).unwrap_or_default(),
+            values: image.enum_values(id).collect(),
         });
         let triggers = index(image.trigger_count()).filter_map(|at| {
             let trigger = image.trigger(at)?;
-            let named = |ty| match ty {
-                Type::Enum(of) => image.enum_name(of).unwrap_or_default(),
+            let enum_name = |ty| match ty {
+                Type::Enum(id) => image.enum_name(id).unwrap_or_default(),
                 _ => "",
             };
             let fields = image.fields(at);
             let shape = shape(
                 trigger.name,
-                fields.map(|field| (field.name, field.slot.ty, named(field.slot.ty))),
+                fields.map(|field| (field.name, field.slot.ty, enum_name(field.slot.ty))),
             );
             let fields = image.fields(at).map(|field| {
                 let Slot { ty, min, max } = field.slot;
@@ -158,7 +158,7 @@ impl<'a> Described<'a> {
             Some(Trigger { name: trigger.name, shape, fields: fields.collect() })
         });
         let counters = index(image.counter_count()).filter_map(|at| image.counter_limit(at));
-        Described {
+        VersionInfo {
             reports: true,
             progress: true,
             served: live.served(),
@@ -199,3 +199,7 @@ impl<'a> Fragment<'a> {
         Fragment { name: &meta.name, rules: rules.collect() }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::VersionInfo as Described;

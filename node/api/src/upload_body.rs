@@ -1,4 +1,4 @@
-//! A long request body, read part by part. It may take any time as long as it progresses.
+//! Incremental reader for large request bodies. There is no overall timeout while the upload makes progress.
 
 use std::time::Duration;
 
@@ -9,15 +9,14 @@ use cairn_types::problem::Problem;
 use http_body_util::BodyExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// The longest pause, and the slowest average rate: a client that stalls must not keep others from publishing.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Maximum stall and minimum average rate, so that a slow client cannot block other publishers.
+const STALL_MAX: Duration = Duration::from_secs(60);
 const BYTES_PER_SECOND_MIN: u64 = 4 << 10;
 
-/// How long a client may go on sending after its request was answered.
+/// Timeout for draining the rest of the body after the response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// See the [module](self).
-pub(super) struct Arrival {
+pub(super) struct UploadBody {
     body: Body,
     unread: Bytes,
     received_bytes: u64,
@@ -26,22 +25,22 @@ pub(super) struct Arrival {
     waited: Duration,
 }
 
-impl Arrival {
-    pub(super) fn new(body: Body, limit_bytes: u64) -> Arrival {
+impl UploadBody {
+    pub(super) fn new(body: Body, limit_bytes: u64) -> UploadBody {
         let (unread, waited) = (Bytes::new(), Duration::ZERO);
-        Arrival { body, unread, received_bytes: 0, limit_bytes, waited }
+        UploadBody { body, unread, received_bytes: 0, limit_bytes, waited }
     }
 
-    /// The next byte, which stays unread; `None` at the end.
+    /// Returns the next byte without consuming it, or `None` at the end.
     ///
     /// # Errors
-    /// 413 with the limit, 408 when the client stalls, 400 when the connection broke.
+    /// 413 if the body exceeds the limit, 408 if the client stalls, 400 if the connection breaks.
     pub(super) async fn peek(&mut self) -> Result<Option<u8>, Problem> {
         while self.unread.is_empty() {
-            let earned = Duration::from_secs(self.received_bytes / BYTES_PER_SECOND_MIN);
-            let patience = (PAUSE_MAX + earned).saturating_sub(self.waited).min(PAUSE_MAX);
+            let credit = Duration::from_secs(self.received_bytes / BYTES_PER_SECOND_MIN);
+            let budget = (STALL_MAX + credit).saturating_sub(self.waited).min(STALL_MAX);
             let started = Instant::now();
-            let frame = timeout_at(started + patience, self.body.frame()).await;
+            let frame = timeout_at(started + budget, self.body.frame()).await;
             self.waited += started.elapsed();
             let Some(frame) = frame.map_err(|_| self.stalled())? else { return Ok(None) };
             let frame = frame.map_err(|error| {
@@ -58,10 +57,7 @@ impl Arrival {
         Ok(self.unread.first().copied())
     }
 
-    /// The next `count` bytes, or fewer at the end.
-    ///
-    /// # Errors
-    /// As [`Arrival::peek`].
+    /// Reads the next `count` bytes, or fewer at the end. Fails like [`UploadBody::peek`].
     pub(super) async fn take(&mut self, count: usize) -> Result<Vec<u8>, Problem> {
         let mut bytes = Vec::new();
         while bytes.len() < count && self.peek().await?.is_some() {
@@ -71,8 +67,8 @@ impl Arrival {
         Ok(bytes)
     }
 
-    /// Discards the rest in the background. A client that is still sending would otherwise see a broken
-    /// connection in place of the response.
+    /// Discards the rest in the background. A client that is still sending would otherwise see a connection
+    /// reset instead of the response.
     pub(super) fn drain(mut self) {
         tokio::spawn(timeout(DRAIN_TIMEOUT, async move {
             while let Some(Ok(_)) = self.body.frame().await {}
@@ -86,7 +82,7 @@ impl Arrival {
                  {BYTES_PER_SECOND_MIN} bytes a second",
                 self.received_bytes,
                 self.waited.as_secs(),
-                PAUSE_MAX.as_secs()
+                STALL_MAX.as_secs()
             ))
             .hint("check the connection, and publish again")
     }
@@ -98,21 +94,21 @@ mod tests {
 
     use super::*;
 
-    /// So many parts at once, and then nothing.
-    fn pausing(parts: usize) -> Body {
+    /// Returns a body that yields `parts` chunks and then stalls.
+    fn stalling(parts: usize) -> Body {
         let parts = stream::repeat(Bytes::from(vec![7; 8_192])).take(parts);
         Body::from_stream(parts.chain(stream::pending()).map(Ok::<_, std::io::Error>))
     }
 
     #[tokio::test]
-    async fn a_body_ends_at_its_limit_or_when_it_has_used_its_time() {
-        let mut arrival = Arrival::new(pausing(3), 20_000);
-        assert_eq!(arrival.take(10_000).await.unwrap().len(), 10_000);
-        let problem = arrival.take(10_000).await.unwrap_err();
+    async fn enforces_size_limit_and_time_budget() {
+        let mut reader = UploadBody::new(stalling(3), 20_000);
+        assert_eq!(reader.take(10_000).await.unwrap().len(), 10_000);
+        let problem = reader.take(10_000).await.unwrap_err();
         assert_eq!((problem.status, &*problem.detail), (413, "the body is more than 20000 bytes"));
 
-        let mut arrival = Arrival::new(pausing(1), 20_000);
-        arrival.waited = PAUSE_MAX + Duration::from_secs(2);
-        assert_eq!(arrival.take(10_000).await.unwrap_err().status, 408);
+        let mut reader = UploadBody::new(stalling(1), 20_000);
+        reader.waited = STALL_MAX + Duration::from_secs(2);
+        assert_eq!(reader.take(10_000).await.unwrap_err().status, 408);
     }
 }
