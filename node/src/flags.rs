@@ -92,7 +92,7 @@ impl NodeArgs {
         let dir = self.trust.as_ref();
         let dir =
             dir.ok_or_else(|| unknown("cannot verify an https agent without --trust or --ca"))?;
-        let trusted = directory::open_with(dir, None).map_err(|error| keys::failed(&error))?;
+        let trusted = directory::open_with(dir, None).map_err(|error| keys::to_failure(&error))?;
         let secret = dir.join("cluster.key");
         let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
         let credentials = Credentials::open(files).map_err(failed)?;

@@ -4,11 +4,10 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// The API port of an agent whose settings name none. Below 32768, so that no outgoing
-/// connection of the machine is ever given it by chance.
+/// The default API port. It is below 32768, outside the ephemeral port range.
 pub const API_PORT: u16 = 7600;
 
-/// The gossip port of an agent whose settings name none.
+/// The default gossip port.
 pub const GOSSIP_PORT: u16 = 7601;
 
 /// The address of one agent.
@@ -32,10 +31,10 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Address, String> {
-        const SHAPE: &str = "use http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH";
+        const HINT: &str = "use http://127.0.0.1:PORT, https://HOST:PORT or unix:PATH";
         if let Some(path) = text.strip_prefix("unix:") {
             if path.is_empty() {
-                return Err(format!("no socket path in `{text}`; {SHAPE}"));
+                return Err(format!("no socket path in `{text}`; {HINT}"));
             }
             return Ok(Address::Unix(PathBuf::from(path)));
         }
@@ -43,7 +42,7 @@ impl FromStr for Address {
         let address = match scheme {
             "http" => Address::Http,
             "https" => Address::Https,
-            _ => return Err(format!("`{text}` is not a valid agent address; {SHAPE}")),
+            _ => return Err(format!("`{text}` is not a valid agent address; {HINT}")),
         };
         let host = rest.trim_end_matches('/');
         let port = host.rsplit_once(':').map(|(name, port)| (name, port.parse::<u16>()));
@@ -51,7 +50,7 @@ impl FromStr for Address {
             Some((name, Ok(1..))) if !name.is_empty() && !host.contains('/') => {
                 Ok(address(host.to_owned()))
             }
-            _ => Err(format!("no host and port in `{text}`; {SHAPE}")),
+            _ => Err(format!("no host and port in `{text}`; {HINT}")),
         }
     }
 }
@@ -71,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_round_trip_and_others_are_named() {
+    fn valid_addresses_round_trip_and_invalid_are_rejected() {
         let texts =
             ["http://127.0.0.1:7600", "http://[::1]:80", "https://a:1", "unix:/run/cairn.sock"];
         for text in texts {

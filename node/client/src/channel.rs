@@ -14,33 +14,34 @@ use cairn_types::versions::Versions;
 
 use crate::Client;
 
-/// How long an agent may take to hear what the coordinator has.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
-/// How often it is asked meanwhile.
-const LOOK_PERIOD: Duration = Duration::from_millis(20);
-/// How long a starting controller may take to find its peers and read its coordinator. A kill must not wait longer.
-const LOADED_WITHIN: Duration = Duration::from_secs(4);
+/// Timeout for an agent to catch up with the coordinator.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
+/// Timeout for a starting controller to find its peers and read its coordinator. A kill switch must not be
+/// delayed longer.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The channel that was named, else the only one that the agent serves. For a controller without a channel, the
-/// fleet's only one.
+/// Returns the requested channel. Defaults to the agent's only channel or, on a controller that serves none,
+/// to the fleet's only channel.
 ///
 /// # Errors
-/// Exit code 2 when there are several, or none of that name.
-pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Failure> {
-    let known = loaded_status(client).await?;
-    if known.controller && known.channels.is_empty() {
+/// Exit code 2 if the channel is ambiguous or unknown.
+pub async fn resolve(client: &Client, requested: Option<&str>) -> Result<String, Failure> {
+    let status = loaded_status(client).await?;
+    if status.controller && status.channels.is_empty() {
         let Channels { channels } = client.read("/v1/channels").await?;
-        return choose(named, &fleet_channels(&known, &channels));
+        return choose(requested, &fleet_channels(&status, &channels));
     }
-    let names: Vec<&str> = known.channels.iter().map(|known| known.channel.as_str()).collect();
-    // A controller operates every channel of the fleet. Agents before 0.3 report no durability, and do not.
-    if let Some(name) =
-        named.filter(|name| !names.contains(name) && known.controller && known.durability.is_some())
-        && (known.fleet_channels().contains(name) || is_recorded(client, name).await?)
+    let names: Vec<&str> = status.channels.iter().map(|status| status.channel.as_str()).collect();
+    // A controller operates every channel of the fleet since 0.3. Older releases are recognized by their
+    // missing durability status.
+    if let Some(name) = requested
+        .filter(|name| !names.contains(name) && status.controller && status.durability.is_some())
+        && (status.fleet_channels().contains(name) || is_recorded(client, name).await?)
     {
         return Ok(name.to_owned());
     }
-    match (named, names.as_slice()) {
+    match (requested, names.as_slice()) {
         (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),
         (Some(name), _) => Err(Failure::usage(format!(
             "the agent at {} does not serve the channel `{name}`",
@@ -58,9 +59,9 @@ pub async fn resolve(client: &Client, named: Option<&str>) -> Result<String, Fai
 }
 
 /// Chooses among the channels of the fleet.
-fn choose(named: Option<&str>, names: &[String]) -> Result<String, Failure> {
+fn choose(requested: Option<&str>, names: &[String]) -> Result<String, Failure> {
     let hint = |name: &str| suggest::hint(name, names.iter().map(String::as_str));
-    match (named, names) {
+    match (requested, names) {
         (_, []) => Err(Failure::usage("the fleet has no channel yet")
             .hint("start an agent with --channel RULESET/NAME; `cairn status` lists the members")),
         (Some(name), _) if names.iter().any(|known| known == name) => Ok(name.to_owned()),
@@ -73,19 +74,16 @@ fn choose(named: Option<&str>, names: &[String]) -> Result<String, Failure> {
     }
 }
 
-/// The agent's status. A controller that has just started first gets a moment to read its coordinator, because
-/// until then it may report that nothing is live.
-///
-/// # Errors
-/// As [`Client::read`].
+/// Returns the agent's status. Waits briefly for a starting controller to read its coordinator, because until
+/// then it may report that nothing is live.
 pub async fn loaded_status(client: &Client) -> Result<Status, Failure> {
-    let deadline = tokio::time::Instant::now() + LOADED_WITHIN;
+    let deadline = tokio::time::Instant::now() + LOAD_TIMEOUT;
     loop {
         let status: Status = client.read("/v1/status").await?;
         if !status.is_loading() || tokio::time::Instant::now() >= deadline {
             return Ok(status);
         }
-        tokio::time::sleep(LOOK_PERIOD).await;
+        tokio::time::sleep(POLL_PERIOD).await;
     }
 }
 
@@ -94,24 +92,24 @@ async fn is_recorded(client: &Client, name: &str) -> Result<bool, Failure> {
     Ok(channels.iter().any(|channel| channel.channel == name))
 }
 
-/// What stands on a channel after somebody was faster than who had read `before`. The agent may hear
-/// of it a moment later than the coordinator said so.
+/// Returns the channel's new state after a change based on `before` lost a race. It polls, because the agent
+/// may learn of the winner slightly after the coordinator reported the conflict.
 ///
 /// # Errors
-/// As [`read`]; exit code 7 when nothing new comes.
-pub async fn after(client: &Client, before: &Channel) -> Result<Channel, Failure> {
+/// As [`read`]. Exit code 7 if the channel does not change in time.
+pub async fn await_change(client: &Client, before: &Channel) -> Result<Channel, Failure> {
     let changed = async {
         loop {
-            let now = read(client, &before.channel).await?;
-            if now.generation > before.generation
-                || now.generation_floor > before.generation_floor.max(before.generation)
+            let current = read(client, &before.channel).await?;
+            if current.generation > before.generation
+                || current.generation_floor > before.generation_floor.max(before.generation)
             {
-                return Ok(now);
+                return Ok(current);
             }
-            tokio::time::sleep(LOOK_PERIOD).await;
+            tokio::time::sleep(POLL_PERIOD).await;
         }
     };
-    tokio::time::timeout(HEARD_WITHIN, changed).await.unwrap_or_else(|_| {
+    tokio::time::timeout(SYNC_TIMEOUT, changed).await.unwrap_or_else(|_| {
         let (name, generation) = (&before.channel, before.generation);
         let message =
             format!("a concurrent change to {name} is in progress after generation {generation}");
@@ -120,36 +118,43 @@ pub async fn after(client: &Client, before: &Channel) -> Result<Channel, Failure
     })
 }
 
-/// What is on record for a channel, as the agent knows it.
-///
-/// # Errors
-/// As [`Client::read`].
+/// Returns the agent's view of a channel's recorded state.
 pub async fn read(client: &Client, channel: &str) -> Result<Channel, Failure> {
     client.read(&format!("/v1/channels/{channel}")).await
 }
 
-/// A version of the channel's rule set. One in the channel's own record needs no coordinator.
+/// Looks up a version of the channel's rule set. A version in the channel's record needs no coordinator.
 ///
 /// # Errors
 /// Exit code 2 for a version that was never published.
-pub async fn version(client: &Client, now: &Channel, wanted: &str) -> Result<BundleRef, Failure> {
-    match now.versions.iter().find(|known| known.version == wanted) {
+pub async fn version(
+    client: &Client,
+    current: &Channel,
+    requested: &str,
+) -> Result<BundleRef, Failure> {
+    match current.versions.iter().find(|known| known.version == requested) {
         Some(found) => Ok(found.clone()),
-        None => published(client, &now.channel, wanted).await,
+        None => published(client, &current.channel, requested).await,
     }
 }
 
-/// A published version of the channel's rule set.
+/// Looks up a published version of the channel's rule set.
 ///
 /// # Errors
 /// Exit code 2 for a version that was never published.
-pub async fn published(client: &Client, channel: &str, wanted: &str) -> Result<BundleRef, Failure> {
+pub async fn published(
+    client: &Client,
+    channel: &str,
+    requested: &str,
+) -> Result<BundleRef, Failure> {
     let Versions { ruleset, versions, .. } =
         client.read(&format!("/v1/versions?channel={channel}")).await?;
-    let Some(found) = versions.iter().find(|known| known.version == wanted) else {
+    let Some(found) = versions.iter().find(|known| known.version == requested) else {
         let known = versions.iter().map(|known| known.version.as_str());
-        return Err(Failure::usage(format!("version `{wanted}` of {ruleset} was never published"))
-            .hint(format!("publish it first; {}", suggest::hint(wanted, known))));
+        return Err(Failure::usage(format!(
+            "version `{requested}` of {ruleset} was never published"
+        ))
+        .hint(format!("publish it first; {}", suggest::hint(requested, known))));
     };
     Ok(BundleRef {
         digest: found.digest,
@@ -158,8 +163,8 @@ pub async fn published(client: &Client, channel: &str, wanted: &str) -> Result<B
     })
 }
 
-/// Warnings about earlier rollbacks of `target`'s content. They are advice, so a failed request only leaves some out:
-/// agents before 0.6, for example, report no content digests.
+/// Returns warnings about earlier rollbacks of `target`'s content. They are advisory, so failed requests are
+/// ignored: agents before 0.6, for example, report no content digests.
 pub async fn earlier_rollbacks(client: &Client, channel: &str, target: &BundleRef) -> Vec<String> {
     let all = client.read::<Channels>("/v1/channels").await;
     let channels = all.map(|all| all.channels).unwrap_or_default();
@@ -171,7 +176,7 @@ pub async fn earlier_rollbacks(client: &Client, channel: &str, target: &BundleRe
     quarantine::warnings(channel, target, &channels, &published.unwrap_or_default())
 }
 
-/// A random number for the choice of canaries.
+/// Returns a random seed for selecting canaries.
 pub fn seed() -> u32 {
     rand::random()
 }

@@ -1,4 +1,4 @@
-//! Downloads versions to compare them before a release, and asks the fleet for a preview.
+//! Downloads versions to compare them before a release, and requests previews from the fleet.
 
 use std::time::Duration;
 
@@ -14,18 +14,15 @@ use hyper::{Method, StatusCode};
 
 use crate::Client;
 
-/// A version with a larger envelope is too large to download or to preview unasked. An envelope has 42 bytes for
-/// each fragment, and is the only size that a channel records: 8 KiB list about 16 MiB of content.
+/// Maximum envelope size for automatic downloads and previews. The envelope's size is the only size that a
+/// channel records. At 42 bytes per fragment, 8 KiB corresponds to about 16 MiB of content.
 pub const SMALL_ENVELOPE_BYTES: u32 = 8 << 10;
 
-/// The time that the agent gets beyond a preview's own timeout.
+/// Added to a preview's timeout to give the HTTP timeout.
 const PREVIEW_MARGIN: Duration = Duration::from_secs(2);
 
-/// Downloads a version that the agent holds. With `rules_only`, its files, data tables, and text and list
-/// parameters are left out.
-///
-/// # Errors
-/// As [`Client::read`].
+/// Downloads a version that the agent stores. With `rules_only`, its files, data tables, and text and list
+/// parameters are omitted.
 pub async fn download(
     client: &Client,
     version: &BundleRef,
@@ -35,19 +32,19 @@ pub async fn download(
         let path = format!("/v1/bundle?digest={}{query}", version.digest);
         client.send(Method::GET, &path, &[], Bytes::new()).await
     };
-    let mut answer = get(if rules_only { "&rules_only=true" } else { "" }).await?;
+    let mut response = get(if rules_only { "&rules_only=true" } else { "" }).await?;
     // An agent before 0.5 does not know the parameter, and has no content to leave out.
-    if rules_only && answer.status == StatusCode::BAD_REQUEST {
-        answer = get("").await?;
+    if rules_only && response.status == StatusCode::BAD_REQUEST {
+        response = get("").await?;
     }
     let unreadable = |error: &dyn std::fmt::Display| {
         Failure::internal(format!("cannot read version {}: {error}", version.version))
     };
-    let upload = Upload::decode(&answer.success()?.body).map_err(|error| unreadable(&error))?;
+    let upload = Upload::decode(&response.success()?.body).map_err(|error| unreadable(&error))?;
     Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|error| unreadable(&error))
 }
 
-/// What `new` breaks for users of `old`.
+/// Returns the breaking changes from `old` to `new`.
 ///
 /// # Errors
 /// If an image is invalid, which [`download`] rules out.
@@ -78,14 +75,14 @@ pub async fn preview(
     let body = body.map_err(|error| Failure::internal(error.to_string()))?;
     let (path, client) = (
         format!("/v1/channels/{channel}/preview"),
-        client.within(timeout.saturating_add(PREVIEW_MARGIN)),
+        client.with_timeout(timeout.saturating_add(PREVIEW_MARGIN)),
     );
     let headers = [("content-type", "application/json".to_owned())];
-    let answer = client.send(Method::POST, &path, &headers, body.into()).await?;
+    let response = client.send(Method::POST, &path, &headers, body.into()).await?;
     // The channel has been resolved, so it is the route that is missing.
-    if answer.status == StatusCode::NOT_FOUND {
+    if response.status == StatusCode::NOT_FOUND {
         return Err(Failure::usage("this agent's release has no previews")
             .hint("upgrade it to 0.5 or later"));
     }
-    answer.decode()
+    response.decode()
 }

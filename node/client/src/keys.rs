@@ -4,8 +4,7 @@ use cairn_trust::directory::TrustDirError;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-/// A trust directory's error as a failure.
-pub fn failed(error: &TrustDirError) -> Failure {
+pub fn to_failure(error: &TrustDirError) -> Failure {
     let exit = match error {
         TrustDirError::NotEmpty { .. }
         | TrustDirError::Exists { .. }

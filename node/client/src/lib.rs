@@ -40,12 +40,12 @@ use tokio::net::TcpStream;
 use self::address::Address;
 use self::deadline::Deadline;
 
-/// Longest wait for a connection: an agent that takes longer is not there.
+/// Timeout for connecting, after which the agent counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Largest answer that is read: a whole bundle.
-const ANSWER_BYTES_MAX: usize = cairn_bundle::upload::UPLOAD_BYTES_MAX;
+/// Maximum size of a response: a whole bundle.
+const RESPONSE_BYTES_MAX: usize = cairn_bundle::upload::UPLOAD_BYTES_MAX;
 
-/// A way to one agent.
+/// An HTTP client for one agent.
 #[derive(Clone)]
 pub struct Client {
     address: Address,
@@ -53,64 +53,52 @@ pub struct Client {
     https: Option<Https>,
 }
 
-/// What it takes to speak to an agent on another machine.
+/// The credentials for a remote agent.
 #[derive(Clone)]
 pub struct Https {
-    /// Knows which agents to believe.
+    /// Verifies the agent's certificate.
     pub tls: HttpsClient,
-    /// Shown with each request.
+    /// The bearer token for each request.
     pub token: Option<String>,
 }
 
-/// What an agent answered.
+/// A buffered HTTP response.
 #[derive(Debug)]
-pub struct Answer {
-    /// The HTTP status.
+pub struct ApiResponse {
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The whole body.
     pub body: Bytes,
 }
 
 impl Client {
-    /// A client of the agent at `address` that gives up on an answer after `timeout`. An address
-    /// that begins with `https` wants `https`.
+    /// Creates a client with a response timeout. An `https://` address requires `https`.
     pub fn new(address: Address, timeout: Duration, https: Option<Https>) -> Client {
         Client { address, timeout, https }
     }
 
-    /// The same with another patience.
     #[must_use]
-    pub fn within(&self, timeout: Duration) -> Client {
+    pub fn with_timeout(&self, timeout: Duration) -> Client {
         Client { timeout, ..self.clone() }
     }
 
-    /// Where it sends to.
     pub fn address(&self) -> &Address {
         &self.address
     }
 
-    /// `GET`, decoded from JSON.
+    /// Sends a `GET` and decodes the JSON response.
     ///
     /// # Errors
-    /// Exit code 6 when the agent does not answer, else what the agent's problem document says.
+    /// Exit code 6 if the agent is unreachable, otherwise the failure in the agent's problem document.
     pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         self.send(Method::GET, path, &[], Bytes::new()).await?.decode()
     }
 
-    /// `DELETE`, decoded from JSON.
-    ///
-    /// # Errors
-    /// As [`Client::read`].
+    /// Sends a `DELETE` and decodes the JSON response. Fails like [`Client::read`].
     pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         self.send(Method::DELETE, path, &[], Bytes::new()).await?.decode()
     }
 
-    /// `POST` of JSON, decoded from JSON.
-    ///
-    /// # Errors
-    /// As [`Client::read`].
+    /// Sends a JSON `POST` and decodes the JSON response. Fails like [`Client::read`].
     pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -122,17 +110,17 @@ impl Client {
         self.send(Method::POST, path, &all, Bytes::from(body)).await?.decode()
     }
 
-    /// One request, whatever its answer.
+    /// Sends one request, and returns the response regardless of its status.
     ///
     /// # Errors
-    /// Exit code 6 when there is no agent, 5 when it does not answer in time.
+    /// Exit code 6 if the agent is unreachable, 5 on timeout.
     pub async fn send(
         &self,
         method: Method,
         path: &str,
         headers: &[(&'static str, String)],
         body: Bytes,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<ApiResponse, Failure> {
         self.request(method, path, headers, Full::new(body), &Deadline::after(self.timeout)).await
     }
 
@@ -143,9 +131,9 @@ impl Client {
         headers: &[(&'static str, String)],
         body: impl Body<Data = Bytes, Error = Infallible> + Send + 'static,
         deadline: &Deadline,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<ApiResponse, Failure> {
         let mut request = Request::new(body);
-        let asked = format!("{method} {path}");
+        let summary = format!("{method} {path}");
         *request.method_mut() = method;
         *request.uri_mut() = path.parse().map_err(|error| {
             Failure::internal(format!("`{path}` is not a request path: {error}"))
@@ -205,10 +193,10 @@ impl Client {
         tokio::select! {
             biased;
             // Boxed, because the futures of commands are otherwise nested too deeply for the compiler.
-            answer = Box::pin(exchange) => answer,
-            waited = deadline.passed() => Err(Failure::new(
+            response = Box::pin(exchange) => response,
+            waited = deadline.expired() => Err(Failure::new(
                 Exit::Timeout,
-                format!("no response from {} to {asked} within {waited:?}", self.address),
+                format!("no response from {} to {summary} within {waited:?}", self.address),
             )
             .hint("raise --timeout; the request may still take effect")),
         }
@@ -232,7 +220,7 @@ impl Client {
         io: I,
         request: Request<impl Body<Data = Bytes, Error = Infallible> + Send + 'static>,
         deadline: &Deadline,
-    ) -> Result<Answer, Failure>
+    ) -> Result<ApiResponse, Failure>
     where
         I: hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
     {
@@ -250,14 +238,14 @@ impl Client {
             }
             frame
         });
-        let body = Limited::new(body, ANSWER_BYTES_MAX)
+        let body = Limited::new(body, RESPONSE_BYTES_MAX)
             .collect()
             .await
             .map_err(|error| self.lost(&error))?
             .to_bytes();
         drop(sender);
         driver.abort();
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        Ok(ApiResponse { status: head.status, headers: head.headers, body })
     }
 
     fn lost(&self, error: &dyn std::fmt::Display) -> Failure {
@@ -266,24 +254,18 @@ impl Client {
     }
 }
 
-impl Answer {
-    /// The body as JSON, or the failure that the agent's problem document describes.
-    ///
-    /// # Errors
-    /// Every status of 400 and above.
+impl ApiResponse {
+    /// Decodes the JSON body. A status of 400 or above gives the failure in the problem document.
     pub fn decode<T: DeserializeOwned>(self) -> Result<T, Failure> {
-        let answer = self.success()?;
-        serde_json::from_slice(&answer.body).map_err(|error| {
+        let response = self.success()?;
+        serde_json::from_slice(&response.body).map_err(|error| {
             Failure::internal(format!("cannot decode the agent's response: {error}"))
                 .hint("use the same version of cairn on both sides")
         })
     }
 
-    /// Itself, unless the status is 400 or above.
-    ///
-    /// # Errors
-    /// The problem document as a [`Failure`].
-    pub fn success(self) -> Result<Answer, Failure> {
+    /// Converts a status of 400 or above into the [`Failure`] in the problem document.
+    pub fn success(self) -> Result<ApiResponse, Failure> {
         if self.status.as_u16() < 400 {
             return Ok(self);
         }
@@ -309,7 +291,7 @@ impl Answer {
     }
 }
 
-/// Percent-encodes everything but what may stand in a path and in a query as it is.
+/// Percent-encodes everything except the unreserved URI characters.
 pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -322,6 +304,10 @@ pub fn escape(text: &str) -> String {
     }
     escaped
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ApiResponse as Answer;
 
 #[cfg(test)]
 mod tests {

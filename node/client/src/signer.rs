@@ -15,28 +15,27 @@ use hyper::Method;
 
 use crate::{Client, keys};
 
-/// The file beside `bridge.key` that lets it sign.
+/// The policy file next to `bridge.key`, which authorizes that key.
 pub const POLICY: &str = "bridge.policy";
 
-/// A key, and what lets it sign when it is no operator's.
+/// A signing key and, for a bridge, the policy that authorizes it.
 pub struct Signer {
-    /// The key.
     pub key: SecretKey,
     policy: Option<Signed>,
 }
 
 impl Signer {
-    /// The operator's key in a directory; without one, the bridge's with its policy.
+    /// Loads the operator key from a directory or, if there is none, the bridge key and its policy.
     ///
     /// # Errors
-    /// Exit code 2 for a file that is missing or that others can read, 3 for one that does not hold.
+    /// Exit code 2 if a file is missing or readable by others, 3 if it is invalid.
     pub fn open(dir: &Path) -> Result<Signer, Failure> {
         let has = |role| dir.join(directory::key_file(role)).exists();
         let role = match !has(Role::Operator) && has(Role::Bridge) {
             true => Role::Bridge,
             false => Role::Operator,
         };
-        let key = directory::secret(dir, role).map_err(|error| keys::failed(&error))?;
+        let key = directory::secret(dir, role).map_err(|error| keys::to_failure(&error))?;
         let policy = (role == Role::Bridge).then(|| policy(&dir.join(POLICY))).transpose()?;
         Ok(Signer { key, policy })
     }
@@ -46,24 +45,24 @@ impl Signer {
         self.policy.is_none()
     }
 
-    /// The steps that a new version has to go through, if it has to.
-    pub fn pace(&self) -> Option<RolloutStrategy> {
+    /// Returns the rollout strategy that the policy requires, if any.
+    pub fn strategy(&self) -> Option<RolloutStrategy> {
         Policy::decode(&self.policy.as_ref()?.body).ok()?.strategy
     }
 
-    /// What lets a bridge's key release `target`; `None` for an operator's key.
+    /// Returns the delegation proof that lets a bridge key release `target`, or `None` for an operator key.
     ///
     /// # Errors
-    /// Exit code 2 when the agent does not hold the version.
-    pub async fn mandate(
+    /// Exit code 2 if the agent does not store the version.
+    pub async fn delegation(
         &self,
         client: &Client,
         target: &BundleRef,
     ) -> Result<Option<DelegationProof>, Failure> {
         let Some(policy) = self.policy.clone() else { return Ok(None) };
         let path = format!("/v1/heads/{}", target.digest);
-        let answer = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
-        let head: BundleHead = postcard::from_bytes(&answer.body).map_err(|error| {
+        let response = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
+        let head: BundleHead = postcard::from_bytes(&response.body).map_err(|error| {
             Failure::internal(format!("cannot decode the version's signed head: {error}"))
         })?;
         Ok(Some(DelegationProof { policy, head }))
@@ -73,11 +72,12 @@ impl Signer {
 fn policy(path: &Path) -> Result<Signed, Failure> {
     const HINT: &str = "an operator creates it with: cairn keys allow KEYS bridge \
                         --channel RULESET/NAME --out bridge/bridge.policy";
-    let bytes = directory::read(path).map_err(|error| keys::failed(&error).hint(HINT))?;
-    let broken = |reason: String| {
+    let bytes = directory::read(path).map_err(|error| keys::to_failure(&error).hint(HINT))?;
+    let invalid = |reason: String| {
         Failure::new(Exit::Findings, format!("{}: {reason}", path.display())).hint(HINT)
     };
-    let signed: Signed = postcard::from_bytes(&bytes).map_err(|error| broken(error.to_string()))?;
-    Policy::decode(&signed.body).map_err(|fault| broken(fault.to_string()))?;
+    let signed: Signed =
+        postcard::from_bytes(&bytes).map_err(|error| invalid(error.to_string()))?;
+    Policy::decode(&signed.body).map_err(|fault| invalid(fault.to_string()))?;
     Ok(signed)
 }

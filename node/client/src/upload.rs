@@ -1,7 +1,7 @@
-//! Uploads a bundle: only the fragments that the controller lacks, compressed, for as long as it progresses.
+//! Bundle upload: compresses and sends only the fragments that the controller is missing.
 //!
-//! The first request offers the manifest alone, and the response lists the missing fragments. Each request
-//! stands on its own, because a load balancer may send the next one to another controller.
+//! The first request offers only the manifest, and the response lists the missing fragments. Each request is
+//! self-contained, because a load balancer may route the next request to another controller.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -22,25 +22,24 @@ use hyper::{Method, StatusCode};
 use tokio::sync::mpsc;
 
 use crate::deadline::Deadline;
-use crate::{Answer, Client};
+use crate::{ApiResponse, Client};
 
 const PATH: &str = "/v1/bundles";
 
 /// A smaller bundle is sent whole, in one request: a second round trip would cost more than it saves.
 const OFFERED_BYTES_MIN: u64 = 128 << 10;
 
-/// Bytes that are handed to the connection at a time. Each such piece counts as progress.
-const PIECE_BYTES: usize = 32 << 10;
+/// Size of each write to the connection. Every write resets the idle timeout.
+const CHUNK_BYTES: usize = 32 << 10;
 
-/// For every so many bytes of a version, the controller gets the timeout once more to store and archive it.
+/// The controller gets one extra timeout period per this many bytes to store and archive a version.
 const STORED_BYTES_PER_TIMEOUT: u64 = 16 << 20;
 
-/// How far an upload has come, in bytes before compression.
+/// Upload progress, in uncompressed bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The bytes that were sent.
     pub sent_bytes: u64,
-    /// The bytes that the controller lacks.
+    /// Total size of the current request's body.
     pub total_bytes: u64,
 }
 
@@ -50,10 +49,7 @@ enum Part {
     Fragment(Bytes),
 }
 
-/// Uploads a bundle. The client's timeout limits each pause, not the whole upload.
-///
-/// # Errors
-/// As [`Client::read`].
+/// Uploads a bundle. The client's timeout is an idle timeout, not a limit on the whole upload.
 pub async fn upload(
     client: &Client,
     head: BundleHead,
@@ -67,32 +63,32 @@ pub async fn upload(
     }
     let mut put = async |parts| put(client, parts, version_bytes, &mut report).await;
     let mut offer = Offer { head, envelope: bundle.envelope.encode().into(), included: Vec::new() };
-    let mut answer = put(vec![Part::Plain(offer.encode().into())]).await?;
-    if is_before_offers(&answer) {
+    let mut response = put(vec![Part::Plain(offer.encode().into())]).await?;
+    if offers_unsupported(&response) {
         let body = package(offer.head, &bundle);
-        let starts = (0..body.len()).step_by(PIECE_BYTES);
-        let parts = starts.map(|at| Part::Plain(body.slice(at..body.len().min(at + PIECE_BYTES))));
+        let starts = (0..body.len()).step_by(CHUNK_BYTES);
+        let parts = starts.map(|at| Part::Plain(body.slice(at..body.len().min(at + CHUNK_BYTES))));
         return put(parts.collect()).await?.decode();
     }
     let refs = blobs_of(&bundle.manifest);
     let blobs: BTreeMap<Digest, Bytes> =
         bundle.blobs.into_iter().map(|(digest, bytes)| (digest, bytes.into())).collect();
-    // If fragments are missing a second time, another controller has answered: then all are sent.
-    for is_whole in [false, true] {
-        if answer.status != StatusCode::ACCEPTED {
+    // A second list of missing fragments means that another controller responded, so send all fragments.
+    for send_all in [false, true] {
+        if response.status != StatusCode::ACCEPTED {
             break;
         }
-        let Missing { missing } = answer.decode()?;
+        let Missing { missing } = response.decode()?;
         let fragments =
-            (0..=u16::MAX).zip(&refs).filter(|(at, _)| is_whole || missing.contains(at));
+            (0..=u16::MAX).zip(&refs).filter(|(at, _)| send_all || missing.contains(at));
         let fragments = fragments.filter_map(|(at, blob)| Some((at, blobs.get(&blob.digest)?)));
         let mut parts: Vec<Part>;
         (offer.included, parts) =
             fragments.map(|(at, bytes)| (at, Part::Fragment(bytes.clone()))).unzip();
         parts.insert(0, Part::Plain(offer.encode().into()));
-        answer = put(parts).await?;
+        response = put(parts).await?;
     }
-    answer.decode()
+    response.decode()
 }
 
 fn headers() -> [(&'static str, String); 1] {
@@ -103,18 +99,18 @@ fn package(head: BundleHead, bundle: &Upload) -> Bytes {
     Package { head, upload: bundle.encode().into() }.encode().into()
 }
 
-/// Whether a controller before 0.5 has refused an offer for its format.
-fn is_before_offers(answer: &Answer) -> bool {
-    serde_json::from_slice::<Problem>(&answer.body).is_ok_and(|one| one.code == "bad-bundle")
+/// Returns whether the offer was rejected by a controller before 0.5, which does not support the format.
+fn offers_unsupported(response: &ApiResponse) -> bool {
+    serde_json::from_slice::<Problem>(&response.body).is_ok_and(|one| one.code == "bad-bundle")
 }
 
-/// One request. It ends with the response, which may come before the body is complete.
+/// Sends one request. Returns on the response, which may arrive before the body is fully sent.
 async fn put(
     client: &Client,
     parts: Vec<Part>,
     version_bytes: u64,
     report: &mut impl FnMut(Progress),
-) -> Result<Answer, Failure> {
+) -> Result<ApiResponse, Failure> {
     let (sender, receiver) = mpsc::channel(2);
     let deadline = Deadline::after(client.timeout);
     let length = |(Part::Plain(bytes) | Part::Fragment(bytes)): &Part| bytes.len() as u64;
@@ -129,8 +125,8 @@ async fn put(
                     .map_err(|error| Failure::internal(format!("compression failed: {error}")))?,
             };
             while !bytes.is_empty() {
-                if sender.send(bytes.split_to(bytes.len().min(PIECE_BYTES))).await.is_err() {
-                    // The request says why the connection has ended.
+                if sender.send(bytes.split_to(bytes.len().min(CHUNK_BYTES))).await.is_err() {
+                    // The request future reports the connection error.
                     return std::future::pending().await;
                 }
                 deadline.renew(client.timeout);
@@ -144,7 +140,7 @@ async fn put(
     };
     let headers = headers();
     tokio::select! {
-        answer = client.request(Method::PUT, PATH, &headers, Pieces(receiver), &deadline) => answer,
+        response = client.request(Method::PUT, PATH, &headers, ChunkedBody(receiver), &deadline) => response,
         failed = send => failed,
     }
 }
@@ -155,10 +151,10 @@ fn encode(fragment: &[u8]) -> Bytes {
     [&(bytes.len() as u32).to_le_bytes(), bytes].concat().into()
 }
 
-/// A request body that is produced while it is sent.
-struct Pieces(mpsc::Receiver<Bytes>);
+/// A streaming request body.
+struct ChunkedBody(mpsc::Receiver<Bytes>);
 
-impl hyper::body::Body for Pieces {
+impl hyper::body::Body for ChunkedBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -166,6 +162,6 @@ impl hyper::body::Body for Pieces {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.0.poll_recv(context).map(|piece| piece.map(|piece| Ok(Frame::data(piece))))
+        self.0.poll_recv(context).map(|chunk| chunk.map(|chunk| Ok(Frame::data(chunk))))
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cairn_client::channel::fleet_channels;
-use cairn_client::{Answer, Client, escape};
+use cairn_client::{ApiResponse, Client, escape};
 use cairn_types::channels::{Channel, Channels, History, Progress, Step};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
@@ -42,7 +42,7 @@ const TRAFFIC_PERIOD: Duration = Duration::from_secs(2);
 /// An agent that answers `GET` requests.
 pub trait Ask: Send + Sync + 'static {
     /// What it answers, whatever that is.
-    fn ask(&self, path: &str) -> impl Future<Output = Result<Answer, Failure>> + Send;
+    fn ask(&self, path: &str) -> impl Future<Output = Result<ApiResponse, Failure>> + Send;
 
     /// Completes when nobody is to watch any more.
     fn ended(&self) -> impl Future<Output = ()> + Send {
@@ -51,7 +51,7 @@ pub trait Ask: Send + Sync + 'static {
 }
 
 impl Ask for Client {
-    async fn ask(&self, path: &str) -> Result<Answer, Failure> {
+    async fn ask(&self, path: &str) -> Result<ApiResponse, Failure> {
         self.send(Method::GET, path, &[], Bytes::new()).await
     }
 }

@@ -146,7 +146,7 @@ fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 fn publisher_key(args: &Args) -> Result<Option<SecretKey>, Failure> {
     let key = args.keys.path().map(|dir| directory::secret(dir, Role::Publisher));
-    key.transpose().map_err(|error| keys::failed(&error))
+    key.transpose().map_err(|error| keys::to_failure(&error))
 }
 
 /// Signs a bundle, writes it if a file is named, and prints the report.

@@ -22,7 +22,7 @@ pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
     let started = Instant::now();
     let cause = loop {
         let Status { durability, coordinator, joining, awaits_members, .. } =
-            match client.within(TIMEOUT).read("/v1/status").await {
+            match client.with_timeout(TIMEOUT).read("/v1/status").await {
                 Ok(status) => status,
                 Err(failure) => break failure.message,
             };

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use cairn_client::{Answer, Client, channel, directive, escape, keys};
+use cairn_client::{ApiResponse, Client, channel, directive, escape, keys};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::kill as command;
 use cairn_control::kill::Kill;
@@ -210,14 +210,14 @@ struct Report {
 
 async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
     let dir = directive::key_dir(key_args.path())?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
     let signed = cairn_trust::kill::sign(kill, &key).map_err(|fault| {
         Failure::usage(format!("the kill switch record is invalid: {fault}"))
             .hint("shorten --reason")
     })?;
     let headers = [("content-type", "application/octet-stream".to_owned())];
     let sent = client.send(Method::POST, "/v1/kills", &headers, signed.body).await;
-    sent.and_then(Answer::success).map(drop)
+    sent.and_then(ApiResponse::success).map(drop)
 }
 
 /// Waits until every live node has applied the record.

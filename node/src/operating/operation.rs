@@ -154,7 +154,7 @@ impl<'a> Operation<'a> {
                 return Err(failure);
             }
             let seen = self.now.generation;
-            self.now = channel::after(&self.client, &self.now).await?;
+            self.now = channel::await_change(&self.client, &self.now).await?;
             let mut since = self.now.chain.iter().take_while(|step| step.generation > seen);
             let is_harmless = |step: &cairn_types::channels::Step| {
                 retry == Retry::Always || (retry == Retry::AfterLeader && step.writer == CONTROLLER)

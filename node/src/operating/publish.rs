@@ -57,7 +57,7 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let started = Instant::now();
     let dir = directive::key_dir(args.keys.path())?;
-    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::to_failure(&error))?;
     let (manifest, blobs) = content(args)?;
     if let Some(warning) = older_ones(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));
@@ -71,7 +71,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     drop(meter);
     let stored = match sent {
         Ok(stored) => stored,
-        Err(failure) => return Err(directive::undecided(&client, failure).await),
+        Err(failure) => return Err(directive::explain_failure(&client, failure).await),
     };
     match format {
         Format::Json => output::json(&stored)?,

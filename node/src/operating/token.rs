@@ -46,8 +46,8 @@ struct Made {
 /// Exit code 2 without an operator's key.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::failed(&error))?;
-    let trusted = directory::open_with(&dir, None).map_err(|error| keys::failed(&error))?;
+    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
+    let trusted = directory::open_with(&dir, None).map_err(|error| keys::to_failure(&error))?;
     let cluster = trusted.cluster();
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {

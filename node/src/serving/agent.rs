@@ -439,7 +439,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     // What this node was told while it ran may be later than what was copied here.
     let heard = directory::read(&state_dir.join(KEYS_LIST)).ok();
     let trust = directory::open_with(trust_dir, heard.as_deref()).map_err(|error| {
-        let failure = keys::failed(&error);
+        let failure = keys::to_failure(&error);
         Failure { exit: Exit::Usage, ..failure }
     })?;
 

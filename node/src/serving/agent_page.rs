@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::http::Request;
 use axum::middleware::map_response;
 use cairn_api::Api;
-use cairn_client::Answer;
+use cairn_client::ApiResponse;
 use cairn_console::poller::{Ask, Lookout};
 use cairn_console::site::{self, Site, guarded};
 use cairn_types::failure::Failure;
@@ -24,13 +24,13 @@ struct Own {
 }
 
 impl Ask for Own {
-    async fn ask(&self, path: &str) -> Result<Answer, Failure> {
+    async fn ask(&self, path: &str) -> Result<ApiResponse, Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure::internal(format!("{path}: {error}"));
         let request = Request::get(path).body(Body::empty()).map_err(|error| failed(&error))?;
         let answered = self.routes.call(request).await.map_err(|error| failed(&error))?;
         let (head, body) = answered.into_parts();
         let body = body.collect().await.map_err(|error| failed(&error))?.to_bytes();
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        Ok(ApiResponse { status: head.status, headers: head.headers, body })
     }
 
     async fn ended(&self) {

@@ -126,7 +126,7 @@ impl Reconciliation {
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
         let target = self.target(now, spec.wanted()).await?;
-        let policy = Signer::open(keys)?.pace();
+        let policy = Signer::open(keys)?.strategy();
         let request = object.request(spec, policy.as_ref());
         let Some(change) = request.change(now, status, target, policy, channel::seed())? else {
             return Ok(None);

@@ -165,7 +165,7 @@ impl Console {
             return Err(Failure::new(Exit::Conflict, "this form was already submitted")
                 .hint("it was not run again; the channel's page shows the result"));
         }
-        let now = channel::read(&self.client.within(PREVIEW.timeout), &form.channel).await;
+        let now = channel::read(&self.client.with_timeout(PREVIEW.timeout), &form.channel).await;
         now.map_or(Ok(()), |now| form.seen.check(&now))
     }
 
@@ -236,7 +236,7 @@ impl Console {
 
     /// Earlier rollbacks of a version's content. The comparison reports a version that does not exist.
     async fn warnings(&self, now: &Channel, wanted: &str) -> Vec<String> {
-        let client = self.client.within(PREVIEW.timeout);
+        let client = self.client.with_timeout(PREVIEW.timeout);
         match channel::version(&client, now, wanted).await {
             Ok(version) => channel::earlier_rollbacks(&client, &now.channel, &version).await,
             Err(_) => Vec::new(),

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_gossip::Policy;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_ruleset::trust::{KeyEntry, Role};
@@ -59,7 +59,7 @@ struct Allowed<'a> {
 }
 
 pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
     let listed = |name: &str, role: Role, what: &str| -> Result<KeyEntry, Failure> {
         let entry = resolve(&keyring, name)?;
         let is_listed = keyring.list().entries.contains(&entry);
@@ -82,7 +82,8 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
         publishers: publishers.iter().map(|entry| entry.key.to_bytes()).collect(),
         strategy,
     };
-    let operator = directory::secret(&args.dir, Role::Operator).map_err(|error| failed(&error))?;
+    let operator =
+        directory::secret(&args.dir, Role::Operator).map_err(|error| to_failure(&error))?;
     let signed = identity::sign_policy(&policy, &operator)
         .map_err(|fault| Failure::usage(fault.to_string()).hint("name fewer channels"))?;
     let bytes = postcard::to_stdvec(&signed)

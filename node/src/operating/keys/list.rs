@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_client::{Client, channel};
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
@@ -97,9 +97,9 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
         return Err(Failure::usage("--channel limits only the operator and bridge roles")
             .hint("add --role operator or --role bridge, or omit --channel"));
     }
-    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
     // Before a key is made for nothing.
-    let root = change.root(&args.root.files).map_err(|error| failed(&error))?;
+    let root = change.root(&args.root.files).map_err(|error| to_failure(&error))?;
     let listed = &change.keyring().list().entries;
     if let Some(entry) = listed.iter().find(|entry| entry.name == args.name) {
         let (name, id) = (&entry.name, entry.key.id());
@@ -107,7 +107,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
             .hint("choose another name, or revoke that key first"));
     }
     let key = match (&args.public, &args.out) {
-        (Some(path), _) => directory::read_public(path).map_err(|error| failed(&error))?,
+        (Some(path), _) => directory::read_public(path).map_err(|error| to_failure(&error))?,
         (None, Some(path)) => new::create(path)?.public(),
         (None, None) => return Err(Failure::usage("neither --public nor --out was given")),
     };
@@ -131,7 +131,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     if !args.channel.is_empty() {
         draft.limit(id, args.channel.clone()).map_err(|error| Failure::usage(error.to_string()))?;
     }
-    let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
+    let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
     done(&args.dir, &keyring, &entry, None, format)?;
     if let (Format::Table, Some(path)) = (format, &args.out) {
         let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
@@ -145,7 +145,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
 }
 
 pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure> {
-    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
     let entry = resolve(change.keyring(), &args.key)?;
     let (id, mut keep) = (entry.key.id(), args.keep.clone());
     if args.keep_live {
@@ -153,8 +153,8 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     }
     let mut draft = change.keyring().draft();
     draft.revoke(id, &keep).map_err(|error| refused(&error))?;
-    let root = change.root(&args.root.files).map_err(|error| failed(&error))?;
-    let keyring = change.commit(&draft, &root).map_err(|error| failed(&error))?;
+    let root = change.root(&args.root.files).map_err(|error| to_failure(&error))?;
+    let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
     let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key.id() == id);
     let Some(revoked) = revoked else { return Err(Failure::internal("the key is not revoked")) };
     done(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory::{self, TrustDirError};
@@ -30,7 +30,7 @@ struct Made {
 }
 
 pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
-    let made = directory::create(&args.dir).map_err(|error| failed(&error))?;
+    let made = directory::create(&args.dir).map_err(|error| to_failure(&error))?;
     let keys: Vec<Key> = made.list().entries.iter().map(Key::of).collect();
     let (root, dir) = (made.root().id().to_string(), args.dir.display());
     match format {
@@ -76,10 +76,10 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
             .hint("name the file of the secret key: NAME.key"));
     }
     if public.exists() {
-        return Err(failed(&TrustDirError::Exists { path: public }));
+        return Err(to_failure(&TrustDirError::Exists { path: public }));
     }
     let key = create(&args.file)?;
-    directory::create_public(&public, &key.public()).map_err(|error| failed(&error))?;
+    directory::create_public(&public, &key.public()).map_err(|error| to_failure(&error))?;
     let (secret, public) = (args.file.display().to_string(), public.display().to_string());
     let id = key.public().id().to_string();
     match format {
@@ -105,5 +105,5 @@ pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
                 .hint("choose another file")
         })?;
     }
-    directory::create_key(path).map_err(|error| failed(&error))
+    directory::create_key(path).map_err(|error| to_failure(&error))
 }

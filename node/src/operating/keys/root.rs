@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_ruleset::trust::{RootError, digest_of};
 use cairn_trust::directory::{self, Change};
 use serde::Serialize;
@@ -53,9 +53,9 @@ struct Changed {
 }
 
 pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
-    let change = Change::begin(&args.dir).map_err(|error| failed(&error))?;
+    let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
     // Both before a key is made for nothing.
-    let announced = change.next_root(&args.root.files).map_err(|error| failed(&error))?;
+    let announced = change.next_root(&args.root.files).map_err(|error| to_failure(&error))?;
     let (signer, consent) = match (args.replace, announced) {
         (true, None) => {
             return Err(Failure::usage("no next root is announced yet").hint(format!(
@@ -65,13 +65,13 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
         }
         (true, Some(next)) => (next, None),
         (false, announced) => {
-            (change.root(&args.root.files).map_err(|error| failed(&error))?, announced)
+            (change.root(&args.root.files).map_err(|error| to_failure(&error))?, announced)
         }
     };
     let (file, next) = match &args.public {
-        Some(path) => (None, directory::read_public(path).map_err(|error| failed(&error))?),
+        Some(path) => (None, directory::read_public(path).map_err(|error| to_failure(&error))?),
         None => {
-            let (path, key) = change.create_next_root().map_err(|error| failed(&error))?;
+            let (path, key) = change.create_next_root().map_err(|error| to_failure(&error))?;
             (Some(path.display().to_string()), key.public())
         }
     };
@@ -81,7 +81,7 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
         false => draft.announce(&signer, consent.as_ref(), digest_of(&next)),
     };
     changed.map_err(|error| refused(&error))?;
-    let keyring = change.commit(&draft, &signer).map_err(|error| failed(&error))?;
+    let keyring = change.commit(&draft, &signer).map_err(|error| to_failure(&error))?;
     let (dir, serial) = (args.dir.display().to_string(), keyring.list().serial);
     let (root, next_root) = (keyring.root().id().to_string(), next.id().to_string());
     match format {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_trust::directory::ClusterSecrets;
 use cairn_types::suggest;
 use serde::Serialize;
@@ -46,9 +46,11 @@ struct Shown {
 
 pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
     let dir = args.dir.display().to_string();
-    let opened = ClusterSecrets::open(&args.dir).map_err(|error| failed(&error))?;
+    let opened = ClusterSecrets::open(&args.dir).map_err(|error| to_failure(&error))?;
     let secrets = match opened {
-        None if args.add => ClusterSecrets::create(&args.dir).map_err(|error| failed(&error))?,
+        None if args.add => {
+            ClusterSecrets::create(&args.dir).map_err(|error| to_failure(&error))?
+        }
         None => {
             return Err(Failure::usage(format!("{dir} has no cluster.key"))
                 .hint(format!("`cairn keys secret {dir} --add` creates one")));
@@ -100,5 +102,5 @@ fn change(secrets: &mut ClusterSecrets, args: &SecretArgs) -> Result<(), Failure
         None if args.remove_old => secrets.remove_old(),
         None => Ok(()),
     };
-    changed.map_err(|error| failed(&error))
+    changed.map_err(|error| to_failure(&error))
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::operating::durable;
 use bytes::Bytes;
 use cairn_client::Client;
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_trust::directory;
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::Decisions;
@@ -46,7 +46,7 @@ struct Sent {
 }
 
 pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;

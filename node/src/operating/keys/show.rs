@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use cairn_client::keys::failed;
+use cairn_client::keys::to_failure;
 use cairn_merkle::Digest;
 use cairn_ruleset::key::PublicKey;
 use cairn_ruleset::trust::{Keyring, Role, digest_of};
@@ -113,7 +113,7 @@ impl Job {
 /// # Errors
 /// Exit code 3 when something is wrong with a file, after everything was shown.
 pub(super) fn run(args: &ShowArgs, format: Format) -> Result<Exit, Failure> {
-    let keyring = directory::open_with(&args.dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
     let shown = examine(&args.dir, &keyring)?;
     match format {
         Format::Json => output::json(&shown)?,
@@ -127,7 +127,7 @@ pub(super) fn run(args: &ShowArgs, format: Format) -> Result<Exit, Failure> {
 /// # Errors
 /// What keeps it from being read.
 pub fn problems(dir: &Path) -> Result<Vec<Problem>, Failure> {
-    let keyring = directory::open_with(dir, None).map_err(|error| failed(&error))?;
+    let keyring = directory::open_with(dir, None).map_err(|error| to_failure(&error))?;
     Ok(examine(dir, &keyring)?.problems)
 }
 
@@ -140,7 +140,7 @@ struct Held {
 fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
     let mut problems = Vec::new();
     let mut held = Vec::new();
-    for path in directory::key_files(dir).map_err(|error| failed(&error))? {
+    for path in directory::key_files(dir).map_err(|error| to_failure(&error))? {
         match directory::read_key(&path) {
             Ok(key) => held.push(Held { file: file_name(&path), key: key.public() }),
             Err(error) => problems.push(Problem::of(&error)),

@@ -55,7 +55,7 @@ impl Fleet {
         self.channel = format!("{ruleset}/dev");
         report.say(&Step::Keys { dir: &self.keys, is_kept: options.state.is_some() });
         let controller = directory::secret(&self.keys, Role::Controller);
-        let controller = Arc::new(controller.map_err(|error| keys::failed(&error))?);
+        let controller = Arc::new(controller.map_err(|error| keys::to_failure(&error))?);
         let first_api = options.api.or_else(|| self.home.last_api());
         for number in 1..=options.node_count {
             let started = Instant::now();
@@ -68,7 +68,7 @@ impl Fleet {
             let state = home.join("state");
             let received = directory::read(&state.join(KEYS_LIST)).ok();
             let trust = directory::open_with(&self.keys, received.as_deref())
-                .map_err(|error| keys::failed(&error))?;
+                .map_err(|error| keys::to_failure(&error))?;
             let (coordinator, channels) = (self.coordinator.clone(), vec![self.channel.clone()]);
             let config = AgentConfig {
                 scope: Scope { zone, shard: None },

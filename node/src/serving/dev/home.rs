@@ -101,7 +101,7 @@ impl Home {
         if draft.exists() {
             fs::remove_dir_all(&draft).map_err(|error| unusable(&draft, &error))?;
         }
-        directory::create(&draft).map_err(|error| keys::failed(&error))?;
+        directory::create(&draft).map_err(|error| keys::to_failure(&error))?;
         fs::rename(&draft, &keys).map_err(|error| unusable(&keys, &error))?;
         Ok(keys)
     }

@@ -51,7 +51,7 @@ impl<'a> Releases<'a> {
     /// Reads the keys.
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
         let key =
-            |role| directory::secret(fleet.keys(), role).map_err(|error| keys::failed(&error));
+            |role| directory::secret(fleet.keys(), role).map_err(|error| keys::to_failure(&error));
         let first = first(fleet)?;
         Ok(Releases {
             publisher: key(Role::Publisher)?,
