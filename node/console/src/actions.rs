@@ -1,116 +1,115 @@
-//! The actions that the console offers an operator, and why one is unavailable. No I/O.
+//! The console's operator actions and their availability. No I/O.
 
 use crate::view::View;
 
-/// A change of what is live, named as in the addresses of the page.
+/// An operator action on a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Act {
-    /// Make a published version live.
+pub enum Action {
+    /// Roll out a published version.
     Release,
-    /// Take the next step of a release.
+    /// Advance a staged rollout to its next step.
     Promote,
-    /// Take no further step.
     Pause,
-    /// Take steps again.
     Resume,
-    /// Go back to what was live before, or end a release in steps.
-    Back,
-    /// Switch a rule off.
+    /// Roll back to the previous version, or abort a staged rollout.
+    Rollback,
+    /// Disable a rule.
     Kill,
-    /// Switch it on again.
+    /// Re-enable a rule.
     Unkill,
-    /// Take no new version.
+    /// Block new versions on the channel.
     Freeze,
-    /// Take new versions again.
     Unfreeze,
 }
 
-/// Every act.
-pub const ACTS: [Act; 9] = [
-    Act::Release,
-    Act::Promote,
-    Act::Pause,
-    Act::Resume,
-    Act::Back,
-    Act::Kill,
-    Act::Unkill,
-    Act::Freeze,
-    Act::Unfreeze,
+pub const ACTIONS: [Action; 9] = [
+    Action::Release,
+    Action::Promote,
+    Action::Pause,
+    Action::Resume,
+    Action::Rollback,
+    Action::Kill,
+    Action::Unkill,
+    Action::Freeze,
+    Action::Unfreeze,
 ];
 
-/// A button.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Offer {
-    /// What it does.
-    pub act: Act,
-    /// What stands on it.
+pub struct Button {
+    pub action: Action,
     pub title: String,
-    /// Why it cannot be pressed.
+    /// The reason that the button is disabled, if it is.
     pub blocked: Option<String>,
 }
 
-impl Act {
-    /// Its name in addresses.
+impl Action {
+    /// Returns the action's URL path segment.
     #[must_use]
     pub fn slug(self) -> &'static str {
         match self {
-            Act::Release => "release",
-            Act::Promote => "promote",
-            Act::Pause => "pause",
-            Act::Resume => "resume",
-            Act::Back => "back",
-            Act::Kill => "kill",
-            Act::Unkill => "unkill",
-            Act::Freeze => "freeze",
-            Act::Unfreeze => "unfreeze",
+            Action::Release => "release",
+            Action::Promote => "promote",
+            Action::Pause => "pause",
+            Action::Resume => "resume",
+            Action::Rollback => "back",
+            Action::Kill => "kill",
+            Action::Unkill => "unkill",
+            Action::Freeze => "freeze",
+            Action::Unfreeze => "unfreeze",
         }
     }
 
-    /// The act of a name in an address.
     #[must_use]
-    pub fn of(slug: &str) -> Option<Act> {
-        ACTS.into_iter().find(|act| act.slug() == slug)
+    pub fn from_slug(slug: &str) -> Option<Action> {
+        ACTIONS.into_iter().find(|action| action.slug() == slug)
     }
 }
 
-/// The buttons of a channel, in the order in which somebody in a hurry needs them.
+/// Returns a channel's buttons, most urgent action first.
 #[must_use]
-pub fn offers(view: &View) -> Vec<Offer> {
-    let offer =
-        |act, title: &str, blocked: Option<String>| Offer { act, title: title.to_owned(), blocked };
-    let nothing = || view.version.is_none().then(|| "nothing is live yet".to_owned());
+pub fn buttons(view: &View) -> Vec<Button> {
+    let button = |action, title: &str, blocked: Option<String>| Button {
+        action,
+        title: title.to_owned(),
+        blocked,
+    };
+    let not_live = || view.version.is_none().then(|| "nothing is live yet".to_owned());
     let frozen = || view.frozen.then(|| "the channel is frozen".to_owned());
-    let mut offers = Vec::new();
+    let mut buttons = Vec::new();
     match (&view.release, &view.before) {
         (Some(release), before) => {
             let target = before.as_ref().unwrap_or(&release.from);
-            offers.push(offer(Act::Back, &format!("Roll back to {target}"), None));
+            buttons.push(button(Action::Rollback, &format!("Roll back to {target}"), None));
             let next = match release.steps.get(release.step) {
                 Some(step) => format!("Promote to the next step: {step}"),
                 None => "Complete the rollout: all nodes".to_owned(),
             };
-            offers.push(offer(Act::Promote, &next, frozen()));
-            offers.push(match release.paused {
-                true => offer(Act::Resume, "Resume", frozen()),
-                false => offer(Act::Pause, "Pause", None),
+            buttons.push(button(Action::Promote, &next, frozen()));
+            buttons.push(match release.paused {
+                true => button(Action::Resume, "Resume", frozen()),
+                false => button(Action::Pause, "Pause", None),
             });
         }
         (None, Some(before)) => {
-            offers.push(offer(Act::Back, &format!("Roll back to {before}"), None));
+            buttons.push(button(Action::Rollback, &format!("Roll back to {before}"), None));
         }
         (None, None) => {
-            let why = match &view.version {
+            let reason = match &view.version {
                 Some(version) => format!("no version before {version} is available for a rollback"),
                 None => "nothing is live yet".to_owned(),
             };
-            offers.push(offer(Act::Back, "Roll back", Some(why)));
+            buttons.push(button(Action::Rollback, "Roll back", Some(reason)));
         }
     }
-    offers.push(offer(Act::Kill, "Disable a rule", nothing()));
-    offers.push(offer(Act::Release, "Roll out a version", frozen()));
-    offers.push(match view.frozen {
-        true => offer(Act::Unfreeze, "Unfreeze", None),
-        false => offer(Act::Freeze, "Freeze", nothing()),
+    buttons.push(button(Action::Kill, "Disable a rule", not_live()));
+    buttons.push(button(Action::Release, "Roll out a version", frozen()));
+    buttons.push(match view.frozen {
+        true => button(Action::Unfreeze, "Unfreeze", None),
+        false => button(Action::Freeze, "Freeze", not_live()),
     });
-    offers
+    buttons
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{Action as Act, Button as Offer};

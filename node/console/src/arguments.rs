@@ -5,92 +5,94 @@ use std::collections::BTreeMap;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::failure::Failure;
 
-use crate::actions::Act;
+use crate::actions::Action;
 
 /// The default steps of a staged rollout in the console.
 pub const STEPS: &str = "10%,50%,100%";
-/// Its default bake time.
+/// The default bake time per step.
 pub const BAKE: &str = "5m";
 
-/// What a form was sent with, by name.
+/// Submitted form fields, by name.
 pub type Fields = BTreeMap<String, String>;
 
-/// The command that does what a form asks for, without the program's name and without what says which agent
-/// and which key.
+/// Returns the command-line arguments for a form, without the program name and the connection and key flags.
 ///
 /// # Errors
-/// Exit code 2 for a field that is missing.
-pub fn words(
-    act: Act,
+/// Exit code 2 if a required field is missing.
+pub fn form_args(
+    action: Action,
     channel: &str,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
     fields: &Fields,
 ) -> Result<Vec<String>, Failure> {
-    let given =
+    let field =
         |name: &str| fields.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());
-    let needed = |name: &str, what: &str| {
-        // Where it stands a word that begins so would be an option.
-        let said = given(name).filter(|text| !text.starts_with('-'));
-        said.map(str::to_owned).ok_or_else(|| Failure::usage(format!("specify {what}")))
+    let required = |name: &str, label: &str| {
+        // A positional argument with a leading dash would parse as a flag.
+        let value = field(name).filter(|text| !text.starts_with('-'));
+        value.map(str::to_owned).ok_or_else(|| Failure::usage(format!("specify {label}")))
     };
-    let option = |name: &str| given(name).map(|text| format!("--{name}={text}"));
-    let of = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<String>>();
-    let mut words = match act {
-        Act::Release => {
-            let mut words = vec!["rollout".to_owned(), needed("version", "which version")?];
+    let option = |name: &str| field(name).map(|text| format!("--{name}={text}"));
+    let owned = |args: &[&str]| args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<String>>();
+    let mut args = match action {
+        Action::Release => {
+            let mut args = vec!["rollout".to_owned(), required("version", "which version")?];
             // The first version has no baseline. Any other goes to all nodes at once only on request.
-            if seen.version().is_some() && given("how") != Some("once") {
-                words.push(format!("--steps={}", given("steps").unwrap_or(STEPS)));
-                words.push(format!("--bake={}", given("bake").unwrap_or(BAKE)));
+            if snapshot.version().is_some() && field("how") != Some("once") {
+                args.push(format!("--steps={}", field("steps").unwrap_or(STEPS)));
+                args.push(format!("--bake={}", field("bake").unwrap_or(BAKE)));
             }
-            words.extend(given("override").map(|_| "--override".to_owned()));
-            words.extend(given("allow-breaking").map(|_| "--allow-breaking".to_owned()));
-            words
+            args.extend(field("override").map(|_| "--override".to_owned()));
+            args.extend(field("allow-breaking").map(|_| "--allow-breaking".to_owned()));
+            args
         }
-        Act::Promote => of(&["rollout", "promote"]),
-        Act::Pause => of(&["rollout", "pause"]),
-        Act::Resume => of(&["rollout", "resume"]),
-        Act::Freeze => of(&["rollout", "freeze"]),
-        Act::Unfreeze => of(&["rollout", "unfreeze"]),
-        Act::Back => {
-            let to = format!("--to={}", needed("version", "which version")?);
-            let past = given("break-glass").map(|_| "--break-glass".to_owned());
-            ["rollback".to_owned(), to].into_iter().chain(past).collect()
+        Action::Promote => owned(&["rollout", "promote"]),
+        Action::Pause => owned(&["rollout", "pause"]),
+        Action::Resume => owned(&["rollout", "resume"]),
+        Action::Freeze => owned(&["rollout", "freeze"]),
+        Action::Unfreeze => owned(&["rollout", "unfreeze"]),
+        Action::Rollback => {
+            let to = format!("--to={}", required("version", "which version")?);
+            let break_glass = field("break-glass").map(|_| "--break-glass".to_owned());
+            ["rollback".to_owned(), to].into_iter().chain(break_glass).collect()
         }
-        Act::Kill => {
-            let mut words = vec!["kill".to_owned(), needed("rule", "which rule")?];
-            words.extend(option("for"));
-            words
+        Action::Kill => {
+            let mut args = vec!["kill".to_owned(), required("rule", "which rule")?];
+            args.extend(option("for"));
+            args
         }
-        Act::Unkill => vec!["unkill".to_owned(), needed("rule", "which rule")?],
+        Action::Unkill => vec!["unkill".to_owned(), required("rule", "which rule")?],
     };
-    if matches!(act, Act::Release | Act::Promote | Act::Pause | Act::Resume | Act::Back) {
-        words.extend(seen.version().map(|live| format!("--from={live}")));
+    if matches!(
+        action,
+        Action::Release | Action::Promote | Action::Pause | Action::Resume | Action::Rollback
+    ) {
+        args.extend(snapshot.version().map(|live| format!("--from={live}")));
     }
-    if act == Act::Promote {
-        let step = seen.step().ok_or_else(|| Failure::usage("no staged rollout is running"))?;
-        words.push(format!("--step={step}"));
+    if action == Action::Promote {
+        let step = snapshot.step().ok_or_else(|| Failure::usage("no staged rollout is running"))?;
+        args.push(format!("--step={step}"));
     }
-    let reason = given("reason").ok_or_else(|| Failure::usage("a reason is required"))?;
-    words.push(format!("--reason={reason}"));
-    words.push(format!("--channel={channel}"));
-    Ok(words)
+    let reason = field("reason").ok_or_else(|| Failure::usage("a reason is required"))?;
+    args.push(format!("--reason={reason}"));
+    args.push(format!("--channel={channel}"));
+    Ok(args)
 }
 
-/// The same to be pasted into a shell.
+/// Formats the arguments as a shell-quoted `cairn` command.
 #[must_use]
-pub fn shown(words: &[String]) -> String {
+pub fn shell_command(args: &[String]) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=./:,%@+".contains(c);
-    let quoted = |word: &String| {
-        if !word.is_empty() && word.chars().all(is_plain) {
-            return word.clone();
+    let quoted = |arg: &String| {
+        if !arg.is_empty() && arg.chars().all(is_plain) {
+            return arg.clone();
         }
-        let (flag, value) = match word.split_once('=').filter(|_| word.starts_with("--")) {
+        let (flag, value) = match arg.split_once('=').filter(|_| arg.starts_with("--")) {
             Some((flag, value)) => (format!("{flag}="), value),
-            None => (String::new(), word.as_str()),
+            None => (String::new(), arg.as_str()),
         };
         format!("{flag}'{}'", value.replace('\'', r"'\''"))
     };
-    let words = words.iter().map(quoted).collect::<Vec<_>>().join(" ");
-    format!("cairn {words}")
+    let args = args.iter().map(quoted).collect::<Vec<_>>().join(" ");
+    format!("cairn {args}")
 }

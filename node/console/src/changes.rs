@@ -4,12 +4,12 @@ use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, D
 use cairn_types::text::sanitize;
 use maud::{Markup, PreEscaped, html};
 
-/// Most changes to rules, most changed tables and files, and most details of one change that a page
-/// shows; `cairn plan --full` shows all.
+/// Display limits: rule changes and content changes per page, and details per change. `cairn plan --full`
+/// shows everything.
 const CHANGES_MAX: usize = 100;
 const DETAILS_MAX: usize = 30;
 
-/// Every change with its values before and after.
+/// Renders each change with its old and new values.
 #[must_use]
 pub fn changes(comparison: &Comparison<'_>) -> Markup {
     let (rules, files) = (&comparison.plan().changes, comparison.content(Extent::Brief));
@@ -17,14 +17,14 @@ pub fn changes(comparison: &Comparison<'_>) -> Markup {
     html! {
         @if comparison.is_empty() { p { "No semantic changes." } }
         ul class="changes" {
-            @for change in rules.iter().take(CHANGES_MAX) { (one(change)) }
+            @for change in rules.iter().take(CHANGES_MAX) { (rule_change(change)) }
             @for change in files.take(CHANGES_MAX) { (content(change)) }
         }
         @if more > 0 { p { "and " (more) " more, which `cairn plan --full` shows" } }
     }
 }
 
-fn one(change: &Change) -> Markup {
+fn rule_change(change: &Change) -> Markup {
     html! {
         li {
             (head(change.action, change.kind.word(), &change.name))
@@ -57,7 +57,7 @@ fn content(change: ContentChange<'_>) -> Markup {
 }
 
 fn head(action: Action, kind: &str, name: &str) -> Markup {
-    let (sign, word) = match action {
+    let (sign, verb) = match action {
         Action::Added => ("+", "added"),
         Action::Changed => ("~", "changed"),
         Action::Removed => ("−", "removed"),
@@ -65,7 +65,7 @@ fn head(action: Action, kind: &str, name: &str) -> Markup {
     html! {
         p {
             span aria-hidden="true" { (sign) " " }
-            strong { (sanitize(name)) } " " span class="soft" { (kind) ", " (word) }
+            strong { (sanitize(name)) } " " span class="soft" { (kind) ", " (verb) }
         }
     }
 }
@@ -99,5 +99,5 @@ fn diff_line(line: &str) -> Markup {
 }
 
 fn breaks(breaks: &[String]) -> Markup {
-    html! { @for what in breaks { p { strong { "breaking: " } (sanitize(what)) } } }
+    html! { @for message in breaks { p { strong { "breaking: " } (sanitize(message)) } } }
 }

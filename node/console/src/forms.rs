@@ -7,53 +7,53 @@ use cairn_types::failure::Failure;
 use cairn_types::versions::Version;
 use maud::{Markup, html};
 
-use crate::actions::Act;
-use crate::arguments::{BAKE, Fields, STEPS, shown, words};
-use crate::memory::when;
+use crate::actions::Action;
+use crate::arguments::{BAKE, Fields, STEPS, form_args, shell_command};
 use crate::parts::sentence;
+use crate::tracker::timestamp;
 use crate::view::{View, ago, grouped};
 
-/// Everything that a form is made of.
+/// The data needed to render a form.
 pub struct Form<'a> {
-    /// What it does.
-    pub act: Act,
-    /// The channel's nodes and rules. It is cached, so versions and steps come from `now`.
+    pub action: Action,
+    /// The channel's nodes and rules. The view is cached, so versions and steps come from `current`.
     pub view: &'a View,
-    /// The record that the form describes.
-    pub now: &'a Channel,
-    /// The snapshot of that record, which the form is bound to.
-    pub seen: &'a Snapshot,
-    /// Earlier rollbacks of the content that it releases.
+    /// The channel's current record.
+    pub current: &'a Channel,
+    /// The snapshot of `current` that the form is bound to.
+    pub snapshot: &'a Snapshot,
+    /// Warnings about earlier rollbacks of the target version's content.
     pub warnings: Vec<String>,
-    /// What the address or the last try said.
+    /// Field values from the query string or the previous submission.
     pub fields: &'a Fields,
-    /// Shows that it came from here.
+    /// CSRF token.
     pub token: String,
-    /// What the version that it leads to was gone back from for.
+    /// The target version's quarantine entry, if any.
     pub quarantined: Option<&'a Quarantined>,
-    /// What it changes.
+    /// The diff against the live version.
     pub changes: Option<Markup>,
-    /// What it would do to the recent inputs of games.
+    /// The target version's effect on recent game inputs.
     pub preview: Option<Markup>,
-    /// Why the last try was refused.
-    pub refused: Option<Failure>,
+    /// The error of the previous submission.
+    pub error: Option<Failure>,
 }
 
-/// The address of the channel's page, at the button that led away from it.
-pub fn back(channel: &str, act: Act) -> String {
-    format!("/?channel={}#do-{}", escape(channel), act.slug())
+/// Returns the URL of the channel's page, anchored at the action's button.
+pub fn return_url(channel: &str, action: Action) -> String {
+    format!("/?channel={}#do-{}", escape(channel), action.slug())
 }
 
-/// The way back, where the keyboard is at first: who came by mistake leaves with one key.
-fn cancel(view: &View, act: Act) -> Markup {
-    html! { p { a class="button" id="cancel" autofocus href=(back(&view.channel, act)) { "Cancel" } } }
+/// Renders the Cancel button. It has the initial focus, so one key press leaves a form opened by accident.
+fn cancel(view: &View, action: Action) -> Markup {
+    html! { p { a class="button" id="cancel" autofocus href=(return_url(&view.channel, action)) { "Cancel" } } }
 }
 
 fn alert(failure: &Failure) -> Markup {
     html! { li class="act" { (failure.message) @if let Some(hint) = &failure.hint { br; (sentence(hint)) } } }
 }
 
-/// The response to a stale or repeated form. It has no form, which a second key press would submit unread.
+/// Renders the error for a stale or duplicate submission. The page has no form, because a second key press
+/// would submit it unread.
 pub fn outdated(channel: &str, failure: &Failure) -> Markup {
     html! {
         h1 { (channel) ": This form is out of date" }
@@ -67,81 +67,80 @@ impl Form<'_> {
         self.fields.get(name).map_or("", String::as_str)
     }
 
-    /// What the button says, and what happens then.
+    /// Returns the submit button's label and a description of the action's effect.
     pub fn title(&self) -> (String, String) {
-        let Channel { version, rollout, .. } = self.now;
-        let (nodes, now) =
+        let Channel { version, rollout, .. } = self.current;
+        let (nodes, live) =
             (grouped(self.view.fleet.nodes), version.as_deref().unwrap_or("nothing"));
         let next =
             rollout.as_ref().and_then(|rollout| rollout.steps.get(usize::from(rollout.step)));
-        match self.act {
-            Act::Back => (
+        match self.action {
+            Action::Rollback => (
                 format!("Roll back to {}", self.field("version")),
                 format!(
-                    "Nodes that serve {now} switch immediately, without a download. {now} is \
+                    "Nodes that serve {live} switch immediately, without a download. {live} is \
                      quarantined, so that it is not rolled out again by accident."
                 ),
             ),
-            Act::Release => (
+            Action::Release => (
                 format!("Roll out {}", self.field("version")),
-                format!("{nodes} nodes serve this channel; {now} is live."),
+                format!("{nodes} nodes serve this channel; {live} is live."),
             ),
-            Act::Promote => (
+            Action::Promote => (
                 "Promote".to_owned(),
                 match next {
                     Some(step) => {
                         format!(
-                            "{now} advances to {step} now, regardless of the remaining bake time."
+                            "{live} advances to {step} now, regardless of the remaining bake time."
                         )
                     }
                     None => {
                         format!(
-                            "{now} goes live on all {nodes} nodes, which completes the rollout."
+                            "{live} goes live on all {nodes} nodes, which completes the rollout."
                         )
                     }
                 },
             ),
-            Act::Pause => (
+            Action::Pause => (
                 "Pause".to_owned(),
                 format!(
-                    "The rollout of {now} stops advancing. It is still rolled back automatically \
+                    "The rollout of {live} stops advancing. It is still rolled back automatically \
                      if it fails."
                 ),
             ),
-            Act::Resume => ("Resume".to_owned(), format!("The rollout of {now} continues.")),
-            Act::Kill => (
+            Action::Resume => ("Resume".to_owned(), format!("The rollout of {live} continues.")),
+            Action::Kill => (
                 "Disable a rule".to_owned(),
                 format!(
                     "The rule is disabled on all {nodes} nodes, in this version and in later \
                      ones. Other rules are not affected."
                 ),
             ),
-            Act::Unkill => (
+            Action::Unkill => (
                 format!("Enable {}", self.field("rule")),
                 format!("The rule is enabled again on all {nodes} nodes."),
             ),
-            Act::Freeze => (
+            Action::Freeze => (
                 "Freeze".to_owned(),
                 "The channel accepts no new version until it is unfrozen. Rollbacks still work."
                     .to_owned(),
             ),
-            Act::Unfreeze => {
+            Action::Unfreeze => {
                 ("Unfreeze".to_owned(), "The channel accepts new versions again.".to_owned())
             }
         }
     }
 
-    /// The whole form.
     pub fn markup(&self) -> Markup {
-        let (title, what) = self.title();
-        let query = format!("/do/{}?channel={}", self.act.slug(), escape(&self.view.channel));
+        let (title, description) = self.title();
+        let query = format!("/do/{}?channel={}", self.action.slug(), escape(&self.view.channel));
         html! {
-            (cancel(self.view, self.act))
+            (cancel(self.view, self.action))
             h1 { (self.view.channel) ": " (title) }
-            p { (what) }
-            @if self.refused.is_some() || !self.warnings.is_empty() {
+            p { (description) }
+            @if self.error.is_some() || !self.warnings.is_empty() {
                 div id="deeds" role="alert" { ul {
-                    @if let Some(refused) = &self.refused { (alert(refused)) }
+                    @if let Some(error) = &self.error { (alert(error)) }
                     @for warning in &self.warnings { li class="act" { "Warning: " (warning) } }
                 } }
             }
@@ -149,7 +148,7 @@ impl Form<'_> {
             @if let Some(preview) = &self.preview { section id="preview" { h2 { "Preview on recent inputs" } (preview) } }
             form method="post" action=(query) {
                 input type="hidden" name="token" value=(self.token);
-                (self.own())
+                (self.action_fields())
                 p {
                     label for="reason" { "Reason" }
                     input id="reason" name="reason" required autocomplete="off" value=(self.field("reason"));
@@ -163,14 +162,14 @@ impl Form<'_> {
         }
     }
 
-    /// The fields that this act alone has.
-    fn own(&self) -> Markup {
+    /// Renders the action-specific fields.
+    fn action_fields(&self) -> Markup {
         let hidden =
             |name: &str| html! { input type="hidden" name=(name) value=(self.field(name)); };
-        match self.act {
-            Act::Back => html! {
+        match self.action {
+            Action::Rollback => html! {
                 (hidden("version"))
-                @if !self.view.decides {
+                @if !self.view.coordinator_up {
                     p {
                         input type="checkbox" id="break-glass" name="break-glass" value="yes" checked;
                         label class="inline" for="break-glass" {
@@ -180,8 +179,8 @@ impl Form<'_> {
                     }
                 }
             },
-            Act::Unkill => hidden("rule"),
-            Act::Kill => html! {
+            Action::Unkill => hidden("rule"),
+            Action::Kill => html! {
                 p {
                     label for="rule" { "Rule, or fragment (all rules of a file on one trigger)" }
                     select id="rule" name="rule" required {
@@ -196,35 +195,35 @@ impl Form<'_> {
                     input id="for" name="for" autocomplete="off" value=(self.field("for"));
                 }
             },
-            Act::Release => self.release(),
+            Action::Release => self.release(),
             _ => html! {},
         }
     }
 
     fn release(&self) -> Markup {
-        let given = |name: &str, usual: &'static str| match self.field(name) {
-            "" => usual.to_owned(),
-            given => given.to_owned(),
+        let field_or = |name: &str, fallback: &'static str| match self.field(name) {
+            "" => fallback.to_owned(),
+            text => text.to_owned(),
         };
-        // The first version has nothing to go back to.
-        let has_steps = self.now.version.is_some();
-        let in_steps = has_steps && self.field("how") != "once";
+        // The first version has no baseline to roll back to.
+        let has_steps = self.current.version.is_some();
+        let is_staged = has_steps && self.field("how") != "once";
         html! {
             input type="hidden" name="version" value=(self.field("version"));
             @if has_steps {
                 fieldset {
                     legend { "How" }
                     p {
-                        input type="radio" id="how-steps" name="how" value="steps" checked[in_steps];
+                        input type="radio" id="how-steps" name="how" value="steps" checked[is_staged];
                         label class="inline" for="how-steps" { " as a staged rollout, with automatic rollback if a node fails" }
                     }
-                    p { label for="steps" { "Steps" } input id="steps" name="steps" value=(given("steps", STEPS)); }
+                    p { label for="steps" { "Steps" } input id="steps" name="steps" value=(field_or("steps", STEPS)); }
                     p {
                         label for="bake" { "Bake time per step" }
-                        input id="bake" name="bake" value=(given("bake", BAKE));
+                        input id="bake" name="bake" value=(field_or("bake", BAKE));
                     }
                     p {
-                        input type="radio" id="how-once" name="how" value="once" checked[!in_steps];
+                        input type="radio" id="how-once" name="how" value="once" checked[!is_staged];
                         label class="inline" for="how-once" { " to all nodes at once" }
                     }
                 }
@@ -235,33 +234,37 @@ impl Form<'_> {
                     label class="inline" for="allow-breaking" { " Allow changes that break running games." }
                 }
             }
-            @if let Some(left) = self.quarantined {
+            @if let Some(entry) = self.quarantined {
                 p {
                     input type="checkbox" id="override" name="override" value="yes" required;
                     label class="inline" for="override" {
-                        " This version was rolled back: “" (left.reason) "”. Roll it out anyway."
+                        " This version was rolled back: “" (entry.reason) "”. Roll it out anyway."
                     }
                 }
             }
         }
     }
 
-    /// What the form does as it stands, with a reason to be filled in.
+    /// Returns the equivalent command line, with placeholders for missing fields.
     fn command(&self) -> Option<String> {
         let mut fields = self.fields.clone();
         fields.entry("reason".to_owned()).or_insert_with(|| "TEXT".to_owned());
-        if self.act == Act::Kill {
+        if self.action == Action::Kill {
             fields.entry("rule".to_owned()).or_insert_with(|| "RULE".to_owned());
         }
-        words(self.act, &self.view.channel, self.seen, &fields).ok().map(|words| shown(&words))
+        form_args(self.action, &self.view.channel, self.snapshot, &fields)
+            .ok()
+            .map(|args| shell_command(&args))
     }
 }
 
-/// Which version to release: the newest first.
+/// Renders the version picker, newest first.
 pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) -> Markup {
-    let left = |version: &Version| quarantined.iter().find(|left| left.digest == version.digest);
+    let quarantine = |version: &Version| {
+        quarantined.iter().find(|quarantine| quarantine.digest == version.digest)
+    };
     html! {
-        (cancel(view, Act::Release))
+        (cancel(view, Action::Release))
         h1 { (view.channel) ": Roll out a version" }
         @if versions.is_empty() { p { "No version has been published yet: " code { "cairn publish RULES --version 1.0.0" } } }
         ul class="changes" {
@@ -274,10 +277,10 @@ pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) 
                             escape(&version.version))) { "Roll out " (version.version) "…" }
                     }
                     span class="soft" {
-                        ", published " time datetime=(when(version.published_ms).utc) {
+                        ", published " time datetime=(timestamp(version.published_ms).utc) {
                             (ago(view.now_ms.saturating_sub(version.published_ms)))
                         }
-                        @if let Some(left) = left(version) { ", rolled back: “" (left.reason) "”" }
+                        @if let Some(quarantine) = quarantine(version) { ", rolled back: “" (quarantine.reason) "”" }
                     }
                 }
             }

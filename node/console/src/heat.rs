@@ -2,15 +2,16 @@
 
 use maud::{Markup, html};
 
-use crate::view::{Arrivals, SPANS_MS, Spread, Zone, grouped};
+use crate::view::{Arrivals, BUCKETS_MS, Propagation, Zone, grouped};
 
-/// Shades beside none: a cell's share of its row, in so many steps.
+/// Number of shades for non-empty cells. A cell's shade reflects its share of the row.
 const SHADES: usize = 3;
 
-/// A row for each of `zones`, and one for all of them, which is the fleet's histogram. Nothing where all nodes fall
-/// into one span: a sentence says that.
-pub(super) fn heat_map(spread: &Spread, zones: &[Zone]) -> Markup {
-    let all: Arrivals = std::array::from_fn(|at| spread.arrivals.values().map(|row| row[at]).sum());
+/// Renders one histogram row per zone, and a total row. Returns empty markup if all nodes fall into one
+/// bucket, because the summary sentence covers that case.
+pub(super) fn heat_map(propagation: &Propagation, zones: &[Zone]) -> Markup {
+    let all: Arrivals =
+        std::array::from_fn(|at| propagation.arrivals.values().map(|row| row[at]).sum());
     if all.iter().filter(|count| **count > 0).count() < 2 {
         return html! {};
     }
@@ -21,11 +22,11 @@ pub(super) fn heat_map(spread: &Spread, zones: &[Zone]) -> Markup {
             caption { "Nodes by propagation time, in seconds" }
             tr {
                 td {}
-                @for end in SPANS_MS { th scope="col" { (seconds(end)) } }
+                @for end in BUCKETS_MS { th scope="col" { (seconds(end)) } }
                 th scope="col" { "more" }
             }
             @for zone in named {
-                @if let Some(arrivals) = spread.arrivals.get(&zone.name) { (row(&zone.name, arrivals)) }
+                @if let Some(arrivals) = propagation.arrivals.get(&zone.name) { (row(&zone.name, arrivals)) }
             }
             (row("all nodes", &all))
         }

@@ -1,9 +1,9 @@
 //! The console: a web page and a terminal view of a fleet, and shared parts for standalone HTML reports.
 //!
 //! ```text
-//! answers ─► survey ─► view ─► page      in a browser
-//!               ▲        └───► terminal  `cairn top`
-//!            memory
+//! responses ─► survey ─► view ─► page      in a browser
+//!                 ▲        └───► terminal  `cairn top`
+//!              tracker
 //! ```
 //!
 //! These stages do no I/O. [`poller`] polls an agent while the console has viewers, and [`site`] serves the
@@ -17,20 +17,24 @@
 )]
 
 pub mod actions;
-pub mod answers;
 pub mod arguments;
 pub mod changes;
 pub mod fleet;
 pub mod forms;
 mod heat;
-pub mod memory;
 pub mod page;
 pub mod parts;
 pub mod poller;
 pub mod problems;
+pub mod responses;
 pub mod site;
 pub mod summary;
 pub mod survey;
 pub mod terminal;
+pub mod tracker;
 pub mod traffic;
 pub mod view;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{responses as answers, tracker as memory};

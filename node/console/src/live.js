@@ -3,14 +3,14 @@
 
 // Applies live updates to the page. Without JavaScript, the page reloads every few seconds.
 
-/** Longer silence than between two updates and one that takes long: what the page shows is old. */
+/** Time without updates after which the page is stale. Exceeds one polling interval plus a slow poll. */
 const SILENCE_MS = 2600;
-/** After which a stream that was refused is tried again. */
-const AGAIN_MS = 1000;
+/** Delay before reconnecting a rejected stream. */
+const RETRY_MS = 1000;
 
 const address = document.body.dataset.live;
 const live = document.getElementById("live");
-let heard = performance.now();
+let lastUpdate = performance.now();
 
 /** @param {boolean} stale */
 function show(stale) {
@@ -18,13 +18,13 @@ function show(stale) {
   live.dataset.began = "yes";
   live.classList.toggle("stale", stale);
   document.body.classList.toggle("is-stale", stale);
-  const time = new Date(Date.now() - (performance.now() - heard)).toISOString().slice(11, 19);
+  const time = new Date(Date.now() - (performance.now() - lastUpdate)).toISOString().slice(11, 19);
   live.textContent = stale ? `stale: no update since ${time} UTC` : "live";
 }
 
 /**
- * Makes a node like another by changing as little as it can: the browser lays out only that, and what
- * somebody has selected stays selected.
+ * Patches a DOM node to match another with minimal changes, which limits layout work and
+ * preserves the user's text selection.
  * @param {ChildNode} old
  * @param {ChildNode} fresh
  */
@@ -42,7 +42,7 @@ function morph(old, fresh) {
 }
 
 /**
- * Puts a section in the place of the one with its id. Who was in it with the keyboard stays there.
+ * Replaces the section that has the same id, preserving keyboard focus.
  * @param {string} html
  */
 function put(html) {
@@ -66,27 +66,27 @@ function put(html) {
 /** @param {string} from */
 function follow(from) {
   const source = new EventSource(from);
-  const hear = () => {
-    heard = performance.now();
+  const markLive = () => {
+    lastUpdate = performance.now();
     show(false);
   };
   source.addEventListener("section", (event) => {
-    hear();
+    markLive();
     put(event.data);
   });
   source.addEventListener("tick", (event) => {
-    hear();
+    markLive();
     if (document.title !== event.data) document.title = event.data;
   });
   source.addEventListener("error", () => {
-    // Else the browser tries again by itself.
-    if (source.readyState === EventSource.CLOSED) setTimeout(follow, AGAIN_MS, from);
+    // In any other state the browser reconnects automatically.
+    if (source.readyState === EventSource.CLOSED) setTimeout(follow, RETRY_MS, from);
   });
 }
 
 if (address) {
   follow(address);
   setInterval(() => {
-    if (performance.now() - heard > SILENCE_MS) show(true);
+    if (performance.now() - lastUpdate > SILENCE_MS) show(true);
   }, 200);
 }

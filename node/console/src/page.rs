@@ -4,92 +4,88 @@ use cairn_client::escape;
 use cairn_types::text::sanitize;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::actions::{Act, offers};
+use crate::actions::{Action, buttons};
 use crate::heat::heat_map;
 use crate::parts::{bar, sentence};
 use crate::traffic;
 use crate::view::{
-    Change, Fleet, Mood, Release, Spread, Stage, Trouble, View, When, Zone, ago, grouped, lasting,
+    Change, Fleet, Health, NodeState, Problem, Propagation, Release, Timestamp, View, Zone, ago,
+    format_duration, grouped,
 };
 
-/// Of one kind on the page; the rest is counted.
+/// Maximum number of nodes named in a list.
 const SHOWN_MAX: usize = 8;
-/// Generations that are shown at once; the others can be opened.
+/// Number of generations shown initially. Older generations are collapsed.
 const HISTORY_SHOWN: usize = 6;
-/// Versions with a colour of their own.
+/// Number of versions with a distinct color.
 const COLOURS: usize = 4;
 
-/// Where a page is, and what can be done from it.
+/// Rendering context: the page's mount point, operator controls and connection state.
 #[derive(Clone, Debug, Default)]
-pub struct Frame {
-    /// What stands before every address: empty, or `/console`.
+pub struct PageContext {
+    /// URL prefix: empty, or `/console`.
     pub base: String,
-    /// None on an agent's own page.
-    pub desk: Option<Desk>,
-    /// Set while the agent does not answer.
-    pub lost: Option<Lost>,
+    /// `None` on an agent's read-only page.
+    pub controls: Option<Controls>,
+    /// Set while the agent is unreachable.
+    pub outage: Option<Outage>,
 }
 
-/// An operator's side of the page.
+/// The state of the operator controls.
 #[derive(Clone, Debug, Default)]
-pub struct Desk {
-    /// Why nothing can be signed.
-    pub keyless: Option<String>,
-    /// What was asked for from here, newest first.
-    pub deeds: Vec<Deed>,
+pub struct Controls {
+    /// The error that makes the signing key unusable.
+    pub key_error: Option<String>,
+    /// Recently submitted actions, newest first.
+    pub submissions: Vec<Submission>,
 }
 
-impl Desk {
-    /// Whether something that was asked for is under way.
+impl Controls {
+    /// Returns whether a submitted action is still running.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        self.deeds.iter().any(|deed| matches!(deed.outcome, Outcome::Running))
+        self.submissions.iter().any(|submission| matches!(submission.outcome, Outcome::Running))
     }
 }
 
-/// Something that was asked for.
+/// An action submitted through a form.
 #[derive(Clone, Debug)]
-pub struct Deed {
-    /// The same as a command.
+pub struct Submission {
+    /// The equivalent command line.
     pub command: String,
-    /// How it went.
     pub outcome: Outcome,
 }
 
-/// How something went.
 #[derive(Clone, Debug)]
 pub enum Outcome {
-    /// It is not over.
     Running,
-    /// It is done, after so many milliseconds.
+    /// Succeeded, with the duration in milliseconds.
     Done(u64),
-    /// It is not done: why, and what to do.
+    /// Failed, with the error message and an optional hint.
     Failed(String, Option<String>),
 }
 
-/// An agent that does not answer.
+/// A period in which the agent is unreachable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lost {
-    /// Since when.
-    pub since: When,
-    /// Why, as far as it is known.
+pub struct Outage {
+    pub since: Timestamp,
     pub reason: String,
 }
 
-/// The whole page.
+/// Renders the full page.
 #[must_use]
-pub fn page(view: &View, frame: &Frame) -> String {
+pub fn page(view: &View, ctx: &PageContext) -> String {
     let query = format!("channel={}", escape(&view.channel));
-    let base = &frame.base;
-    let sections = sections(view, frame);
-    let of = |ids: &[&str]| {
-        let wanted = sections.iter().filter(|(id, _)| ids.contains(id));
-        PreEscaped(wanted.map(|(_, section)| section.as_str()).collect::<String>())
+    let base = &ctx.base;
+    let sections = sections(view, ctx);
+    let select = |ids: &[&str]| {
+        let selected = sections.iter().filter(|(id, _)| ids.contains(id));
+        PreEscaped(selected.map(|(_, section)| section.as_str()).collect::<String>())
     };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            (head(&title(view, frame), base, true))
+            (head(&title(view, ctx), base, true))
             body data-live=(format!("{base}/live?{query}")) {
                 a class="skip" href="#verdict" { "Skip to the summary" }
                 header {
@@ -103,11 +99,11 @@ pub fn page(view: &View, frame: &Frame) -> String {
                     p id="live" role="status" { "as of " (clock(&view.now_ms)) }
                 }
                 main {
-                    div role="status" { (of(&["verdict"])) }
-                    (of(&["acts", "deeds"]))
+                    div role="status" { (select(&["verdict"])) }
+                    (select(&["acts", "deeds"]))
                     div class="columns" {
-                        div { (of(&["troubles", "release", "fleet", "off", "traffic"])) }
-                        div { (of(&["history", "news"])) }
+                        div { (select(&["troubles", "release", "fleet", "off", "traffic"])) }
+                        div { (select(&["history", "news"])) }
                     }
                 }
             }
@@ -116,25 +112,26 @@ pub fn page(view: &View, frame: &Frame) -> String {
     text(&page)
 }
 
-/// Markup as it is sent. It has no control characters of its own: those that somebody wrote are shown as text.
+/// Serializes markup with control characters escaped. Only user input can contain them.
 fn text(markup: &Markup) -> String {
     sanitize(&markup.0).into_owned()
 }
 
-/// A page beside the main one, with a way back to it; `again` for one that is worth loading again.
+/// Renders a secondary page, such as a form or an error. `refresh` reloads it periodically if scripts are
+/// off.
 #[must_use]
-pub fn beside(title: &str, base: &str, again: bool, body: &Markup) -> String {
+pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String {
     text(&html! {
         (DOCTYPE)
         html lang="en" {
-            (head(title, base, again))
+            (head(title, base, refresh))
             body { main class="sheet" { (body) } }
         }
     })
 }
 
-/// The head of a page that is served. `again`: without scripts it is loaded again every few seconds.
-fn head(title: &str, base: &str, again: bool) -> Markup {
+/// Renders `<head>`. With `refresh`, browsers without JavaScript reload the page every few seconds.
+fn head(title: &str, base: &str, refresh: bool) -> Markup {
     html! {
         head {
             meta charset="utf-8";
@@ -143,80 +140,79 @@ fn head(title: &str, base: &str, again: bool) -> Markup {
             link rel="stylesheet" href=(format!("{base}/style.css"));
             link rel="icon" href="data:,";
             script src=(format!("{base}/live.js")) defer {}
-            @if again { noscript { meta http-equiv="refresh" content="5"; } }
+            @if refresh { noscript { meta http-equiv="refresh" content="5"; } }
         }
     }
 }
 
-/// What a tab is called: it tells how things are without being opened.
+/// Returns the tab title, which starts with the health symbol.
 #[must_use]
-pub fn title(view: &View, frame: &Frame) -> String {
-    let sign = if frame.lost.is_some() { "?" } else { view.verdict.mood.sign() };
+pub fn title(view: &View, ctx: &PageContext) -> String {
+    let sign = if ctx.outage.is_some() { "?" } else { view.headline.health.symbol() };
     format!("{sign} {} – Cairn", view.channel)
 }
 
-/// Every section by its id, in the order of the page.
+/// Renders all sections with their ids, in page order.
 #[must_use]
-pub fn sections(view: &View, frame: &Frame) -> Vec<(&'static str, String)> {
+pub fn sections(view: &View, ctx: &PageContext) -> Vec<(&'static str, String)> {
     let all = [
-        ("verdict", verdict(view, frame.lost.as_ref())),
-        ("acts", acts(view, frame)),
-        ("deeds", deeds(frame)),
-        ("troubles", troubles(view)),
+        ("verdict", headline(view, ctx.outage.as_ref())),
+        ("acts", action_bar(view, ctx)),
+        ("deeds", submissions(ctx)),
+        ("troubles", problems(view)),
         ("release", release(view.release.as_ref())),
-        ("fleet", fleet(&view.fleet, view.spread.as_ref())),
-        ("off", off(view, frame)),
+        ("fleet", fleet(&view.fleet, view.propagation.as_ref())),
+        ("off", kill_switches(view, ctx)),
         ("traffic", traffic::section(view)),
-        ("history", history(view, frame)),
-        ("news", news(view)),
+        ("history", history(view, ctx)),
+        ("news", activity(view)),
     ];
-    // One that is empty keeps its place, for what comes later.
-    let placed = |id: &str, section: Markup| match section.0.is_empty() {
+    // An empty section leaves a hidden placeholder for later updates.
+    let or_placeholder = |id: &str, section: Markup| match section.0.is_empty() {
         true => html! { section id=(id) hidden {} },
         false => section,
     };
-    all.into_iter().map(|(id, section)| (id, text(&placed(id, section)))).collect()
+    all.into_iter().map(|(id, section)| (id, text(&or_placeholder(id, section)))).collect()
 }
 
-fn mood_class(mood: Mood) -> &'static str {
-    match mood {
-        Mood::Well => "well",
-        Mood::Moving => "moving",
-        Mood::Look => "look",
-        Mood::Act => "act",
+fn health_class(health: Health) -> &'static str {
+    match health {
+        Health::Healthy => "well",
+        Health::Progressing => "moving",
+        Health::Warning => "look",
+        Health::Critical => "act",
     }
 }
 
-fn verdict(view: &View, lost: Option<&Lost>) -> Markup {
-    let verdict = &view.verdict;
-    let (mood, sign) = match lost {
+fn headline(view: &View, outage: Option<&Outage>) -> Markup {
+    let headline = &view.headline;
+    let (health, sign) = match outage {
         Some(_) => ("lost", "?"),
-        None => (mood_class(verdict.mood), verdict.mood.sign()),
+        None => (health_class(headline.health), headline.health.symbol()),
     };
     html! {
-        section id="verdict" class=(mood) tabindex="-1" {
+        section id="verdict" class=(health) tabindex="-1" {
             span class="sign" aria-hidden="true" { (sign) }
-            @if let Some(lost) = lost {
-                h1 { "Stale: " (view.agent) " has not responded since " (clock(&lost.since.ms)) "." }
+            @if let Some(outage) = outage {
+                h1 { "Stale: " (view.agent) " has not responded since " (clock(&outage.since.ms)) "." }
                 p { "Live versions keep serving. The data below is from that time." }
-                p class="soft" { "Cause: " (lost.reason) }
-                p class="soft" { "Last known status: " (verdict.sentence) }
+                p class="soft" { "Cause: " (outage.reason) }
+                p class="soft" { "Last known status: " (headline.sentence) }
             } @else {
-                h1 { (verdict.sentence) }
-                p { (sentence(&verdict.todo)) }
-                @if !verdict.also.is_empty() { ul { @for one in &verdict.also { li { (one) } } } }
+                h1 { (headline.sentence) }
+                p { (sentence(&headline.advice)) }
+                @if !headline.notes.is_empty() { ul { @for one in &headline.notes { li { (one) } } } }
             }
         }
     }
 }
 
-/// The address of the form of an act.
-fn form(frame: &Frame, view: &View, act: Act) -> String {
-    format!("{}/do/{}?channel={}", frame.base, act.slug(), escape(&view.channel))
+fn form_url(ctx: &PageContext, view: &View, action: Action) -> String {
+    format!("{}/do/{}?channel={}", ctx.base, action.slug(), escape(&view.channel))
 }
 
-fn acts(view: &View, frame: &Frame) -> Markup {
-    let Some(desk) = &frame.desk else {
+fn action_bar(view: &View, ctx: &PageContext) -> Markup {
+    let Some(controls) = &ctx.controls else {
         return html! {
             section id="acts" {
                 p class="soft" {
@@ -226,16 +222,16 @@ fn acts(view: &View, frame: &Frame) -> Markup {
             }
         };
     };
-    if let Some(why) = &desk.keyless {
-        return html! { section id="acts" { p class="soft" { (sentence(why)) } } };
+    if let Some(reason) = &controls.key_error {
+        return html! { section id="acts" { p class="soft" { (sentence(reason)) } } };
     }
     html! {
         section id="acts" aria-label="Actions" {
-            @for offer in offers(view) {
-                @match offer.blocked {
-                    Some(why) => span class="button blocked" { (offer.title) small { (why) } }
-                    None => a class="button" id=(format!("do-{}", offer.act.slug())) href=(form(frame, view, offer.act)) {
-                        (offer.title) "…"
+            @for item in buttons(view) {
+                @match item.blocked {
+                    Some(reason) => span class="button blocked" { (item.title) small { (reason) } }
+                    None => a class="button" id=(format!("do-{}", item.action.slug())) href=(form_url(ctx, view, item.action)) {
+                        (item.title) "…"
                     }
                 }
             }
@@ -243,23 +239,23 @@ fn acts(view: &View, frame: &Frame) -> Markup {
     }
 }
 
-fn deeds(frame: &Frame) -> Markup {
-    let deeds = frame.desk.as_ref().map_or(&[][..], |desk| &desk.deeds);
-    if deeds.is_empty() {
+fn submissions(ctx: &PageContext) -> Markup {
+    let submissions = ctx.controls.as_ref().map_or(&[][..], |controls| &controls.submissions);
+    if submissions.is_empty() {
         return html! {};
     }
     html! {
         section id="deeds" aria-label="Recent actions" {
             ul {
-                @for deed in deeds {
-                    @match &deed.outcome {
-                        Outcome::Running => li class="moving" { "↻ in progress: " code { (deed.command) } }
+                @for submission in submissions {
+                    @match &submission.outcome {
+                        Outcome::Running => li class="moving" { "↻ in progress: " code { (submission.command) } }
                         Outcome::Done(took) => li class="well" {
-                            "✓ done in " (lasting(*took)) ": " code { (deed.command) }
+                            "✓ done in " (format_duration(*took)) ": " code { (submission.command) }
                         }
-                        Outcome::Failed(why, hint) => li class="act" {
-                            "✗ failed: " code { (deed.command) }
-                            p { (why) @if let Some(hint) = hint { br; (sentence(hint)) } }
+                        Outcome::Failed(reason, hint) => li class="act" {
+                            "✗ failed: " code { (submission.command) }
+                            p { (reason) @if let Some(hint) = hint { br; (sentence(hint)) } }
                         }
                     }
                 }
@@ -268,33 +264,33 @@ fn deeds(frame: &Frame) -> Markup {
     }
 }
 
-fn troubles(view: &View) -> Markup {
-    if view.troubles.is_empty() {
+fn problems(view: &View) -> Markup {
+    if view.problems.is_empty() {
         return html! {};
     }
     html! {
         section id="troubles" {
             h2 { "Problems" }
-            @for trouble in &view.troubles { (one_trouble(trouble, view.now_ms)) }
+            @for problem in &view.problems { (problem_item(problem, view.now_ms)) }
         }
     }
 }
 
-fn one_trouble(trouble: &Trouble, now_ms: u64) -> Markup {
+fn problem_item(problem: &Problem, now_ms: u64) -> Markup {
     html! {
         article {
-            h3 { (trouble.what) }
-            p class="soft" { "first seen " (ago(now_ms.saturating_sub(trouble.since_ms))) }
-            @if !trouble.who.is_empty() {
+            h3 { (problem.summary) }
+            p class="soft" { "first seen " (ago(now_ms.saturating_sub(problem.since_ms))) }
+            @if !problem.affected.is_empty() {
                 ul {
-                    @for who in trouble.who.iter().take(SHOWN_MAX) {
-                        li { strong { (who.name) } @if !who.detail.is_empty() { ": " (who.detail) } }
+                    @for node in problem.affected.iter().take(SHOWN_MAX) {
+                        li { strong { (node.name) } @if !node.detail.is_empty() { ": " (node.detail) } }
                     }
-                    @let shown = trouble.who.len().min(SHOWN_MAX);
-                    @if trouble.count > shown { li { "and " (grouped(trouble.count - shown)) " more" } }
+                    @let shown = problem.affected.len().min(SHOWN_MAX);
+                    @if problem.count > shown { li { "and " (grouped(problem.count - shown)) " more" } }
                 }
             }
-            p { (sentence(&trouble.todo)) }
+            p { (sentence(&problem.remedy)) }
         }
     }
 }
@@ -306,7 +302,7 @@ fn release(release: Option<&Release>) -> Markup {
             h2 { "Rollout of " (release.version) }
             ol class="steps" {
                 @for (index, step) in release.steps.iter().enumerate() {
-                    @let (class, word) = match (index + 1).cmp(&release.step) {
+                    @let (class, state) = match (index + 1).cmp(&release.step) {
                         std::cmp::Ordering::Less => ("done", "done"),
                         std::cmp::Ordering::Equal if release.fails => ("now fails", "failing"),
                         std::cmp::Ordering::Equal if release.paused => ("now", "paused"),
@@ -314,17 +310,17 @@ fn release(release: Option<&Release>) -> Markup {
                         std::cmp::Ordering::Greater => ("next", "pending"),
                     };
                     li class=(class) aria-current=[(index + 1 == release.step).then_some("step")] {
-                        strong { (step) } " " span { (word) }
+                        strong { (step) } " " span { (state) }
                     }
                 }
             }
             p { (release.detail) }
-            @if let Some(held) = release.held_ms.filter(|_| release.bake_ms > 0 && !release.fails) {
-                @let held = held.min(release.bake_ms);
+            @if let Some(healthy_ms) = release.healthy_ms.filter(|_| release.bake_ms > 0 && !release.fails) {
+                @let healthy_ms = healthy_ms.min(release.bake_ms);
                 p class="bake" {
-                    progress max=(release.bake_ms) value=(held)
+                    progress max=(release.bake_ms) value=(healthy_ms)
                         aria-label="Bake time of this step" {}
-                    " healthy for " (lasting(held)) " of " (lasting(release.bake_ms))
+                    " healthy for " (format_duration(healthy_ms)) " of " (format_duration(release.bake_ms))
                 }
             }
             p class="soft" {
@@ -335,12 +331,12 @@ fn release(release: Option<&Release>) -> Markup {
     }
 }
 
-/// The class of a version's colour.
+/// Returns the CSS class for a version's color.
 fn colour(index: usize) -> String {
     format!("v{}", index.min(COLOURS))
 }
 
-fn fleet(fleet: &Fleet, spread: Option<&Spread>) -> Markup {
+fn fleet(fleet: &Fleet, propagation: Option<&Propagation>) -> Markup {
     html! {
         section id="fleet" {
             h2 { "Fleet" }
@@ -354,42 +350,42 @@ fn fleet(fleet: &Fleet, spread: Option<&Spread>) -> Markup {
                 }
             }
             @if fleet.nodes == 0 { p { "No node serves this channel yet." } }
-            ul class="zones" { @for zone in &fleet.zones { (one_zone(zone, fleet)) } }
-            @if let Some(spread) = spread { p class="soft" { (spread_words(spread)) } (heat_map(spread, &fleet.zones)) }
+            ul class="zones" { @for zone in &fleet.zones { (zone_item(zone, fleet)) } }
+            @if let Some(propagation) = propagation { p class="soft" { (propagation_text(propagation)) } (heat_map(propagation, &fleet.zones)) }
         }
     }
 }
 
-fn one_zone(zone: &Zone, fleet: &Fleet) -> Markup {
+fn zone_item(zone: &Zone, fleet: &Fleet) -> Markup {
     let mut parts: Vec<(String, f64)> = zone
         .serving
         .iter()
         .enumerate()
         .map(|(index, count)| (colour(index), *count as f64))
         .collect();
-    parts.push(("silent".to_owned(), zone.silent as f64));
+    parts.push(("silent".to_owned(), zone.inactive as f64));
     let served = zone.serving.iter().zip(&fleet.versions).filter(|(count, _)| **count > 0);
-    let mut words: Vec<String> =
+    let mut labels: Vec<String> =
         served.map(|(count, version)| format!("{} on {version}", grouped(*count))).collect();
-    if zone.silent > 0 {
-        words.push(format!("{} not serving", grouped(zone.silent)));
+    if zone.inactive > 0 {
+        labels.push(format!("{} not serving", grouped(zone.inactive)));
     }
     html! {
         li {
             strong { @if zone.name.is_empty() { "all nodes" } @else { (zone.name) } }
             @if !fleet.versions.is_empty() { (bar(&parts)) }
             span class="figures" {
-                @if fleet.versions.is_empty() { "waiting for the first version" } @else { (words.join(", ")) }
-                @if zone.unwell > 0 { ", " b { (grouped(zone.unwell)) " unhealthy" } }
-                @if let Some(ms) = zone.reached_ms { span class="soft" { " · propagated in " (lasting(ms)) } }
+                @if fleet.versions.is_empty() { "waiting for the first version" } @else { (labels.join(", ")) }
+                @if zone.unhealthy > 0 { ", " b { (grouped(zone.unhealthy)) " unhealthy" } }
+                @if let Some(ms) = zone.reached_ms { span class="soft" { " · propagated in " (format_duration(ms)) } }
             }
             @if !zone.named.is_empty() {
                 ul class="nodes" {
                     @for node in &zone.named {
-                        li class=(stage_class(node.stage)) {
-                            i aria-hidden="true" { (node.stage.sign()) }
+                        li class=(state_class(node.state)) {
+                            i aria-hidden="true" { (node.state.symbol()) }
                             (node.name)
-                            span class="unseen" { " " (node.stage.word()) }
+                            span class="unseen" { " " (node.state.label()) }
                         }
                     }
                 }
@@ -398,29 +394,31 @@ fn one_zone(zone: &Zone, fleet: &Fleet) -> Markup {
     }
 }
 
-fn stage_class(stage: Stage) -> &'static str {
-    match stage {
-        Stage::Serves => "serves",
-        Stage::Outside => "outside",
-        Stage::Coming => "coming",
-        Stage::Unwell => "unwell",
-        Stage::Fails => "fails",
-        Stage::Down => "down",
+fn state_class(state: NodeState) -> &'static str {
+    match state {
+        NodeState::UpToDate => "serves",
+        NodeState::Baseline => "outside",
+        NodeState::Updating => "coming",
+        NodeState::Unhealthy => "unwell",
+        NodeState::Failing => "fails",
+        NodeState::Down => "down",
     }
 }
 
-/// How fast the newest generation got round.
+/// Describes the newest generation's propagation times.
 #[must_use]
-pub fn spread_words(spread: &Spread) -> String {
-    let generation = spread.generation;
-    let within = |ms: Option<u64>, who: &str| ms.map(|ms| format!("{who} within {}", lasting(ms)));
-    // One look may have found all of them.
-    let times = match spread.half_ms == spread.all_ms {
-        true => [None, None, within(spread.all_ms, "all nodes")],
+pub fn propagation_text(propagation: &Propagation) -> String {
+    let generation = propagation.generation;
+    let within = |ms: Option<u64>, group: &str| {
+        ms.map(|ms| format!("{group} within {}", format_duration(ms)))
+    };
+    // All nodes may have arrived within a single poll.
+    let times = match propagation.half_ms == propagation.all_ms {
+        true => [None, None, within(propagation.all_ms, "all nodes")],
         false => [
-            within(spread.half_ms, "50% of nodes"),
-            within(spread.most_ms, "99%"),
-            within(spread.all_ms, "all"),
+            within(propagation.half_ms, "50% of nodes"),
+            within(propagation.most_ms, "99%"),
+            within(propagation.all_ms, "all"),
         ],
     };
     let times: Vec<String> = times.into_iter().flatten().collect();
@@ -428,35 +426,35 @@ pub fn spread_words(spread: &Spread) -> String {
         true => {
             format!(
                 "Generation {generation} has reached {} of {} nodes.",
-                spread.reached, spread.nodes
+                propagation.reached, propagation.nodes
             )
         }
         false => format!("Generation {generation} reached {}.", times.join(", ")),
     }
 }
 
-fn off(view: &View, frame: &Frame) -> Markup {
+fn kill_switches(view: &View, ctx: &PageContext) -> Markup {
     html! {
         section id="off" {
             h2 { "Kill switches" }
-            @if view.off.is_empty() { p class="soft" { "No rules are disabled." } }
-            @for off in &view.off {
+            @if view.kill_switches.is_empty() { p class="soft" { "No rules are disabled." } }
+            @for kill in &view.kill_switches {
                 article {
-                    h3 { (off.rule) }
-                    p { "“" (off.reason) "” " span class="soft" {
-                        (off.actor) ", " (since(&off.at, view.now_ms))
-                        @if let Some(until) = &off.until { ", expires at " (clock(&until.ms)) }
+                    h3 { (kill.rule) }
+                    p { "“" (kill.reason) "” " span class="soft" {
+                        (kill.actor) ", " (since(&kill.at, view.now_ms))
+                        @if let Some(until) = &kill.until { ", expires at " (clock(&until.ms)) }
                     } }
                     p {
-                        "Disabled on " (grouped(off.confirmed)) " of " (grouped(off.nodes)) " nodes"
-                        @if !off.behind.is_empty() {
-                            ", pending on " (off.behind.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", "))
+                        "Disabled on " (grouped(kill.confirmed)) " of " (grouped(kill.nodes)) " nodes"
+                        @if !kill.behind.is_empty() {
+                            ", pending on " (kill.behind.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", "))
                         }
                         "."
                     }
-                    @if frame.desk.as_ref().is_some_and(|desk| desk.keyless.is_none()) {
-                        a class="button" href=(format!("{}&rule={}", form(frame, view, Act::Unkill), escape(&off.rule))) {
-                            "Enable " (off.rule) "…"
+                    @if ctx.controls.as_ref().is_some_and(|controls| controls.key_error.is_none()) {
+                        a class="button" href=(format!("{}&rule={}", form_url(ctx, view, Action::Unkill), escape(&kill.rule))) {
+                            "Enable " (kill.rule) "…"
                         }
                     }
                 }
@@ -465,24 +463,24 @@ fn off(view: &View, frame: &Frame) -> Markup {
     }
 }
 
-fn history(view: &View, frame: &Frame) -> Markup {
+fn history(view: &View, ctx: &PageContext) -> Markup {
     let (shown, rest) = view.history.split_at(view.history.len().min(HISTORY_SHOWN));
     html! {
         section id="history" {
             h2 { "History" }
             @if shown.is_empty() { p class="soft" { "No history yet." } }
-            ol class="history" { @for change in shown { (one_change(change, view, frame)) } }
+            ol class="history" { @for change in shown { (change_item(change, view, ctx)) } }
             @if !rest.is_empty() {
                 details id="older" {
                     summary { (rest.len()) " older" }
-                    ol class="history" { @for change in rest { (one_change(change, view, frame)) } }
+                    ol class="history" { @for change in rest { (change_item(change, view, ctx)) } }
                 }
             }
         }
     }
 }
 
-fn one_change(change: &Change, view: &View, frame: &Frame) -> Markup {
+fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Markup {
     html! {
         li {
             p {
@@ -495,9 +493,9 @@ fn one_change(change: &Change, view: &View, frame: &Frame) -> Markup {
             p { "“" (change.reason) "”" }
             p class="soft" {
                 (change.actor) " via " (change.writer) ", generation " (change.generation)
-                @if let Some(before) = change.before.as_ref().filter(|_| frame.desk.is_some()) {
+                @if let Some(before) = change.before.as_ref().filter(|_| ctx.controls.is_some()) {
                     " · "
-                    a href=(format!("{}/changes?channel={}&old={}&new={}", frame.base,
+                    a href=(format!("{}/changes?channel={}&old={}&new={}", ctx.base,
                         escape(&view.channel), escape(before), escape(&change.version))) {
                         "changes from " (before)
                     }
@@ -507,7 +505,7 @@ fn one_change(change: &Change, view: &View, frame: &Frame) -> Markup {
     }
 }
 
-fn news(view: &View) -> Markup {
+fn activity(view: &View) -> Markup {
     html! {
         section id="news" {
             h2 { "Activity" }
@@ -515,20 +513,24 @@ fn news(view: &View) -> Markup {
                 "Game events: " (grouped(view.events.rate)) " per second, " (grouped(view.events.count))
                 " since " (view.agent) " started."
             }
-            @if view.news.is_empty() { p class="soft" { "No other activity." } }
+            @if view.activity.is_empty() { p class="soft" { "No other activity." } }
             ol class="news" {
-                @for one in &view.news { li { time datetime=(one.at.utc) { (clock(&one.at.ms)) } " " (one.text) } }
+                @for one in &view.activity { li { time datetime=(one.at.utc) { (clock(&one.at.ms)) } " " (one.text) } }
             }
         }
     }
 }
 
-fn since(at: &When, now_ms: u64) -> Markup {
+fn since(at: &Timestamp, now_ms: u64) -> Markup {
     html! { time datetime=(at.utc) title=(at.utc) { (ago(now_ms.saturating_sub(at.ms))) } }
 }
 
-/// The time of day in UTC.
+/// Formats the time of day in UTC.
 fn clock(ms: &u64) -> String {
     let seconds = ms / 1_000 % 86_400;
     format!("{:02}:{:02}:{:02} UTC", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{Controls as Desk, Outage as Lost, PageContext as Frame, Submission as Deed};

@@ -5,17 +5,16 @@ use std::path::Path;
 use cairn_types::failure::Failure;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-/// The one style sheet.
 pub const STYLE: &str = include_str!("style.css");
 
-/// What a page that is served may do: nothing from elsewhere, nothing inline, no frame around it.
+/// Content security policy for served pages: no external resources, inline code or framing.
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// What a page in a file may do: show itself.
+/// Content security policy for standalone reports: inline styles only.
 const FILE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
-/// Writes a page that needs nothing else to a file.
+/// Writes a self-contained HTML page to a file.
 ///
 /// # Errors
 /// Exit code 2 when the file cannot be written.
@@ -42,12 +41,12 @@ fn file(title: &str, body: &Markup) -> String {
     .into_string()
 }
 
-/// Parts of a whole as one bar; each has a class, and its figure stands in the text beside it.
+/// Renders a stacked bar from `(CSS class, size)` pairs. The caller prints the numbers next to it.
 #[must_use]
 pub fn bar(parts: &[(String, f64)]) -> Markup {
-    let whole: f64 = parts.iter().map(|(_, size)| size).sum();
-    // What is small is still seen.
-    let width = |size: f64| if size > 0.0 { (size / whole * 1_000.0).max(8.0) } else { 0.0 };
+    let total: f64 = parts.iter().map(|(_, size)| size).sum();
+    // A minimum width keeps small segments visible.
+    let width = |size: f64| if size > 0.0 { (size / total * 1_000.0).max(8.0) } else { 0.0 };
     let drawn: f64 = parts.iter().map(|(_, size)| width(*size)).sum();
     let mut from = 0.0;
     html! {
@@ -61,7 +60,7 @@ pub fn bar(parts: &[(String, f64)]) -> Markup {
     }
 }
 
-/// A sentence of ours, with what stands between backticks as code.
+/// Renders a message, with backtick spans as `<code>`.
 #[must_use]
 pub fn sentence(text: &str) -> Markup {
     html! {

@@ -19,154 +19,158 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use crate::answers::Answers;
-use crate::memory::{Memory, when};
-use crate::page::Lost;
-use crate::survey::survey;
-use crate::view::{Mood, View};
+use crate::page::Outage;
+use crate::responses::Responses;
+use crate::survey::build_view;
+use crate::tracker::{Tracker, timestamp};
+use crate::view::{Health, View};
 
-/// How old a view may be.
+/// Polling interval in steady state.
 pub const PERIOD: Duration = Duration::from_secs(1);
-/// The same while nodes are changing.
-pub const MOVING_PERIOD: Duration = Duration::from_millis(200);
-/// The least time that a poll may take. With [`PERIOD`], the loss of a fast agent is noticed within three seconds.
-const LOOK_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The most, and the limit of the first poll. In between, a poll may take [`REST`] times as long as the last good one.
-const LOOK_TIMEOUT_MAX: Duration = Duration::from_secs(10);
-/// A pause is at least so many times as long as the look before it: a large fleet takes its time.
-const REST: u32 = 3;
+/// Polling interval while nodes are updating.
+pub const FAST_PERIOD: Duration = Duration::from_millis(200);
+/// Minimum poll timeout. With [`PERIOD`], the loss of a fast agent is detected within three seconds.
+const POLL_TIMEOUT_MIN: Duration = Duration::from_millis(1_500);
+/// Maximum poll timeout, also used for the first poll. Between the bounds, the timeout is [`IDLE_RATIO`] times the
+/// duration of the last successful poll.
+const POLL_TIMEOUT_MAX: Duration = Duration::from_secs(10);
+/// Minimum ratio of idle time to poll duration. Throttles the slow polls of a large fleet.
+const IDLE_RATIO: u32 = 3;
 
-/// How old the traffic may be. Each look at it asks many nodes.
+/// Polling interval for traffic statistics, which fan out to many nodes.
 const TRAFFIC_PERIOD: Duration = Duration::from_secs(2);
 
-/// An agent that answers `GET` requests.
-pub trait Ask: Send + Sync + 'static {
-    /// What it answers, whatever that is.
-    fn ask(&self, path: &str) -> impl Future<Output = Result<ApiResponse, Failure>> + Send;
+/// Read-only access to an agent's API.
+pub trait AgentApi: Send + Sync + 'static {
+    /// Sends a `GET` request and returns the response, regardless of its status.
+    fn fetch(&self, path: &str) -> impl Future<Output = Result<ApiResponse, Failure>> + Send;
 
-    /// Completes when nobody is to watch any more.
+    /// Completes on shutdown, which ends the viewers' update streams.
     fn ended(&self) -> impl Future<Output = ()> + Send {
         std::future::pending()
     }
 }
 
-impl Ask for Client {
-    async fn ask(&self, path: &str) -> Result<ApiResponse, Failure> {
+impl AgentApi for Client {
+    async fn fetch(&self, path: &str) -> Result<ApiResponse, Failure> {
         self.send(Method::GET, path, &[], Bytes::new()).await
     }
 }
 
-/// What was seen last.
+/// The result of the last successful poll.
 #[derive(Clone, Debug)]
-pub struct Seen {
-    /// The channel.
+pub struct CachedView {
     pub view: View,
-    /// Set when the agent has not answered since.
-    pub lost: Option<Lost>,
+    /// Set if the agent has been unreachable since that poll.
+    pub outage: Option<Outage>,
 }
 
-/// Looks at an agent when somebody wants to know, and not more often than needed.
-pub struct Lookout<A> {
+/// Polls an agent on demand and caches the results.
+pub struct Poller<A> {
     agent: A,
-    /// Whoever comes while somebody looks waits for the same answer.
-    watched: Mutex<Watched>,
+    /// Locked during a poll, so concurrent viewers share one request.
+    cache: Mutex<Cache>,
 }
 
 #[derive(Default)]
-struct Watched {
-    /// What the agent serves first: shown to who names none.
+struct Cache {
+    /// The agent's first channel, shown by default.
     first: Option<String>,
-    channels: BTreeMap<String, Watch>,
+    channels: BTreeMap<String, Entry>,
 }
 
-struct Watch {
-    memory: Memory,
-    /// As of this generation.
+struct Entry {
+    tracker: Tracker,
+    /// The cached history, with the generation at which it was fetched.
     history: (u64, Vec<Step>),
-    seen: Arc<Seen>,
-    /// When it is worth looking again, by what is going on.
+    cached: Arc<CachedView>,
+    /// Expiry times of the cached view, for normal and for fast polling.
     due: [Instant; 2],
     /// When the view's traffic was fetched.
     traffic_at: Instant,
-    /// The limit of the next poll.
+    /// Timeout for the next poll.
     timeout: Duration,
 }
 
-impl<A: Ask> Lookout<A> {
-    /// Nothing is asked yet.
-    pub fn new(agent: A) -> Lookout<A> {
-        Lookout { agent, watched: Mutex::default() }
+impl<A: AgentApi> Poller<A> {
+    pub fn new(agent: A) -> Poller<A> {
+        Poller { agent, cache: Mutex::default() }
     }
 
-    /// The agent that is looked at.
     pub fn agent(&self) -> &A {
         &self.agent
     }
 
-    /// A channel as it is, or as it was when the agent last answered. `soon`: somebody waits for a change.
+    /// Returns a channel's current view, or the last known view if the agent is unreachable. `fast` selects
+    /// the shorter polling interval.
     ///
     /// # Errors
-    /// When the agent never answered, or does not serve the channel.
-    pub async fn look(&self, channel: Option<&str>, soon: bool) -> Result<Arc<Seen>, Failure> {
-        let mut watched = self.watched.lock().await;
-        let named = channel.map(str::to_owned).or_else(|| watched.first.clone());
-        let known = named.as_ref().and_then(|name| watched.channels.get(name));
-        if let Some(known) = known.filter(|known| Instant::now() < known.due[usize::from(soon)]) {
-            return Ok(known.seen.clone());
+    /// If the agent has never responded, or does not serve the channel.
+    pub async fn poll(
+        &self,
+        channel: Option<&str>,
+        fast: bool,
+    ) -> Result<Arc<CachedView>, Failure> {
+        let mut cache = self.cache.lock().await;
+        let named = channel.map(str::to_owned).or_else(|| cache.first.clone());
+        let known = named.as_ref().and_then(|name| cache.channels.get(name));
+        if let Some(known) = known.filter(|known| Instant::now() < known.due[usize::from(fast)]) {
+            return Ok(known.cached.clone());
         }
         let history = known.map(|known| known.history.clone()).unwrap_or_default();
         let began = Instant::now();
-        let timeout = known.map_or(LOOK_TIMEOUT_MAX, |known| known.timeout);
-        let asked = tokio::time::timeout(timeout, self.answers(named.as_deref(), history));
-        let answers = asked.await.unwrap_or_else(|_| {
+        let timeout = known.map_or(POLL_TIMEOUT_MAX, |known| known.timeout);
+        let request = tokio::time::timeout(timeout, self.responses(named.as_deref(), history));
+        let responses = request.await.unwrap_or_else(|_| {
             let message = format!("no response within {timeout:.1?}");
             Err(Failure::new(Exit::Timeout, message))
         });
         let took = began.elapsed();
-        let due = [PERIOD, MOVING_PERIOD].map(|period| began + period.max(took + took * REST));
-        match answers {
-            Ok(answers) => {
-                let name = answers.channel.channel.clone();
-                let first = answers.channels.first().cloned();
-                let before = watched.channels.remove(&name);
+        let due = [PERIOD, FAST_PERIOD].map(|period| began + period.max(took + took * IDLE_RATIO));
+        match responses {
+            Ok(responses) => {
+                let name = responses.channel.channel.clone();
+                let first = responses.channels.first().cloned();
+                let before = cache.channels.remove(&name);
                 let recent = before.as_ref().filter(|before| {
                     before.traffic_at.elapsed() < TRAFFIC_PERIOD
-                        && before.history.0 == answers.channel.generation
+                        && before.history.0 == responses.channel.generation
                 });
                 let (traffic, traffic_at) = match recent {
-                    Some(before) => (before.seen.view.traffic.clone(), before.traffic_at),
-                    None => (self.traffic(&answers).await, Instant::now()),
+                    Some(before) => (before.cached.view.traffic.clone(), before.traffic_at),
+                    None => (self.traffic(&responses).await, Instant::now()),
                 };
-                let mut memory = before.map(|before| before.memory).unwrap_or_default();
-                let view = View { traffic, ..survey(&answers, &mut memory, wall_ms()) };
-                let seen = Arc::new(Seen { view, lost: None });
-                let history = (answers.channel.generation, answers.history);
-                watched.first = first;
-                let timeout = (took * REST).clamp(LOOK_TIMEOUT, LOOK_TIMEOUT_MAX);
-                let watch = Watch { memory, history, seen: seen.clone(), due, traffic_at, timeout };
-                watched.channels.insert(name, watch);
-                Ok(seen)
+                let mut tracker = before.map(|before| before.tracker).unwrap_or_default();
+                let view = View { traffic, ..build_view(&responses, &mut tracker, wall_ms()) };
+                let cached = Arc::new(CachedView { view, outage: None });
+                let history = (responses.channel.generation, responses.history);
+                cache.first = first;
+                let timeout = (took * IDLE_RATIO).clamp(POLL_TIMEOUT_MIN, POLL_TIMEOUT_MAX);
+                let entry =
+                    Entry { tracker, history, cached: cached.clone(), due, traffic_at, timeout };
+                cache.channels.insert(name, entry);
+                Ok(cached)
             }
             Err(failure) => {
-                let known = named.and_then(|name| watched.channels.get_mut(&name));
+                let known = named.and_then(|name| cache.channels.get_mut(&name));
                 let Some(known) = known.filter(|_| failure.exit != Exit::Usage) else {
                     return Err(failure);
                 };
-                let since = known.seen.lost.as_ref().map(|lost| lost.since.clone());
-                let since = since.unwrap_or_else(|| when(known.seen.view.now_ms));
-                let lost = Some(Lost { since, reason: failure.message });
-                known.seen = Arc::new(Seen { view: known.seen.view.clone(), lost });
+                let since = known.cached.outage.as_ref().map(|outage| outage.since.clone());
+                let since = since.unwrap_or_else(|| timestamp(known.cached.view.now_ms));
+                let outage = Some(Outage { since, reason: failure.message });
+                known.cached = Arc::new(CachedView { view: known.cached.view.clone(), outage });
                 known.due = [Instant::now() + PERIOD; 2];
-                Ok(known.seen.clone())
+                Ok(known.cached.clone())
             }
         }
     }
 
-    async fn answers(
+    async fn responses(
         &self,
         channel: Option<&str>,
         (known, history): (u64, Vec<Step>),
-    ) -> Result<Answers, Failure> {
+    ) -> Result<Responses, Failure> {
         let status: Status = self.read("/v1/status").await?;
         let channels = match status.channels.is_empty() {
             true => fleet_channels(&status, &self.read::<Channels>("/v1/channels").await?.channels),
@@ -191,40 +195,41 @@ impl<A: Ask> Lookout<A> {
             }
         };
         let Kills { kills, names: rules, .. } = kills;
-        Ok(Answers { status, channels, channel, progress, history, kills, rules })
+        Ok(Responses { status, channels, channel, progress, history, kills, rules })
     }
 
-    /// The channel's traffic, if it has games. The rest of the page does not depend on it, so a failure only
-    /// leaves it out.
-    async fn traffic(&self, Answers { status, channel, .. }: &Answers) -> Option<Traffic> {
+    /// Fetches the channel's traffic, if the channel has games. Returns `None` on failure, because the rest
+    /// of the page does not depend on traffic.
+    async fn traffic(&self, Responses { status, channel, .. }: &Responses) -> Option<Traffic> {
         let mut usage = status.usage.iter().chain(status.members.iter().flat_map(|one| &one.usage));
         usage.find(|usage| usage.channel == channel.channel)?;
         let path = format!("/v1/channels/{}/traffic", channel.channel);
         tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()
     }
 
-    /// What the agent answers, decoded.
-    ///
-    /// # Errors
-    /// As [`Client::read`].
+    /// Sends a `GET` request and decodes the response.
     pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        self.agent.ask(path).await?.decode()
+        self.agent.fetch(path).await?.decode()
     }
 }
 
-impl Seen {
-    /// How long this is worth showing.
+impl CachedView {
+    /// Returns the delay until the next poll.
     #[must_use]
     pub fn period(&self) -> Duration {
-        let is_coming = self.view.fleet.coming > 0 && self.view.version.is_some();
-        let is_moving = self.view.verdict.mood == Mood::Moving || is_coming;
-        if is_moving { MOVING_PERIOD } else { PERIOD }
+        let is_updating = self.view.fleet.updating > 0 && self.view.version.is_some();
+        let is_changing = self.view.headline.health == Health::Progressing || is_updating;
+        if is_changing { FAST_PERIOD } else { PERIOD }
     }
 }
 
-/// Which channel somebody wants to see.
+/// Query parameters that select a channel.
 #[derive(Clone, Debug, Default, Deserialize)]
-pub struct Which {
+pub struct ChannelQuery {
     /// `<ruleset>/<name>`.
     pub channel: Option<String>,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{AgentApi as Ask, CachedView as Seen, ChannelQuery as Which, Poller as Lookout};

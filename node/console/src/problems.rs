@@ -5,18 +5,17 @@ use std::collections::BTreeMap;
 use cairn_types::status::MemberState;
 use cairn_types::text::plural;
 
-use crate::answers::Answers;
-use crate::fleet::Placed;
-use crate::view::{Stage, Trouble, Who};
+use crate::fleet::NodeInfo;
+use crate::responses::Responses;
+use crate::view::{AffectedNode, NodeState, Problem};
 
-/// Most nodes of one trouble that are named; the others are counted.
-const WHO_MAX: usize = 50;
+/// Maximum number of nodes named per problem. The rest are only counted.
+const NODES_MAX: usize = 50;
 
-/// How an agent begins to say that nobody reaches the coordinator.
+/// Prefix of the agent's message about an unreachable coordinator.
 const COORDINATOR: &str = "no agent reaches the coordinator";
 
-/// What can be wrong with members, the worst first: the state, what it is called
-/// for one node and for several, and what to do.
+/// Unhealthy member states, most severe first: state, singular and plural description, and remedy.
 const STATES: [(MemberState, &str, &str, &str); 5] = [
     (
         MemberState::Rejecting,
@@ -53,20 +52,20 @@ const STATES: [(MemberState, &str, &str, &str); 5] = [
     ),
 ];
 
-/// Everything that is wrong, the worst first. `first_seen` says since when, by what it is.
+/// Returns all problems, most severe first. `first_seen` maps a problem's key to its start time.
 #[must_use]
-pub fn troubles(
-    answers: &Answers,
-    nodes: &[Placed],
+pub fn find_problems(
+    responses: &Responses,
+    nodes: &[NodeInfo],
     mut first_seen: impl FnMut(&str) -> u64,
-) -> Vec<Trouble> {
-    let status = &answers.status;
-    // What is said of the agent itself and of the cluster; of other nodes the same is told together.
-    let rest = status.problems.iter().filter(|said| !is_of_member(said));
-    let mut all: Vec<Trouble> = rest
-        .map(|said| Trouble {
-            what: said.clone(),
-            todo: match said.starts_with(COORDINATOR) {
+) -> Vec<Problem> {
+    let status = &responses.status;
+    // Problems of the agent and the cluster. Problems of peers are grouped by state below.
+    let rest = status.problems.iter().filter(|message| !is_about_peer(message));
+    let mut all: Vec<Problem> = rest
+        .map(|message| Problem {
+            summary: message.clone(),
+            remedy: match message.starts_with(COORDINATOR) {
                 true => {
                     "Live versions keep serving. A break-glass rollback still works: `cairn \
                      rollback --break-glass --reason TEXT`."
@@ -74,48 +73,67 @@ pub fn troubles(
                 false => "Run `cairn doctor` on that agent's host for the remedy.",
             }
             .to_owned(),
-            since_ms: first_seen(said),
-            ..Trouble::default()
+            since_ms: first_seen(message),
+            ..Problem::default()
         })
         .collect();
-    let mut members: BTreeMap<MemberState, Vec<Who>> = BTreeMap::new();
+    let mut members: BTreeMap<MemberState, Vec<AffectedNode>> = BTreeMap::new();
     for member in &status.members {
         let detail = member.detail.clone().unwrap_or_default();
-        members.entry(member.state).or_default().push(Who { name: member.label(), detail });
+        members
+            .entry(member.state)
+            .or_default()
+            .push(AffectedNode { name: member.label(), detail });
     }
-    for (state, one, several, todo) in STATES {
-        let Some(who) = members.remove(&state) else { continue };
-        all.push(about(who, one, several, todo, first_seen(state.name())));
+    for (state, singular, plural_form, remedy) in STATES {
+        let Some(affected) = members.remove(&state) else { continue };
+        all.push(node_problem(affected, singular, plural_form, remedy, first_seen(state.name())));
     }
-    let failing = nodes.iter().filter(|node| node.stage == Stage::Fails);
-    let failing: Vec<Who> = failing
-        .map(|node| Who { name: node.name.clone(), detail: node.why.clone().unwrap_or_default() })
+    let failing = nodes.iter().filter(|node| node.state == NodeState::Failing);
+    let failing: Vec<AffectedNode> = failing
+        .map(|node| AffectedNode {
+            name: node.name.clone(),
+            detail: node.reason.clone().unwrap_or_default(),
+        })
         .collect();
     if !failing.is_empty() {
-        let todo =
+        let remedy =
             "The rollout is rolled back when failures exceed its limit. Publish a fixed version.";
         let since = first_seen("failing");
         all.insert(
             0,
-            about(failing, "is failing the rollout", "are failing the rollout", todo, since),
+            node_problem(
+                failing,
+                "is failing the rollout",
+                "are failing the rollout",
+                remedy,
+                since,
+            ),
         );
     }
     all
 }
 
-/// Whether a problem is about another node, by the words that agents have for them.
-fn is_of_member(said: &str) -> bool {
+/// Returns whether a problem concerns a peer, by matching the state labels in its message.
+fn is_about_peer(message: &str) -> bool {
     use MemberState::{DiskFull, Down, Lagging, OtherRoot, Rejecting};
-    let words = [Lagging, DiskFull, Rejecting, OtherRoot, Down].map(MemberState::label);
-    let is_named = |word: &str| {
-        said.contains(&format!(" {word}: ")) || said.contains(&format!(" {word} for "))
+    let labels = [Lagging, DiskFull, Rejecting, OtherRoot, Down].map(MemberState::label);
+    let is_named = |label: &str| {
+        message.contains(&format!(" {label}: ")) || message.contains(&format!(" {label} for "))
     };
-    !said.starts_with("this node ") && words.into_iter().any(is_named)
+    !message.starts_with("this node ") && labels.into_iter().any(is_named)
 }
 
-fn about(mut who: Vec<Who>, one: &str, several: &str, todo: &str, since_ms: u64) -> Trouble {
-    let count = who.len();
-    who.truncate(WHO_MAX);
-    let what = format!("{} {}", plural(count, "node"), if count == 1 { one } else { several });
-    Trouble { what, who, count, since_ms, todo: todo.to_owned() }
+fn node_problem(
+    mut affected: Vec<AffectedNode>,
+    singular: &str,
+    plural_form: &str,
+    remedy: &str,
+    since_ms: u64,
+) -> Problem {
+    let count = affected.len();
+    affected.truncate(NODES_MAX);
+    let summary =
+        format!("{} {}", plural(count, "node"), if count == 1 { singular } else { plural_form });
+    Problem { summary, affected, count, since_ms, remedy: remedy.to_owned() }
 }

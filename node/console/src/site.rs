@@ -20,53 +20,51 @@ use cairn_types::query::Query;
 use futures::Stream;
 use maud::html;
 
-use crate::page::{Desk, Frame, beside, page, sections, title};
+use crate::page::{Controls, PageContext, page, sections, subpage, title};
 use crate::parts::{POLICY, STYLE, sentence};
-use crate::poller::{Ask, Lookout, MOVING_PERIOD, Seen, Which};
+use crate::poller::{AgentApi, CachedView, ChannelQuery, FAST_PERIOD, Poller};
 
 const SCRIPT: &str = include_str!("live.js");
 
-/// A page and whom it looks at.
+/// The shared state of the console's routes.
 pub struct Site<A> {
-    /// The agent.
-    pub lookout: Lookout<A>,
-    /// What stands before every address: empty, or `/console`.
+    pub poller: Poller<A>,
+    /// URL prefix: empty, or `/console`.
     pub base: &'static str,
-    /// The operator's side as it is now; none on an agent's own page.
-    pub desk: Option<Box<dyn Fn() -> Desk + Send + Sync>>,
+    /// Returns the current operator controls. `None` on an agent's read-only page.
+    pub controls: Option<Box<dyn Fn() -> Controls + Send + Sync>>,
 }
 
-impl<A: Ask> Site<A> {
-    /// The frame of what was seen.
-    pub fn frame(&self, seen: &Seen) -> Frame {
-        Frame {
+impl<A: AgentApi> Site<A> {
+    pub fn context(&self, cached: &CachedView) -> PageContext {
+        PageContext {
             base: self.base.to_owned(),
-            desk: self.desk.as_ref().map(|desk| desk()),
-            lost: seen.lost.clone(),
+            controls: self.controls.as_ref().map(|controls| controls()),
+            outage: cached.outage.clone(),
         }
     }
 }
 
-/// The routes of a page that reads.
-pub fn routes<A: Ask>(site: Arc<Site<A>>) -> Router {
+/// Returns the read-only routes.
+pub fn routes<A: AgentApi>(site: Arc<Site<A>>) -> Router {
     let at = |path: &str| format!("{}{path}", site.base);
     let mut routes = Router::new()
-        .route(&at("/"), get(whole::<A>))
+        .route(&at("/"), get(index::<A>))
         .route(&at("/live"), get(live::<A>))
         .route(&at("/style.css"), get(async || typed("text/css", STYLE)))
         .route(&at("/live.js"), get(async || typed("text/javascript", SCRIPT)));
     if !site.base.is_empty() {
-        routes = routes.route(site.base, get(whole::<A>));
+        routes = routes.route(site.base, get(index::<A>));
     }
     routes.with_state(site)
 }
 
-/// Puts on an answer what the page may do: nothing from elsewhere, nothing kept, in nobody's frame.
-pub async fn guarded(mut response: Response) -> Response {
+/// Adds headers that forbid external resources, caching and framing.
+pub async fn security_headers(mut response: Response) -> Response {
     let rules = [
         (CONTENT_SECURITY_POLICY, POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // With less a browser would not say where a form comes from.
+        // With a stricter policy, browsers would not send the origin of a form submission.
         (REFERRER_POLICY, "same-origin"),
         (CACHE_CONTROL, "no-store"),
     ];
@@ -80,72 +78,79 @@ fn typed(kind: &'static str, text: &'static str) -> Response {
     ([(CONTENT_TYPE, HeaderValue::from_static(kind))], text).into_response()
 }
 
-async fn whole<A: Ask>(State(site): State<Arc<Site<A>>>, Query(which): Query<Which>) -> Response {
-    match site.lookout.look(which.channel.as_deref(), false).await {
-        Ok(seen) => Html(page(&seen.view, &site.frame(&seen))).into_response(),
-        Err(failed) => refused(&failed, site.base),
+async fn index<A: AgentApi>(
+    State(site): State<Arc<Site<A>>>,
+    Query(query): Query<ChannelQuery>,
+) -> Response {
+    match site.poller.poll(query.channel.as_deref(), false).await {
+        Ok(cached) => Html(page(&cached.view, &site.context(&cached))).into_response(),
+        Err(failure) => error_page(&failure, site.base),
     }
 }
 
-/// A page that says why there is none.
-pub fn refused(failed: &Failure, base: &str) -> Response {
-    let status = match failed.exit {
+/// Renders a failure with a matching HTTP status.
+pub fn error_page(failure: &Failure, base: &str) -> Response {
+    let status = match failure.exit {
         Exit::Usage => StatusCode::NOT_FOUND,
         Exit::Unreachable | Exit::Timeout => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::BAD_GATEWAY,
     };
     let body = html! {
-        h1 { (failed.message) }
-        @if let Some(hint) = &failed.hint { p { (sentence(hint)) } }
+        h1 { (failure.message) }
+        @if let Some(hint) = &failure.hint { p { (sentence(hint)) } }
         p { a href=(format!("{base}/")) { "Open the console" } }
     };
-    let again = matches!(failed.exit, Exit::Unreachable | Exit::Timeout);
-    (status, Html(beside("Cairn", base, again, &body))).into_response()
+    let refresh = matches!(failure.exit, Exit::Unreachable | Exit::Timeout);
+    (status, Html(subpage("Cairn", base, refresh, &body))).into_response()
 }
 
-async fn live<A: Ask>(State(site): State<Arc<Site<A>>>, Query(which): Query<Which>) -> Response {
-    Sse::new(updates(site, which)).into_response()
+async fn live<A: AgentApi>(
+    State(site): State<Arc<Site<A>>>,
+    Query(query): Query<ChannelQuery>,
+) -> Response {
+    Sse::new(updates(site, query)).into_response()
 }
 
-/// What a browser has, and what it is to get.
+/// Per-browser stream state: the sections already sent, and the queued events.
 #[derive(Default)]
 struct Viewer {
-    has: BTreeMap<&'static str, String>,
+    sent: BTreeMap<&'static str, String>,
     next: VecDeque<Message>,
-    /// How long what it has is good.
+    /// Delay until the next poll.
     period: Duration,
 }
 
-/// Sections that changed, and each time a sign of life with the title: a browser hides comments from scripts.
-fn updates<A: Ask>(
+/// Streams changed sections, and after each poll a heartbeat with the page title. The heartbeat is an event
+/// because browsers hide SSE comments from scripts.
+fn updates<A: AgentApi>(
     site: Arc<Site<A>>,
-    which: Which,
+    query: ChannelQuery,
 ) -> impl Stream<Item = Result<Message, Infallible>> {
-    let start = (site, which, Viewer::default());
-    futures::stream::unfold(start, |(site, which, mut viewer)| async move {
+    let start = (site, query, Viewer::default());
+    futures::stream::unfold(start, |(site, query, mut viewer)| async move {
         while viewer.next.is_empty() {
-            let look = async {
+            let poll = async {
                 tokio::time::sleep(viewer.period).await;
-                let soon = viewer.period == MOVING_PERIOD;
-                site.lookout.look(which.channel.as_deref(), soon).await.ok()
+                let fast = viewer.period == FAST_PERIOD;
+                site.poller.poll(query.channel.as_deref(), fast).await.ok()
             };
-            let seen = tokio::select! {
-                seen = look => seen?,
-                () = site.lookout.agent().ended() => return None,
+            let cached = tokio::select! {
+                cached = poll => cached?,
+                () = site.poller.agent().ended() => return None,
             };
-            let frame = site.frame(&seen);
-            let is_busy = frame.desk.as_ref().is_some_and(Desk::is_busy);
-            viewer.period = if is_busy { MOVING_PERIOD } else { seen.period() };
-            for (id, section) in sections(&seen.view, &frame) {
-                if viewer.has.get(id) != Some(&section) {
+            let context = site.context(&cached);
+            let is_busy = context.controls.as_ref().is_some_and(Controls::is_busy);
+            viewer.period = if is_busy { FAST_PERIOD } else { cached.period() };
+            for (id, section) in sections(&cached.view, &context) {
+                if viewer.sent.get(id) != Some(&section) {
                     viewer.next.push_back(Message::default().event("section").data(&section));
-                    viewer.has.insert(id, section);
+                    viewer.sent.insert(id, section);
                 }
             }
-            let alive = Message::default().event("tick").data(title(&seen.view, &frame));
-            viewer.next.push_back(alive);
+            let heartbeat = Message::default().event("tick").data(title(&cached.view, &context));
+            viewer.next.push_back(heartbeat);
         }
         let message = viewer.next.pop_front()?;
-        Some((Ok(message), (site, which, viewer)))
+        Some((Ok(message), (site, query, viewer)))
     })
 }

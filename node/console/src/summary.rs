@@ -3,117 +3,128 @@
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::text::plural;
 
-use crate::view::{Change, Fleet, Mood, Off, Release, Trouble, Verdict, View, grouped};
+use crate::view::{Change, Fleet, Headline, Health, KillSwitch, Problem, Release, View, grouped};
 
-/// Of a hundred nodes so many serve what they should where nobody has to be woken.
-const MOST: usize = 90;
-/// Rules that are off and named in the first lines; the others are counted.
-const OFF_NAMED: usize = 3;
+/// Minimum percentage of up-to-date nodes for a problem to be a warning rather than critical.
+const SETTLED_PERCENT_MIN: usize = 90;
+/// Maximum number of disabled rules named in the headline. The rest are only counted.
+const DISABLED_NAMED_MAX: usize = 3;
 
-/// Judges everything else that a view shows.
+/// Derives the headline from the rest of the view.
 #[must_use]
-pub fn verdict(view: &View) -> Verdict {
+pub fn headline(view: &View) -> Headline {
     let Some(version) = &view.version else {
-        return Verdict {
-            mood: Mood::Look,
+        return Headline {
+            health: Health::Warning,
             sentence: format!("Nothing is live on {} yet.", view.channel),
-            todo: "Publish a version with `cairn publish`, then roll it out.".to_owned(),
-            also: Vec::new(),
+            advice: "Publish a version with `cairn publish`, then roll it out.".to_owned(),
+            notes: Vec::new(),
         };
     };
-    let troubles = view.troubles.as_slice();
-    let mut verdict = match &view.release {
-        Some(release) => releasing(release, &view.fleet),
-        None => standing(version, &view.fleet, troubles),
+    let problems = view.problems.as_slice();
+    let mut headline = match &view.release {
+        Some(release) => rollout_headline(release, &view.fleet),
+        None => steady_headline(version, &view.fleet, problems),
     };
-    if view.release.is_some() && !troubles.is_empty() {
-        verdict.mood = verdict.mood.max(Mood::Look);
-        verdict.also.extend(troubles.iter().map(|trouble| trouble.what.clone()));
+    if view.release.is_some() && !problems.is_empty() {
+        headline.health = headline.health.max(Health::Warning);
+        headline.notes.extend(problems.iter().map(|problem| problem.summary.clone()));
     }
-    verdict.also.extend(went_back(&view.history));
-    verdict.also.extend(switched_off(&view.off));
+    headline.notes.extend(rollback_note(&view.history));
+    headline.notes.extend(kill_switch_note(&view.kill_switches));
     if view.frozen {
-        verdict.also.push("The channel is frozen: it accepts no new version.".to_owned());
+        headline.notes.push("The channel is frozen: it accepts no new version.".to_owned());
     }
-    verdict
+    headline
 }
 
-/// One version is meant for all.
-fn standing(version: &str, fleet: &Fleet, troubles: &[Trouble]) -> Verdict {
+/// Builds the headline when no staged rollout is running.
+fn steady_headline(version: &str, fleet: &Fleet, problems: &[Problem]) -> Headline {
     let (nodes, settled) = (grouped(fleet.nodes), grouped(fleet.settled));
-    let (mood, sentence, todo) = match troubles.first() {
+    let (health, sentence, advice) = match problems.first() {
         Some(first) if fleet.settled == fleet.nodes => (
-            Mood::Look,
-            format!("Every node serves {version}, but {}.", first.what.trim_end_matches('.')),
-            first.todo.clone(),
+            Health::Warning,
+            format!("Every node serves {version}, but {}.", first.summary.trim_end_matches('.')),
+            first.remedy.clone(),
         ),
         Some(first) => (
-            if fleet.settled * 100 >= fleet.nodes * MOST { Mood::Look } else { Mood::Act },
+            if fleet.settled * 100 >= fleet.nodes * SETTLED_PERCENT_MIN {
+                Health::Warning
+            } else {
+                Health::Critical
+            },
             format!(
                 "{settled} of {nodes} nodes serve {version}; {}.",
-                first.what.trim_end_matches('.')
+                first.summary.trim_end_matches('.')
             ),
-            first.todo.clone(),
+            first.remedy.clone(),
         ),
         None if fleet.settled < fleet.nodes => (
-            Mood::Moving,
+            Health::Progressing,
             format!("Rolling out {version}: {settled} of {nodes} nodes serve it."),
             "No action needed: the other nodes follow automatically.".to_owned(),
         ),
         None => {
-            let who = match fleet.nodes {
+            let subject = match fleet.nodes {
                 1 => "the only node serves".to_owned(),
                 _ => format!("all {nodes} nodes serve"),
             };
-            (Mood::Well, format!("Healthy: {who} {version}."), "No action needed.".to_owned())
+            (
+                Health::Healthy,
+                format!("Healthy: {subject} {version}."),
+                "No action needed.".to_owned(),
+            )
         }
     };
-    Verdict { mood, sentence, todo, also: Vec::new() }
+    Headline { health, sentence, advice, notes: Vec::new() }
 }
 
-/// A release in steps is under way.
-fn releasing(release: &Release, fleet: &Fleet) -> Verdict {
+/// Builds the headline during a staged rollout.
+fn rollout_headline(release: &Release, fleet: &Fleet) -> Headline {
     let Release { version, from, .. } = release;
-    let tried = grouped(release.tried);
+    let canaries = grouped(release.canaries);
     let sentence = match release.fails {
         true => format!("Canary {version} is failing: {}.", release.detail),
-        false => format!("Canary: {version} on {tried} of {} nodes.", grouped(fleet.nodes)),
+        false => format!("Canary: {version} on {canaries} of {} nodes.", grouped(fleet.nodes)),
     };
-    let (mood, todo) = match (release.fails, release.moves_itself, release.paused) {
+    let (health, advice) = match (release.fails, release.automatic, release.paused) {
         (true, true, _) => {
-            (Mood::Look, format!("No action needed: it rolls back to {from} automatically."))
+            (Health::Warning, format!("No action needed: it rolls back to {from} automatically."))
         }
-        (true, false, _) => {
-            (Mood::Act, format!("Roll back to {from} manually: no live agent has controller.key."))
-        }
-        (false, _, true) => {
-            (Mood::Moving, "The rollout is paused: resume it, promote it or roll back.".to_owned())
-        }
+        (true, false, _) => (
+            Health::Critical,
+            format!("Roll back to {from} manually: no live agent has controller.key."),
+        ),
+        (false, _, true) => (
+            Health::Progressing,
+            "The rollout is paused: resume it, promote it or roll back.".to_owned(),
+        ),
         (false, false, _) => (
-            Mood::Look,
+            Health::Warning,
             "Promote the rollout manually: no live agent has controller.key.".to_owned(),
         ),
         (false, true, false) => (
-            Mood::Moving,
+            Health::Progressing,
             format!(
                 "No action needed: the rollout advances, or rolls back to {from}, automatically."
             ),
         ),
     };
-    Verdict { mood, sentence, todo, also: Vec::new() }
+    Headline { health, sentence, advice, notes: Vec::new() }
 }
 
-/// That the last thing that happened was a release that went back by itself.
-fn went_back(history: &[Change]) -> Option<String> {
+/// Returns a note if the latest generation is an automatic rollback.
+fn rollback_note(history: &[Change]) -> Option<String> {
     let last = history.first().filter(|last| last.writer == CONTROLLER && last.step.is_none())?;
-    let left = last.before.as_ref()?;
-    Some(format!("{left} was rolled back to {} automatically: {}", last.version, last.reason))
+    let reverted = last.before.as_ref()?;
+    Some(format!("{reverted} was rolled back to {} automatically: {}", last.version, last.reason))
 }
 
-fn switched_off(off: &[Off]) -> Option<String> {
-    let named: Vec<&str> = off.iter().take(OFF_NAMED).map(|off| off.rule.as_str()).collect();
+fn kill_switch_note(disabled: &[KillSwitch]) -> Option<String> {
+    let named: Vec<&str> =
+        disabled.iter().take(DISABLED_NAMED_MAX).map(|disabled| disabled.rule.as_str()).collect();
     let named = named.join(", ");
-    match (off, off.len().saturating_sub(OFF_NAMED)) {
+    match (disabled, disabled.len().saturating_sub(DISABLED_NAMED_MAX)) {
         ([], _) => None,
         ([one], _) => Some(format!("{named} is disabled: {}", one.reason)),
         (_, 0) => Some(format!("{named} are disabled.")),

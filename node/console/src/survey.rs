@@ -7,34 +7,34 @@ use cairn_types::channels::{Progress, Rollout, Step};
 use cairn_types::duration;
 use cairn_types::kills::KillStatus;
 
-use crate::answers::Answers;
-use crate::fleet::{Placed, fleet, nodes};
-use crate::memory::{Memory, when};
-use crate::summary::verdict;
-use crate::view::{Change, Off, Release, Stage, View};
+use crate::fleet::{NodeInfo, fleet, nodes};
+use crate::responses::Responses;
+use crate::summary::headline;
+use crate::tracker::{Tracker, timestamp};
+use crate::view::{Change, KillSwitch, NodeState, Release, View};
 
-/// Generations that are shown; `cairn history` has all.
+/// Maximum number of generations shown. `cairn history` lists all.
 const HISTORY_MAX: usize = 50;
 
-/// The view at `now_ms`; `memory` takes in what is new.
-pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
-    let Answers { status, channels, channel, progress, history, kills, rules } = answers;
-    let placed = nodes(answers);
+/// Builds the view at `now_ms` and records the poll in `tracker`.
+pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> View {
+    let Responses { status, channels, channel, progress, history, kills, rules } = responses;
+    let members = nodes(responses);
     let newest = history.first();
-    let what = newest.map(|step| {
+    let description = newest.map(|step| {
         let to = step.step.as_ref().map(|step| format!(", {step}")).unwrap_or_default();
-        // What a release does by itself is nobody's doing.
-        let who = if step.writer == CONTROLLER { &step.writer } else { &step.actor };
-        format!("{who} made {} live{to}: {}", step.version, step.reason)
+        // Automatic steps are attributed to the controller, not to the operator.
+        let author = if step.writer == CONTROLLER { &step.writer } else { &step.actor };
+        format!("{author} made {} live{to}: {}", step.version, step.reason)
     });
-    memory.look(channel.generation, &placed, now_ms, what);
+    tracker.observe(channel.generation, &members, now_ms, description);
     let release = channel.rollout.as_ref().map(|rollout| {
-        let holds = progress.as_ref().is_some_and(|progress| progress.state == "holds");
-        let held_ms = memory.held(holds, now_ms);
+        let is_healthy = progress.as_ref().is_some_and(|progress| progress.state == "holds");
+        let healthy_ms = tracker.healthy_for(is_healthy, now_ms);
         let version = channel.version.clone().unwrap_or_default();
-        let moves_itself = status.coordinator.moves_releases;
+        let automatic = status.coordinator.moves_releases;
         let known = progress.as_ref().filter(|known| known.generation == channel.generation);
-        Release { version, moves_itself, held_ms, ..in_steps(rollout, known, &placed) }
+        Release { version, automatic, healthy_ms, ..staged_rollout(rollout, known, &members) }
     });
     let mut view = View {
         agent: status.name.clone(),
@@ -44,31 +44,32 @@ pub fn survey(answers: &Answers, memory: &mut Memory, now_ms: u64) -> View {
         version: channel.version.clone(),
         generation: channel.generation,
         frozen: channel.frozen,
-        decides: status.coordinator.is_usable(),
+        coordinator_up: status.coordinator.is_usable(),
         before: channel.previous().map(|before| before.version.clone()),
         release,
-        fleet: fleet(&placed, channel.version.as_deref(), memory.reached()),
-        spread: memory.spread(),
-        troubles: memory.troubles(answers, &placed, now_ms),
-        off: kills.iter().filter(|kill| kill.off).map(off).collect(),
+        fleet: fleet(&members, channel.version.as_deref(), tracker.reached()),
+        propagation: tracker.propagation(),
+        problems: tracker.problems(responses, &members, now_ms),
+        kill_switches: kills.iter().filter(|kill| kill.off).map(kill_switch).collect(),
         rules: rules.clone(),
         history: changes(history),
-        news: memory.news(),
-        events: memory.events(status.delivered_count, now_ms),
+        activity: tracker.activity(),
+        events: tracker.events(status.delivered_count, now_ms),
         ..View::default()
     };
-    view.verdict = verdict(&view);
+    view.headline = headline(&view);
     view
 }
 
-fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -> Release {
-    let tried = placed.iter().filter(|node| !matches!(node.stage, Stage::Outside | Stage::Down));
+fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[NodeInfo]) -> Release {
+    let canaries =
+        members.iter().filter(|node| !matches!(node.state, NodeState::Baseline | NodeState::Down));
     let may_fail = match rollout.failing_max {
         0 => "Failing nodes allowed: 0.".to_owned(),
         count => format!("Failing nodes allowed: {count}."),
     };
     let points = if rollout.refused_max == 100 { "point" } else { "points" };
-    let refused = format!(
+    let error_rate = format!(
         "A node's evaluation error rate may rise by {} percentage {points}.",
         Share(rollout.refused_max)
     );
@@ -82,30 +83,30 @@ fn in_steps(rollout: &Rollout, progress: Option<&Progress>, placed: &[Placed]) -
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),
         step: rollout.step.into(),
-        tried: tried.count(),
+        canaries: canaries.count(),
         bake_ms: rollout.bake_ms.into(),
         paused: rollout.paused,
         fails: progress.is_some_and(|progress| progress.state == "fails"),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
-        gates: [may_fail, refused].into_iter().chain(p99).chain(traffic).chain(games).collect(),
+        gates: [may_fail, error_rate].into_iter().chain(p99).chain(traffic).chain(games).collect(),
         ..Release::default()
     }
 }
 
-fn off(kill: &KillStatus) -> Off {
-    Off {
+fn kill_switch(kill: &KillStatus) -> KillSwitch {
+    KillSwitch {
         rule: kill.rule.clone(),
         actor: kill.actor.clone(),
         reason: kill.reason.clone(),
-        at: when(kill.time_ms),
-        until: kill.lasts_ms.map(|lasts_ms| when(kill.time_ms.saturating_add(lasts_ms))),
+        at: timestamp(kill.time_ms),
+        until: kill.lasts_ms.map(|lasts_ms| timestamp(kill.time_ms.saturating_add(lasts_ms))),
         confirmed: kill.confirmed,
         nodes: kill.nodes,
         behind: kill.behind.clone(),
     }
 }
 
-/// Generations with what each one replaced.
+/// Pairs each generation with the version that it replaced.
 fn changes(history: &[Step]) -> Vec<Change> {
     let shown = history.iter().enumerate().take(HISTORY_MAX);
     shown
@@ -119,7 +120,7 @@ fn changes(history: &[Step]) -> Vec<Change> {
                 actor: step.actor.clone(),
                 writer: step.writer.clone(),
                 reason: step.reason.clone(),
-                at: when(step.time_ms),
+                at: timestamp(step.time_ms),
                 break_glass: step.break_glass,
                 frozen: step.frozen,
             }

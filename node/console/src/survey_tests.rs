@@ -8,9 +8,9 @@ use cairn_types::status::MemberState;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::memory::Memory;
-use crate::page::{Frame, page, sections};
-use crate::view::{Mood, View};
+use crate::page::{PageContext, page, sections};
+use crate::tracker::Tracker;
+use crate::view::{Health, View};
 
 const HUNT: &str = "hunt/prod";
 
@@ -18,7 +18,7 @@ fn digest(version: &str) -> Digest {
     Digest::of(version.as_bytes())
 }
 
-/// A generation that made a version live.
+/// Builds a history entry.
 fn generation(number: u64, version: &str, writer: &str, step: Option<&str>) -> Step {
     serde_json::from_value(json!({
         "generation": number, "directive": digest("directive"), "version": version, "digest": digest(version),
@@ -28,8 +28,8 @@ fn generation(number: u64, version: &str, writer: &str, step: Option<&str>) -> S
     .unwrap()
 }
 
-/// A fleet that serves 1.4.2 at generation 7, all of it.
-fn answers(count: usize) -> Answers {
+/// Returns the responses of a fleet of `count` nodes that all serve 1.4.2 at generation 7.
+fn responses(count: usize) -> Responses {
     let served = json!({
         "channel": HUNT, "generation": 7, "active_generation": 7, "active_digest": digest("1.4.2"), "rejected": null,
     });
@@ -76,7 +76,7 @@ fn answers(count: usize) -> Answers {
     };
     let status = serde_json::from_value(status).unwrap();
     let (kills, rules) = (Vec::new(), vec!["crypt_drop".to_owned()]);
-    Answers {
+    Responses {
         status,
         channels: vec![HUNT.to_owned()],
         channel,
@@ -87,19 +87,19 @@ fn answers(count: usize) -> Answers {
     }
 }
 
-fn seen(answers: &Answers) -> View {
-    survey(answers, &mut Memory::default(), 1_000)
+fn view_of(responses: &Responses) -> View {
+    build_view(responses, &mut Tracker::default(), 1_000)
 }
 
-/// 1.4.3 is on its way through the fleet: the first of `steps` is in force on the first two members.
-fn releasing(answers: &mut Answers, state: &str, detail: &str) {
-    let from = answers.channel.versions[0].clone();
+/// Starts a staged rollout of 1.4.3, whose first step covers the first two members.
+fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
+    let from = responses.channel.versions[0].clone();
     let target =
         BundleRef { digest: digest("1.4.3"), version: "1.4.3".to_owned(), envelope_bytes: 1 };
-    answers.channel.versions.insert(0, target);
-    answers.channel.generation = 8;
-    answers.channel.version = Some("1.4.3".to_owned());
-    answers.channel.rollout = Some(Rollout {
+    responses.channel.versions.insert(0, target);
+    responses.channel.generation = 8;
+    responses.channel.version = Some("1.4.3".to_owned());
+    responses.channel.rollout = Some(Rollout {
         failing_share: None,
         evaluations_min: None,
         ignores_games: false,
@@ -115,20 +115,21 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
         p99_us_max: None,
         salt: 0,
     });
-    let trial = |included: bool| -> cairn_types::status::NodeRollout {
-        let trial = json!({"channel": HUNT, "generation": 8, "included": included, "failed": null});
-        serde_json::from_value(trial).unwrap()
+    let node_rollout = |included: bool| -> cairn_types::status::NodeRollout {
+        let node_rollout =
+            json!({"channel": HUNT, "generation": 8, "included": included, "failed": null});
+        serde_json::from_value(node_rollout).unwrap()
     };
-    answers.status.channels[0].active_generation = 8;
-    answers.status.trials = vec![trial(false)];
-    for (index, member) in answers.status.members.iter_mut().enumerate() {
-        member.trials = vec![trial(index < 2)];
+    responses.status.channels[0].active_generation = 8;
+    responses.status.trials = vec![node_rollout(false)];
+    for (index, member) in responses.status.members.iter_mut().enumerate() {
+        member.trials = vec![node_rollout(index < 2)];
         member.channels[0].active_generation = 8;
         if index < 2 {
             member.channels[0].active_digest = Some(digest("1.4.3"));
         }
     }
-    answers.progress = Some(Progress {
+    responses.progress = Some(Progress {
         stalled: false,
         channel: HUNT.to_owned(),
         generation: 8,
@@ -141,154 +142,162 @@ fn releasing(answers: &mut Answers, state: &str, detail: &str) {
 }
 
 #[test]
-fn the_first_sentence_says_whether_all_is_well_and_what_to_do() {
-    let check = |change: &dyn Fn(&mut Answers), mood: Mood, sentence: &str, todo: &str| {
-        let mut answers = answers(20);
-        change(&mut answers);
-        let verdict = seen(&answers).verdict;
-        assert_eq!((verdict.mood, verdict.sentence.as_str()), (mood, sentence));
-        assert!(verdict.todo.contains(todo), "{sentence}: {}", verdict.todo);
+fn headline_reports_health_and_recommended_action() {
+    let check = |change: &dyn Fn(&mut Responses), health: Health, sentence: &str, advice: &str| {
+        let mut responses = responses(20);
+        change(&mut responses);
+        let headline = view_of(&responses).headline;
+        assert_eq!((headline.health, headline.sentence.as_str()), (health, sentence));
+        assert!(headline.advice.contains(advice), "{sentence}: {}", headline.advice);
     };
-    check(&|_| {}, Mood::Well, "Healthy: all 20 nodes serve 1.4.2.", "No action needed");
-    let alone = |answers: &mut Answers| answers.status.members.clear();
-    check(&alone, Mood::Well, "Healthy: the only node serves 1.4.2.", "No action needed");
-    let none = |answers: &mut Answers| answers.channel.version = None;
-    check(&none, Mood::Look, "Nothing is live on hunt/prod yet.", "cairn publish");
-    let coming =
-        |answers: &mut Answers| answers.status.members[3].channels[0].active_generation = 6;
-    let on_its_way = "Rolling out 1.4.2: 19 of 20 nodes serve it.";
-    check(&coming, Mood::Moving, on_its_way, "No action needed");
-    let down = |answers: &mut Answers| {
-        answers.status.members[3].state = MemberState::Down;
-        answers.status.members[3].detail = Some("for 3.0 s".to_owned());
-        answers.status.problems = vec!["game-4 DOWN for 3.0 s".to_owned()];
+    check(&|_| {}, Health::Healthy, "Healthy: all 20 nodes serve 1.4.2.", "No action needed");
+    let alone = |responses: &mut Responses| responses.status.members.clear();
+    check(&alone, Health::Healthy, "Healthy: the only node serves 1.4.2.", "No action needed");
+    let none = |responses: &mut Responses| responses.channel.version = None;
+    check(&none, Health::Warning, "Nothing is live on hunt/prod yet.", "cairn publish");
+    let updating =
+        |responses: &mut Responses| responses.status.members[3].channels[0].active_generation = 6;
+    let rolling_out = "Rolling out 1.4.2: 19 of 20 nodes serve it.";
+    check(&updating, Health::Progressing, rolling_out, "No action needed");
+    let down = |responses: &mut Responses| {
+        responses.status.members[3].state = MemberState::Down;
+        responses.status.members[3].detail = Some("for 3.0 s".to_owned());
+        responses.status.problems = vec!["game-4 DOWN for 3.0 s".to_owned()];
     };
-    check(&down, Mood::Look, "19 of 20 nodes serve 1.4.2; 1 node is DOWN.", "cairn doctor");
-    let most = |answers: &mut Answers| {
-        answers.status.members[..5].iter_mut().for_each(|one| one.state = MemberState::Rejecting);
+    check(&down, Health::Warning, "19 of 20 nodes serve 1.4.2; 1 node is DOWN.", "cairn doctor");
+    let rejecting = |responses: &mut Responses| {
+        responses.status.members[..5].iter_mut().for_each(|one| one.state = MemberState::Rejecting);
     };
     let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes reject the version.";
-    check(&most, Mood::Act, sentence, "Roll back");
-    let away = |answers: &mut Answers| {
-        answers.status.problems = vec!["no agent reaches the coordinator: refused".to_owned()];
+    check(&rejecting, Health::Critical, sentence, "Roll back");
+    let unreachable = |responses: &mut Responses| {
+        responses.status.problems = vec!["no agent reaches the coordinator: refused".to_owned()];
     };
     let sentence = "Every node serves 1.4.2, but no agent reaches the coordinator: refused.";
-    check(&away, Mood::Look, sentence, "--break-glass");
-    let tried = |answers: &mut Answers| releasing(answers, "holds", "2 of 2 nodes are active");
-    check(&tried, Mood::Moving, "Canary: 1.4.3 on 2 of 20 nodes.", "the rollout advances");
-    let fails =
-        |answers: &mut Answers| releasing(answers, "fails", "1 of 2 nodes failed, game-1: slow");
-    let sentence = "Canary 1.4.3 is failing: 1 of 2 nodes failed, game-1: slow.";
-    check(&fails, Mood::Look, sentence, "it rolls back to 1.4.2 automatically");
-    let alone = |answers: &mut Answers| {
-        releasing(answers, "fails", "game-1: slow");
-        answers.status.coordinator.moves_releases = false;
+    check(&unreachable, Health::Warning, sentence, "--break-glass");
+    let canary =
+        |responses: &mut Responses| start_rollout(responses, "holds", "2 of 2 nodes are active");
+    check(&canary, Health::Progressing, "Canary: 1.4.3 on 2 of 20 nodes.", "the rollout advances");
+    let fails = |responses: &mut Responses| {
+        start_rollout(responses, "fails", "1 of 2 nodes failed, game-1: slow")
     };
-    check(&alone, Mood::Act, "Canary 1.4.3 is failing: game-1: slow.", "Roll back to 1.4.2");
+    let sentence = "Canary 1.4.3 is failing: 1 of 2 nodes failed, game-1: slow.";
+    check(&fails, Health::Warning, sentence, "it rolls back to 1.4.2 automatically");
+    let alone = |responses: &mut Responses| {
+        start_rollout(responses, "fails", "game-1: slow");
+        responses.status.coordinator.moves_releases = false;
+    };
+    check(&alone, Health::Critical, "Canary 1.4.3 is failing: game-1: slow.", "Roll back to 1.4.2");
 }
 
 #[test]
-fn a_release_that_went_back_by_itself_is_told_with_its_reason() {
-    let mut answers = answers(20);
-    answers.history.insert(0, generation(9, "1.4.2", CONTROLLER, None));
-    answers.history.insert(1, generation(8, "1.4.3", "cli rollout", Some("step 1 of 2 (10%)")));
-    let view = seen(&answers);
-    assert_eq!(view.verdict.mood, Mood::Well);
-    assert_eq!(view.verdict.also, ["1.4.3 was rolled back to 1.4.2 automatically: because"]);
+fn headline_notes_automatic_rollback_with_reason() {
+    let mut responses = responses(20);
+    responses.history.insert(0, generation(9, "1.4.2", CONTROLLER, None));
+    responses.history.insert(1, generation(8, "1.4.3", "cli rollout", Some("step 1 of 2 (10%)")));
+    let view = view_of(&responses);
+    assert_eq!(view.headline.health, Health::Healthy);
+    assert_eq!(view.headline.notes, ["1.4.3 was rolled back to 1.4.2 automatically: because"]);
 }
 
 #[test]
 fn nodes_are_counted_by_zone_and_version() {
-    let mut answers = answers(20);
-    releasing(&mut answers, "holds", "");
-    let view = seen(&answers);
+    let mut responses = responses(20);
+    start_rollout(&mut responses, "holds", "");
+    let view = view_of(&responses);
     assert_eq!(view.fleet.versions, ["1.4.3", "1.4.2"]);
     let zones: Vec<_> =
         view.fleet.zones.iter().map(|zone| (&*zone.name, &zone.serving[..])).collect();
     assert_eq!(zones, [("eu", &[1, 9][..]), ("us", &[1, 9])]);
-    assert_eq!((view.fleet.settled, view.release.map(|release| release.tried)), (20, Some(2)));
+    assert_eq!((view.fleet.settled, view.release.map(|release| release.canaries)), (20, Some(2)));
 }
 
 #[test]
-fn five_thousand_nodes_are_few_lines() {
-    let mut answers = answers(5_000);
-    for (index, member) in answers.status.members.iter_mut().enumerate() {
+fn page_stays_small_with_5000_nodes() {
+    let mut responses = responses(5_000);
+    for (index, member) in responses.status.members.iter_mut().enumerate() {
         member.zone = Some(format!("region-{}", index % 12));
         if index % 10 == 0 {
             member.state = MemberState::Lagging;
         }
     }
-    let view = seen(&answers);
-    assert_eq!((view.fleet.nodes, view.troubles[0].count), (5_000, 500));
-    let page = page(&view, &Frame::default());
+    let view = view_of(&responses);
+    assert_eq!((view.fleet.nodes, view.problems[0].count), (5_000, 500));
+    let page = page(&view, &PageContext::default());
     assert!(page.len() < 20_000, "{} bytes", page.len());
 }
 
 #[test]
-fn what_people_wrote_stays_text() {
+fn user_input_is_escaped() {
     let hostile = "</li><script>alert(1)</script>\" onload=\"x\r\u{202e}";
-    let mut answers = answers(3);
-    answers.status.name = hostile.to_owned();
-    answers.status.members[0].name = Some(hostile.to_owned());
-    answers.status.members[0].zone = Some(hostile.to_owned());
-    answers.status.members[1].state = MemberState::Rejecting;
-    answers.status.members[1].detail = Some(hostile.to_owned());
-    answers.channel.version = Some(hostile.to_owned());
-    for step in &mut answers.history {
+    let mut responses = responses(3);
+    responses.status.name = hostile.to_owned();
+    responses.status.members[0].name = Some(hostile.to_owned());
+    responses.status.members[0].zone = Some(hostile.to_owned());
+    responses.status.members[1].state = MemberState::Rejecting;
+    responses.status.members[1].detail = Some(hostile.to_owned());
+    responses.channel.version = Some(hostile.to_owned());
+    for step in &mut responses.history {
         [&mut step.actor, &mut step.writer, &mut step.reason, &mut step.version]
             .into_iter()
             .for_each(|text| *text = hostile.to_owned());
     }
-    let (view, frame) = (seen(&answers), Frame::default());
-    let page = page(&view, &frame);
-    assert_eq!(page.matches("<script").count(), 1, "its own alone: {page}");
+    let (view, ctx) = (view_of(&responses), PageContext::default());
+    let page = page(&view, &ctx);
+    assert_eq!(page.matches("<script").count(), 1, "expected only the page's own script: {page}");
     assert!(!page.contains(['\r', '\u{202e}']) && !page.contains("\" onload"), "{page}");
-    // An update is one message, whatever is in it.
-    assert!(sections(&view, &frame).iter().all(|(_, html)| !html.contains(['\r', '\n'])));
+    // Line breaks must not split an update into several SSE lines.
+    assert!(sections(&view, &ctx).iter().all(|(_, html)| !html.contains(['\r', '\n'])));
 }
 
 #[test]
-fn who_looks_again_knows_how_fast_a_generation_got_round_and_what_happened() {
-    let (mut answers, mut memory) = (answers(4), Memory::default());
-    let first = survey(&answers, &mut memory, 1_000);
-    assert!(first.spread.is_none() && first.news.is_empty());
-    answers.channel.generation = 8;
-    answers.history.insert(0, generation(8, "1.4.2", "cli rollout", None));
-    answers.status.channels[0].active_generation = 8;
-    answers.status.members[0].channels[0].active_generation = 8;
-    let half = survey(&answers, &mut memory, 1_200);
-    assert_eq!(half.spread.map(|spread| (spread.half_ms, spread.all_ms)), Some((Some(200), None)));
-    answers.status.members.iter_mut().for_each(|member| member.channels[0].active_generation = 8);
-    answers.status.members[2].state = MemberState::Down;
-    let all = survey(&answers, &mut memory, 1_500);
+fn repeated_polls_track_propagation_and_activity() {
+    let (mut responses, mut tracker) = (responses(4), Tracker::default());
+    let first = build_view(&responses, &mut tracker, 1_000);
+    assert!(first.propagation.is_none() && first.activity.is_empty());
+    responses.channel.generation = 8;
+    responses.history.insert(0, generation(8, "1.4.2", "cli rollout", None));
+    responses.status.channels[0].active_generation = 8;
+    responses.status.members[0].channels[0].active_generation = 8;
+    let half = build_view(&responses, &mut tracker, 1_200);
     assert_eq!(
-        all.spread.map(|spread| (spread.half_ms, spread.all_ms)),
+        half.propagation.map(|propagation| (propagation.half_ms, propagation.all_ms)),
+        Some((Some(200), None))
+    );
+    responses.status.members.iter_mut().for_each(|member| member.channels[0].active_generation = 8);
+    responses.status.members[2].state = MemberState::Down;
+    let all = build_view(&responses, &mut tracker, 1_500);
+    assert_eq!(
+        all.propagation.map(|propagation| (propagation.half_ms, propagation.all_ms)),
         Some((Some(200), Some(500)))
     );
-    let news: Vec<&str> = all.news.iter().map(|news| news.text.as_str()).collect();
-    assert_eq!(news, ["game-3 went DOWN", "alice made 1.4.2 live: because"]);
-    let later = survey(&answers, &mut memory, 9_000);
-    assert_eq!(later.troubles[0].since_ms, 1_500);
+    let activity: Vec<&str> = all.activity.iter().map(|activity| activity.text.as_str()).collect();
+    assert_eq!(activity, ["game-3 went DOWN", "alice made 1.4.2 live: because"]);
+    let later = build_view(&responses, &mut tracker, 9_000);
+    assert_eq!(later.problems[0].since_ms, 1_500);
 }
 
 #[test]
-fn nodes_are_counted_once_by_zone_and_by_the_time_that_they_took() {
-    let (mut answers, mut memory) = (answers(6), Memory::default());
-    survey(&answers, &mut memory, 1_000);
-    answers.channel.generation = 8;
-    answers.status.channels[0].active_generation = 8;
-    let mut look = |serving: usize, now_ms: u64| {
-        let members = &mut answers.status.members[..serving];
+fn heat_map_counts_each_node_once_by_zone_and_delay() {
+    let (mut responses, mut tracker) = (responses(6), Tracker::default());
+    build_view(&responses, &mut tracker, 1_000);
+    responses.channel.generation = 8;
+    responses.status.channels[0].active_generation = 8;
+    let mut poll = |serving: usize, now_ms: u64| {
+        let members = &mut responses.status.members[..serving];
         members.iter_mut().for_each(|member| member.channels[0].active_generation = 8);
-        survey(&answers, &mut memory, now_ms)
+        build_view(&responses, &mut tracker, now_ms)
     };
-    let early = look(2, 1_500);
-    assert!(!page(&early, &Frame::default()).contains("heat"), "one span is one sentence");
-    look(4, 3_000);
-    look(5, 60_000);
-    let view = look(5, 61_000);
-    let arrivals = &view.spread.as_ref().unwrap().arrivals;
+    let early = poll(2, 1_500);
+    assert!(
+        !page(&early, &PageContext::default()).contains("heat"),
+        "a single bucket needs no heat map"
+    );
+    poll(4, 3_000);
+    poll(5, 60_000);
+    let view = poll(5, 61_000);
+    let arrivals = &view.propagation.as_ref().unwrap().arrivals;
     assert_eq!((arrivals["eu"], arrivals["us"]), ([2, 0, 1, 0, 0, 0], [1, 0, 1, 0, 0, 1]));
     let all = r#"all nodes</th><td class="heat2">3</td><td></td><td class="heat1">2</td>"#;
-    assert!(page(&view, &Frame::default()).contains(all));
+    assert!(page(&view, &PageContext::default()).contains(all));
 }

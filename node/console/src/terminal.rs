@@ -4,36 +4,36 @@ use std::fmt::Write as _;
 
 use cairn_types::text::{padded, sanitize, width};
 
-use crate::page::{Lost, spread_words};
-use crate::view::{Mood, View, Zone, ago, grouped};
+use crate::page::{Outage, propagation_text};
+use crate::view::{Health, View, Zone, ago, grouped};
 
-/// Columns of the bar of a zone.
+/// Width of a zone's bar, in columns.
 const BAR: usize = 30;
-/// Of one kind on the screen; the rest is counted.
+/// Maximum number of entries shown per list.
 const SHOWN_MAX: usize = 6;
-/// What the parts of a bar are drawn with, by version; the last is for nodes that serve nothing.
+/// Fill characters by version. The last is for nodes that serve no version.
 const FILLS: [char; 5] = ['█', '▒', '▓', '░', '×'];
 
-/// The screen as lines of at most `columns` characters, with colours if wanted.
+/// Renders the view as lines of at most `columns` characters, optionally with ANSI colors.
 #[must_use]
-pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) -> String {
+pub fn screen(view: &View, outage: Option<&Outage>, columns: usize, colour: bool) -> String {
     let mut text = Screen { text: String::new(), columns, colour };
-    let verdict = &view.verdict;
-    if let Some(lost) = lost {
-        let since = lost.since.utc.get(11..19).unwrap_or_default();
+    let headline = &view.headline;
+    if let Some(outage) = outage {
+        let since = outage.since.utc.get(11..19).unwrap_or_default();
         let stale = format!("? Stale: {} has not responded since {since} UTC.", view.agent);
-        text.painted("35;1", &stale);
-        text.line(&format!("  {}", lost.reason));
+        text.styled("35;1", &stale);
+        text.line(&format!("  {}", outage.reason));
     }
-    let paint = match verdict.mood {
-        Mood::Well => "32;1",
-        Mood::Moving => "34;1",
-        Mood::Look => "33;1",
-        Mood::Act => "31;1",
+    let style = match headline.health {
+        Health::Healthy => "32;1",
+        Health::Progressing => "34;1",
+        Health::Warning => "33;1",
+        Health::Critical => "31;1",
     };
-    text.painted(paint, &format!("{} {}", verdict.mood.sign(), verdict.sentence));
-    text.line(&format!("  {}", verdict.todo));
-    verdict.also.iter().for_each(|one| text.line(&format!("  - {one}")));
+    text.styled(style, &format!("{} {}", headline.health.symbol(), headline.sentence));
+    text.line(&format!("  {}", headline.advice));
+    headline.notes.iter().for_each(|one| text.line(&format!("  - {one}")));
     if let Some(release) = &view.release {
         let steps = release.steps.iter().enumerate().map(|(index, step)| match index + 1 {
             at if at == release.step => format!("[{step}]"),
@@ -51,20 +51,20 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
             "  {}  {}  {}",
             padded(name, widest),
             bar(zone),
-            figures(zone, &view.fleet.versions)
+            zone_counts(zone, &view.fleet.versions)
         ));
     }
-    if let Some(spread) = &view.spread {
-        text.line(&format!("  {}", spread_words(spread)));
+    if let Some(propagation) = &view.propagation {
+        text.line(&format!("  {}", propagation_text(propagation)));
     }
-    if !view.troubles.is_empty() {
+    if !view.problems.is_empty() {
         text.head("PROBLEMS");
-        for trouble in &view.troubles {
-            text.line(&format!("  {}", trouble.what));
-            for who in trouble.who.iter().take(SHOWN_MAX) {
-                text.line(&format!("    {}: {}", who.name, who.detail));
+        for problem in &view.problems {
+            text.line(&format!("  {}", problem.summary));
+            for node in problem.affected.iter().take(SHOWN_MAX) {
+                text.line(&format!("    {}: {}", node.name, node.detail));
             }
-            if let more @ 1.. = trouble.count.saturating_sub(SHOWN_MAX) {
+            if let more @ 1.. = problem.count.saturating_sub(SHOWN_MAX) {
                 text.line(&format!("    and {} more", grouped(more)));
             }
         }
@@ -76,11 +76,11 @@ pub fn screen(view: &View, lost: Option<&Lost>, columns: usize, colour: bool) ->
         let (version, actor, reason) = (&change.version, &change.actor, &change.reason);
         text.line(&format!("  {version}{step}  {ago}, {actor}: {reason}"));
     }
-    if !view.news.is_empty() {
+    if !view.activity.is_empty() {
         text.head("ACTIVITY");
-        for news in view.news.iter().take(SHOWN_MAX) {
-            let time = news.at.utc.get(11..19).unwrap_or_default();
-            text.line(&format!("  {time}  {}", news.text));
+        for entry in view.activity.iter().take(SHOWN_MAX) {
+            let time = entry.at.utc.get(11..19).unwrap_or_default();
+            text.line(&format!("  {time}  {}", entry.text));
         }
     }
     text.text
@@ -93,7 +93,7 @@ struct Screen {
 }
 
 impl Screen {
-    /// A line, cut where the terminal ends.
+    /// Appends a line, truncated to the terminal width.
     fn line(&mut self, line: &str) {
         let line = sanitize(line);
         match line.char_indices().nth(self.columns) {
@@ -105,9 +105,9 @@ impl Screen {
         }
     }
 
-    fn painted(&mut self, paint: &str, line: &str) {
+    fn styled(&mut self, style: &str, line: &str) {
         if self.colour {
-            let _ = write!(self.text, "\u{1b}[{paint}m");
+            let _ = write!(self.text, "\u{1b}[{style}m");
         }
         self.line(line);
         if self.colour {
@@ -117,29 +117,29 @@ impl Screen {
 
     fn head(&mut self, head: &str) {
         self.text.push('\n');
-        self.painted("1", head);
+        self.styled("1", head);
     }
 }
 
 fn bar(zone: &Zone) -> String {
-    let parts: Vec<usize> = zone.serving.iter().copied().chain([zone.silent]).collect();
+    let parts: Vec<usize> = zone.serving.iter().copied().chain([zone.inactive]).collect();
     let mut drawn = String::new();
     for (index, count) in parts.iter().enumerate().filter(|(_, count)| **count > 0) {
-        let is_silent = index + 1 == parts.len();
-        let fill = FILLS[if is_silent { FILLS.len() - 1 } else { index.min(FILLS.len() - 2) }];
+        let is_inactive = index + 1 == parts.len();
+        let fill = FILLS[if is_inactive { FILLS.len() - 1 } else { index.min(FILLS.len() - 2) }];
         let width = (count * BAR).div_ceil(zone.nodes.max(1));
         drawn.extend(std::iter::repeat_n(fill, width));
     }
-    // What was rounded up is taken from the first and largest part.
+    // Trim the rounding excess from the first segment, which is usually the largest.
     let over = drawn.chars().count().saturating_sub(BAR);
     let cut: String = drawn.chars().skip(over).collect();
     format!("{cut:<BAR$}")
 }
 
-fn figures(zone: &Zone, versions: &[String]) -> String {
+fn zone_counts(zone: &Zone, versions: &[String]) -> String {
     let served = zone.serving.iter().zip(versions).filter(|(count, _)| **count > 0);
     let served = served.map(|(count, version)| format!("{} on {version}", grouped(*count)));
-    let silent = (zone.silent > 0).then(|| format!("{} not serving", grouped(zone.silent)));
-    let unwell = (zone.unwell > 0).then(|| format!("{} unhealthy", grouped(zone.unwell)));
-    served.chain(silent).chain(unwell).collect::<Vec<_>>().join(", ")
+    let inactive = (zone.inactive > 0).then(|| format!("{} not serving", grouped(zone.inactive)));
+    let unhealthy = (zone.unhealthy > 0).then(|| format!("{} unhealthy", grouped(zone.unhealthy)));
+    served.chain(inactive).chain(unhealthy).collect::<Vec<_>>().join(", ")
 }

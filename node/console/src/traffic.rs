@@ -11,24 +11,24 @@ use maud::{Markup, html};
 use crate::parts::sentence;
 use crate::view::{View, grouped};
 
-/// Most rows of a plot, and most loot tables with one.
+/// Maximum number of rows per plot, and of plotted loot tables.
 const ROWS_MAX: usize = 8;
 const TABLES_MAX: usize = 3;
 
-/// One thing, as a share of a whole on two sides.
+/// A plot row that compares two ratios.
 struct Row {
     name: String,
-    /// The count and the whole.
+    /// Numerator and denominator of each side.
     sides: [(u64, u64); 2],
 }
 
 impl Row {
     fn shares(&self) -> [f64; 2] {
-        self.sides.map(|(count, whole)| count as f64 / whole.max(1) as f64)
+        self.sides.map(|(count, base)| count as f64 / base.max(1) as f64)
     }
 }
 
-/// A table with a pair of bars in each row, the largest differences first. All bars have one scale.
+/// Renders a table with two bars per row, largest difference first. All bars share one scale.
 fn plot(caption: &str, sides: [&str; 2], mut rows: Vec<Row>) -> Markup {
     let difference = |row: &Row| (row.shares()[0] - row.shares()[1]).abs();
     rows.sort_by(|a, b| difference(b).total_cmp(&difference(a)));
@@ -53,7 +53,7 @@ fn plot(caption: &str, sides: [&str; 2], mut rows: Vec<Row>) -> Markup {
                             }
                         }
                     }
-                    @for (count, whole) in row.sides { td class="number" { @if whole == 0 { "–" } @else { (percent(count, whole)) } } }
+                    @for (count, base) in row.sides { td class="number" { @if base == 0 { "–" } @else { (percent(count, base)) } } }
                 } } }
             }
             @if more > 0 { p class="soft" { "and " (grouped(more)) " more, with smaller differences" } }
@@ -61,12 +61,12 @@ fn plot(caption: &str, sides: [&str; 2], mut rows: Vec<Row>) -> Markup {
     }
 }
 
-/// A row for each name that a side has, as a share of that side's `whole`.
-fn rows(sides: [&Tally; 2], whole: impl Fn(usize, &str) -> u64) -> Vec<Row> {
+/// Returns a row for each name on either side. `base` supplies the denominator.
+fn rows(sides: [&Tally; 2], base: impl Fn(usize, &str) -> u64) -> Vec<Row> {
     let names: BTreeSet<&String> = sides.iter().flat_map(|tally| tally.keys()).collect();
     let row = |name: &String| Row {
         name: name.clone(),
-        sides: [0, 1].map(|side| (count(sides[side], name), whole(side, name))),
+        sides: [0, 1].map(|side| (count(sides[side], name), base(side, name))),
     };
     names.into_iter().map(row).collect()
 }
@@ -75,17 +75,17 @@ fn count(tally: &Tally, name: &str) -> u64 {
     tally.get(name).copied().unwrap_or(0)
 }
 
-/// The section about the games of a channel; empty until they have done something.
+/// Renders the game traffic section, which is empty until games report activity.
 pub(crate) fn section(view: &View) -> Markup {
     let Some(Traffic { versions, coverage, .. }) = &view.traffic else { return html! {} };
-    let of = |name: &String| versions.iter().find(|one| one.version == *name);
+    let traffic_of = |name: &String| versions.iter().find(|one| one.version == *name);
     let is_idle = |one: &VersionTraffic| one.counts == Default::default();
     if versions.iter().all(is_idle) {
         return html! {};
     }
     let (live, baseline) = (
-        view.version.as_ref().and_then(of),
-        view.release.as_ref().and_then(|release| of(&release.from)),
+        view.version.as_ref().and_then(traffic_of),
+        view.release.as_ref().and_then(|release| traffic_of(&release.from)),
     );
     html! {
         section id="traffic" {
@@ -109,7 +109,7 @@ pub(crate) fn section(view: &View) -> Markup {
 
 fn canary_plots(both: [&VersionTraffic; 2]) -> Markup {
     let (counts, sides) = (both.map(|one| &one.counts), ["baseline", "canary"]);
-    let tried = |side: usize, name: &str| {
+    let attempts = |side: usize, name: &str| {
         count(&counts[side].evaluations, name).saturating_add(count(&counts[side].errors, name))
     };
     let evaluations = counts.map(|one| total(&one.evaluations));
@@ -123,13 +123,13 @@ fn canary_plots(both: [&VersionTraffic; 2]) -> Markup {
     });
     let drops = items.each_ref().map(total);
     html! {
-        (plot("Errors by trigger", sides, rows(counts.map(|one| &one.errors), tried)))
+        (plot("Errors by trigger", sides, rows(counts.map(|one| &one.errors), attempts)))
         (plot("Rules fired, of all evaluations", sides, rows(counts.map(|one| &one.fires), |side, _| evaluations[side])))
         (plot("Items, of all drops", sides, rows(items.each_ref(), |side, _| drops[side])))
     }
 }
 
-/// The busiest tables' drops beside their weights.
+/// Plots observed against declared odds for the busiest loot tables.
 fn odds_plots(live: &VersionTraffic) -> Markup {
     let tables = live.weights.iter().filter(|(_, weights)| weights.len() > 1).filter_map(
         |(table, weights)| {
@@ -142,9 +142,9 @@ fn odds_plots(live: &VersionTraffic) -> Markup {
     tables.sort_by_key(|(_, _, drawn, _)| Reverse(*drawn));
     html! {
         @for (table, weights, drawn, drops) in tables.iter().take(TABLES_MAX) {
-            @let wholes = [total(weights), *drawn];
+            @let totals = [total(weights), *drawn];
             @let caption = format!("{table} in {}, {} drops", live.version, grouped(*drawn as usize));
-            (plot(&caption, ["declared", "observed"], rows([weights, drops], |side, _| wholes[side])))
+            (plot(&caption, ["declared", "observed"], rows([weights, drops], |side, _| totals[side])))
         }
         @if !tables.is_empty() {
             p class="soft" { "Odds are shares among the items shown; those with a condition or a count from 0 are left out. Pity raises observed odds above the weights." }
@@ -152,7 +152,7 @@ fn odds_plots(live: &VersionTraffic) -> Markup {
     }
 }
 
-/// The result of a preview, for the form that releases its version.
+/// Renders a preview result for the rollout form.
 #[must_use]
 pub fn preview(preview: &Preview) -> Markup {
     let totals = &preview.totals;
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_has_canary_plots_and_every_live_version_has_odds() {
+    fn shows_odds_always_and_canary_plots_during_rollout() {
         let traffic = Traffic {
             versions: vec![version("1", 2, 0), version("2", 95, 25)],
             ..Traffic::default()

@@ -7,349 +7,337 @@ use std::collections::BTreeMap;
 use cairn_types::traffic::Traffic;
 use serde::Serialize;
 
-/// Everything that is shown of a channel.
+/// The displayed state of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct View {
-    /// The agent that told it.
+    /// Name of the polled agent.
     pub agent: String,
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// All channels of that agent.
+    /// The selectable channels.
     pub channels: Vec<String>,
-    /// When it was so, in milliseconds since the Unix epoch.
+    /// Time of the poll, in Unix milliseconds.
     pub now_ms: u64,
-    /// The first sentence.
-    pub verdict: Verdict,
-    /// What should be live.
+    #[serde(rename = "verdict")]
+    pub headline: Headline,
+    /// The desired version.
     pub version: Option<String>,
     /// The newest generation, 0 before the first.
     pub generation: u64,
-    /// Whether no new version is taken.
+    /// Whether the channel rejects new versions.
     pub frozen: bool,
-    /// Whether the coordinator answers, who decides what is live.
-    pub decides: bool,
-    /// What `cairn rollback` would go back to.
+    /// Whether the coordinator can accept changes.
+    #[serde(rename = "decides")]
+    pub coordinator_up: bool,
+    /// The target of `cairn rollback`.
     pub before: Option<String>,
-    /// The release in steps that is under way.
+    /// The running staged rollout.
     pub release: Option<Release>,
-    /// Who serves what.
     pub fleet: Fleet,
-    /// How fast the newest generation got round.
-    pub spread: Option<Spread>,
-    /// What somebody should look at, the worst first.
-    pub troubles: Vec<Trouble>,
-    /// Rules that are switched off.
-    pub off: Vec<Off>,
-    /// What can be switched off.
+    #[serde(rename = "spread")]
+    pub propagation: Option<Propagation>,
+    /// Most severe first.
+    #[serde(rename = "troubles")]
+    pub problems: Vec<Problem>,
+    #[serde(rename = "off")]
+    pub kill_switches: Vec<KillSwitch>,
+    /// Rules and fragments that can be disabled.
     pub rules: Vec<String>,
-    /// What was live, newest first.
+    /// Newest generation first.
     pub history: Vec<Change>,
-    /// What happened while somebody looked, newest first.
-    pub news: Vec<News>,
-    /// The games' own events.
+    /// Changes observed while polling, newest first.
+    #[serde(rename = "news")]
+    pub activity: Vec<Activity>,
     pub events: Events,
-    /// What games have evaluated, fired and dropped in this generation.
+    /// Evaluations, fired rules and drops that games reported in this generation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Traffic>,
 }
 
-/// Cluster events, as the agent delivers them.
+/// Statistics of the cluster events that the agent delivers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Events {
-    /// Since it started.
+    /// Total since the agent started.
     pub count: u64,
-    /// In a second, lately.
+    /// Recent events per second.
     pub rate: u64,
 }
 
-/// How things are, and what to do.
+/// The channel's overall health and the recommended action.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Verdict {
-    /// How bad it is.
-    pub mood: Mood,
-    /// One true sentence.
+pub struct Headline {
+    #[serde(rename = "mood")]
+    pub health: Health,
+    /// One-sentence summary.
     pub sentence: String,
-    /// What to do about it, or that nothing is to be done.
-    pub todo: String,
-    /// What one should know beside it.
-    pub also: Vec<String>,
+    #[serde(rename = "todo")]
+    pub advice: String,
+    #[serde(rename = "also")]
+    pub notes: Vec<String>,
 }
 
-/// How bad things are, the worst last.
+/// Overall health, in order of increasing severity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Mood {
-    /// Nobody is needed.
+pub enum Health {
     #[default]
-    Well,
-    /// Something is under way and ends by itself.
-    Moving,
-    /// Somebody should look.
-    Look,
-    /// Somebody should act.
-    Act,
+    #[serde(rename = "well")]
+    Healthy,
+    /// A change is in progress and needs no intervention.
+    #[serde(rename = "moving")]
+    Progressing,
+    #[serde(rename = "look")]
+    Warning,
+    #[serde(rename = "act")]
+    Critical,
 }
 
-/// A version on its way through the fleet.
+/// A running staged rollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Release {
-    /// What it brings.
+    /// The canary version.
     pub version: String,
-    /// What the other nodes stay on.
+    /// The baseline version.
     pub from: String,
-    /// Whom each step adds.
+    /// The node selector of each step.
     pub steps: Vec<String>,
-    /// The step in force, from 1.
+    /// The current step, 1-based.
     pub step: usize,
-    /// Nodes that the version is tried on.
-    pub tried: usize,
-    /// How long a step must hold.
+    /// Number of canary nodes.
+    #[serde(rename = "tried")]
+    pub canaries: usize,
+    /// Time for which a step must stay healthy.
     pub bake_ms: u64,
-    /// For how long this one was seen to hold.
-    pub held_ms: Option<u64>,
-    /// Whether no further step is taken.
+    /// Observed healthy time of the current step.
+    #[serde(rename = "held_ms")]
+    pub healthy_ms: Option<u64>,
     pub paused: bool,
-    /// Whether more nodes fail than may.
+    /// Whether the number of failing nodes exceeds the limit.
     pub fails: bool,
-    /// What it waits for, or why it fails.
+    /// The reason that the step is waiting or failing.
     pub detail: String,
-    /// What must hold on each node.
+    /// Descriptions of the health gates.
     pub gates: Vec<String>,
-    /// Whether an agent takes the next step and goes back by itself.
-    pub moves_itself: bool,
+    /// Whether a leader can advance and roll back the rollout.
+    #[serde(rename = "moves_itself")]
+    pub automatic: bool,
 }
 
 /// The nodes of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Fleet {
-    /// All of them, but for those that were stopped on purpose.
+    /// Number of nodes, excluding gracefully stopped nodes.
     pub nodes: usize,
-    /// Those that serve what they should.
+    /// Number of nodes that serve their desired version.
     pub settled: usize,
-    /// Those that are about to.
-    pub coming: usize,
-    /// The versions that they serve: what should be live first, then the most frequent.
+    #[serde(rename = "coming")]
+    pub updating: usize,
+    /// Served versions: the desired version first, then by node count.
     pub versions: Vec<String>,
-    /// By zone, in order of names.
+    /// Sorted by name.
     pub zones: Vec<Zone>,
 }
 
-/// Nodes that serve games of one place.
+/// Node counts of one zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Zone {
-    /// Empty for nodes without one.
+    /// Empty for nodes without a zone.
     pub name: String,
-    /// How many nodes.
     pub nodes: usize,
-    /// How many serve each of the fleet's versions.
+    /// Node count for each entry of [`Fleet::versions`].
     pub serving: Vec<usize>,
-    /// How many serve nothing, or are down.
-    pub silent: usize,
-    /// How many somebody should look at.
-    pub unwell: usize,
-    /// Within what time all of them had the newest generation.
+    /// Number of nodes that are down or serve no listed version.
+    #[serde(rename = "silent")]
+    pub inactive: usize,
+    #[serde(rename = "unwell")]
+    pub unhealthy: usize,
+    /// Time until all nodes of the zone had the newest generation.
     pub reached_ms: Option<u64>,
-    /// Each of them, where there are few enough to be read.
+    /// The individual nodes; empty in large fleets.
     pub named: Vec<Node>,
 }
 
-/// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Node {
-    /// For people.
     pub name: String,
-    /// How it does.
-    pub stage: Stage,
-    /// The version that it serves.
+    #[serde(rename = "stage")]
+    pub state: NodeState,
+    /// The active version.
     pub version: Option<String>,
 }
 
-/// How a node does, the best first.
+/// A node's state, in order of increasing severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Stage {
-    /// It serves what it should.
-    Serves,
-    /// Its step of a release has not come.
-    Outside,
-    /// It is about to serve the newest generation.
-    Coming,
-    /// Something is wrong with it.
-    Unwell,
-    /// It does not pass the gates of a release.
-    Fails,
-    /// It is gone.
+pub enum NodeState {
+    #[serde(rename = "serves")]
+    UpToDate,
+    /// The staged rollout has not reached the node yet.
+    #[serde(rename = "outside")]
+    Baseline,
+    #[serde(rename = "coming")]
+    Updating,
+    #[serde(rename = "unwell")]
+    Unhealthy,
+    /// The node fails a rollout gate.
+    #[serde(rename = "fails")]
+    Failing,
     Down,
 }
 
-/// How fast a generation got round, as far as somebody looked: each time is an upper bound.
+/// Propagation times of a generation. They are measured by polling, so each is an upper bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Spread {
-    /// The generation.
+pub struct Propagation {
     pub generation: u64,
-    /// Nodes that have it.
+    /// Number of nodes that have activated the generation.
     pub reached: usize,
-    /// Nodes that it is for.
+    /// Number of targeted nodes.
     pub nodes: usize,
-    /// Within what time half of them had it.
+    /// Time to reach 50% of the nodes.
     pub half_ms: Option<u64>,
-    /// 99 of 100.
+    /// Time to reach 99% of the nodes.
     pub most_ms: Option<u64>,
-    /// All.
+    /// Time to reach all nodes.
     pub all_ms: Option<u64>,
-    /// By zone: how many nodes were first seen to have it within each of [`SPANS_MS`], and how many later.
+    /// Histogram of arrival times per zone.
     pub arrivals: BTreeMap<String, Arrivals>,
 }
 
-/// The ends of the spans of time in which arrivals are counted.
-pub const SPANS_MS: [u64; 5] = [500, 1_500, 3_000, 10_000, 30_000];
+/// Upper bounds of the arrival time buckets.
+pub const BUCKETS_MS: [u64; 5] = [500, 1_500, 3_000, 10_000, 30_000];
 
-/// Nodes by the time that they took.
-pub type Arrivals = [usize; SPANS_MS.len() + 1];
+/// Node count per bucket of [`BUCKETS_MS`], plus an overflow bucket.
+pub type Arrivals = [usize; BUCKETS_MS.len() + 1];
 
-/// Something that somebody should look at.
+/// A problem that needs an operator's attention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Trouble {
-    /// What is wrong.
-    pub what: String,
-    /// The nodes that it is about, as many as fit.
-    pub who: Vec<Who>,
-    /// How many there are; 0 when it is about none.
+pub struct Problem {
+    #[serde(rename = "what")]
+    pub summary: String,
+    /// The affected nodes, possibly truncated.
+    #[serde(rename = "who")]
+    pub affected: Vec<AffectedNode>,
+    /// Total number of affected nodes; 0 if the problem is not about specific nodes.
     pub count: usize,
-    /// Since when it is so, as far as anybody looked.
+    /// Time at which the problem was first observed.
     pub since_ms: u64,
-    /// What to do about it.
-    pub todo: String,
+    #[serde(rename = "todo")]
+    pub remedy: String,
 }
 
-/// A node with what is wrong there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Who {
-    /// For people.
+pub struct AffectedNode {
     pub name: String,
-    /// With values.
     pub detail: String,
 }
 
-/// A rule or a fragment that is switched off.
+/// A disabled rule or fragment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Off {
-    /// Its name.
+pub struct KillSwitch {
     pub rule: String,
-    /// Who did it.
     pub actor: String,
-    /// Why.
     pub reason: String,
-    /// When.
-    pub at: When,
-    /// When it is switched on again by itself.
-    pub until: Option<When>,
-    /// Nodes that obey.
+    pub at: Timestamp,
+    /// Expiry time.
+    pub until: Option<Timestamp>,
+    /// Number of nodes that have applied the kill switch.
     pub confirmed: usize,
-    /// All nodes.
+    /// Total number of nodes.
     pub nodes: usize,
-    /// Some of those that do not yet.
+    /// Some of the nodes that have not applied the kill switch yet.
     pub behind: Vec<String>,
 }
 
-/// One generation.
+/// One generation in the channel's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Change {
-    /// Its number.
     pub generation: u64,
-    /// What it made live.
     pub version: String,
-    /// What was live before, when that was another version.
+    /// The previous version, if it differs.
     pub before: Option<String>,
-    /// In a release in steps: which one.
+    /// The step, in a staged rollout.
     pub step: Option<String>,
-    /// Who asked for it.
+    /// The user who requested the change.
     pub actor: String,
-    /// Which program wrote it.
+    /// The program that wrote the directive.
     pub writer: String,
-    /// Why.
     pub reason: String,
-    /// When.
-    pub at: When,
-    /// Past a coordinator that was down.
+    pub at: Timestamp,
+    /// Whether the change bypassed an unavailable coordinator.
     pub break_glass: bool,
-    /// Whether the channel was frozen by it, or still was.
+    /// Whether the channel was frozen in this generation.
     pub frozen: bool,
 }
 
-/// Something that was seen to happen.
+/// An entry of the activity feed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct News {
-    /// When it was seen.
-    pub at: When,
-    /// What it was.
+pub struct Activity {
+    pub at: Timestamp,
     pub text: String,
 }
 
-/// A moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct When {
-    /// In milliseconds since the Unix epoch.
+pub struct Timestamp {
+    /// Unix milliseconds.
     pub ms: u64,
-    /// The same in UTC.
+    /// RFC 3339, in UTC.
     pub utc: String,
 }
 
-impl Mood {
-    /// What it is called.
+impl Health {
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
-            Mood::Well => "well",
-            Mood::Moving => "under way",
-            Mood::Look => "look",
-            Mood::Act => "act",
+            Health::Healthy => "well",
+            Health::Progressing => "under way",
+            Health::Warning => "look",
+            Health::Critical => "act",
         }
     }
 
-    /// A sign that needs no colour.
+    /// Returns a symbol that is readable without color.
     #[must_use]
-    pub fn sign(self) -> &'static str {
+    pub fn symbol(self) -> &'static str {
         match self {
-            Mood::Well => "✓",
-            Mood::Moving => "↻",
-            Mood::Look => "!",
-            Mood::Act => "✗",
-        }
-    }
-}
-
-impl Stage {
-    /// What a node in it does.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Stage::Serves => "is up to date",
-            Stage::Outside => "is waiting for its step",
-            Stage::Coming => "is updating",
-            Stage::Unwell => "is unhealthy",
-            Stage::Fails => "is failing",
-            Stage::Down => "is down",
-        }
-    }
-
-    /// A sign that needs no colour.
-    #[must_use]
-    pub fn sign(self) -> &'static str {
-        match self {
-            Stage::Serves => "✓",
-            Stage::Outside => "·",
-            Stage::Coming => "↻",
-            Stage::Unwell => "!",
-            Stage::Fails => "✗",
-            Stage::Down => "▾",
+            Health::Healthy => "✓",
+            Health::Progressing => "↻",
+            Health::Warning => "!",
+            Health::Critical => "✗",
         }
     }
 }
 
-/// How long ago or how long something was, for people: the largest unit that says something.
+impl NodeState {
+    /// Returns the phrase that follows a node's name.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            NodeState::UpToDate => "is up to date",
+            NodeState::Baseline => "is waiting for its step",
+            NodeState::Updating => "is updating",
+            NodeState::Unhealthy => "is unhealthy",
+            NodeState::Failing => "is failing",
+            NodeState::Down => "is down",
+        }
+    }
+
+    /// Returns a symbol that is readable without color.
+    #[must_use]
+    pub fn symbol(self) -> &'static str {
+        match self {
+            NodeState::UpToDate => "✓",
+            NodeState::Baseline => "·",
+            NodeState::Updating => "↻",
+            NodeState::Unhealthy => "!",
+            NodeState::Failing => "✗",
+            NodeState::Down => "▾",
+        }
+    }
+}
+
+/// Formats a duration in the largest useful unit.
 #[must_use]
-pub fn lasting(ms: u64) -> String {
+pub fn format_duration(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),
         1_000..10_000 => format!("{:.1} s", ms as f64 / 1_000.0),
@@ -360,26 +348,33 @@ pub fn lasting(ms: u64) -> String {
     }
 }
 
-/// How long ago, in steps that are coarse enough for a text that stands still.
+/// Formats an age coarsely, so that the text does not change on every poll.
 #[must_use]
 pub fn ago(ms: u64) -> String {
     match ms {
         0..60_000 => "just now".to_owned(),
         60_000..7_200_000 => format!("{} min ago", ms / 60_000),
-        _ => format!("{} ago", lasting(ms)),
+        _ => format!("{} ago", format_duration(ms)),
     }
 }
 
-/// A number as people read it.
+/// Formats a number with thousands separators.
 #[must_use]
 pub fn grouped(number: impl std::fmt::Display) -> String {
     let digits = number.to_string();
-    let mut shown = String::new();
+    let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {
         if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            shown.push(',');
+            text.push(',');
         }
-        shown.push(digit);
+        text.push(digit);
     }
-    shown
+    text
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    Activity as News, AffectedNode as Who, Headline as Verdict, Health as Mood, KillSwitch as Off,
+    NodeState as Stage, Problem as Trouble, Propagation as Spread, Timestamp as When,
+};

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal as _;
 
-use cairn_console::poller::Lookout;
+use cairn_console::poller::Poller;
 use cairn_console::terminal::screen;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -42,9 +42,9 @@ pub struct Args {
 /// # Errors
 /// Exit code 6 when the agent never answered.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let lookout = Lookout::new(args.node.client()?);
+    let lookout = Poller::new(args.node.client()?);
     let channel = args.channel.channel.as_deref();
-    let first = lookout.look(channel, false).await?;
+    let first = lookout.poll(channel, false).await?;
     if format == Format::Json {
         output::json(&first.view)?;
         return Ok(Exit::Ok);
@@ -57,9 +57,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     output::raw(ENTER);
     let watch = async {
         while output::is_read() {
-            let seen = lookout.look(channel, true).await?;
+            let seen = lookout.poll(channel, true).await?;
             let (columns, rows) = cairn_platform::terminal_size().unwrap_or((COLUMNS, usize::MAX));
-            let text = screen(&seen.view, seen.lost.as_ref(), columns, colour_on_stdout());
+            let text = screen(&seen.view, seen.outage.as_ref(), columns, colour_on_stdout());
             let lines: Vec<&str> = text.lines().take(rows.saturating_sub(1)).collect();
             output::raw(&format!("{HOME}{}{CLEAR_LINE}{CLEAR_REST}", lines.join(CLEAR_LINE)));
             tokio::time::sleep(seen.period()).await;

@@ -10,8 +10,8 @@ use axum::http::Request;
 use axum::middleware::map_response;
 use cairn_api::Api;
 use cairn_client::ApiResponse;
-use cairn_console::poller::{Ask, Lookout};
-use cairn_console::site::{self, Site, guarded};
+use cairn_console::poller::{AgentApi, Poller};
+use cairn_console::site::{self, Site, security_headers};
 use cairn_types::failure::Failure;
 use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
@@ -23,8 +23,8 @@ struct Own {
     routes: TowerToHyperService<Router>,
 }
 
-impl Ask for Own {
-    async fn ask(&self, path: &str) -> Result<ApiResponse, Failure> {
+impl AgentApi for Own {
+    async fn fetch(&self, path: &str) -> Result<ApiResponse, Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure::internal(format!("{path}: {error}"));
         let request = Request::get(path).body(Body::empty()).map_err(|error| failed(&error))?;
         let answered = self.routes.call(request).await.map_err(|error| failed(&error))?;
@@ -41,7 +41,7 @@ impl Ask for Own {
 /// The page's routes.
 pub fn routes(api: Api) -> Router {
     let routes = TowerToHyperService::new(cairn_api::router(api.clone()));
-    let lookout = Lookout::new(Own { api, routes });
-    let site = Site { lookout, base: "/console", desk: None };
-    site::routes(Arc::new(site)).layer(map_response(guarded))
+    let poller = Poller::new(Own { api, routes });
+    let site = Site { poller, base: "/console", controls: None };
+    site::routes(Arc::new(site)).layer(map_response(security_headers))
 }

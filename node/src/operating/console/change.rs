@@ -59,8 +59,8 @@ impl Change {
 
 #[cfg(test)]
 mod tests {
-    use cairn_console::actions::Act;
-    use cairn_console::arguments::{Fields, shown, words};
+    use cairn_console::actions::Action;
+    use cairn_console::arguments::{Fields, form_args, shell_command};
     use cairn_control::command::guard::Scope;
     use cairn_types::channels::Channel;
     use serde_json::json;
@@ -88,46 +88,46 @@ mod tests {
 
     #[test]
     fn every_form_becomes_a_command_that_the_command_line_takes() {
-        let check = |act: Act, pairs: &[(&str, &str)], expected: &str| {
-            let words = words(act, "hunt/prod", &seen(), &fields(pairs)).unwrap();
-            assert_eq!(shown(&words), format!("cairn {expected} --channel=hunt/prod"));
+        let check = |act: Action, pairs: &[(&str, &str)], expected: &str| {
+            let words = form_args(act, "hunt/prod", &seen(), &fields(pairs)).unwrap();
+            assert_eq!(shell_command(&words), format!("cairn {expected} --channel=hunt/prod"));
             let all = ["cairn".to_owned()].into_iter().chain(words).map(Into::into).collect();
             assert!(Change::parse(all).is_ok(), "{expected}");
         };
         let why = ("reason", "it's late");
         check(
-            Act::Release,
+            Action::Release,
             &[("version", "1.4.2"), ("how", "steps"), ("steps", "10%,100%"), ("bake", "5m"), why],
             r"rollout 1.4.2 --steps=10%,100% --bake=5m --from=2.0.0 --reason='it'\''s late'",
         );
         let at_once = [("version", "1.4.2"), ("how", "once"), ("steps", "10%"), ("reason", "x")];
-        check(Act::Release, &at_once, "rollout 1.4.2 --from=2.0.0 --reason=x");
+        check(Action::Release, &at_once, "rollout 1.4.2 --from=2.0.0 --reason=x");
         let empty =
             [("version", "1.4.2"), ("how", "steps"), ("steps", " "), ("bake", ""), ("reason", "x")];
         check(
-            Act::Release,
+            Action::Release,
             &empty,
             "rollout 1.4.2 --steps=10%,50%,100% --bake=5m --from=2.0.0 --reason=x",
         );
         check(
-            Act::Back,
+            Action::Rollback,
             &[("version", "1.4.1"), ("reason", "x")],
             "rollback --to=1.4.1 --from=2.0.0 --reason=x",
         );
         let past = [("version", "1.4.1"), ("break-glass", "yes"), ("reason", "x")];
-        check(Act::Back, &past, "rollback --to=1.4.1 --break-glass --from=2.0.0 --reason=x");
+        check(Action::Rollback, &past, "rollback --to=1.4.1 --break-glass --from=2.0.0 --reason=x");
         check(
-            Act::Kill,
+            Action::Kill,
             &[("rule", "a/b"), ("for", "2h"), ("reason", "x")],
             "kill a/b --for=2h --reason=x",
         );
-        check(Act::Unkill, &[("rule", "a"), ("reason", "x")], "unkill a --reason=x");
+        check(Action::Unkill, &[("rule", "a"), ("reason", "x")], "unkill a --reason=x");
         for (act, command) in [
-            (Act::Promote, "promote --from=2.0.0 --step=1"),
-            (Act::Pause, "pause --from=2.0.0"),
-            (Act::Resume, "resume --from=2.0.0"),
-            (Act::Freeze, "freeze"),
-            (Act::Unfreeze, "unfreeze"),
+            (Action::Promote, "promote --from=2.0.0 --step=1"),
+            (Action::Pause, "pause --from=2.0.0"),
+            (Action::Resume, "resume --from=2.0.0"),
+            (Action::Freeze, "freeze"),
+            (Action::Unfreeze, "unfreeze"),
         ] {
             check(act, &[("reason", "--yes")], &format!("rollout {command} --reason=--yes"));
         }
@@ -136,12 +136,15 @@ mod tests {
     #[test]
     fn a_form_with_less_or_with_an_option_in_place_of_a_name_is_refused() {
         for (act, pairs) in [
-            (Act::Pause, &[("reason", "  ")][..]),
-            (Act::Kill, &[("reason", "x")]),
-            (Act::Kill, &[("reason", "x"), ("rule", "--help")]),
-            (Act::Release, &[("reason", "x"), ("version", "-h")]),
+            (Action::Pause, &[("reason", "  ")][..]),
+            (Action::Kill, &[("reason", "x")]),
+            (Action::Kill, &[("reason", "x"), ("rule", "--help")]),
+            (Action::Release, &[("reason", "x"), ("version", "-h")]),
         ] {
-            assert!(words(act, "hunt/prod", &seen(), &fields(pairs)).is_err(), "{act:?} {pairs:?}");
+            assert!(
+                form_args(act, "hunt/prod", &seen(), &fields(pairs)).is_err(),
+                "{act:?} {pairs:?}"
+            );
         }
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use cairn_client::directive;
 use cairn_client::signer::Signer;
-use cairn_console::actions::Act;
-use cairn_console::arguments::shown;
-use cairn_console::page::{self, Deed, Outcome};
+use cairn_console::actions::Action;
+use cairn_console::arguments::shell_command;
+use cairn_console::page::{self, Outcome, Submission};
 use cairn_control::command::guard::Snapshot;
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
@@ -31,7 +31,7 @@ pub(super) struct Desk {
     node: NodeArgs,
     port: u16,
     forms: Mutex<Forms>,
-    deeds: Mutex<VecDeque<(u64, Deed)>>,
+    deeds: Mutex<VecDeque<(u64, Submission)>>,
     asked: Sender<(u64, Change)>,
 }
 
@@ -65,7 +65,7 @@ impl Desk {
     }
 
     /// Registers a form that shows `seen`, and returns its token.
-    pub(super) fn issue(&self, act: Act, channel: &str, seen: Snapshot) -> String {
+    pub(super) fn issue(&self, act: Action, channel: &str, seen: Snapshot) -> String {
         let token = self.derived(&["form", &rand::random::<u128>().to_string()]);
         let form = Issued {
             token: token.clone(),
@@ -79,7 +79,7 @@ impl Desk {
     }
 
     /// The form that has this token, if it is for this action and channel.
-    pub(super) fn issued(&self, token: &str, act: Act, channel: &str) -> Option<Issued> {
+    pub(super) fn issued(&self, token: &str, act: Action, channel: &str) -> Option<Issued> {
         let mut forms = self.forms.lock().unwrap_or_else(PoisonError::into_inner);
         forms.find(token).filter(|form| form.act == act && form.channel == channel).cloned()
     }
@@ -91,11 +91,11 @@ impl Desk {
     }
 
     /// What the page shows of it.
-    pub(super) fn shown(&self) -> page::Desk {
+    pub(super) fn shown(&self) -> page::Controls {
         let deeds = self.deeds.lock().unwrap_or_else(PoisonError::into_inner);
-        page::Desk {
-            keyless: self.keyless(),
-            deeds: deeds.iter().map(|(_, deed)| deed.clone()).collect(),
+        page::Controls {
+            key_error: self.keyless(),
+            submissions: deeds.iter().map(|(_, deed)| deed.clone()).collect(),
         }
     }
 
@@ -135,7 +135,7 @@ impl Desk {
             forms.find(&form.token).and_then(|form| form.submitted.replace(words.to_vec()));
         drop(forms);
         if earlier.as_deref() != Some(words) {
-            place.send((self.note(shown(words)), change));
+            place.send((self.note(shell_command(words)), change));
         }
         Ok(())
     }
@@ -155,7 +155,7 @@ impl Desk {
         crate::output::note(&command);
         let mut deeds = self.deeds.lock().unwrap_or_else(PoisonError::into_inner);
         let id = deeds.front().map_or(0, |(newest, _)| newest + 1);
-        deeds.push_front((id, Deed { command, outcome: Outcome::Running }));
+        deeds.push_front((id, Submission { command, outcome: Outcome::Running }));
         deeds.truncate(DEEDS_MAX);
         id
     }

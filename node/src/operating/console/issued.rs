@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use cairn_console::actions::Act;
+use cairn_console::actions::Action;
 use cairn_control::command::guard::{Scope, Snapshot};
 
 /// Most forms that stay valid. The oldest expires first.
@@ -13,7 +13,7 @@ const FORMS_MAX: usize = 256;
 pub(super) struct Issued {
     /// Its hidden field, which cannot be guessed.
     pub(super) token: String,
-    pub(super) act: Act,
+    pub(super) act: Action,
     pub(super) channel: String,
     pub(super) seen: Snapshot,
     /// The command that it last started. An edited form is a new request.
@@ -36,11 +36,13 @@ impl Forms {
 }
 
 /// The state that an action's form is bound to.
-pub(super) fn scope(act: Act) -> Scope {
+pub(super) fn scope(act: Action) -> Scope {
     match act {
-        Act::Promote => Scope::Step,
-        Act::Pause | Act::Resume => Scope::Rollout,
-        Act::Back => Scope::Rollback,
-        Act::Release | Act::Kill | Act::Unkill | Act::Freeze | Act::Unfreeze => Scope::Version,
+        Action::Promote => Scope::Step,
+        Action::Pause | Action::Resume => Scope::Rollout,
+        Action::Rollback => Scope::Rollback,
+        Action::Release | Action::Kill | Action::Unkill | Action::Freeze | Action::Unfreeze => {
+            Scope::Version
+        }
     }
 }

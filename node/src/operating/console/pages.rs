@@ -12,12 +12,12 @@ use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use cairn_client::compare::{self, SMALL_ENVELOPE_BYTES};
 use cairn_client::{Client, channel, escape};
-use cairn_console::actions::Act;
-use cairn_console::arguments::{Fields, words};
+use cairn_console::actions::Action;
+use cairn_console::arguments::{Fields, form_args};
 use cairn_console::forms::{self, Form};
-use cairn_console::page::beside;
-use cairn_console::poller::{Lookout, Seen};
-use cairn_console::site::{self, Site, guarded, refused};
+use cairn_console::page::subpage;
+use cairn_console::poller::{CachedView, Poller};
+use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, History};
 use cairn_types::exit::Exit;
@@ -61,9 +61,9 @@ struct Console {
 pub(super) fn routes(client: Client, desk: Arc<Desk>) -> Router {
     let shown = desk.clone();
     let site = Arc::new(Site {
-        lookout: Lookout::new(client.clone()),
+        poller: Poller::new(client.clone()),
         base: "",
-        desk: Some(Box::new(move || shown.shown())),
+        controls: Some(Box::new(move || shown.shown())),
     });
     let console = Arc::new(Console { site: site.clone(), client, desk: desk.clone() });
     Router::new()
@@ -76,7 +76,7 @@ pub(super) fn routes(client: Client, desk: Arc<Desk>) -> Router {
         .layer(from_fn_with_state(desk, admit))
         // No other site reaches the page, by whatever name.
         .layer(from_fn(host::guard))
-        .layer(map_response(guarded))
+        .layer(map_response(security_headers))
 }
 
 /// Other users of this machine reach the port, too: the page is for who has its address.
@@ -91,7 +91,7 @@ async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> R
         h1 { "This URL is not authorized" }
         p { "Open the URL that " code { "cairn console" } " printed at startup, and allow the cookie that it sets." }
     };
-    (StatusCode::FORBIDDEN, Html(beside("Cairn", "", false, &body))).into_response()
+    (StatusCode::FORBIDDEN, Html(subpage("Cairn", "", false, &body))).into_response()
 }
 
 #[derive(Deserialize)]
@@ -117,7 +117,7 @@ async fn ask(
     Path(slug): Path<String>,
     Query(fields): Query<Fields>,
 ) -> Response {
-    console.form(&slug, fields, None).await.unwrap_or_else(|failed| refused(&failed, ""))
+    console.form(&slug, fields, None).await.unwrap_or_else(|failed| error_page(&failed, ""))
 }
 
 /// A form that was sent.
@@ -128,27 +128,29 @@ async fn act(
     Sent(mut fields): Sent<Fields>,
 ) -> Response {
     let channel = query.get("channel").cloned().unwrap_or_default();
-    let Some(act) = Act::of(&slug) else { return refused(&unknown(&slug), "") };
+    let Some(act) = Action::from_slug(&slug) else { return error_page(&unknown(&slug), "") };
     let token = fields.remove("token").unwrap_or_default();
     let Some(form) = console.desk.issued(&token, act, &channel) else {
         let failed = Failure::usage(
             "this form has expired, or comes from another page or an earlier run of `cairn console`",
         )
         .hint("nothing was changed; open the page again");
-        return (StatusCode::FORBIDDEN, refused(&failed, "")).into_response();
+        return (StatusCode::FORBIDDEN, error_page(&failed, "")).into_response();
     };
-    let words = words(act, &channel, &form.seen, &fields);
+    let words = form_args(act, &channel, &form.seen, &fields);
     if let Err(failed) = console.check_current(&form, words.as_deref().ok()).await {
-        let page = beside("Out of date – Cairn", "", false, &forms::outdated(&channel, &failed));
+        let page = subpage("Out of date – Cairn", "", false, &forms::outdated(&channel, &failed));
         return (StatusCode::CONFLICT, Html(page)).into_response();
     }
     let begun = words.and_then(|words| console.desk.begin(&form, &words));
     match begun {
-        Ok(()) => (StatusCode::SEE_OTHER, [(LOCATION, forms::back(&channel, act))]).into_response(),
+        Ok(()) => {
+            (StatusCode::SEE_OTHER, [(LOCATION, forms::return_url(&channel, act))]).into_response()
+        }
         Err(failed) => {
             fields.insert("channel".to_owned(), channel);
             let form = console.form(&slug, fields, Some(failed)).await;
-            form.unwrap_or_else(|failed| refused(&failed, ""))
+            form.unwrap_or_else(|failed| error_page(&failed, ""))
         }
     }
 }
@@ -175,21 +177,22 @@ impl Console {
         mut fields: Fields,
         failed: Option<Failure>,
     ) -> Result<Response, Failure> {
-        let act = Act::of(slug).ok_or_else(|| unknown(slug))?;
+        let action = Action::from_slug(slug).ok_or_else(|| unknown(slug))?;
         let name = fields.remove("channel");
-        let seen: Arc<Seen> = self.site.lookout.look(name.as_deref(), true).await?;
+        let seen: Arc<CachedView> = self.site.poller.poll(name.as_deref(), true).await?;
         let view = &seen.view;
         let now = channel::read(&self.client, &view.channel).await?;
         let baseline = now.rollout.as_ref().map(|rollout| &rollout.from);
-        if let (Act::Back, Some(before)) = (act, now.previous().or(baseline)) {
+        if let (Action::Rollback, Some(before)) = (action, now.previous().or(baseline)) {
             fields.entry("version".to_owned()).or_insert_with(|| before.version.clone());
         }
-        let wanted = fields.get("version").filter(|_| matches!(act, Act::Back | Act::Release));
-        let body = match (act, wanted) {
-            (Act::Back, None) => {
+        let wanted =
+            fields.get("version").filter(|_| matches!(action, Action::Rollback | Action::Release));
+        let body = match (action, wanted) {
+            (Action::Rollback, None) => {
                 return Err(Failure::usage(format!("{} has no earlier version", now.channel)));
             }
-            (Act::Release, None) => {
+            (Action::Release, None) => {
                 let path = format!("/v1/versions?channel={}", escape(&view.channel));
                 let known: Versions = self.client.read(&path).await?;
                 forms::versions(view, &known.versions, &now.quarantined)
@@ -198,40 +201,41 @@ impl Console {
                 let live = now.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
                 let changes =
                     live.map(|(live, new)| self.compared(&view.channel, live, new, PREVIEW));
-                let released = live.filter(|_| act == Act::Release);
+                let released = live.filter(|_| action == Action::Release);
                 let preview = released.map(|(_, new)| self.previewed(&now, new));
-                let warnings =
-                    wanted.filter(|_| act == Act::Release).map(|new| self.warnings(&now, new));
+                let warnings = wanted
+                    .filter(|_| action == Action::Release)
+                    .map(|new| self.warnings(&now, new));
                 let (changes, preview, warnings) = tokio::join!(
                     OptionFuture::from(changes),
                     OptionFuture::from(preview),
                     OptionFuture::from(warnings)
                 );
-                let mut snapshot = Snapshot::of(&now, scope(act));
-                if act == Act::Unkill {
+                let mut snapshot = Snapshot::of(&now, scope(action));
+                if action == Action::Unkill {
                     snapshot =
                         snapshot.with_kills(&kill::read(&self.client, Some(&now.channel)).await?);
                 }
                 let left = now.quarantined.iter().find(|left| Some(&left.version) == wanted);
                 let form = Form {
-                    act,
+                    action,
                     view,
-                    now: &now,
-                    seen: &snapshot,
+                    current: &now,
+                    snapshot: &snapshot,
                     warnings: warnings.unwrap_or_default(),
                     fields: &fields,
-                    token: self.desk.issue(act, &view.channel, snapshot.clone()),
+                    token: self.desk.issue(action, &view.channel, snapshot.clone()),
                     quarantined: left,
                     changes,
                     preview,
-                    refused: failed.clone(),
+                    error: failed.clone(),
                 };
                 form.markup()
             }
         };
         let status = if failed.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
         let title = format!("{}: {slug} – Cairn", view.channel);
-        Ok((status, Html(beside(&title, "", false, &body))).into_response())
+        Ok((status, Html(subpage(&title, "", false, &body))).into_response())
     }
 
     /// Earlier rollbacks of a version's content. The comparison reports a version that does not exist.
@@ -321,5 +325,5 @@ async fn compare(State(console): State<Arc<Console>>, Query(two): Query<Two>) ->
         h1 { "Changes in " (new) " from " (old) }
         (changes)
     };
-    Html(beside("Changes – Cairn", "", false, &body)).into_response()
+    Html(subpage("Changes – Cairn", "", false, &body)).into_response()
 }

@@ -5,21 +5,25 @@ use cairn_types::channels::{Channel, Progress, Step};
 use cairn_types::kills::KillStatus;
 use cairn_types::status::Status;
 
-/// Everything that is asked about one channel.
+/// The API responses of one poll of a channel.
 #[derive(Clone, Debug)]
-pub struct Answers {
+pub struct Responses {
     /// `GET /v1/status`.
     pub status: Status,
-    /// The channels to offer: the agent's own, or the fleet's if it has none.
+    /// The selectable channels: those that the agent serves, or the whole fleet's if it serves none.
     pub channels: Vec<String>,
     /// `GET /v1/channels/…`.
     pub channel: Channel,
-    /// `GET /v1/channels/…/rollout`, while a release in steps is under way.
+    /// `GET /v1/channels/…/rollout`, during a staged rollout.
     pub progress: Option<Progress>,
     /// `GET /v1/channels/…/history`, newest first.
     pub history: Vec<Step>,
     /// `GET /v1/kills?channel=…`.
     pub kills: Vec<KillStatus>,
-    /// The same: what can be switched off.
+    /// The rules and fragments that can be disabled, also from `/v1/kills`.
     pub rules: Vec<String>,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Responses as Answers;
