@@ -70,7 +70,7 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         telemetry::init(logs, &args.log).map_err(|error| Failure::usage(error.to_string()))?;
     let mut stop = Stop::install()?;
     output::note(&format!("watching the RulesetReleases of {namespace} at {host}"));
-    let account = Account { token: args.kube_token, authority: args.kube_ca };
+    let account = Account { token: args.kube_token, ca: args.kube_ca };
     let server = Server::new(host, namespace, account);
     let bridge = Bridge { server, agent: args.node.client()?, keys };
     tokio::select! {

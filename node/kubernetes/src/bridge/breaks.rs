@@ -1,4 +1,4 @@
-//! Refuses a version that would break running games, as `cairn rollout` does.
+//! Rejects a version that would break running games, as `cairn rollout` does.
 
 use cairn_client::{Client, compare};
 use cairn_control::bridge::Report;
@@ -10,27 +10,27 @@ use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
-/// Remembers the last comparison, because a refused release is tried again every few seconds.
+/// Caches the last comparison, because a rejected release is retried every few seconds.
 #[derive(Default)]
-pub(super) struct Breaks(Option<([Digest; 2], Vec<Break>)>);
+pub(super) struct BreakingCheck(Option<([Digest; 2], Vec<Break>)>);
 
-impl Breaks {
-    /// Checks a release of `target`, and logs what it breaks.
+impl BreakingCheck {
+    /// Checks `target` for breaking changes and logs them.
     pub(super) async fn check(
         &mut self,
         agent: &Client,
-        (now, status): (&Channel, &Status),
+        (current, status): (&Channel, &Status),
         (target, is_staged): (&BundleRef, bool),
         is_allowed: bool,
     ) -> Result<(), Report> {
-        let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(()) };
+        let Some(baseline) = breaking::baseline(current, target, is_staged) else { return Ok(()) };
         // A rollback must not wait for a download.
-        if line::is_earlier(now, &target.digest)
-            && now.quarantined.iter().all(|one| one.digest != target.digest)
+        if line::is_earlier(current, &target.digest)
+            && current.quarantined.iter().all(|one| one.digest != target.digest)
         {
             return Ok(());
         }
-        let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
+        let is_guarded = !is_allowed && breaking::is_guarded(current, target, status);
         let breaks = match self.between(agent, &baseline, target).await {
             Ok(breaks) => breaks,
             Err(failure) if is_guarded => {
@@ -45,10 +45,10 @@ impl Breaks {
                 return Ok(());
             }
         };
-        match breaking::refusal(now, target, breaks, status).filter(|_| is_guarded) {
-            Some(why) => Err(Report::stalled(
+        match breaking::refusal(current, target, breaks, status).filter(|_| is_guarded) {
+            Some(reason) => Err(Report::stalled(
                 "Breaking",
-                format!("{why}; set allowBreaking to release it anyway"),
+                format!("{reason}; set allowBreaking to release it anyway"),
             )),
             None => Ok(()),
         }

@@ -36,16 +36,16 @@ use self::watch::Event;
 
 pub use self::server::{Account, Server, ServerError};
 
-/// The longest time for which a withdrawal waits for a reconciler's first attempt, which may replace the rollout.
+/// Maximum time that a withdrawal waits for a reconciler's first attempt, which may replace the rollout.
 const FIRST_ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
 /// The controller's connections and credentials.
 pub struct Bridge {
     /// The API server that stores the objects.
     pub server: Server,
-    /// The agent that releases go through.
+    /// The agent to which directives are submitted.
     pub agent: Client,
-    /// The directory with the key that signs them.
+    /// The directory with the signing key.
     pub keys: PathBuf,
 }
 
@@ -53,7 +53,7 @@ pub struct Bridge {
 struct Reconciler {
     object: Sender<RulesetRelease>,
     task: JoinHandle<()>,
-    /// The start of its first attempt, until that ends.
+    /// Start time of the first attempt; `None` once that attempt has ended.
     starting: Option<Instant>,
 }
 
@@ -67,14 +67,14 @@ impl Drop for Reconciler {
 struct Shared {
     bridge: Bridge,
     site: Mutex<Site>,
-    /// By the name of the object.
+    /// Keyed by object name.
     reconcilers: Mutex<BTreeMap<String, Reconciler>>,
     /// Signals that a rollout may have lost its object.
     changed: Notify,
 }
 
 impl Bridge {
-    /// Reconciles all objects for as long as it is polled.
+    /// Reconciles all objects until the future is dropped.
     pub async fn run(self) {
         let shared = Arc::new(Shared {
             site: Mutex::new(self.server.site()),
@@ -137,12 +137,12 @@ impl Shared {
         }
     }
 
-    /// The objects as the watch last reported them.
+    /// Returns the objects as the watch last reported them.
     fn watched(&self) -> Vec<RulesetRelease> {
         self.reconcilers().values().map(|one| one.object.borrow().clone()).collect()
     }
 
-    /// Whether the first attempt to release an object's current generation is still awaited.
+    /// Returns whether the first attempt to release an object's current generation is still pending.
     fn is_starting(&self, name: &str) -> bool {
         let since = self.reconcilers().get(name).and_then(|known| known.starting);
         since.is_some_and(|since| since.elapsed() < FIRST_ATTEMPT_MAX)

@@ -7,7 +7,7 @@ use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use super::strategy::Strategy;
+use super::strategy::RolloutSpec;
 
 /// The field manager of the bridge's status updates.
 pub(super) const MANAGER: &str = "cairn-bridge";
@@ -18,27 +18,27 @@ const GATES: &str = "cairn.rules/gates";
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct RulesetRelease {
     pub(super) metadata: Metadata,
-    /// The spec, or why this release cannot parse it. Such an object must not stop the others.
+    /// The spec, or its parse error. An invalid object must not block the other objects.
     #[serde(default = "missing_spec", deserialize_with = "spec")]
-    pub(super) spec: Result<Spec, Unreadable>,
+    pub(super) spec: Result<Spec, InvalidSpec>,
     #[serde(default, deserialize_with = "status")]
     pub(super) status: Status,
 }
 
 /// A spec that this release cannot parse.
 #[derive(Clone, Debug)]
-pub(super) struct Unreadable {
-    pub(super) why: String,
+pub(super) struct InvalidSpec {
+    pub(super) error: String,
     spec: Value,
 }
 
-fn missing_spec() -> Result<Spec, Unreadable> {
-    Err(Unreadable { why: "it has no spec".to_owned(), spec: Value::Null })
+fn missing_spec() -> Result<Spec, InvalidSpec> {
+    Err(InvalidSpec { error: "it has no spec".to_owned(), spec: Value::Null })
 }
 
-fn spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Result<Spec, Unreadable>, D::Error> {
+fn spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Result<Spec, InvalidSpec>, D::Error> {
     let spec = Value::deserialize(deserializer)?;
-    Ok(Spec::deserialize(&spec).map_err(|error| Unreadable { why: error.to_string(), spec }))
+    Ok(Spec::deserialize(&spec).map_err(|error| InvalidSpec { error: error.to_string(), spec }))
 }
 
 /// The bridge owns the status, so it replaces one that does not parse.
@@ -58,12 +58,12 @@ pub(super) struct Metadata {
     #[serde(default)]
     annotations: BTreeMap<String, String>,
     #[serde(default)]
-    managed_fields: Vec<Managed>,
+    managed_fields: Vec<ManagedField>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Managed {
+struct ManagedField {
     /// A program, such as `helm` or `kubectl-patch`.
     manager: String,
     /// In RFC 3339, to the second.
@@ -75,7 +75,7 @@ pub(super) struct Spec {
     /// `<ruleset>/<name>`.
     pub(super) channel: String,
     version: String,
-    rollout: Option<Strategy>,
+    rollout: Option<RolloutSpec>,
     /// Whether the version may break triggers that running games use.
     #[serde(default, rename = "allowBreaking")]
     pub(super) allow_breaking: bool,
@@ -120,8 +120,8 @@ pub(super) struct Condition {
 }
 
 impl Spec {
-    /// The version that it requests.
-    pub(super) fn wanted(&self) -> &str {
+    /// Returns the override's version if there is one, otherwise `spec.version`.
+    pub(super) fn desired_version(&self) -> &str {
         self.overriding.as_ref().map_or(&self.version, |instead| &instead.version)
     }
 }
@@ -139,12 +139,12 @@ impl RulesetRelease {
             && self.status.observed_generation == Some(generation)
     }
 
-    /// The request of this object's `spec`, under the steps and gates of the bridge's `policy`.
+    /// Builds the request for `spec`. Unset gates default to the bridge's `policy`.
     pub(super) fn request(&self, spec: &Spec, policy: Option<&RolloutStrategy>) -> Request {
         let overriding = spec.overriding.as_ref().map(|one| (&*one.version, &*one.reason));
         let rendered = self.metadata.annotations.get(GATES).map_or("", String::as_str);
         Request {
-            strategy: spec.rollout.as_ref().map(|strategy| strategy.pace(policy, rendered)),
+            strategy: spec.rollout.as_ref().map(|strategy| strategy.resolve(policy, rendered)),
             ..Request::new(self.origin(), &spec.version, overriding)
         }
     }
@@ -154,25 +154,25 @@ impl RulesetRelease {
         Origin::new(namespace, name, *generation, uid)
     }
 
-    /// The channel and version that it names, even if only a newer bridge can parse the rest. An object whose
-    /// deletion waits for someone's finalizer names none.
-    pub(super) fn asked(&self) -> Option<(&str, &str)> {
+    /// Returns the requested channel and version, even if only a newer bridge can parse the rest of the spec.
+    /// Returns `None` for a terminating object.
+    pub(super) fn requested(&self) -> Option<(&str, &str)> {
         match &self.spec {
             _ if self.is_deleted() => None,
-            Ok(spec) => Some((spec.channel.as_str(), spec.wanted())),
-            Err(Unreadable { spec, .. }) => {
+            Ok(spec) => Some((spec.channel.as_str(), spec.desired_version())),
+            Err(InvalidSpec { spec, .. }) => {
                 let version = spec["override"]["version"].as_str().or(spec["version"].as_str());
                 spec["channel"].as_str().zip(version)
             }
         }
     }
 
-    /// Whether only a finalizer keeps it.
+    /// Returns whether the object is terminating: deleted, but held by a finalizer.
     pub(super) fn is_deleted(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// The program that changed it last.
+    /// Returns the field manager that last changed the object, other than the bridge.
     pub(super) fn actor(&self) -> &str {
         let others = self.metadata.managed_fields.iter().filter(|by| by.manager != MANAGER);
         others.max_by_key(|by| &by.time).map_or("kubernetes", |by| &by.manager)
@@ -197,7 +197,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_override_takes_precedence_and_gives_its_reason() {
+    fn override_sets_version_and_reason() {
         for (overriding, version, reason) in [
             ("null", "1.4.2", "1.4.2 is asked for [games/rules 7 of 01234567]"),
             (
@@ -209,12 +209,15 @@ pub(super) mod tests {
             let object = object(overriding);
             let request = object.request(object.spec.as_ref().unwrap(), None);
             assert_eq!((&*request.version, &*request.reason), (version, reason));
-            assert_eq!((object.asked(), object.actor()), (Some(("h/p", version)), "kubectl-patch"));
+            assert_eq!(
+                (object.requested(), object.actor()),
+                (Some(("h/p", version)), "kubectl-patch")
+            );
         }
     }
 
     #[test]
-    fn a_new_generation_or_uid_is_not_handled() {
+    fn new_generation_or_uid_is_unhandled() {
         let mut known = object("null");
         assert!(known.is_handled());
         known.metadata.generation = 8;
@@ -225,9 +228,9 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_object_with_an_invalid_spec_still_parses() {
+    fn object_with_invalid_spec_still_parses() {
         assert!(object("7").spec.is_err());
-        assert_eq!(object("7").asked(), Some(("h/p", "1.4.2")));
-        assert_eq!(object(r#"{"version":"1.4.1"}"#).asked(), Some(("h/p", "1.4.1")));
+        assert_eq!(object("7").requested(), Some(("h/p", "1.4.2")));
+        assert_eq!(object(r#"{"version":"1.4.1"}"#).requested(), Some(("h/p", "1.4.1")));
     }
 }

@@ -15,25 +15,25 @@ use cairn_types::versions::Versions;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
-use super::breaks::Breaks;
+use super::breaks::BreakingCheck;
 use super::object::{RulesetRelease, Spec};
 use super::retry::{Throttle, WARNING_GRACE};
 use super::status::{StatusWriter, queued_ms};
 use super::{Bridge, Shared};
 
-/// The agent is polled after a quarter of the time since the change or its release, within these limits.
+/// Bounds of the polling interval, which is a quarter of the time since the object changed or was released.
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_secs(1);
-/// The upper limit when nothing is expected to change.
+/// Maximum polling interval in steady state.
 const SETTLED_MAX: Duration = Duration::from_secs(5);
 
 struct Reconciliation {
     shared: Arc<Shared>,
     attempt: Attempt,
-    breaks: Breaks,
+    breaks: BreakingCheck,
     changed: Instant,
     /// Whether the agent was the leader at the last poll.
-    leads: bool,
+    is_leader: bool,
 }
 
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
@@ -42,9 +42,9 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
     let mut this = Reconciliation {
         shared,
         attempt,
-        breaks: Breaks::default(),
+        breaks: BreakingCheck::default(),
         changed: Instant::now(),
-        leads: false,
+        is_leader: false,
     };
     let (mut writer, mut warnings) = (StatusWriter::new(), Throttle::after(WARNING_GRACE));
     loop {
@@ -59,7 +59,9 @@ pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) 
         }
         let newest = updates.borrow().clone();
         let queued_ms = this.attempt.queued_ms();
-        writer.update(&this.shared.bridge.server, &newest, &report, queued_ms, this.leads).await;
+        writer
+            .update(&this.shared.bridge.server, &newest, &report, queued_ms, this.is_leader)
+            .await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
         sleep((this.changed.elapsed() / 4).clamp(POLL_MIN, limit)).await;
@@ -85,20 +87,22 @@ impl Reconciliation {
         if object.is_deleted() {
             return Err(Report::waiting("Deleting", "the object's deletion waits for a finalizer"));
         }
-        let spec = object.spec.as_ref().map_err(|spec| Report::unreadable(&spec.why))?;
+        let spec = object.spec.as_ref().map_err(|spec| Report::unreadable(&spec.error))?;
         if object.is_handled() {
             self.attempt.handled_elsewhere();
         }
-        let blind = |failure: Failure| Report { is_tentative: true, ..failure.into() };
-        let status: Status = self.shared.bridge.agent.read("/v1/status").await.map_err(blind)?;
-        let now = channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(blind)?;
-        self.leads = status.coordinator.leader.as_ref() == Some(&status.node);
+        let tentative = |failure: Failure| Report { is_tentative: true, ..failure.into() };
+        let status: Status =
+            self.shared.bridge.agent.read("/v1/status").await.map_err(tentative)?;
+        let current =
+            channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(tentative)?;
+        self.is_leader = status.coordinator.leader.as_ref() == Some(&status.node);
         let request = object.request(spec, None);
-        let progress = request.explain(report(&now, &status, spec.wanted()), &now);
-        if !self.attempt.is_due(&request, &self.shared.site(), &now, &status, wall_ms())? {
+        let progress = request.explain(report(&current, &status, spec.desired_version()), &current);
+        if !self.attempt.is_due(&request, &self.shared.site(), &current, &status, wall_ms())? {
             return Ok(progress);
         }
-        match self.release(object, spec, &now, &status).await {
+        match self.release(object, spec, &current, &status).await {
             Ok(Some(generation)) => {
                 self.attempt.released(generation);
                 self.changed = Instant::now();
@@ -110,7 +114,7 @@ impl Reconciliation {
             }
             Err(refusal) => {
                 self.attempt.not_released(Some(&refusal), &status);
-                let refusal = request.explain(refusal, &now);
+                let refusal = request.explain(refusal, &current);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
         }
@@ -121,18 +125,18 @@ impl Reconciliation {
         &mut self,
         object: &RulesetRelease,
         spec: &Spec,
-        now: &Channel,
+        current: &Channel,
         status: &Status,
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
-        let target = self.target(now, spec.wanted()).await?;
+        let target = self.target(current, spec.desired_version()).await?;
         let policy = Signer::open(keys)?.strategy();
         let request = object.request(spec, policy.as_ref());
-        let Some(change) = request.change(now, status, target, policy, channel::seed())? else {
+        let Some(change) = request.change(current, status, target, policy, channel::seed())? else {
             return Ok(None);
         };
         let release = (&change.target, change.rollout.is_some());
-        self.breaks.check(agent, (now, status), release, spec.allow_breaking).await?;
+        self.breaks.check(agent, (current, status), release, spec.allow_breaking).await?;
         // The watch may be behind, and an outdated object must not replace a newer one's version.
         let newest = server.object(&object.metadata.name).await;
         let newest = newest.map_err(|error| Report::tentative("Unreachable", error.to_string()))?;
@@ -140,23 +144,23 @@ impl Reconciliation {
             return Err(Report::tentative("Outdated", "the object was changed in the meantime"));
         }
         let author = self.shared.site().author(&change, object.actor(), &request, wall_ms());
-        let prepared = directive::prepare(agent, Some(keys), now, &change, &author).await?;
+        let prepared = directive::prepare(agent, Some(keys), current, &change, &author).await?;
         let generation = prepared.submit(agent).await?.generation;
-        let (channel, version) = (&now.channel, change.target.version);
+        let (channel, version) = (&current.channel, change.target.version);
         tracing::info!(channel, generation, version, object = object.metadata.name, "released");
         Ok(Some(generation))
     }
 
-    /// Looks up a published version. One in the channel's own record needs no coordinator.
-    async fn target(&self, now: &Channel, wanted: &str) -> Result<BundleRef, Report> {
+    /// Looks up a published version. Versions in the channel's record resolve without the coordinator.
+    async fn target(&self, current: &Channel, desired: &str) -> Result<BundleRef, Report> {
         if let Some(known) =
-            now.versions.iter().chain(now.line()).find(|known| known.version == wanted)
+            current.versions.iter().chain(current.line()).find(|known| known.version == desired)
         {
             return Ok(known.clone());
         }
-        let path = format!("/v1/versions?channel={}", now.channel);
+        let path = format!("/v1/versions?channel={}", current.channel);
         let published: Versions = self.shared.bridge.agent.read(&path).await?;
-        let found = published.versions.into_iter().find(|known| known.version == wanted);
+        let found = published.versions.into_iter().find(|known| known.version == desired);
         found
             .map(|found| BundleRef {
                 digest: found.digest,
@@ -164,7 +168,8 @@ impl Reconciliation {
                 envelope_bytes: found.envelope_bytes,
             })
             .ok_or_else(|| {
-                let message = format!("version {wanted} of {} is not published", published.ruleset);
+                let message =
+                    format!("version {desired} of {} is not published", published.ruleset);
                 Report::waiting("NotPublished", message)
             })
     }

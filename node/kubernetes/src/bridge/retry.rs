@@ -1,13 +1,13 @@
-//! The pace of retries, and of the warnings about them.
+//! Retry backoff and rate limiting of warnings.
 
 use std::time::{Duration, Instant};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
-/// Lower than the 30 s of client-go, because a rollback may be waiting for the API server's return.
+/// Lower than the 30 s of client-go, because a rollback may be waiting for the API server to recover.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// The minimum time between two warnings about the same operation.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
-/// The time in which a starting agent, or a lost race with another bridge, causes no warning.
+/// Initial period without warnings, which covers agent startup and lost races with another bridge.
 pub(super) const WARNING_GRACE: Duration = Duration::from_secs(15);
 
 /// Exponential backoff with jitter.
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_double_up_to_the_limit_and_differ() {
+    fn backoff_doubles_up_to_limit_with_jitter() {
         let mut backoff = Backoff::default();
         let delays: Vec<Duration> = (0..20).map(|_| backoff.next()).collect();
         for (attempt, delay) in delays.iter().enumerate() {
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_logged_once_per_period_even_between_successes() {
+    fn failure_is_logged_once_per_period_despite_successes() {
         let mut warnings = Throttle::after(Duration::ZERO);
         assert!(warnings.failed() && !warnings.failed());
         assert!(warnings.recovered() && !warnings.recovered() && !warnings.failed());

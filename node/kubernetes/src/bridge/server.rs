@@ -22,15 +22,15 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::object::{MANAGER, Metadata, RulesetRelease, Status};
 
-/// The limit for the TCP and TLS handshakes.
+/// Timeout for the TCP and TLS handshakes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The limit for a response's head, and again for its body. The API server itself gives up after 60 s.
+/// Timeout for the response headers, and again for the body. The API server's own timeout is 60 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(65);
 /// The idle time before a TCP keepalive probe, and between probes. They end a watch whose server has vanished.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(5);
-/// The longest `Retry-After` that is honoured; a longer one is cut to this.
+/// Upper bound to which `Retry-After` is clamped.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
-/// The largest list or watch event that is read. A larger one is an error.
+/// Maximum size of a list response or watch event. Exceeding it is an error.
 pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const USER_AGENT: &str = concat!("cairn-bridge/", env!("CARGO_PKG_VERSION"));
 
@@ -40,7 +40,7 @@ pub struct Account {
     /// The bearer token.
     pub token: PathBuf,
     /// The API server's CA certificate, as PEM.
-    pub authority: PathBuf,
+    pub ca: PathBuf,
 }
 
 /// A client of the API server, for the `RulesetRelease` objects of one namespace.
@@ -56,38 +56,22 @@ pub struct Server {
 /// A failed request. Nothing changed on the API server, unless only the response was lost.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// A file of the account cannot be used.
+    /// A service account file is unreadable or invalid.
     #[error("the service account cannot be used: {reason}")]
-    Account {
-        /// The file and its fault.
-        reason: String,
-    },
+    Account { reason: String },
     /// No connection, or no response.
     #[error("no response from the API server at {host}: {reason}")]
-    Unreachable {
-        /// Its address.
-        host: String,
-        /// The cause.
-        reason: String,
-    },
-    /// It responded with an error.
+    Unreachable { host: String, reason: String },
+    /// The API server returned an error status.
     #[error("the API server rejected the request, {status}: {message}")]
-    Refused {
-        /// The HTTP status.
-        status: StatusCode,
-        /// The server's message.
-        message: String,
-    },
-    /// The response is not that of an API server.
+    Refused { status: StatusCode, message: String },
+    /// The response cannot be parsed.
     #[error("cannot parse the API server's response: {reason}")]
-    Malformed {
-        /// The parser's message.
-        reason: String,
-    },
+    Malformed { reason: String },
 }
 
 impl ServerError {
-    /// The next step for an operator.
+    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             ServerError::Account { .. } => {
@@ -123,17 +107,16 @@ impl From<serde_json::Error> for ServerError {
 }
 
 impl Server {
-    /// A client of the API server at `host`, which is `HOST:PORT`.
+    /// Creates a client for the API server at `host` (`HOST:PORT`).
     pub fn new(host: String, namespace: String, account: Account) -> Server {
         Server { host, namespace, account, not_before: Mutex::new(Instant::now()) }
     }
 
-    /// Identifies the cluster by its API server's address and CA, which takes no permission. Without a readable CA
-    /// the fingerprint is random, because many clusters have the same address.
+    /// Identifies the cluster by its API server's address and CA, which needs no RBAC permission. Without a
+    /// readable CA the fingerprint is random, because many clusters have the same address.
     pub(super) fn site(&self) -> Site {
-        let authority = fs::read(&self.account.authority)
-            .unwrap_or_else(|_| rand::random::<[u8; 16]>().to_vec());
-        let parts = [self.host.as_bytes(), authority.trim_ascii()];
+        let ca = fs::read(&self.account.ca).unwrap_or_else(|_| rand::random::<[u8; 16]>().to_vec());
+        let parts = [self.host.as_bytes(), ca.trim_ascii()];
         let [a, b, c, d, ..] = Digest::derive("cairn 2026 kubernetes cluster v1", &parts).0;
         Site::new(&format!("{:08x}", u32::from_be_bytes([a, b, c, d])), &self.namespace)
     }
@@ -150,12 +133,12 @@ impl Server {
     /// was deleted meanwhile; the watch reports either.
     pub(super) async fn write_status(
         &self,
-        of: &Metadata,
+        meta: &Metadata,
         status: &Status,
     ) -> Result<Option<RulesetRelease>, ServerError> {
-        let metadata = json!({ "resourceVersion": of.resource_version, "uid": of.uid });
+        let metadata = json!({ "resourceVersion": meta.resource_version, "uid": meta.uid });
         let body = json!({ "metadata": metadata, "status": status });
-        let path = format!("/{}/status?fieldManager={MANAGER}", of.name);
+        let path = format!("/{}/status?fieldManager={MANAGER}", meta.name);
         match self.read(Method::PATCH, &path, Bytes::from(body.to_string())).await {
             Err(ServerError::Refused {
                 status: StatusCode::CONFLICT | StatusCode::NOT_FOUND,
@@ -176,7 +159,7 @@ impl Server {
         Ok(serde_json::from_slice(&self.collect(body).await?)?)
     }
 
-    /// Sends a request on a connection of its own, which closes when the returned body is dropped.
+    /// Sends a request on a new connection, which closes when the returned body is dropped.
     pub(super) async fn send(
         &self,
         method: Method,
@@ -187,9 +170,8 @@ impl Server {
             sleep_until(deadline).await;
         }
         let unusable = |reason: String| ServerError::Account { reason };
-        let Account { token, authority } = &self.account;
-        let tls =
-            HttpsClient::of_authority(authority).map_err(|error| unusable(error.to_string()))?;
+        let Account { token, ca } = &self.account;
+        let tls = HttpsClient::of_authority(ca).map_err(|error| unusable(error.to_string()))?;
         let token = fs::read_to_string(token)
             .map_err(|error| unusable(format!("{}: {error}", token.display())))?;
         let mut request = Request::builder()
@@ -223,7 +205,7 @@ impl Server {
         Err(self.refused(head.status, &failure))
     }
 
-    /// Converts a Kubernetes `Status` object into an error, and honours the delay that it asks for.
+    /// Converts a Kubernetes `Status` object into an error, and honors its retry delay.
     pub(super) fn refused(&self, status: StatusCode, failure: &Value) -> ServerError {
         self.retry_after(failure["details"]["retryAfterSeconds"].as_u64());
         let message = failure["message"].as_str().unwrap_or_default().to_owned();

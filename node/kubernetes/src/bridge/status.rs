@@ -10,14 +10,14 @@ use super::Server;
 use super::object::{Condition, RulesetRelease, Status};
 use super::retry::{Backoff, Throttle};
 
-/// The condition of a request that is not handled yet. Its time tells a new bridge since when.
+/// Condition type of an unhandled request. A new bridge reads the enqueue time from its transition time.
 const QUEUED: &str = "Queued";
 
 /// Writes the status of one generation of an object.
 pub(super) struct StatusWriter {
     writer: Writer<Status>,
     started: Instant,
-    /// The resource version from the watch, and the object that this bridge's writes have made of it.
+    /// The last watched resource version, and the object after this bridge's subsequent writes.
     written: Option<(String, RulesetRelease)>,
     backoff: Backoff,
     retry_at: Instant,
@@ -41,7 +41,8 @@ impl StatusWriter {
         self.writer.is_waiting()
     }
 
-    /// Writes `report` if it is new and this bridge's turn. `queued_ms` is `None` for a handled request.
+    /// Writes `report` if it has changed and it is this bridge's turn. `queued_ms` is `None` for a handled
+    /// request.
     pub(super) async fn update(
         &mut self,
         server: &Server,
@@ -82,8 +83,8 @@ impl StatusWriter {
     }
 }
 
-/// The condition of this kind, if it is true for the object's current generation.
-fn holds<'a>(object: &'a RulesetRelease, kind: &str) -> Option<&'a Condition> {
+/// Returns the condition of type `kind` if it is true for the object's current generation.
+fn true_condition<'a>(object: &'a RulesetRelease, kind: &str) -> Option<&'a Condition> {
     let generation = Some(object.metadata.generation);
     let mut all = object.status.conditions.iter();
     all.find(|one| {
@@ -91,16 +92,16 @@ fn holds<'a>(object: &'a RulesetRelease, kind: &str) -> Option<&'a Condition> {
     })
 }
 
-/// The time at which a bridge first saw the object's current generation, if that is still queued.
+/// Returns the time at which a bridge first saw the current generation, if that generation is still queued.
 pub(super) fn queued_ms(object: &RulesetRelease) -> Option<u64> {
-    parse_instant(&holds(object, QUEUED)?.last_transition_time).ok()?.try_into().ok()
+    parse_instant(&true_condition(object, QUEUED)?.last_transition_time).ok()?.try_into().ok()
 }
 
 fn stored(object: &RulesetRelease) -> Stored {
     match object.is_handled() {
-        true if holds(object, "Ready").is_some() => Stored::Ready,
+        true if true_condition(object, "Ready").is_some() => Stored::Ready,
         true => Stored::Handled,
-        false if holds(object, QUEUED).is_some() => Stored::Queued,
+        false if true_condition(object, QUEUED).is_some() => Stored::Queued,
         false => Stored::Outdated,
     }
 }
@@ -119,20 +120,20 @@ fn status(object: &RulesetRelease, report: &Report, queued_ms: Option<u64>) -> S
             |known| known.last_transition_time.clone(),
         ),
     };
-    let lasting = |kind: &str, status: &str| {
+    let keep_time = |kind: &str, status: &str| {
         let since = known.conditions.iter().find(|one| one.kind == kind && one.status == status);
         condition(kind, status, since, wall_ms())
     };
     let held_back = object.spec.as_ref().ok().and_then(|spec| object.request(spec, None).held_back);
     let conditions = [
-        Some(lasting("Ready", report.ready)),
-        report.is_stalled.then(|| lasting("Stalled", "True")),
-        report.is_paused.then(|| lasting("Paused", "True")),
-        held_back.map(|_| lasting("Overridden", "True")),
-        queued_ms.map(|time_ms| condition(QUEUED, "True", holds(object, QUEUED), time_ms)),
+        Some(keep_time("Ready", report.ready)),
+        report.is_stalled.then(|| keep_time("Stalled", "True")),
+        report.is_paused.then(|| keep_time("Paused", "True")),
+        held_back.map(|_| keep_time("Overridden", "True")),
+        queued_ms.map(|time_ms| condition(QUEUED, "True", true_condition(object, QUEUED), time_ms)),
     ];
-    let desired = object.spec.as_ref().ok().map(|spec| spec.wanted().to_owned());
-    // Without new counts, the known ones remain unless they are those of another version.
+    let desired = object.spec.as_ref().ok().map(|spec| spec.desired_version().to_owned());
+    // Without new counts, keep the stored counts unless they belong to another version.
     let count = |counted: Option<usize>, before: Option<usize>| {
         counted.or(if known.desired == desired { before } else { Some(0) })
     };
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_keeps_its_time_until_its_status_changes() {
+    fn condition_keeps_transition_time_until_status_changes() {
         let mut object = object("null");
         let live = Report { ready: "True", ..Report::waiting("Live", "x") };
         object.status = status(&object, &live, None);
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queued_generation_is_observed_but_not_handled() {
+    fn queued_generation_is_observed_but_not_handled() {
         let (mut object, report) = (object("null"), Report::waiting("NotPublished", "x"));
         for (generation, time_ms) in [(8, 1_500), (9, 2_500)] {
             object.metadata.generation = generation;
@@ -173,7 +174,11 @@ mod tests {
             object.status = status(&object, &report, Some(time_ms));
             assert_eq!(object.status.observed_generation, Some(generation));
             assert_eq!((stored(&object), queued_ms(&object)), (Stored::Queued, Some(time_ms)));
-            assert_eq!(status(&object, &report, Some(9_000)), object.status, "another bridge's");
+            assert_eq!(
+                status(&object, &report, Some(9_000)),
+                object.status,
+                "enqueue time is kept"
+            );
         }
         object.status = status(&object, &report, None);
         assert_eq!((stored(&object), queued_ms(&object)), (Stored::Handled, None));

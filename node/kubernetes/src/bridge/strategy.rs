@@ -12,41 +12,47 @@ use serde_json::Value;
 
 /// A staged rollout. Its values are parsed only when they are needed, so that they cannot block a rollback.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Strategy {
+pub(super) struct RolloutSpec {
     steps: Vec<String>,
     bake: String,
     #[serde(flatten)]
     gates: BTreeMap<String, Value>,
 }
 
-impl Strategy {
-    /// The steps and gates. A gate that is not set has the value of `policy`, or else its default. `rendered`
-    /// lists the gates that the chart has set, separated by commas.
-    pub(super) fn pace(
+impl RolloutSpec {
+    /// Parses the steps and gates. An unset gate takes its value from `policy`, or else its default.
+    /// `rendered` is the comma-separated list of gates that the chart has set.
+    pub(super) fn resolve(
         &self,
         policy: Option<&RolloutStrategy>,
         rendered: &str,
     ) -> Result<RolloutStrategy, Report> {
-        let refused = |why: String| Report::stalled("Refused", format!("spec.rollout: {why}"));
+        let refused =
+            |reason: String| Report::stalled("Refused", format!("spec.rollout: {reason}"));
         let mut rendered = rendered.split_terminator(',');
-        if let Some(lost) = rendered.find(|name| !self.gates.contains_key(*name)) {
+        if let Some(pruned) = rendered.find(|name| !self.gates.contains_key(*name)) {
             return Err(refused(format!(
-                "the chart sets {lost}, but the object lacks it, probably because the CRD is \
+                "the chart sets {pruned}, but the object lacks it, probably because the CRD is \
                  outdated; apply the CRD of the cairn chart, then apply the object again \
                  (Helm 3: `helm upgrade --force`)"
             )));
         }
         let steps = self.steps.iter().map(|step| step.parse()).collect::<Result<_, _>>();
         let bake = duration::parse(&self.bake).map_err(refused)?;
-        let mut pace = plan::strategy(steps.map_err(refused)?, bake)?;
+        let mut strategy = plan::strategy(steps.map_err(refused)?, bake)?;
         if let Some(policy) = policy {
-            pace = RolloutStrategy { steps: pace.steps, bake_ms: pace.bake_ms, ..policy.clone() };
+            strategy = RolloutStrategy {
+                steps: strategy.steps,
+                bake_ms: strategy.bake_ms,
+                ..policy.clone()
+            };
         }
         let mut options = GateOptions::default();
         for (name, value) in &self.gates {
-            set(&mut options, name, value).map_err(|why| refused(format!("{name}: {why}")))?;
+            set(&mut options, name, value)
+                .map_err(|reason| refused(format!("{name}: {reason}")))?;
         }
-        Ok(options.apply(pace))
+        Ok(options.apply(strategy))
     }
 }
 
@@ -71,25 +77,26 @@ fn set(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), Strin
 mod tests {
     use super::*;
 
-    fn pace(
+    fn resolve(
         gates: &str,
         policy: Option<&RolloutStrategy>,
         rendered: &str,
     ) -> Result<RolloutStrategy, Report> {
         let text = format!(r#"{{"steps":["10%"],"bake":"1m"{gates}}}"#);
-        serde_json::from_str::<Strategy>(&text).unwrap().pace(policy, rendered)
+        serde_json::from_str::<RolloutSpec>(&text).unwrap().resolve(policy, rendered)
     }
 
     #[test]
-    fn a_gate_that_is_not_set_has_the_value_of_the_policy() {
-        let policy = pace(r#","maxFailing":"5%","maxP99":"2ms","manual":true"#, None, "").unwrap();
-        assert_eq!(pace("", Some(&policy), ""), Ok(policy.clone()));
-        let stricter = pace(r#","maxFailing":0"#, Some(&policy), "maxFailing").unwrap();
+    fn unset_gate_defaults_to_policy() {
+        let policy =
+            resolve(r#","maxFailing":"5%","maxP99":"2ms","manual":true"#, None, "").unwrap();
+        assert_eq!(resolve("", Some(&policy), ""), Ok(policy.clone()));
+        let stricter = resolve(r#","maxFailing":0"#, Some(&policy), "maxFailing").unwrap();
         assert_eq!((stricter.limits.failing_share, stricter.gates), (None, policy.gates));
     }
 
     #[test]
-    fn an_invalid_unknown_or_pruned_gate_is_refused_by_name() {
+    fn invalid_unknown_or_pruned_gate_is_rejected_by_name() {
         for (gates, rendered, name) in [
             (r#","maxFailing":70000"#, "", "maxFailing"),
             (r#","progressDeadline":"0s""#, "", "progressDeadline"),
@@ -97,7 +104,7 @@ mod tests {
             (r#","maxMemory":"1G""#, "", "maxMemory"),
             (r#","manual":true"#, "manual,maxP99", "maxP99"),
         ] {
-            let report = pace(gates, None, rendered).unwrap_err();
+            let report = resolve(gates, None, rendered).unwrap_err();
             assert!(report.is_stalled && report.message.contains(name), "{report:?}");
         }
     }

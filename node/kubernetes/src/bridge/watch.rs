@@ -14,17 +14,17 @@ use super::object::RulesetRelease;
 use super::retry::{Backoff, Throttle};
 use super::server::{RESPONSE_BYTES_MAX, Server, ServerError};
 
-/// The time after which the API server ends a watch, in seconds. It is random, so that bridges spread out.
+/// Range of the server-side watch timeout, in seconds. The jitter spreads out reconnects.
 const WATCH_SECONDS: Range<u64> = 300..600;
-/// The time that the API server may take beyond that, before the connection counts as lost.
+/// Grace period after the watch timeout before the connection is considered lost.
 const WATCH_MARGIN: Duration = Duration::from_secs(30);
-/// The duration of a watch that resets the backoff.
+/// Minimum watch duration that resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
 /// A change of the set of objects.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// These are all the objects.
+    /// The full set of objects.
     Listed(Vec<RulesetRelease>),
     /// An object was created or modified.
     Applied(Box<RulesetRelease>),
@@ -64,7 +64,7 @@ pub(super) async fn list(server: &Server) -> Result<List, ServerError> {
     server.read(Method::GET, "", Bytes::new()).await
 }
 
-/// Passes every event to `handle`, for as long as it is polled.
+/// Passes every event to `handle` until the future is dropped.
 ///
 /// A watch that ends normally or is throttled resumes from its last event or bookmark. Any other failure leads to
 /// a new list: after a restore of the API server's storage, a resumed watch would miss changes.
@@ -189,14 +189,13 @@ mod tests {
             dir.path().join(name)
         };
         let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let authority = file("crt", &issued.cert.pem());
+        let ca = file("crt", &issued.cert.pem());
         let key = file("key", &issued.signing_key.serialize_pem());
         std::fs::set_permissions(&key, std::os::unix::fs::PermissionsExt::from_mode(0o600))
             .unwrap();
-        let tls =
-            HttpsServer::Files(Arc::new(CertificateFiles::open(authority.clone(), key).unwrap()));
+        let tls = HttpsServer::Files(Arc::new(CertificateFiles::open(ca.clone(), key).unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let account = Account { token: file("token", "secret"), authority };
+        let account = Account { token: file("token", "secret"), ca };
         let server =
             Server::new(listener.local_addr().unwrap().to_string(), "n".to_owned(), account);
 
@@ -228,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_resumes_from_its_bookmark_and_lists_again_when_that_expires() {
+    async fn watch_resumes_from_bookmark_and_relists_on_expiry() {
         let bookmark = json!({"metadata": {"resourceVersion": "9"}});
         let (requests, _, seen) = exchange(vec![
             list("5"),
@@ -247,13 +246,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_response_is_awaited() {
+    async fn slow_response_does_not_time_out() {
         let (_, head, body) = list("5");
         assert_eq!(exchange(vec![(4, head, body), events([])]).await.0, ["list", "5"]);
     }
 
     #[tokio::test]
-    async fn no_request_is_sent_before_retry_after_has_passed() {
+    async fn requests_honor_retry_after() {
         let throttled = (0, "429 Too Many Requests\r\nretry-after: 2", "slow down".to_owned());
         let (requests, times, _) = exchange(vec![list("5"), throttled, events([])]).await;
         assert_eq!(requests, ["list", "5", "5"]);

@@ -1,4 +1,4 @@
-//! Returns a staged rollout to its baseline when an object started it and none requests it any more.
+//! Rolls a staged rollout back to its baseline when an object started it and no object requests it any more.
 //!
 //! This follows the fleet's channels rather than the objects, because the object may be gone.
 
@@ -19,9 +19,10 @@ use super::object::RulesetRelease;
 use super::retry::{Throttle, WARNING_GRACE};
 use super::{Bridge, Shared, watch};
 
-/// The time between two checks while no object changes.
+/// Check interval while no object changes.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The time before the history of a foreign rollout is read again. It may have been incomplete.
+/// Interval for rereading the history of a rollout with no known source object. The history may have been
+/// incomplete.
 const HISTORY_PERIOD: Duration = Duration::from_secs(5);
 
 /// The result of a search for the object that started a rollout.
@@ -34,11 +35,11 @@ struct Search {
 
 struct Withdrawals<'a> {
     shared: &'a Shared,
-    /// By channel.
+    /// Keyed by channel.
     searches: BTreeMap<String, Search>,
 }
 
-/// Runs for as long as it is polled.
+/// Runs until the future is dropped.
 pub(super) async fn run(shared: &Shared) {
     let mut this = Withdrawals { shared, searches: BTreeMap::new() };
     let mut warnings = Throttle::after(WARNING_GRACE);
@@ -60,26 +61,26 @@ pub(super) async fn run(shared: &Shared) {
 impl Withdrawals<'_> {
     async fn check_all(&mut self) -> Result<(), Failure> {
         let Channels { mut channels } = self.shared.bridge.agent.read("/v1/channels").await?;
-        channels.retain(|now| now.rollout.is_some());
-        self.searches.retain(|name, _| channels.iter().any(|now| now.channel == *name));
+        channels.retain(|current| current.rollout.is_some());
+        self.searches.retain(|name, _| channels.iter().any(|current| current.channel == *name));
         let mut outcome = Ok(());
-        for now in &channels {
-            outcome = outcome.and(self.check(now).await);
+        for current in &channels {
+            outcome = outcome.and(self.check(current).await);
         }
         outcome
     }
 
-    async fn check(&mut self, now: &Channel) -> Result<(), Failure> {
-        let Some(starter) = self.starter(now).await? else { return Ok(()) };
+    async fn check(&mut self, current: &Channel) -> Result<(), Failure> {
+        let Some(starter) = self.starter(current).await? else { return Ok(()) };
         let (shared, name) = (self.shared, &starter.name);
         let Bridge { server, agent, keys } = &shared.bridge;
         let withdrawal = |objects: Vec<RulesetRelease>| {
-            let asked = objects.iter().filter_map(RulesetRelease::asked);
-            shared.site().withdrawal(now, &starter, asked, wall_ms())
+            let requested = objects.iter().filter_map(RulesetRelease::requested);
+            shared.site().withdrawal(current, &starter, requested, wall_ms())
         };
         if shared.is_starting(name)
             || withdrawal(shared.watched()).is_none()
-            || breaking::is_unconfirmed(now, &agent.read("/v1/status").await?)
+            || breaking::is_unconfirmed(current, &agent.read("/v1/status").await?)
         {
             return Ok(());
         }
@@ -87,26 +88,26 @@ impl Withdrawals<'_> {
         let stored = watch::list(server).await;
         let stored = stored.map_err(|error| Failure::new(Exit::Unreachable, error.to_string()))?;
         let Some((change, author)) = withdrawal(stored.items) else { return Ok(()) };
-        let prepared = directive::prepare(agent, Some(keys), now, &change, &author).await?;
+        let prepared = directive::prepare(agent, Some(keys), current, &change, &author).await?;
         let generation = prepared.submit(agent).await?.generation;
-        let (channel, baseline) = (&now.channel, change.target.version);
+        let (channel, baseline) = (&current.channel, change.target.version);
         tracing::info!(channel, generation, baseline, object = name, "withdrew a rollout");
         Ok(())
     }
 
-    async fn starter(&mut self, now: &Channel) -> Result<Option<Origin>, Failure> {
-        let directive = now.chain.first().map(|newest| newest.directive);
-        if let Some(search) = self.searches.get(&now.channel)
+    async fn starter(&mut self, current: &Channel) -> Result<Option<Origin>, Failure> {
+        let directive = current.chain.first().map(|newest| newest.directive);
+        if let Some(search) = self.searches.get(&current.channel)
             && search.directive == directive
             && (search.starter.is_some() || search.at.elapsed() < HISTORY_PERIOD)
         {
             return Ok(search.starter.clone());
         }
-        let path = format!("/v1/channels/{}/history", now.channel);
+        let path = format!("/v1/channels/{}/history", current.channel);
         let history: History = self.shared.bridge.agent.read(&path).await?;
-        let starter = self.shared.site().initiator(now, &history.generations);
+        let starter = self.shared.site().initiator(current, &history.generations);
         let search = Search { directive, at: Instant::now(), starter: starter.clone() };
-        self.searches.insert(now.channel.clone(), search);
+        self.searches.insert(current.channel.clone(), search);
         Ok(starter)
     }
 }

@@ -5,14 +5,14 @@ use std::io::{self, Write as _};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-/// Bytes of a block of a tar archive.
+/// Size of a tar block, in bytes.
 const BLOCK: usize = 512;
 
-/// Bytes of the field for a name. A longer one is parted at its first slash: the folder has a field of 155.
+/// Size of the `name` field. A longer path is split at its first slash, and the directory goes into `prefix`.
 const NAME: usize = 100;
 
-/// An archive in the format `ustar`: the outermost folder has a name of at most 155 bytes, and a rule set's
-/// has 128.
+/// Builds a `ustar` archive. The top-level directory must fit the 155-byte `prefix` field; rule set names
+/// have at most 128 bytes.
 pub(super) fn tar(files: &[(String, String)]) -> Vec<u8> {
     let mut archive = Vec::new();
     for (name, text) in files {
@@ -27,7 +27,7 @@ pub(super) fn tar(files: &[(String, String)]) -> Vec<u8> {
         put(116, b"0000000\0");
         put(124, format!("{:011o}\0", text.len()).as_bytes());
         put(136, b"00000000000\0");
-        // The checksum counts as spaces in itself.
+        // The checksum is computed with its own field set to spaces.
         put(148, b"        ");
         put(156, b"0");
         put(257, b"ustar\x0000");
@@ -41,7 +41,7 @@ pub(super) fn tar(files: &[(String, String)]) -> Vec<u8> {
     archive
 }
 
-/// `bytes` in gzip framing, without a timestamp. The blocks are stored: a few kilobytes are not worth
+/// Wraps `bytes` in gzip framing, without a timestamp or compression: a few kilobytes are not worth
 /// compressing, and a compressor's output could differ between processors.
 pub(super) fn gzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::none());
@@ -57,18 +57,18 @@ mod tests {
 
     #[test]
     #[ignore = "needs tar"]
-    fn tar_reads_what_is_written() {
+    fn system_tar_extracts_archive() {
         let large = "rules\n".repeat(30_000);
         let long = format!("{}/templates/release.yaml", "r".repeat(128));
         let files = [(long.clone(), "one\n".to_owned()), ("a/c".to_owned(), large.clone())];
         let mut command = Command::new("tar");
         command.args(["-xzOf", "-", &long, "a/c"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut reads = command.spawn().unwrap();
-        let mut input = reads.stdin.take().unwrap();
+        let mut child = command.spawn().unwrap();
+        let mut input = child.stdin.take().unwrap();
         let packed = gzip(&tar(&files)).unwrap();
-        let writes = std::thread::spawn(move || input.write_all(&packed));
-        let output = reads.wait_with_output().unwrap();
-        writes.join().unwrap().unwrap();
+        let writer = std::thread::spawn(move || input.write_all(&packed));
+        let output = child.wait_with_output().unwrap();
+        writer.join().unwrap().unwrap();
         assert!(output.status.success());
         assert_eq!(String::from_utf8(output.stdout).unwrap(), format!("one\n{large}"));
     }

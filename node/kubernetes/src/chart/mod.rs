@@ -11,7 +11,7 @@ use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::versions::Version;
 
-/// The chart as it lies in `helm/ruleset`; what follows from the version is filled in.
+/// The chart template from `helm/ruleset`. Packaging fills in the version-specific values.
 const FILES: [(&str, &str); 5] = [
     ("Chart.yaml", include_str!("ruleset/Chart.yaml")),
     ("values.yaml", include_str!("ruleset/values.yaml")),
@@ -32,41 +32,38 @@ pub struct Values<'a> {
     pub steps: &'a [Step],
     /// The bake time of each step.
     pub bake: Duration,
-    /// The gates.
     pub gates: GateOptions,
     /// Whether the version may break triggers that running games use.
     pub allow_breaking: bool,
 }
 
-/// The Helm `--timeout` that outlasts every rollout with this strategy that does not stall: each step's bake time
-/// and progress deadline, plus Helm's default. `None` for a manual rollout.
-pub fn timeout(pace: Option<&RolloutStrategy>) -> Option<Duration> {
-    let Some(pace) = pace else { return Some(HELM_TIMEOUT) };
+/// Returns a Helm `--timeout` that covers any rollout with this strategy that does not stall: each step's
+/// bake time and progress deadline, plus Helm's default. Returns `None` for a manual rollout.
+pub fn timeout(strategy: Option<&RolloutStrategy>) -> Option<Duration> {
+    let Some(strategy) = strategy else { return Some(HELM_TIMEOUT) };
     let ms = |ms: u32| Duration::from_millis(ms.into());
-    let step = ms(pace.bake_ms) + pace.limits.progress_deadline_ms.map_or(PROGRESS_DEADLINE, ms);
-    (!pace.paused).then(|| pace.steps.iter().map(|_| step).sum::<Duration>() + HELM_TIMEOUT)
+    let step =
+        ms(strategy.bake_ms) + strategy.limits.progress_deadline_ms.map_or(PROGRESS_DEADLINE, ms);
+    (!strategy.paused).then(|| strategy.steps.iter().map(|_| step).sum::<Duration>() + HELM_TIMEOUT)
 }
 
-/// The chart of a version, as a `.tgz`. The same arguments give the same bytes.
-///
-/// # Errors
-/// When the archive cannot be encoded.
-pub fn package(ruleset: &str, of: &Version, values: &Values<'_>) -> io::Result<Vec<u8>> {
-    archive::gzip(&archive::tar(&files(ruleset, of, values)))
+/// Packages a version's chart as a reproducible `.tgz`.
+pub fn package(ruleset: &str, version: &Version, values: &Values<'_>) -> io::Result<Vec<u8>> {
+    archive::gzip(&archive::tar(&files(ruleset, version, values)))
 }
 
-fn files(ruleset: &str, of: &Version, values: &Values<'_>) -> Vec<(String, String)> {
+fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, String)> {
     let Values { channel, steps, bake, gates, allow_breaking } = *values;
     let deadline = gates.progress_deadline_ms.map(|ms| Duration::from_millis(ms.into()));
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();
     let fill = |line: &str| match line.split_once(": ").map(|(key, _)| key) {
         Some("name") => format!("name: {}", quoted(ruleset)),
-        Some("version") => format!("version: {}", quoted(&of.version)),
+        Some("version") => format!("version: {}", quoted(&version.version)),
         Some("appVersion") => format!(
             "appVersion: {}\nannotations:\n  cairn.rules/digest: \"{}\"",
-            quoted(&of.version),
-            of.digest
+            quoted(&version.version),
+            version.digest
         ),
         Some("channel") => format!("channel: {}", quoted(channel)),
         Some("steps") => format!("steps: {}", serde_json::Value::from(steps.clone())),
@@ -104,11 +101,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_timeout_covers_the_bake_time_and_deadline_of_every_step() {
+    fn timeout_covers_bake_time_and_deadline_of_every_step() {
         let steps = ["1%", "10%"].map(|step| step.parse().unwrap()).to_vec();
-        let pace = cairn_control::command::plan::strategy(steps, Duration::from_secs(600)).unwrap();
+        let strategy =
+            cairn_control::command::plan::strategy(steps, Duration::from_secs(600)).unwrap();
         let with =
-            |gates: GateOptions| timeout(Some(&gates.apply(pace.clone()))).map(duration::exact);
+            |gates: GateOptions| timeout(Some(&gates.apply(strategy.clone()))).map(duration::exact);
         let defaults = GateOptions::default();
         assert_eq!(with(defaults).unwrap(), "65m");
         assert_eq!(
@@ -119,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chart_names_its_version_and_channel_and_nothing_else_differs() {
+    fn chart_contains_version_channel_and_steps() {
         let version = Version {
             content: None,
             version: "1.4.2-rc.1+7".to_owned(),
@@ -134,7 +132,7 @@ mod tests {
             &version,
             &Values { allow_breaking: false, channel: "hunt/prod", steps: &steps, bake, gates },
         );
-        let of = |name: &str| {
+        let lines_of = |name: &str| {
             let found = files.iter().find(|(path, _)| path == name).map(|(_, text)| text.as_str());
             found
                 .unwrap_or_default()
@@ -142,13 +140,13 @@ mod tests {
                 .filter(|line| !line.starts_with('#'))
                 .collect::<Vec<_>>()
         };
-        let chart = of("hunt/Chart.yaml");
+        let chart = lines_of("hunt/Chart.yaml");
         for line in
             [r#"name: "hunt""#, r#"version: "1.4.2-rc.1+7""#, r#"appVersion: "1.4.2-rc.1+7""#]
         {
             assert!(chart.contains(&line), "{chart:?}");
         }
-        let values = of("hunt/values.yaml");
+        let values = lines_of("hunt/values.yaml");
         for line in [r#"channel: "hunt/prod""#, r#"steps: ["1%","zone=eu","100%"]"#, "bake: 5m"] {
             assert!(values.contains(&line), "{values:?}");
         }
