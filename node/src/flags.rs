@@ -22,7 +22,7 @@ pub struct NodeArgs {
     /// Unix socket of the agent, used if --addr is not given
     #[arg(long, env = "CAIRN_SOCKET", value_name = "PATH")]
     socket: Option<PathBuf>,
-    /// How long to wait for a response, or for the operation to complete
+    /// Timeout for a response, or for the whole operation
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub timeout: Duration,
     /// Bearer token for a remote agent (create one with `cairn token`)
@@ -37,7 +37,7 @@ pub struct NodeArgs {
 }
 
 impl NodeArgs {
-    /// As if these had been given.
+    /// Creates the arguments without parsing a command line.
     pub fn of(
         addr: Address,
         timeout: Duration,
@@ -47,10 +47,10 @@ impl NodeArgs {
         NodeArgs { addr: Some(addr), socket: None, timeout, token, trust, ca: None }
     }
 
-    /// A client of that agent.
+    /// Creates a client for the selected agent.
     ///
     /// # Errors
-    /// Exit code 2 when nothing says which agents to believe on other machines.
+    /// Exit code 2 for an HTTPS address without a usable `--trust` or `--ca`.
     pub fn client(&self) -> Result<Client, Failure> {
         let socket = || self.socket.clone().map(Address::Unix);
         let address = self.addr.clone().or_else(socket).unwrap_or_default();
@@ -61,20 +61,20 @@ impl NodeArgs {
         Ok(Client::new(address, self.timeout, https))
     }
 
-    /// The same as words of a command line.
+    /// Converts the flags back to command-line arguments.
     #[must_use]
-    pub fn words(&self) -> Vec<OsString> {
-        let word = |flag: &str, value: &OsStr| {
-            let mut word = OsString::from(format!("--{flag}="));
-            word.push(value);
-            word
+    pub fn to_args(&self) -> Vec<OsString> {
+        let arg = |flag: &str, value: &OsStr| {
+            let mut arg = OsString::from(format!("--{flag}="));
+            arg.push(value);
+            arg
         };
-        let addr = self.addr.as_ref().map(|addr| word("addr", addr.to_string().as_ref()));
-        let socket = self.socket.as_ref().map(|path| word("socket", path.as_ref()));
-        let timeout = word("timeout", duration::exact(self.timeout).as_ref());
-        let token = self.token.as_ref().map(|token| word("token", token.as_ref()));
-        let trust = self.trust.as_ref().map(|path| word("trust", path.as_ref()));
-        let ca = self.ca.as_ref().map(|path| word("ca", path.as_ref()));
+        let addr = self.addr.as_ref().map(|addr| arg("addr", addr.to_string().as_ref()));
+        let socket = self.socket.as_ref().map(|path| arg("socket", path.as_ref()));
+        let timeout = arg("timeout", duration::exact(self.timeout).as_ref());
+        let token = self.token.as_ref().map(|token| arg("token", token.as_ref()));
+        let trust = self.trust.as_ref().map(|path| arg("trust", path.as_ref()));
+        let ca = self.ca.as_ref().map(|path| arg("ca", path.as_ref()));
         [addr, socket, Some(timeout), token, trust, ca].into_iter().flatten().collect()
     }
 
@@ -83,7 +83,7 @@ impl NodeArgs {
         if let Some(path) = &self.ca {
             return HttpsClient::of_authority(path).map_err(failed);
         }
-        let unknown = |message: &str| {
+        let untrusted = |message: &str| {
             Failure::usage(message).hint(
                 "pass --trust (CAIRN_TRUST), a directory with the cluster's cluster.key, or --ca \
                  (CAIRN_CA), the CA of the agent's certificate",
@@ -91,20 +91,20 @@ impl NodeArgs {
         };
         let dir = self.trust.as_ref();
         let dir =
-            dir.ok_or_else(|| unknown("cannot verify an https agent without --trust or --ca"))?;
+            dir.ok_or_else(|| untrusted("cannot verify an https agent without --trust or --ca"))?;
         let trusted = directory::open_with(dir, None).map_err(|error| keys::to_failure(&error))?;
         let secret = dir.join("cluster.key");
         let files = CredentialFiles { secret, pki: None, cluster: trusted.cluster() };
         let credentials = Credentials::open(files).map_err(failed)?;
         if credentials.is_loopback_only() {
-            return Err(unknown(&format!("there is no cluster.key in {}", dir.display())));
+            return Err(untrusted(&format!("there is no cluster.key in {}", dir.display())));
         }
         HttpsClient::of_cluster(&credentials).map_err(|error| Failure::internal(error.to_string()))
     }
 }
 
-/// The same failure, for verbs that do without an agent when they are given rules.
-pub fn or_rules(mut failure: Failure) -> Failure {
+/// Adds a `--rules` hint to an unreachable-agent error, for subcommands that can also run locally.
+pub fn suggest_rules(mut failure: Failure) -> Failure {
     if let (Exit::Unreachable, Some(hint)) = (failure.exit, &mut failure.hint) {
         hint.push_str("; to use a folder of rules or a bundle without an agent, pass --rules PATH");
     }
@@ -123,30 +123,27 @@ pub struct ChannelArgs {
 #[derive(Clone, Debug, Args)]
 pub struct RecordArgs {
     /// Reason to record in the audit history
-    #[arg(long, value_name = "TEXT", value_parser = said)]
+    #[arg(long, value_name = "TEXT", value_parser = non_empty)]
     pub reason: String,
     /// Actor to record in the audit history [default: $USER]
-    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
+    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
 }
 
 impl RecordArgs {
-    /// Who: as given, else the user's name, else the user's number.
+    /// Returns `--actor`, or else the current user.
     pub fn actor(&self) -> String {
         actor(self.actor.as_deref())
     }
 }
 
-/// Who acts: as given, else the user's name, else the user's number.
-pub fn actor(given: Option<&str>) -> String {
-    given.map_or_else(cairn_platform::user_name, str::to_owned)
+/// Returns the explicit actor, or else the user's name, or else the user's ID.
+pub fn actor(explicit: Option<&str>) -> String {
+    explicit.map_or_else(cairn_platform::user_name, str::to_owned)
 }
 
-/// A text that says something.
-///
-/// # Errors
-/// When it does not.
-pub fn said(text: &str) -> Result<String, String> {
+/// Trims an argument and rejects it if it is empty.
+pub fn non_empty(text: &str) -> Result<String, String> {
     match text.trim() {
         "" => Err("it must not be empty".to_owned()),
         text => Ok(text.to_owned()),

@@ -15,7 +15,7 @@
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "the shell is where the real clock and the system's randomness enter"
+    reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
 pub mod authoring;

@@ -10,7 +10,7 @@ use cairn_types::text;
 use clap::ValueEnum;
 use serde::Serialize;
 
-/// `-o`: the JSON is a superset of the table.
+/// An output format that every subcommand supports. The JSON is a superset of the table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Aligned columns.
@@ -39,10 +39,10 @@ pub enum Output {
 }
 
 impl Output {
-    /// The format of a verb that knows no others.
+    /// Returns the format for a subcommand that supports only tables and JSON.
     ///
     /// # Errors
-    /// Exit code 2 for a format that belongs to another verb.
+    /// Exit code 2 for a format specific to another subcommand.
     pub fn format(self) -> Result<Format, Failure> {
         match self {
             Output::Table => Ok(Format::Table),
@@ -59,9 +59,8 @@ impl Output {
         }
     }
 
-    /// How errors are printed.
     #[must_use]
-    pub fn of_errors(self) -> Format {
+    pub fn error_format(self) -> Format {
         match self {
             Output::Json => Format::Json,
             Output::Table | Output::Junit | Output::Github | Output::Sarif | Output::Csv => {
@@ -71,37 +70,37 @@ impl Output {
     }
 }
 
-/// Writes lines to stdout, see [`raw`]; what is no text in them is shown as text.
+/// Writes lines to stdout with control characters escaped. See [`raw`] for write errors.
 pub fn line(text: &str) {
-    put(&[&text::sanitize_lines(text), "\n"]);
+    write_parts(&[&text::sanitize_lines(text), "\n"]);
 }
 
-/// Writes a document to stdout as it is.
+/// Writes `text` to stdout unescaped.
 ///
-/// A reader that went away (`| head`) is not an error of ours: the verb ends what it does and keeps
-/// its exit code. Anything else that fails (a full disk) is said once on stderr, and the process
-/// ends with exit code 1, see [`ending`].
+/// A broken pipe (`| head`) is not an error: the subcommand finishes and keeps its exit code. Any other
+/// failure, such as a full disk, is reported once on stderr and makes the process exit with 1 (see
+/// [`exit_code`]).
 pub fn raw(text: &str) {
-    put(&[text]);
+    write_parts(&[text]);
 }
 
-/// What became of stdout.
+/// State of stdout: one of the constants below.
 static STDOUT: AtomicU8 = AtomicU8::new(OPEN);
 const OPEN: u8 = 0;
-const NOBODY_READS: u8 = 1;
+const BROKEN_PIPE: u8 = 1;
 const FAILED: u8 = 2;
 
-fn put(parts: &[&str]) {
+fn write_parts(parts: &[&str]) {
     if STDOUT.load(Relaxed) != OPEN {
         return;
     }
     let mut out = io::stdout().lock();
-    let mut written = parts.iter().try_for_each(|part| out.write_all(part.as_bytes()));
-    written = written.and_then(|()| out.flush());
-    match written {
+    let mut result = parts.iter().try_for_each(|part| out.write_all(part.as_bytes()));
+    result = result.and_then(|()| out.flush());
+    match result {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-            STDOUT.store(NOBODY_READS, Relaxed);
+            STDOUT.store(BROKEN_PIPE, Relaxed);
         }
         Err(error) => {
             STDOUT.store(FAILED, Relaxed);
@@ -110,18 +109,18 @@ fn put(parts: &[&str]) {
     }
 }
 
-/// Whether what is printed still reaches anybody; verbs that follow something end when not.
-pub fn is_read() -> bool {
+/// Returns whether stdout is still writable. Streaming subcommands stop once it is not.
+pub fn is_open() -> bool {
     STDOUT.load(Relaxed) == OPEN
 }
 
-/// The exit code of a verb that ended with `exit`: what could not be printed was not done.
-pub fn ending(exit: Exit) -> Exit {
+/// Returns `exit`, or exit code 1 if a write to stdout has failed.
+pub fn exit_code(exit: Exit) -> Exit {
     if STDOUT.load(Relaxed) == FAILED { Exit::Internal } else { exit }
 }
 
-/// Writes a line to stdout for verbs that run on: a reader that went away must not end them.
-pub fn offer(text: &str) {
+/// Writes a line to stdout and ignores errors, so that a closed pipe cannot stop a server.
+pub fn log_line(text: &str) {
     let mut out = io::stdout().lock();
     let _ = out
         .write_all(text::sanitize_lines(text).as_bytes())
@@ -144,21 +143,21 @@ pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes a document of any size to stdout in pieces, escaped as by [`line()`]. Each write must be whole
-/// characters and colour sequences. Writes fail once nobody reads, which ends the producer early.
+/// A chunked stdout writer for documents of any size, escaped as by [`line()`]. A write must not split a
+/// character or color sequence. Writes fail once stdout is closed, which stops the producer early.
 #[derive(Default)]
 pub struct Stream(Vec<u8>);
 
 impl Stream {
-    const PIECE_BYTES: usize = 64 << 10;
+    const CHUNK_BYTES: usize = 64 << 10;
 
-    /// Writes the rest. `written` is the producer's result.
+    /// Flushes the buffer. `result` is the producer's result.
     ///
     /// # Errors
-    /// If the producer failed for another reason than the state of stdout, which [`raw`] handles.
-    pub fn finish(mut self, written: io::Result<()>) -> Result<(), Failure> {
-        match written.and_then(|()| self.flush()) {
-            Err(error) if is_read() => {
+    /// Fails if the producer failed. Errors of stdout itself are handled by [`raw`].
+    pub fn finish(mut self, result: io::Result<()>) -> Result<(), Failure> {
+        match result.and_then(|()| self.flush()) {
+            Err(error) if is_open() => {
                 Err(Failure::internal(format!("cannot encode the output: {error}")))
             }
             _ => Ok(()),
@@ -169,7 +168,7 @@ impl Stream {
 impl io::Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.extend_from_slice(bytes);
-        if self.0.len() >= Stream::PIECE_BYTES {
+        if self.0.len() >= Stream::CHUNK_BYTES {
             self.flush()?;
         }
         Ok(bytes.len())
@@ -178,11 +177,11 @@ impl io::Write for Stream {
     fn flush(&mut self) -> io::Result<()> {
         raw(&text::sanitize_lines(&String::from_utf8_lossy(&self.0)));
         self.0.clear();
-        if is_read() { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
+        if is_open() { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     }
 }
 
-/// Prints the error of a verb: JSON on stdout with `-o json`, else text on stderr.
+/// Prints a subcommand's error: JSON on stdout with `-o json`, otherwise text on stderr.
 pub fn failure(format: Format, failure: &Failure) {
     match format {
         Format::Json => line(&failure.to_json()),
@@ -190,11 +189,12 @@ pub fn failure(format: Format, failure: &Failure) {
     }
 }
 
-/// Rows in aligned columns, two spaces apart, without trailing blanks. What people wrote stays in its cell.
+/// Aligns rows in columns two spaces apart, without trailing whitespace. Cells are escaped, so user input
+/// cannot break the layout.
 pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let shown =
+    let escape =
         |row: &Vec<String>| row.iter().map(|cell| text::sanitize(cell).into_owned()).collect();
-    let rows: Vec<Vec<String>> = rows.iter().map(shown).collect();
+    let rows: Vec<Vec<String>> = rows.iter().map(escape).collect();
     let mut widths: Vec<usize> = head.iter().map(|cell| text::width(cell)).collect();
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -204,14 +204,14 @@ pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let mut text = String::new();
     let first: Vec<String> = head.iter().map(|cell| (*cell).to_owned()).collect();
     for row in std::iter::once(&first).chain(&rows) {
-        let mut shown = String::new();
+        let mut line = String::new();
         for (width, cell) in widths.iter().zip(row) {
-            shown += &text::padded(cell, width + 2);
+            line += &text::padded(cell, width + 2);
         }
         if !text.is_empty() {
             text.push('\n');
         }
-        text.push_str(shown.trim_end());
+        text.push_str(line.trim_end());
     }
     text
 }

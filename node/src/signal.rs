@@ -5,8 +5,8 @@ use std::io::IsTerminal as _;
 use cairn_types::failure::Failure;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Waits for SIGINT (Ctrl-C), SIGTERM (a supervisor) or SIGHUP (the terminal is gone). A SIGHUP that
-/// was ignored when the process began stays so: `nohup` asks for that.
+/// A listener for SIGINT, SIGTERM and SIGHUP. If SIGHUP was ignored at startup, as under `nohup`, it stays
+/// ignored.
 #[derive(Debug)]
 pub struct Stop {
     interrupt: Signal,
@@ -15,30 +15,27 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// Takes over these signals: from here on they no longer end the process by themselves.
-    ///
-    /// # Errors
-    /// When the system refuses.
+    /// Installs the handlers, after which these signals no longer terminate the process.
     pub fn install() -> Result<Stop, Failure> {
-        let taken = |kind| {
+        let listen = |kind| {
             signal(kind).map_err(|error| {
                 Failure::internal(format!("cannot install signal handlers: {error}"))
             })
         };
         Ok(Stop {
-            interrupt: taken(SignalKind::interrupt())?,
-            terminate: taken(SignalKind::terminate())?,
-            hangup: if ignores_hangup() { None } else { Some(taken(SignalKind::hangup())?) },
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+            hangup: if ignores_hangup() { None } else { Some(listen(SignalKind::hangup())?) },
         })
     }
 
-    /// SIGHUP, for a service that reads its files again then: it no longer asks to end. `None` where it
-    /// is ignored, and in a terminal, where it says that the terminal is gone.
+    /// Takes SIGHUP for use as a reload signal, so that it no longer requests shutdown. Returns `None` if
+    /// SIGHUP is ignored, or on a terminal, where it means that the terminal was closed.
     pub fn take_hangup(&mut self) -> Option<Signal> {
         if std::io::stdin().is_terminal() { None } else { self.hangup.take() }
     }
 
-    /// Completes at the first of them.
+    /// Resolves on the first shutdown signal.
     pub async fn requested(&mut self) {
         let hangup = async {
             match &mut self.hangup {
@@ -54,12 +51,12 @@ impl Stop {
     }
 }
 
-/// Whether whoever started this process had it ignore SIGHUP.
+/// Returns whether this process inherited SIGHUP as ignored.
 fn ignores_hangup() -> bool {
     std::fs::read_to_string("/proc/self/status").is_ok_and(|status| ignored(&status, 1))
 }
 
-/// Whether a signal is in the mask of ignored ones: see `proc_pid_status(5)`.
+/// Returns whether `signal` is in the `SigIgn` mask; see `proc_pid_status(5)`.
 fn ignored(status: &str, signal: u32) -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
@@ -71,7 +68,7 @@ mod tests {
     use super::ignored;
 
     #[test]
-    fn the_mask_of_ignored_signals_is_read() {
+    fn parses_the_ignored_signal_mask() {
         for (mask, expected) in [("0000000000000001", true), ("0000000000001006", false)] {
             let status = format!("Name:\tcairn\nSigBlk:\t0000000000000001\nSigIgn:\t{mask}\n");
             assert_eq!(ignored(&status, 1), expected, "{mask}");

@@ -1,4 +1,4 @@
-//! The embedded coordinator passes the suite, and its directory survives what it should.
+//! Conformance and durability tests of the embedded coordinator.
 //!
 //! This is a test binary of its own because it releases a file lock and takes it again. A process
 //! that another test is spawning holds a copy of every descriptor, and so the lock, until it execs.
@@ -22,7 +22,7 @@ async fn in_memory_passes_the_suite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_a_directory_passes_the_suite() {
+async fn on_disk_passes_the_suite() {
     let directory = tempfile::tempdir().unwrap();
     let spaces: Mutex<BTreeMap<String, Arc<Embedded>>> = Mutex::default();
     suite(&|space| {
@@ -36,7 +36,7 @@ async fn with_a_directory_passes_the_suite() {
 #[tokio::test]
 async fn a_restart_keeps_versions_channels_and_terms() {
     let directory = tempfile::tempdir().unwrap();
-    let leads = |event| match event {
+    let leader_term = |event| match event {
         Leadership::Leader { term } => Some(term),
         _ => None,
     };
@@ -44,7 +44,7 @@ async fn a_restart_keeps_versions_channels_and_terms() {
         let store = Embedded::open(directory.path()).unwrap();
         store.register_version(version("hunt", "1.0.0", b"a")).await.unwrap();
         let revision = store.propose("hunt/prod", None, record(1, "x")).await.unwrap();
-        let term = until(&mut store.campaign("one".to_owned()), "leads", leads).await;
+        let term = until(&mut store.campaign("one".to_owned()), "leads", leader_term).await;
         (revision, term)
     };
     let store = Embedded::open(directory.path()).unwrap();
@@ -52,25 +52,25 @@ async fn a_restart_keeps_versions_channels_and_terms() {
     assert_eq!(found, Ok(Some((record(1, "x"), revision))));
     let again = store.register_version(version("hunt", "1.0.0", b"b")).await;
     assert!(matches!(again, Ok(Registered::Conflict { .. })), "{again:?}");
-    let next = until(&mut store.campaign("one".to_owned()), "leads again", leads).await;
+    let next = until(&mut store.campaign("one".to_owned()), "leads again", leader_term).await;
     assert!(next > term, "term {next} after {term}");
 }
 
 #[tokio::test]
-async fn a_failed_write_is_not_answered_as_done_and_stops_the_store() {
+async fn failed_write_returns_an_error_and_makes_the_store_read_only() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("store");
     let store = Embedded::open(&path).unwrap();
     let first = store.propose("hunt/prod", None, record(1, "x")).await.unwrap();
-    // A directory where the temporary file goes: creating the file fails.
+    // A directory at the temporary file's path makes the write fail.
     std::fs::create_dir(path.join("coordinator.state.new")).unwrap();
     let failed = store.propose("hunt/prod", Some(first), record(2, "x")).await;
     assert!(matches!(failed, Err(CoordinatorError::Storage { .. })), "{failed:?}");
-    // Reads go on with what is surely on disk; writes wait for a restart.
+    // Reads return the last durable state; writes fail until a restart.
     assert_eq!(store.channel("hunt/prod").await, Ok(Some((record(1, "x"), first))));
     std::fs::remove_dir(path.join("coordinator.state.new")).unwrap();
-    let still = store.propose("hunt/prod", Some(first), record(2, "x")).await;
-    assert!(matches!(still, Err(CoordinatorError::Storage { .. })), "{still:?}");
+    let retried = store.propose("hunt/prod", Some(first), record(2, "x")).await;
+    assert!(matches!(retried, Err(CoordinatorError::Storage { .. })), "{retried:?}");
     drop(store);
     let store = Embedded::open(&path).unwrap();
     assert_eq!(store.channel("hunt/prod").await, Ok(Some((record(1, "x"), first))));

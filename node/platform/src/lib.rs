@@ -18,16 +18,16 @@ pub use unix::*;
 #[cfg(windows)]
 pub use windows::*;
 
-/// Permissions that stand in the way of an operation, in the platform's terms.
+/// Permissions that block an operation, described in the platform's terms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadPermissions {
     /// A phrase that follows the file's name, such as "has mode 0644".
     pub found: String,
-    /// The command that corrects them.
+    /// The command that corrects the permissions.
     pub fix: String,
 }
 
-/// A path with `/` between its components, as rule files, URIs and CI systems write it.
+/// Formats a path with `/` separators, as used by rule files, URIs and CI systems.
 #[must_use]
 pub fn with_slashes(path: &Path) -> String {
     path.to_string_lossy().replace(MAIN_SEPARATOR, "/")

@@ -20,47 +20,48 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Whether other users have access to a secret, which was opened from `path`.
+/// Checks whether other users can access the secret `file`, which was opened from `path`.
 ///
-/// Kubernetes mounts a secret as root's and lets a pod read it through its group (`fsGroup`), so the group
-/// may read a file that another user owns.
+/// Kubernetes mounts secrets as owned by root and grants the pod group access (`fsGroup`), so a file that
+/// another user owns may be group-readable.
 pub fn exposed_secret(file: &File, path: &Path) -> io::Result<Option<BadPermissions>> {
-    let about = file.metadata()?;
-    let forbidden = if about.uid() == geteuid().as_raw() { 0o077 } else { 0o037 };
-    Ok((about.mode() & forbidden != 0).then(|| bad_mode(&about, "600", path)))
+    let meta = file.metadata()?;
+    let forbidden = if meta.uid() == geteuid().as_raw() { 0o077 } else { 0o037 };
+    Ok((meta.mode() & forbidden != 0).then(|| bad_mode(&meta, "600", path)))
 }
 
 /// Whether other users can replace the files of a directory.
 pub fn exposed_dir(path: &Path) -> io::Result<Option<BadPermissions>> {
-    let about = fs::metadata(path)?;
+    let meta = fs::metadata(path)?;
     // A Kubernetes secret always has mode 1777, and is mounted read-only.
     let is_read_only =
         statvfs(path).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY));
-    Ok((about.mode() & 0o022 != 0 && !is_read_only).then(|| bad_mode(&about, "go-w", path)))
+    Ok((meta.mode() & 0o022 != 0 && !is_read_only).then(|| bad_mode(&meta, "go-w", path)))
 }
 
-fn bad_mode(about: &Metadata, wanted: &str, path: &Path) -> BadPermissions {
+fn bad_mode(meta: &Metadata, mode: &str, path: &Path) -> BadPermissions {
     BadPermissions {
-        found: format!("has mode {:04o}", about.mode() & 0o777),
-        fix: format!("chmod {wanted} {}", path.display()),
+        found: format!("has mode {:04o}", meta.mode() & 0o777),
+        fix: format!("chmod {mode} {}", path.display()),
     }
 }
 
 /// Whether a file is marked read-only.
-pub fn read_only(about: &Metadata) -> Option<BadPermissions> {
-    about.permissions().readonly().then(|| BadPermissions {
-        found: format!("is read-only, mode {:03o}", about.mode() & 0o777),
+pub fn read_only(meta: &Metadata) -> Option<BadPermissions> {
+    meta.permissions().readonly().then(|| BadPermissions {
+        found: format!("is read-only, mode {:03o}", meta.mode() & 0o777),
         fix: "chmod u+w".to_owned(),
     })
 }
 
-/// Gives a new file the owner of the one that it will replace. Set permissions afterwards: this clears some.
+/// Copies the owner of a replaced file to its replacement. Set permissions afterwards: `chown` clears some
+/// bits.
 ///
 /// # Errors
 /// The message is a phrase that follows the file's name.
 pub fn copy_owner(old: &Metadata, new: &File) -> io::Result<()> {
     let (user, group) = (old.uid(), old.gid());
-    if new.metadata().is_ok_and(|made| (made.uid(), made.gid()) == (user, group)) {
+    if new.metadata().is_ok_and(|created| (created.uid(), created.gid()) == (user, group)) {
         return Ok(());
     }
     fchown(new, Some(user), Some(group)).map_err(|error| {
@@ -76,10 +77,10 @@ pub fn link_count(path: &Path) -> io::Result<u64> {
 
 /// The device and inode of the file or directory that a path resolves to.
 pub fn file_id(path: &Path) -> io::Result<(u64, u64)> {
-    fs::metadata(path).map(|about| (about.dev(), about.ino()))
+    fs::metadata(path).map(|meta| (meta.dev(), meta.ino()))
 }
 
-/// Makes the names in a directory durable.
+/// Flushes a directory's entries to disk.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -89,20 +90,20 @@ pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 
-/// Takes a directory's advisory lock until the result is dropped; `None` if it is taken.
+/// Holds a directory's advisory lock until the result is dropped. Returns `None` if it is already locked.
 pub fn try_lock_dir(path: &Path) -> io::Result<Option<File>> {
-    let held = File::open(path)?;
-    match held.try_lock() {
+    let dir = File::open(path)?;
+    match dir.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),
         // On a file system without locks, replacement is still atomic and concurrent changes are rare.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(held)),
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(dir)),
     }
 }
 
-/// The user's name according to the environment, or else the user's number.
+/// Returns the user name from the environment, or else the UID.
 pub fn user_name() -> String {
-    let named = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let name = ["USER", "LOGNAME"].into_iter().find_map(named);
+    let from_env = |name| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let name = ["USER", "LOGNAME"].into_iter().find_map(from_env);
     name.unwrap_or_else(|| format!("uid {}", geteuid().as_raw()))
 }
 

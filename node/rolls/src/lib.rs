@@ -15,7 +15,7 @@ use cairn_sdk::ImageBytes;
 /// Runs [`sim::players`] on an image.
 ///
 /// # Errors
-/// If a roll fails. The tally then holds the rolls before it.
+/// If a roll fails. The tally then holds the preceding rolls.
 #[inline(never)]
 pub fn players(
     image: &Image<ImageBytes>,

@@ -50,12 +50,12 @@ struct Report<'a> {
     findings: &'a [Finding],
 }
 
-/// Compares and prints.
+/// Runs `cairn breaking`.
 ///
 /// # Errors
-/// Exit code 3 for rules that do not hold, 2 when there is nothing to read.
+/// Exit code 3 for invalid rules, 2 for missing input.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let (old, new) = (Version::at(&args.old)?, Version::at(&args.new)?);
+    let (old, new) = (Version::open(&args.old)?, Version::open(&args.new)?);
     let findings = compare_all(&old.contents, &new.contents)
         .map_err(|error| Failure::internal(format!("cannot compare the versions: {error}")))?;
     let count = findings.len();

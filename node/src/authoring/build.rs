@@ -21,7 +21,7 @@ use cairn_types::failure::Failure;
 use cairn_types::text::plural;
 use serde::Serialize;
 
-use super::compile::Judged;
+use super::compile::Compilation;
 use super::follow::follow;
 use super::local;
 use crate::flags::KeyArgs;
@@ -32,7 +32,7 @@ const EXAMPLES: &str = "Examples:
   cairn build rules/ --version 1.4.2 --out hunt-1.4.2.bundle  # write a bundle to publish later
   cairn build rules/ --watch --out hunt.bundle                # rebuild on save for a running game";
 
-/// The kind that the report gives a chunk of content.
+/// The `kind` reported for content chunks.
 const CONTENT: &str = "content";
 
 /// Compile rules to a reproducible bundle
@@ -78,19 +78,19 @@ struct Fragment {
     bytes: u32,
 }
 
-/// Compiles, and writes the file when one is named.
+/// Runs `cairn build`.
 ///
 /// # Errors
-/// Exit code 3 with every finding.
+/// Exit code 3 for compile errors.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     check_version(&args.version)?;
     if let Some(out) = args.out.as_deref().filter(|_| args.watch) {
         return watch(args, out, format);
     }
     let started = Instant::now();
-    let judged = local::judged(&args.rules)?;
-    check_out(args, &judged)?;
-    let built = local::bundle(&args.rules, judged, &args.version, &args.revision)?;
+    let compiled = local::check(&args.rules)?;
+    check_out(args, &compiled)?;
+    let built = local::bundle(&args.rules, compiled, &args.version, &args.revision)?;
     let key = publisher_key(args)?;
     finish(args, built, key.as_ref(), started, format, |path, bytes| fs::write(path, bytes))
 }
@@ -102,12 +102,12 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
         return Err(Failure::usage(format!("{} is not a regular file", out.display()))
             .hint("pass --out the name of the bundle file"));
     }
-    follow(&args.rules, cairn_sources::read, Options::default(), |judged, started| {
-        if let Ok(judged) = &judged {
-            check_out(args, judged)?;
+    follow(&args.rules, cairn_sources::read, Options::default(), |compiled, started| {
+        if let Ok(compiled) = &compiled {
+            check_out(args, compiled)?;
         }
-        let bundle = |judged| local::bundle(&args.rules, judged, &args.version, &args.revision);
-        match judged.and_then(bundle) {
+        let bundle = |compiled| local::bundle(&args.rules, compiled, &args.version, &args.revision);
+        match compiled.and_then(bundle) {
             Ok(built) => {
                 finish(args, built, key.as_ref(), started, format, write_atomically).map(drop)
             }
@@ -119,11 +119,11 @@ fn watch(args: &Args, out: &Path, format: Format) -> Result<Exit, Failure> {
     })
 }
 
-/// Refuses an output that is also an input. It would destroy a source, or make each bundle carry the last one.
-fn check_out(args: &Args, judged: &Judged) -> Result<(), Failure> {
+/// Rejects an output that is also an input: it would overwrite a source, or embed each bundle in the next.
+fn check_out(args: &Args, compiled: &Compilation) -> Result<(), Failure> {
     let Some(out) = &args.out else { return Ok(()) };
     let real = fs::canonicalize(out).unwrap_or_else(|_| out.clone());
-    let mut inputs = judged.inputs.paths().chain(judged.inputs.plain_files());
+    let mut inputs = compiled.inputs.paths().chain(compiled.inputs.plain_files());
     if cairn_sources::is_ours(&real) || inputs.any(|path| path == real) {
         return Err(Failure::usage(format!(
             "--out {} names an input of a rule set",
@@ -134,14 +134,14 @@ fn check_out(args: &Args, judged: &Judged) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Replaces a file, or the target of a link, so that a reader sees the old bytes or the new ones.
+/// Atomically replaces a file, or the target of a symlink.
 fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
     let folder = path.parent().unwrap_or(&path);
-    // With the usual permissions, because the game may run as another user.
-    let mut draft = tempfile::Builder::new().make_in(folder, |path| File::create_new(path))?;
-    draft.write_all(bytes)?;
-    cairn_platform::rename_over(&draft.into_temp_path(), &path)
+    // Use default permissions, because the game may run as another user.
+    let mut temp = tempfile::Builder::new().make_in(folder, |path| File::create_new(path))?;
+    temp.write_all(bytes)?;
+    cairn_platform::rename_over(&temp.into_temp_path(), &path)
 }
 
 fn publisher_key(args: &Args) -> Result<Option<SecretKey>, Failure> {
@@ -228,10 +228,7 @@ fn finish(
     Ok(Exit::Ok)
 }
 
-/// Refuses a version that is not one before any work is done.
-///
-/// # Errors
-/// Exit code 2.
+/// Fails with exit code 2 unless `version` is a semantic version.
 pub fn check_version(version: &str) -> Result<(), Failure> {
     if cairn_ruleset::manifest::version_is_valid(version) {
         return Ok(());

@@ -63,19 +63,19 @@ struct Report<'a> {
     calendar: &'a Calendar,
 }
 
-/// Lists and prints.
+/// Runs `cairn calendar`.
 ///
 /// # Errors
-/// Exit code 2 for a period or a timer that does not exist, 3 for rules that do not hold.
+/// Exit code 2 for an invalid period or an unknown timer, 3 for invalid rules.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let wrong = |error: PeriodError| {
+    let invalid = |error: PeriodError| {
         let hint = match &error {
-            PeriodError::Zone { zone } => near_zone(zone),
+            PeriodError::Zone { zone } => zone_hint(zone),
             _ => "example: --from 2026-12-01 --to 2026-12-31".to_owned(),
         };
         Failure::usage(error.to_string()).hint(hint)
     };
-    let mut contents = Version::at(&args.rules)?.contents;
+    let mut contents = Version::open(&args.rules)?.contents;
     if let Some(unknown) =
         args.timer.iter().find(|name| !contents.timers.iter().any(|timer| timer.name == **name))
     {
@@ -84,13 +84,13 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             .hint(suggest::hint(unknown, known)));
     }
     contents.timers.retain(|timer| args.timer.is_empty() || args.timer.contains(&timer.name));
-    let zone_name = args.zone.as_deref().unwrap_or_else(|| own_zone(&contents.timers));
-    let zone = TimeZone::named(zone_name).map_err(wrong)?;
+    let zone_name = args.zone.as_deref().unwrap_or_else(|| default_zone(&contents.timers));
+    let zone = TimeZone::named(zone_name).map_err(invalid)?;
     let (from_ms, to_ms) =
-        (zone.first(&args.from).map_err(wrong)?, zone.last(&args.to).map_err(wrong)?);
-    let calendar = calendar(&contents, from_ms, to_ms).map_err(wrong)?;
+        (zone.first(&args.from).map_err(invalid)?, zone.last(&args.to).map_err(invalid)?);
+    let calendar = calendar(&contents, from_ms, to_ms).map_err(invalid)?;
     if args.ics {
-        // Stamped with the period, not with the clock: equal calendars are equal files.
+        // Use the start of the period as the timestamp, so that the output is reproducible.
         output::raw(&document(&contents, &calendar, from_ms));
         warn(&calendar, zone);
         return Ok(Exit::Ok);
@@ -115,8 +115,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The one zone in which timers are planned that have any, or UTC.
-fn own_zone(timers: &[TimerDef]) -> &str {
+/// Returns the time zone that all cron timers share, or else UTC.
+fn default_zone(timers: &[TimerDef]) -> &str {
     let mut zones = timers.iter().filter_map(|timer| match &timer.schedule {
         Schedule::Cron { zone, .. } => Some(zone.as_str()),
         Schedule::Every { .. } => None,
@@ -125,11 +125,11 @@ fn own_zone(timers: &[TimerDef]) -> &str {
     if zones.all(|zone| zone == first) { first } else { "UTC" }
 }
 
-/// The zone that was probably meant: that of the city or the abbreviation, or the nearest.
-fn near_zone(written: &str) -> String {
-    let near = match schedule::zone_of(written) {
-        None if schedule::is_short_zone(written) => None,
-        None => suggest::nearest_by_edits(written, schedule::zone_names()),
+/// Suggests a time zone by city, abbreviation or edit distance.
+fn zone_hint(input: &str) -> String {
+    let near = match schedule::zone_of(input) {
+        None if schedule::is_short_zone(input) => None,
+        None => suggest::nearest_by_edits(input, schedule::zone_names()),
         known => known,
     };
     match near {
@@ -143,12 +143,12 @@ fn show(calendar: &Calendar, zone: TimeZone) -> String {
         .windows
         .iter()
         .map(|window| {
-            let lasts = window.end_ms - window.start_ms;
-            let (until, lasts) = match lasts {
+            let duration = window.end_ms - window.start_ms;
+            let (until, duration) = match duration {
                 0 => ("-".to_owned(), "an instant".to_owned()),
-                lasts => (zone.text(window.end_ms), duration_text(lasts)),
+                duration => (zone.text(window.end_ms), duration_text(duration)),
             };
-            vec![zone.text(window.start_ms), until, lasts, window.timer.clone()]
+            vec![zone.text(window.start_ms), until, duration, window.timer.clone()]
         })
         .collect();
     let mut text = match rows.is_empty() {
@@ -159,10 +159,10 @@ fn show(calendar: &Calendar, zone: TimeZone) -> String {
         .overlaps
         .iter()
         .map(|overlap| {
-            let lasts = duration_text(overlap.end_ms - overlap.start_ms);
+            let duration = duration_text(overlap.end_ms - overlap.start_ms);
             let (a, b) = &overlap.timers;
             let both = if a == b { format!("{a} twice") } else { format!("{a} and {b}") };
-            vec![zone.text(overlap.start_ms), zone.text(overlap.end_ms), lasts, both]
+            vec![zone.text(overlap.start_ms), zone.text(overlap.end_ms), duration, both]
         })
         .collect();
     if !rows.is_empty() {
@@ -180,7 +180,7 @@ fn show(calendar: &Calendar, zone: TimeZone) -> String {
     text
 }
 
-/// Says what the lists leave out.
+/// Warns about truncated lists.
 fn warn(calendar: &Calendar, zone: TimeZone) {
     for (timer, at) in &calendar.cut {
         output::note(&format!(

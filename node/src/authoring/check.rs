@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::cost::{self, CostReport};
 use super::local;
-use crate::authoring::compile::{self, Judged};
+use crate::authoring::compile::{self, Compilation};
 use crate::authoring::diagnostics::{self, Tally};
 use crate::authoring::{github, sarif};
 use crate::output::{self, Output};
@@ -50,9 +50,10 @@ struct Report {
     #[serde(flatten)]
     tally: Tally,
     findings: Vec<Finding>,
-    /// Files that look like rules and are not read.
+    /// Files that look like rule files but are not compiled.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    overlooked: Vec<Unread>,
+    #[serde(rename = "overlooked")]
+    ignored: Vec<IgnoredFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
     summary: Option<Summary>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -60,13 +61,13 @@ struct Report {
 }
 
 #[derive(Serialize)]
-struct Unread {
+struct IgnoredFile {
     file: String,
     message: String,
     hint: String,
 }
 
-/// What a sound rule set holds.
+/// Declaration counts of a valid rule set.
 #[derive(Serialize)]
 struct Summary {
     ruleset: String,
@@ -76,13 +77,13 @@ struct Summary {
     params: usize,
     tables: usize,
     timers: usize,
-    /// Cases of tests.
+    /// Number of test cases.
     cases: usize,
     plain_files: usize,
     data_tables: usize,
 }
 
-/// Prints the findings; exit code 3 when one is an error, or a warning that is denied.
+/// Runs `cairn check`. Returns exit code 3 for errors, and for warnings with `--deny-warnings`.
 ///
 /// # Errors
 /// When the files cannot be read.
@@ -92,21 +93,21 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
     let found = cairn_sources::find(&args.rules, Which::RulesAndTests)
         .map_err(|error| local::unreadable(&args.rules, &error))?;
-    let mut places: BTreeMap<String, PathBuf> =
+    let mut paths: BTreeMap<String, PathBuf> =
         found.iter().map(|found| (found.source.name.clone(), found.path.clone())).collect();
-    let read = found.into_iter().map(|found| found.source).collect();
-    let judged = compile::judge_at(&args.rules, read, Options::CASES);
+    let sources = found.into_iter().map(|found| found.source).collect();
+    let compiled = compile::check_at(&args.rules, sources, Options::CASES);
     if let Ok(base) = cairn_sources::base(&args.rules) {
-        let problems = judged.diagnostics.iter().filter_map(|found| judged.problems.of(found));
-        let place = |file: &String| (file.clone(), cairn_sources::import_path(&base, file));
-        places.extend(problems.map(|problem| place(&problem.file)));
+        let problems = compiled.diagnostics.iter().filter_map(|found| compiled.problems.of(found));
+        let path_entry = |file: &String| (file.clone(), cairn_sources::import_path(&base, file));
+        paths.extend(problems.map(|problem| path_entry(&problem.file)));
     }
-    let overlooked = judged.inputs.overlooked(&args.rules, &judged.sources);
-    local::overlooked(&overlooked);
-    let mut tally = Tally::of(&judged.diagnostics);
-    tally.warnings += overlooked.len();
-    let (params, data_tables, plain_files) = counts(&args.rules, &judged)?;
-    let summary = judged.program.as_ref().map(|program| Summary {
+    let ignored = compiled.inputs.overlooked(&args.rules, &compiled.sources);
+    local::warn_ignored(&ignored);
+    let mut tally = Tally::of(&compiled.diagnostics);
+    tally.warnings += ignored.len();
+    let (params, data_tables, plain_files) = counts(&args.rules, &compiled)?;
+    let summary = compiled.program.as_ref().map(|program| Summary {
         ruleset: program.ruleset.clone(),
         context: program.context.clone(),
         rules: program.fragments.iter().map(|fragment| fragment.rules.len()).sum(),
@@ -114,31 +115,31 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         params: program.params.len() + params,
         tables: program.tables.len(),
         timers: program.timers.len(),
-        cases: judged.cases.len(),
+        cases: compiled.cases.len(),
         plain_files,
         data_tables,
     });
-    let files = judged.sources.len();
-    let cost = judged.program.as_ref().map(Cost::of);
+    let files = compiled.sources.len();
+    let cost = compiled.program.as_ref().map(Cost::of);
     match output {
         Output::Json => {
             let findings =
-                diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems);
+                diagnostics::findings(&compiled.sources, &compiled.diagnostics, &compiled.problems);
             let cost = cost.as_ref().map(CostReport::of);
-            let unread = |one: &Overlooked| Unread {
+            let to_json = |one: &Overlooked| IgnoredFile {
                 file: one.name.clone(),
                 message: one.to_string(),
                 hint: one.hint(),
             };
-            let overlooked = overlooked.iter().map(unread).collect();
-            output::json(&Report { files, tally, findings, overlooked, summary, cost })?;
+            let ignored = ignored.iter().map(to_json).collect();
+            output::json(&Report { files, tally, findings, ignored, summary, cost })?;
         }
         Output::Github => {
             let lines = github::annotations(
-                &places,
-                &judged.sources,
-                &judged.diagnostics,
-                &judged.problems,
+                &paths,
+                &compiled.sources,
+                &compiled.diagnostics,
+                &compiled.problems,
             );
             if !lines.is_empty() {
                 output::line(&lines);
@@ -147,21 +148,25 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         }
         Output::Sarif => {
             output::json(&sarif::document(
-                &places,
-                &judged.sources,
-                &judged.diagnostics,
-                &judged.problems,
+                &paths,
+                &compiled.sources,
+                &compiled.diagnostics,
+                &compiled.problems,
             ))?;
         }
         Output::Table | Output::Junit | Output::Csv => {
             let colour = diagnostics::colour_on_stdout();
-            let text =
-                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
+            let text = diagnostics::render(
+                &compiled.sources,
+                &compiled.diagnostics,
+                &compiled.problems,
+                colour,
+            );
             if !text.is_empty() {
                 output::line(&text);
                 output::line("");
             }
-            let holds = summary.map_or_else(String::new, |summary| {
+            let contents = summary.map_or_else(String::new, |summary| {
                 let content: String =
                     [(summary.data_tables, "data table"), (summary.plain_files, "plain file")]
                         .iter()
@@ -179,7 +184,7 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
                     plural(summary.cases, "test case")
                 )
             });
-            output::line(&format!("{} in {}{holds}", tally.show(), plural(files, "file")));
+            output::line(&format!("{} in {}{contents}", tally.show(), plural(files, "file")));
             if let Some(cost) = &cost {
                 output::line(&cost::summary(cost));
                 if args.cost {
@@ -187,7 +192,7 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
                     output::line(&cost::table(cost));
                 }
             }
-            if let Some(explain) = diagnostics::explain(&judged.diagnostics) {
+            if let Some(explain) = diagnostics::explain(&compiled.diagnostics) {
                 output::line(&explain);
             }
         }
@@ -198,13 +203,13 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
 
 /// Counts the parameters, data tables and files of the content. Building the bundle for that also shows
 /// whether rules and content fit into one version.
-fn counts(rules: &Path, judged: &Judged) -> Result<(usize, usize, usize), Failure> {
-    let Some(program) = judged.program.as_ref().filter(|_| !judged.content.is_empty()) else {
+fn counts(rules: &Path, compiled: &Compilation) -> Result<(usize, usize, usize), Failure> {
+    let Some(program) = compiled.program.as_ref().filter(|_| !compiled.content.is_empty()) else {
         return Ok((0, 0, 0));
     };
     let built = compile::bundle(program, "0.0.0", "")
-        .and_then(|built| compile::with_content(built, &judged.content))
-        .map_err(|error| local::refused(rules, &error.into()))?;
+        .and_then(|built| compile::with_content(built, &compiled.content))
+        .map_err(|error| local::compile_failure(rules, &error.into()))?;
     let internal = |error: image::ImageError| Failure::internal(error.to_string());
     let bytes = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
     let image = Image::open(bytes.map_err(internal)?).map_err(internal)?;

@@ -92,22 +92,22 @@ struct Report<'a> {
     source: Option<&'a str>,
 }
 
-/// Generates, and writes the file when one is named.
+/// Runs `cairn codegen`.
 ///
 /// # Errors
-/// Exit code 3 for rules that do not hold and for a file that is out of date, 1 when it cannot be
-/// written, 2 for an invalid Java name.
+/// Exit code 3 for invalid rules or an outdated file, 1 for a write error, 2 for an invalid Java name.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let contents = Version::at(&args.rules)?.contents;
+    let contents = Version::open(&args.rules)?.contents;
     let source = source(args, &contents)?;
     let schema = schema_hash(&contents).to_string();
     let mut current = None;
     if let Some(path) = &args.out {
         if args.check {
-            // A file that cannot be read is not current either; one much larger is not ours.
-            let stands = std::fs::metadata(path).is_ok_and(|m| m.len() == source.len() as u64)
+            // An unreadable file counts as outdated. Comparing sizes first avoids reading a large unrelated
+            // file.
+            let is_current = std::fs::metadata(path).is_ok_and(|m| m.len() == source.len() as u64)
                 && std::fs::read(path).is_ok_and(|found| found == source.as_bytes());
-            current = Some(stands);
+            current = Some(is_current);
         } else {
             std::fs::write(path, &source).map_err(|error| {
                 Failure::internal(format!("cannot write {}: {error}", path.display()))

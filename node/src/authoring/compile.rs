@@ -15,16 +15,16 @@ use cairn_sources::{Folder, Snapshot, SourcesError};
 /// emits different bytes for the same source, not with each release.
 const BUILDER: &str = "cairn 0.1.0";
 
-/// A folder that was read and judged.
+/// The result of compiling a rule set.
 #[derive(Debug)]
-pub struct Judged {
-    /// The files, sorted by name: what spans point into.
+pub struct Compilation {
+    /// The source files, sorted by name. Spans index into this list.
     pub sources: Vec<Source>,
-    /// Everything found, warnings included.
+    /// All errors and warnings.
     pub diagnostics: Vec<Diagnostic>,
     /// The program; absent when there is an error.
     pub program: Option<Program>,
-    /// What its words are.
+    /// The source text of the declarations, for reports.
     pub outline: Outline,
     /// The test cases, if they were requested and there is no error.
     pub cases: Vec<Case>,
@@ -38,16 +38,15 @@ pub struct Judged {
     pub inputs: Snapshot,
 }
 
-/// Why a folder gives no bundle.
+/// A failure to build a bundle from a rule set.
 #[derive(Debug, thiserror::Error)]
 pub enum CompileError {
     /// The files could not be read.
     #[error(transparent)]
     Sources(#[from] SourcesError),
-    /// The rules are wrong.
     #[error("the rules have errors")]
-    Rules(Box<Judged>),
-    /// The rules are right and do not fit into a bundle.
+    Rules(Box<Compilation>),
+    /// The rules are valid, but exceed a bundle limit.
     #[error(transparent)]
     Build(#[from] BuildError),
 }
@@ -55,14 +54,14 @@ pub enum CompileError {
 /// Reads and checks a folder or a file.
 ///
 /// # Errors
-/// When a file cannot be read. Mistakes in the rules are in [`Judged::diagnostics`].
-pub fn judge(path: &Path) -> Result<Judged, SourcesError> {
-    Ok(judge_at(path, cairn_sources::read(path)?, Options::default()))
+/// If a file cannot be read. Compile errors are returned in [`Compilation::diagnostics`].
+pub fn check(path: &Path) -> Result<Compilation, SourcesError> {
+    Ok(check_at(path, cairn_sources::read(path)?, Options::default()))
 }
 
 /// Checks the sources of the rule set at `path`, and reads the content that they name.
-pub fn judge_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Judged {
-    // Spans count files in order of their names.
+pub fn check_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Compilation {
+    // Spans index the files in name order.
     sources.sort();
     let folder = Folder::new(path);
     let lang::Compiled { tested, content, problems, .. } =
@@ -70,20 +69,17 @@ pub fn judge_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Judg
     let lang::Tested { checked, cases, trace } = tested;
     let lang::Checked { program, outline, diagnostics, .. } = checked;
     let inputs = folder.into_snapshot();
-    Judged { sources, diagnostics, program, outline, cases, trace, content, problems, inputs }
+    Compilation { sources, diagnostics, program, outline, cases, trace, content, problems, inputs }
 }
 
 /// Checks sources that have no folder. A `files` or `data_table` block is an error.
-pub fn judge_sources(sources: Vec<Source>) -> Judged {
+pub fn check_sources(sources: Vec<Source>) -> Compilation {
     // The empty path never exists.
-    judge_at(Path::new(""), sources, Options::default())
+    check_at(Path::new(""), sources, Options::default())
 }
 
-impl Judged {
-    /// The program, or the diagnostics as an error.
-    ///
-    /// # Errors
-    /// [`CompileError::Rules`].
+impl Compilation {
+    /// Returns the program, or the diagnostics as [`CompileError::Rules`].
     pub fn program(self) -> Result<Program, CompileError> {
         match self.program {
             Some(program) => Ok(program),
@@ -112,18 +108,22 @@ pub fn with_content(mut built: Built, content: &[u8]) -> Result<Built, BuildErro
     Ok(built)
 }
 
-/// Builds a bundle of the rules alone, to evaluate them. A version comes from [`Judged::bundle`].
+/// Builds a bundle without content, for local evaluation. Use [`Compilation::bundle`] for a publishable version.
 ///
 /// # Errors
-/// When the rules do not fit a limit of the bundle.
+/// If the rules exceed a bundle limit.
 pub fn bundle(program: &Program, version: &str, revision: &str) -> Result<Built, BuildError> {
     emit::bundle(program, version, provenance(revision))
 }
 
-/// Where a bundle of this program comes from.
+/// Returns the provenance to record in a manifest.
 pub fn provenance(revision: &str) -> Provenance {
     Provenance { revision: revision.to_owned(), builder: BUILDER.to_owned() }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Compilation as Judged;
 
 #[cfg(test)]
 mod tests {
@@ -131,11 +131,11 @@ mod tests {
 
     use super::*;
 
-    /// `cairn build` of release `712008a` (0.1.0) printed this digest for these sources, which never change.
+    /// The expected digest is from `cairn build` 0.1.0. The golden sources must never change.
     #[test]
     fn unchanged_source_keeps_its_digest() {
         let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/digest");
-        let manifest = judge(&rules).unwrap().bundle("1.4.2", "abc123").unwrap().1.manifest;
+        let manifest = check(&rules).unwrap().bundle("1.4.2", "abc123").unwrap().1.manifest;
         let expected = "f3ec8a86d7a8e302a9eeaa5cc47475b4718bf02f1fc497f19ceac9f32782db0d";
         assert_eq!(Envelope::seal(&manifest, &[]).unwrap().digest().to_string(), expected);
     }

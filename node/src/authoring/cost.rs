@@ -4,7 +4,7 @@ use cairn_ruleset::cost::{Cost, FragmentCost};
 use cairn_types::text::{self, plural};
 use serde::Serialize;
 
-/// Rules listed for each fragment, the most costly first; JSON has them all.
+/// Maximum number of rules listed per fragment, most expensive first. The JSON output lists all.
 const RULE_COUNT_MAX: usize = 5;
 
 /// The cost of a rule set as JSON.
@@ -31,7 +31,6 @@ struct RuleCostReport {
 }
 
 impl CostReport {
-    /// The same numbers, in the words of the API.
     pub fn of(cost: &Cost) -> CostReport {
         let fragments = cost.fragments.iter().map(|fragment| FragmentCostReport {
             name: fragment.name.clone(),
@@ -50,7 +49,7 @@ impl CostReport {
     }
 }
 
-/// One line: the most costly fragment, all bytes, and memory per player.
+/// Returns a one-line summary: the most expensive fragment, total code size, and memory per player.
 pub fn summary(cost: &Cost) -> String {
     let bytes: u64 = cost.fragments.iter().map(|fragment| fragment.wasm_bytes).sum();
     let worst = cost.fragments.first().map_or_else(String::new, |fragment| {
@@ -64,7 +63,7 @@ pub fn summary(cost: &Cost) -> String {
     format!("cost: {worst}{bytes} bytes of code, {} bytes per player", cost.player_bytes)
 }
 
-/// Every fragment, the most costly first, with its most costly rules.
+/// Renders a table of fragments and their top rules, most expensive first.
 pub fn table(cost: &Cost) -> String {
     let header = ["FRAGMENT / RULE", "OPERATIONS", "INSTRUCTIONS", "BYTES"].map(str::to_owned);
     let mut rows = vec![header];

@@ -3,11 +3,8 @@
 use cairn_ruleset::import::sheet::guarded;
 use cairn_types::failure::Failure;
 
-/// Rows as CSV. Text of rules never becomes a formula: an apostrophe stands before it then, also where a
-/// spreadsheet of another country would cut the text.
-///
-/// # Errors
-/// None that a write into memory can have.
+/// Encodes rows as CSV. To prevent formula injection, text that could start a formula is prefixed with an
+/// apostrophe, also after characters that other locales treat as separators.
 pub(super) fn text(head: &[&str], rows: &[Vec<String>], separator: u8) -> Result<String, Failure> {
     let failed =
         |reason: String| Failure::internal(format!("cannot encode the rows as CSV: {reason}"));
@@ -19,11 +16,11 @@ pub(super) fn text(head: &[&str], rows: &[Vec<String>], separator: u8) -> Result
     }
     let bytes = writer.into_inner().map_err(|error| failed(error.to_string()))?;
     let text = String::from_utf8(bytes).map_err(|error| failed(error.to_string()))?;
-    // Excel takes a file without the mark for one of its own country.
+    // Without a byte order mark, Excel assumes the locale's legacy code page.
     Ok(if text.is_ascii() { text } else { format!("\u{feff}{text}") })
 }
 
-/// Odds and the like, without what only a computer sees in them.
+/// Formats a number rounded to nine decimals, which hides floating-point noise.
 pub(super) fn number(value: f64) -> String {
     ((value * 1e9).round() / 1e9).to_string()
 }
@@ -37,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cells_are_quoted_and_never_calculated() {
+    fn cells_are_quoted_and_formulas_escaped() {
         let row = |cells: [&str; 2]| cells.map(str::to_owned).to_vec();
         let rows = [row(["=1+1", "-0.5"]), row(["a, \"b\"", "@x"])];
         let expected = "Item,Weight\n'=1+1,-0.5\n\"a, \"\"b\"\"\",'@x\n";

@@ -11,74 +11,72 @@ use cairn_types::finding::{Finding, Label, SourceSpan};
 use cairn_types::text::plural;
 use serde::Serialize;
 
-/// Lines of source shown around what is marked.
+/// Number of context lines around an annotated span.
 const CONTEXT_LINE_COUNT: usize = 1;
-/// Longest piece of source handed to the renderer for one mark. A longer one (a file that is one
-/// line) is cut around the mark, so that a finding costs no more than this to print.
+/// Maximum size of the excerpt for one span. A longer excerpt, as in a single-line file, is trimmed around
+/// the span to bound the rendering cost.
 const WINDOW_BYTES_MAX: usize = 4_096;
 
-/// Codes that [`explain`] names; who mends these sees the rest in the next run.
+/// Maximum number of codes that [`explain`] lists. The rest appear once these are fixed.
 const EXPLAINED_COUNT_MAX: usize = 4;
 
 /// Errors and warnings in one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
-    /// How many errors there are.
     pub errors: usize,
-    /// How many warnings there are.
     pub warnings: usize,
 }
 
 impl Tally {
-    /// Counts.
     pub fn of(diagnostics: &[Diagnostic]) -> Tally {
-        let errors = diagnostics.iter().filter(|found| found.severity == Severity::Error).count();
+        let errors =
+            diagnostics.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).count();
         Tally { errors, warnings: diagnostics.len() - errors }
     }
 
-    /// `3 errors, 1 warning`.
+    /// Formats the counts, as in `3 errors, 1 warning`.
     pub fn show(self) -> String {
         format!("{}, {}", plural(self.errors, "error"), plural(self.warnings, "warning"))
     }
 }
 
-/// The problem behind a diagnostic, if it is at a line of a table source or a plain file. One about a whole
-/// file, which may not exist, stays at the block that names the file.
-pub fn located<'a>(problems: &'a Problems, found: &Diagnostic) -> Option<&'a Problem> {
-    problems.of(found).filter(|problem| problem.line > 0)
+/// Returns a diagnostic's underlying problem if that has a line number in a table source or plain file. A
+/// problem with a whole file, which may not exist, is reported at the block that references the file.
+pub fn located<'a>(problems: &'a Problems, diagnostic: &Diagnostic) -> Option<&'a Problem> {
+    problems.of(diagnostic).filter(|problem| problem.line > 0)
 }
 
 /// The position of a [`located`] problem.
-pub fn problem_place(problem: &Problem) -> SourceSpan {
+pub fn problem_location(problem: &Problem) -> SourceSpan {
     let (line, column) = (problem.line as usize, problem.column.max(1) as usize);
     SourceSpan { file: problem.file.clone(), line, column, end_line: line, end_column: column }
 }
 
-/// The findings as plain values.
+/// Converts diagnostics to their serializable form.
 pub fn findings(
     sources: &[Source],
     diagnostics: &[Diagnostic],
     problems: &Problems,
 ) -> Vec<Finding> {
-    let label = |span, text: &str| Label { span: place(sources, span), message: text.to_owned() };
-    let finding = |found: &Diagnostic| {
+    let label = |span, text: &str| Label { span: locate(sources, span), message: text.to_owned() };
+    let finding = |diagnostic: &Diagnostic| {
         let mut labels: Vec<_> =
-            found.labels.iter().map(|(span, text)| label(*span, text)).collect();
-        let (message, place) = match located(problems, found) {
+            diagnostic.labels.iter().map(|(span, text)| label(*span, text)).collect();
+        let (message, place) = match located(problems, diagnostic) {
             Some(problem) => {
-                labels.push(label(found.span, "read by this block"));
-                (problem.message.clone(), problem_place(problem))
+                labels.push(label(diagnostic.span, "read by this block"));
+                (problem.message.clone(), problem_location(problem))
             }
-            None => (found.message.clone(), place(sources, found.span)),
+            None => (diagnostic.message.clone(), locate(sources, diagnostic.span)),
         };
-        let (code, severity) = (found.code.to_string(), word(found.severity));
-        let (cause, fix) = (found.cause.clone(), found.help.clone());
+        let (code, severity) = (diagnostic.code.to_string(), severity_name(diagnostic.severity));
+        let (cause, fix) = (diagnostic.cause.clone(), diagnostic.help.clone());
         Finding { code, severity, message, span: place, labels, cause, fix }
     };
     diagnostics.iter().map(finding).collect()
 }
 
-/// The findings as text, one block each. Colour only when `colour`, see [`colour_on_stdout`].
+/// Renders diagnostics as text. See [`colour_on_stdout`] for the `colour` argument.
 pub fn render(
     sources: &[Source],
     diagnostics: &[Diagnostic],
@@ -88,45 +86,48 @@ pub fn render(
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.decor_style(DecorStyle::Ascii);
     let mut text = String::new();
-    for found in diagnostics {
+    for diagnostic in diagnostics {
         if !text.is_empty() {
             text.push_str("\n\n");
         }
-        text.push_str(&renderer.render(&[group(sources, found, located(problems, found))]));
+        text.push_str(&renderer.render(&[group(
+            sources,
+            diagnostic,
+            located(problems, diagnostic),
+        )]));
     }
     text
 }
 
-/// Where to read more: one line for a whole run. `None` when nothing was found.
+/// Returns the `cairn explain` hint for the diagnostics, or `None` if there are none.
 pub fn explain(diagnostics: &[Diagnostic]) -> Option<String> {
     let mut codes: Vec<Code> = Vec::new();
-    for found in diagnostics {
-        if !codes.contains(&found.code) {
-            codes.push(found.code);
+    for diagnostic in diagnostics {
+        if !codes.contains(&diagnostic.code) {
+            codes.push(diagnostic.code);
         }
     }
     let codes: Vec<String> = codes.iter().map(ToString::to_string).collect();
-    explained(codes.iter().map(String::as_str).collect())
+    explain_codes(codes.iter().map(String::as_str).collect())
 }
 
-/// As [`explain`], for different codes in the order of their importance. Those that the line has no
-/// room for are counted.
-pub fn explained(codes: Vec<&str>) -> Option<String> {
+/// Like [`explain`], for distinct codes in order of importance. Codes over the limit are only counted.
+pub fn explain_codes(codes: Vec<&str>) -> Option<String> {
     let (shown, more) = codes.split_at(codes.len().min(EXPLAINED_COUNT_MAX));
     let more = match more.len() {
         0 => String::new(),
-        1 => "  # and 1 code more".to_owned(),
-        count => format!("  # and {count} codes more"),
+        1 => "  # and 1 more code".to_owned(),
+        count => format!("  # and {count} more codes"),
     };
     (!shown.is_empty()).then(|| format!("explain: cairn explain {}{more}", shown.join(" ")))
 }
 
-/// Whether stdout is a terminal and nobody asked for plain text (`NO_COLOR`).
+/// Returns whether stdout is a terminal and `NO_COLOR` is unset.
 pub fn colour_on_stdout() -> bool {
     std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }
 
-fn word(severity: Severity) -> &'static str {
+fn severity_name(severity: Severity) -> &'static str {
     match severity {
         Severity::Error => "error",
         Severity::Warning => "warning",
@@ -135,27 +136,27 @@ fn word(severity: Severity) -> &'static str {
 
 fn group<'a>(
     sources: &'a [Source],
-    found: &'a Diagnostic,
+    diagnostic: &'a Diagnostic,
     problem: Option<&'a Problem>,
 ) -> Group<'a> {
-    let level = match found.severity {
+    let level = match diagnostic.severity {
         Severity::Error => Level::ERROR,
         Severity::Warning => Level::WARNING,
     };
-    let message = problem.map_or(&found.message, |problem| &problem.message);
-    let mut group = Group::with_title(level.primary_title(message).id(found.code.to_string()));
+    let message = problem.map_or(&diagnostic.message, |problem| &problem.message);
+    let mut group = Group::with_title(level.primary_title(message).id(diagnostic.code.to_string()));
     if let Some(problem) = problem {
         // The line is not quoted: the file may be binary, or hold a secret.
-        let SourceSpan { file, line, column, .. } = problem_place(problem);
+        let SourceSpan { file, line, column, .. } = problem_location(problem);
         group = group.element(Origin::path(file).line(line).char_column(column));
-    } else if let Some(source) = sources.get(found.span.file as usize) {
-        let window = Window::around(&source.text, &[range(&source.text, found.span)]);
+    } else if let Some(source) = sources.get(diagnostic.span.file as usize) {
+        let window = Window::around(&source.text, &[range(&source.text, diagnostic.span)]);
         let mut snippet = window
             .snippet(source)
-            .annotation(AnnotationKind::Primary.span(window.local(&source.text, found.span)));
-        let mut apart = Vec::new();
-        for (span, label) in &found.labels {
-            let near = span.file == found.span.file
+            .annotation(AnnotationKind::Primary.span(window.local(&source.text, diagnostic.span)));
+        let mut distant = Vec::new();
+        for (span, label) in &diagnostic.labels {
+            let near = span.file == diagnostic.span.file
                 && window.bytes.start <= span.start as usize
                 && span.end as usize <= window.bytes.end;
             if near {
@@ -163,27 +164,27 @@ fn group<'a>(
                 snippet =
                     snippet.annotation(AnnotationKind::Context.span(local).label(label.as_str()));
             } else {
-                apart.push((*span, label));
+                distant.push((*span, label));
             }
         }
         group = group.element(snippet);
-        for (span, label) in apart {
+        for (span, label) in distant {
             let Some(source) = sources.get(span.file as usize) else { continue };
             let window = Window::around(&source.text, &[range(&source.text, span)]);
             let mark = AnnotationKind::Context.span(window.local(&source.text, span));
             group = group.element(window.snippet(source).annotation(mark.label(label.as_str())));
         }
     }
-    if !found.cause.is_empty() {
-        group = group.element(Level::NOTE.with_name("cause").message(&found.cause));
+    if !diagnostic.cause.is_empty() {
+        group = group.element(Level::NOTE.with_name("cause").message(&diagnostic.cause));
     }
-    if !found.help.is_empty() {
-        group = group.element(Level::HELP.with_name("fix").message(&found.help));
+    if !diagnostic.help.is_empty() {
+        group = group.element(Level::HELP.with_name("fix").message(&diagnostic.help));
     }
     group
 }
 
-/// A piece of a file: whole lines where they are short enough.
+/// A source excerpt, which consists of whole lines unless they are too long.
 struct Window {
     bytes: Range<usize>,
     line: usize,
@@ -225,7 +226,7 @@ impl Window {
     }
 }
 
-/// A span as offsets that lie inside the text and on character borders, whatever it says.
+/// Converts a span to a byte range, clamped to the text and to character boundaries.
 fn range(text: &str, span: Span) -> Range<usize> {
     let start = floor(text, span.start as usize);
     let end = floor(text, span.end as usize).max(start);
@@ -249,7 +250,7 @@ fn line_end(text: &str, at: usize) -> usize {
     text[at..].find('\n').map_or(text.len(), |newline| at + newline)
 }
 
-fn place(sources: &[Source], span: Span) -> SourceSpan {
+fn locate(sources: &[Source], span: Span) -> SourceSpan {
     let Some(source) = sources.get(span.file as usize) else {
         return SourceSpan { file: String::new(), line: 1, column: 1, end_line: 1, end_column: 1 };
     };
@@ -265,16 +266,17 @@ fn place(sources: &[Source], span: Span) -> SourceSpan {
 
 #[cfg(test)]
 mod tests {
-    use super::explained;
+    use super::explain_codes;
 
     #[test]
-    fn codes_that_are_not_named_are_counted() {
-        let line = |count: usize| explained(["C1", "C2", "C3", "C4", "C5", "C6"][..count].to_vec());
+    fn explain_hint_counts_omitted_codes() {
+        let line =
+            |count: usize| explain_codes(["C1", "C2", "C3", "C4", "C5", "C6"][..count].to_vec());
         assert_eq!(line(0), None);
         assert_eq!(line(4).as_deref(), Some("explain: cairn explain C1 C2 C3 C4"));
-        let one = "explain: cairn explain C1 C2 C3 C4  # and 1 code more";
+        let one = "explain: cairn explain C1 C2 C3 C4  # and 1 more code";
         assert_eq!(line(5).as_deref(), Some(one));
-        let two = "explain: cairn explain C1 C2 C3 C4  # and 2 codes more";
+        let two = "explain: cairn explain C1 C2 C3 C4  # and 2 more codes";
         assert_eq!(line(6).as_deref(), Some(two));
     }
 }

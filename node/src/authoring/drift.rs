@@ -29,7 +29,7 @@ pub struct Args {
     b: PathBuf,
 }
 
-/// A setting that is not the same, or not there, in one of the two.
+/// A setting that differs between the two files, or is missing from one of them.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Difference {
     setting: String,
@@ -45,7 +45,7 @@ struct Report {
     differences: Vec<Difference>,
 }
 
-/// Compares and prints.
+/// Runs `cairn drift`.
 ///
 /// # Errors
 /// Exit code 2 for a file that cannot be read.
@@ -61,8 +61,8 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             ));
         }
         Format::Table => {
-            let shown = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
-            let row = |one: Difference| vec![one.setting, shown(one.a), shown(one.b)];
+            let cell = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
+            let row = |one: Difference| vec![one.setting, cell(one.a), cell(one.b)];
             let rows: Vec<_> = differences.into_iter().map(row).collect();
             output::line(&output::table(&["SETTING", &a, &b], &rows));
             output::note(&format!("{} differ", plural(count, "setting")));
@@ -79,7 +79,7 @@ fn read(path: &Path) -> Result<BTreeMap<String, String>, Failure> {
         .map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// Settings that differ, by name.
+/// Returns the differing settings, sorted by name.
 fn between(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Difference> {
     let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
     let differ = names.into_iter().filter(|name| !may_differ(name) && a.get(*name) != b.get(*name));
@@ -91,7 +91,7 @@ fn between(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<Di
     differ.map(difference).collect()
 }
 
-/// Replicas and resources follow from the number of players, and each environment's fleet has its own identity.
+/// Replicas and resources depend on the player count, and each environment's fleet has its own identity.
 fn may_differ(name: &str) -> bool {
     name.split('.').any(|part| part == "resources")
         || name.rsplit('.').next() == Some("replicas")
@@ -104,18 +104,18 @@ mod tests {
 
     #[test]
     fn only_the_fleet_replicas_and_resources_may_differ() {
-        let said = |settings: &[(&str, &str)]| -> BTreeMap<String, String> {
+        let values = |settings: &[(&str, &str)]| -> BTreeMap<String, String> {
             settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
         };
-        let a = said(&[
+        let a = values(&[
             ("bridge.replicas", "1"),
             ("agents.resources.limits.memory", "1"),
             ("zone", "1"),
         ]);
         let b =
-            said(&[("bridge.replicas", "2"), ("resources", "{}"), ("fleet", "a"), ("zone", "1")]);
+            values(&[("bridge.replicas", "2"), ("resources", "{}"), ("fleet", "a"), ("zone", "1")]);
         assert_eq!(between(&a, &b), []);
-        let b = said(&[("zone", "2"), ("log", "debug")]);
+        let b = values(&[("zone", "2"), ("log", "debug")]);
         let found: Vec<_> = between(&a, &b).into_iter().map(|one| (one.setting, one.a)).collect();
         assert_eq!(found, [("log".to_owned(), None), ("zone".to_owned(), Some("1".to_owned()))]);
     }

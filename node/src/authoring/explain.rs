@@ -13,7 +13,7 @@ const EXAMPLES: &str = "Examples:
   cairn explain 412 602  # explain several codes, in short form
   cairn explain          # list all codes";
 
-/// Most codes of one call: all of them, once.
+/// Maximum number of codes per invocation.
 const CODE_COUNT_MAX: usize = Code::ALL.len();
 
 /// Explain a compiler error code and how to fix it
@@ -25,14 +25,14 @@ pub struct Args {
     codes: Vec<String>,
 }
 
-/// A line of the list.
+/// An entry of the code list.
 #[derive(Serialize)]
 struct Row {
     code: String,
     title: &'static str,
 }
 
-/// A page as JSON: the Markdown as it stands in `ruleset/errors`.
+/// The JSON form of an error page, with the Markdown from `ruleset/errors`.
 #[derive(Serialize)]
 struct Document {
     #[serde(flatten)]
@@ -43,7 +43,7 @@ struct Document {
 /// Prints the pages, or the list of all codes.
 ///
 /// # Errors
-/// Exit code 2 for a code that does not exist, with the nearest ones.
+/// Exit code 2 for an unknown code. The hint suggests the nearest codes.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if args.codes.len() > CODE_COUNT_MAX {
         let count = args.codes.len();
@@ -96,8 +96,8 @@ fn text(code: Code) -> Result<&'static str, Failure> {
 
 fn parse(text: &str) -> Result<Code, Failure> {
     Code::parse(text).map_err(|near| {
-        let shown: String = text.chars().take(40).collect();
-        let failure = Failure::usage(format!("there is no error code `{shown}`"));
+        let excerpt: String = text.chars().take(40).collect();
+        let failure = Failure::usage(format!("there is no error code `{excerpt}`"));
         if near.is_empty() {
             return failure.hint("codes are written C0412, c412 or 412; `cairn explain` lists all");
         }
@@ -107,7 +107,7 @@ fn parse(text: &str) -> Result<Code, Failure> {
     })
 }
 
-/// Markdown for a terminal: examples indented instead of fenced, headings without their signs.
+/// Renders Markdown for a terminal: indents code blocks and strips heading markers.
 fn plain(page: &str, colour: bool) -> String {
     let mut lines = Vec::new();
     let mut fenced = false;
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_reads_without_markdown() {
+    fn plain_strips_markdown_syntax() {
         let page =
             "# C0001: too large\n\nWhy.\n\n```hcl,error C0001\nrule \"x\" {\n\n  on = y\n}\n```\n";
         assert_eq!(
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_that_does_not_exist_names_the_nearest() {
+    fn unknown_code_suggests_nearest() {
         let failure = parse("C0705").unwrap_err();
         assert_eq!(failure.exit, Exit::Usage);
         let hint = failure.hint.unwrap();

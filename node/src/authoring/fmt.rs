@@ -25,11 +25,11 @@ const EXAMPLES: &str = "Examples:
   cairn fmt --diff rules/        # show what would change
   cairn fmt - < crypt.rules.hcl  # format stdin to stdout";
 
-/// Most paths of one call; shells and pre-commit hand over fewer.
+/// Maximum number of path arguments. Shells and pre-commit pass fewer.
 const PATH_COUNT_MAX: usize = 4_096;
-/// Time that looking for the smallest difference may take; after it, a larger one is shown.
+/// Time limit for finding a minimal diff, after which a larger diff is shown.
 const DIFF_TIME_MAX: Duration = Duration::from_secs(2);
-/// What stdin is called.
+/// Display name of stdin.
 const STDIN: &str = "<stdin>";
 
 /// Format rule files without changing their meaning
@@ -47,11 +47,11 @@ pub struct Args {
     diff: bool,
 }
 
-/// One file and what became of it.
+/// The result of formatting one file.
 struct Outcome {
-    /// Where it lies, without symbolic links.
+    /// The canonical path.
     path: PathBuf,
-    /// As given on the command line, or below what was given.
+    /// The display path, based on the command-line argument.
     name: String,
     source: Source,
     result: Result<String, FormatError>,
@@ -60,20 +60,20 @@ struct Outcome {
 #[derive(Serialize)]
 struct Report {
     files: usize,
-    /// Those that were not formatted.
+    /// Files whose formatting differed from the canonical layout.
     changed: Vec<String>,
-    /// Mistakes in the syntax of files that were left alone.
+    /// Syntax errors. The affected files are skipped.
     findings: Vec<Finding>,
-    /// Files that were left alone for another reason.
-    refused: Vec<Refusal>,
-    /// Of stdin.
+    /// Files that were skipped for another reason.
+    refused: Vec<Skipped>,
+    /// The formatted text, if the input is stdin.
     #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
 }
 
-/// A file that was left alone, and why.
+/// A skipped file and the cause.
 #[derive(Serialize)]
-struct Refusal {
+struct Skipped {
     file: String,
     message: String,
     hint: Option<String>,
@@ -81,18 +81,18 @@ struct Refusal {
     exit: Exit,
 }
 
-impl Refusal {
-    fn new(file: &str, failure: Failure) -> Refusal {
+impl Skipped {
+    fn new(file: &str, failure: Failure) -> Skipped {
         let Failure { exit, message, hint, .. } = failure;
-        Refusal { file: file.to_owned(), message, hint, exit }
+        Skipped { file: file.to_owned(), message, hint, exit }
     }
 }
 
-/// Formats; exit code 3 when a file has mistakes, or would change and nothing may be written.
+/// Runs `cairn fmt`. Returns exit code 3 for syntax errors, and for unformatted files in a dry run.
 ///
 /// # Errors
-/// When a file cannot be read, before any is written; when some cannot be written, after the others
-/// are. The report tells both kinds apart.
+/// A read error aborts before any file is written. Write errors are returned after the other files are
+/// written. The report lists changed and skipped files separately.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if args.paths.len() > PATH_COUNT_MAX {
         let count = args.paths.len();
@@ -105,7 +105,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             .hint("format stdin by itself"));
     }
     let outcomes = if stdin { vec![read_stdin()?] } else { read(&args.paths)? };
-    let only_looks = args.check || args.diff;
+    let dry_run = args.check || args.diff;
     let mut report = Report {
         files: outcomes.len(),
         changed: Vec::new(),
@@ -120,10 +120,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 if args.diff && format == Format::Table {
                     output::line(difference(outcome, text).trim_end());
                 }
-                if !only_looks && !stdin {
+                if !dry_run && !stdin {
                     let written = replace(&outcome.path, &outcome.name, &outcome.source.text, text);
                     if let Err(failure) = written {
-                        report.refused.push(Refusal::new(&outcome.name, failure));
+                        report.refused.push(Skipped::new(&outcome.name, failure));
                         continue;
                     }
                 }
@@ -149,13 +149,13 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 };
                 let message = format!("{}: {error}", outcome.name);
                 let failure = Failure::new(exit, message).hint("the file is left as it is");
-                report.refused.push(Refusal::new(&outcome.name, failure));
+                report.refused.push(Skipped::new(&outcome.name, failure));
             }
         }
     }
-    let wrong = !report.findings.is_empty();
+    let has_errors = !report.findings.is_empty();
     let differs = !report.changed.is_empty();
-    if let (true, [Outcome { result: Ok(text), .. }]) = (stdin && !only_looks, &outcomes[..]) {
+    if let (true, [Outcome { result: Ok(text), .. }]) = (stdin && !dry_run, &outcomes[..]) {
         match format {
             Format::Json => report.text = Some(text.clone()),
             Format::Table => print(text)?,
@@ -163,26 +163,26 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     match format {
         Format::Json => output::json(&report)?,
-        Format::Table => summary(&report, only_looks, stdin),
+        Format::Table => summary(&report, dry_run, stdin),
     }
-    match refused(report.refused) {
-        // The report says it, and is one document.
+    match combined_failure(report.refused) {
+        // The report already includes the errors, and the output must be a single JSON document.
         Some(failure) if format == Format::Json => Ok(failure.exit),
         Some(failure) => Err(failure),
-        None if wrong || (only_looks && differs) => Ok(Exit::Findings),
+        None if has_errors || (dry_run && differs) => Ok(Exit::Findings),
         None => Ok(Exit::Ok),
     }
 }
 
-/// One failure for all files that were left alone. A bug or a broken machine decides the exit code,
-/// else the first of them does.
-fn refused(refusals: Vec<Refusal>) -> Option<Failure> {
-    let internal = refusals.iter().find(|one| one.exit == Exit::Internal);
-    let exit = internal.or(refusals.first())?.exit;
-    let messages: Vec<&str> = refusals.iter().map(|one| one.message.as_str()).collect();
+/// Merges the errors of all skipped files. An internal error determines the exit code; otherwise the first
+/// error does.
+fn combined_failure(skipped: Vec<Skipped>) -> Option<Failure> {
+    let internal = skipped.iter().find(|one| one.exit == Exit::Internal);
+    let exit = internal.or(skipped.first())?.exit;
+    let messages: Vec<&str> = skipped.iter().map(|one| one.message.as_str()).collect();
     let mut failure = Failure::new(exit, messages.join("\n"));
     let mut hints: Vec<&str> = Vec::new();
-    for hint in refusals.iter().filter_map(|one| one.hint.as_deref()) {
+    for hint in skipped.iter().filter_map(|one| one.hint.as_deref()) {
         if !hints.contains(&hint) {
             hints.push(hint);
         }
@@ -193,18 +193,18 @@ fn refused(refusals: Vec<Refusal>) -> Option<Failure> {
     Some(failure)
 }
 
-fn summary(report: &Report, only_looks: bool, stdin: bool) {
+fn summary(report: &Report, dry_run: bool, stdin: bool) {
     let mut codes: Vec<&str> =
         report.findings.iter().map(|finding| finding.code.as_str()).collect();
     codes.sort_unstable();
     codes.dedup();
-    if let Some(explain) = diagnostics::explained(codes) {
+    if let Some(explain) = diagnostics::explain_codes(codes) {
         output::note("files with errors are left as they are");
         output::note(&explain);
     }
     let (changed, files) = (report.changed.len(), plural(report.files, "file"));
-    match (only_looks, changed) {
-        _ if stdin && !only_looks => {}
+    match (dry_run, changed) {
+        _ if stdin && !dry_run => {}
         (_, 0) => {}
         (true, changed) => output::note(&format!(
             "{changed} of {files} not formatted\n  hint: `cairn fmt` formats them"
@@ -213,7 +213,7 @@ fn summary(report: &Report, only_looks: bool, stdin: bool) {
     }
 }
 
-/// Formatted text ends in a line break of its own.
+/// Prints formatted text, which already ends with a newline.
 fn print(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -229,8 +229,7 @@ fn outcome(path: PathBuf, name: String, source: Source) -> Outcome {
     Outcome { path, name, source, result }
 }
 
-/// What the paths name, each file once however many of them name it, and nothing else: an imported
-/// file belongs to whoever names it.
+/// Reads and formats the files under `paths`, without duplicates. Imports are not followed.
 fn read(paths: &[PathBuf]) -> Result<Vec<Outcome>, Failure> {
     let mut outcomes = Vec::new();
     let mut known = BTreeSet::new();
@@ -255,7 +254,7 @@ fn read(paths: &[PathBuf]) -> Result<Vec<Outcome>, Failure> {
 
 fn read_stdin() -> Result<Outcome, Failure> {
     let mut bytes = Vec::new();
-    // One byte more than a file may have shows that there is more.
+    // Read one extra byte to detect oversized input.
     let read = io::stdin().lock().take(SOURCE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::internal(format!("cannot read stdin: {error}")))?;
     let text = String::from_utf8(bytes).map_err(|error| {

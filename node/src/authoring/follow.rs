@@ -7,36 +7,37 @@ use cairn_ruleset::lang::Options;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-use super::compile::{self, Judged};
+use super::compile::{self, Compilation};
 use super::local;
 use super::watch::{Edit, Read, Watch};
 use crate::output;
 use crate::signal::Stop;
 
-/// Passes `each` the result and the start time of every check, until a signal arrives or stdout is closed.
+/// Calls `each` with the result and start time of every check, until a signal arrives or stdout is closed.
 ///
 /// # Errors
-/// If the folder cannot be watched, or `each` fails. It should print the errors that an edit can fix.
+/// If the folder cannot be watched, or `each` fails. `each` should print, not return, errors that an edit can
+/// fix.
 pub(super) fn follow(
     rules: &Path,
     read: Read,
     options: Options,
-    mut each: impl FnMut(Result<Judged, Failure>, Instant) -> Result<(), Failure>,
+    mut each: impl FnMut(Result<Compilation, Failure>, Instant) -> Result<(), Failure>,
 ) -> Result<Exit, Failure> {
     crate::executor::runtime()?.block_on(async {
         let mut stop = Stop::install()?;
         // Watching begins before the first read, so no edit falls between the two.
         let mut watch = Watch::start(rules, read)?;
-        let mut next = read(rules).inspect(|sources| watch.seen(sources));
+        let mut next = read(rules).inspect(|sources| watch.set_baseline(sources));
         loop {
             let began = Instant::now();
-            let judged = next.map(|sources| compile::judge_at(rules, sources, options));
-            if let Ok(judged) = &judged {
-                watch.follow_inputs(&judged.inputs);
-                local::overlooked(&watch.overlooked(&judged.sources).unwrap_or_default());
+            let compiled = next.map(|sources| compile::check_at(rules, sources, options));
+            if let Ok(compiled) = &compiled {
+                watch.follow_inputs(&compiled.inputs);
+                local::warn_ignored(&watch.ignored(&compiled.sources).unwrap_or_default());
             }
-            each(judged.map_err(|error| local::unreadable(rules, &error)), began)?;
-            if !output::is_read() {
+            each(compiled.map_err(|error| local::unreadable(rules, &error)), began)?;
+            if !output::is_open() {
                 return Ok(Exit::Ok);
             }
             next = loop {
@@ -44,7 +45,7 @@ pub(super) fn follow(
                     edit = watch.next() => match edit? {
                         Edit::Sources(sources, _) => break Ok(sources),
                         Edit::Unreadable(error) => break Err(error),
-                        Edit::Overlooked(found) => local::overlooked(&found),
+                        Edit::Ignored(found) => local::warn_ignored(&found),
                     },
                     () = stop.requested() => return Ok(Exit::Ok),
                 }

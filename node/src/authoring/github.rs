@@ -8,28 +8,29 @@ use cairn_ruleset::lang::{Diagnostic, Problems, Source};
 
 use crate::authoring::diagnostics;
 
-/// One line for each finding. `places` are the real paths of the sources by their names; they are
-/// shown relative to where the command runs, which in a workflow is the repository.
+/// Renders one line per diagnostic. `paths` maps source names to real paths, which are printed relative to
+/// the working directory (the repository root in a workflow).
 pub fn annotations(
-    places: &BTreeMap<String, PathBuf>,
-    read: &[Source],
-    found: &[Diagnostic],
+    paths: &BTreeMap<String, PathBuf>,
+    sources: &[Source],
+    diagnostics: &[Diagnostic],
     problems: &Problems,
 ) -> String {
-    let lines: Vec<String> = diagnostics::findings(read, found, problems)
+    let lines: Vec<String> = diagnostics::findings(sources, diagnostics, problems)
         .into_iter()
         .map(|finding| {
-            let place = &finding.span;
-            let path =
-                places.get(&place.file).map_or(Path::new(&place.file), |p| cairn_sources::shown(p));
+            let location = &finding.span;
+            let path = paths
+                .get(&location.file)
+                .map_or(Path::new(&location.file), |p| cairn_sources::shown(p));
             let path = cairn_platform::with_slashes(path);
-            let mut properties = format!("file={},line={}", property(&path), place.line);
-            // GitHub takes columns only for what lies on one line.
-            if place.line == place.end_line {
-                let end = place.end_column.max(place.column);
-                properties.push_str(&format!(",col={},endColumn={end}", place.column));
+            let mut properties = format!("file={},line={}", property(&path), location.line);
+            // GitHub accepts columns only for single-line ranges.
+            if location.line == location.end_line {
+                let end = location.end_column.max(location.column);
+                properties.push_str(&format!(",col={},endColumn={end}", location.column));
             } else {
-                properties.push_str(&format!(",endLine={}", place.end_line));
+                properties.push_str(&format!(",endLine={}", location.end_line));
             }
             let title = property(&finding.code);
             let text = data(&format!(
@@ -55,19 +56,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_command_is_made_of_is_escaped() {
+    fn workflow_command_syntax_is_escaped() {
         assert_eq!(data("50 %\r\nmore: a, b"), "50 %25%0D%0Amore: a, b");
         assert_eq!(property("a:b,c%\n"), "a%3Ab%2Cc%25%0A");
     }
 
     #[test]
-    fn a_finding_is_one_line_with_its_place() {
+    fn diagnostic_renders_as_one_line_with_location() {
         let text = "ruleset \"x\" {\n  dialect = 2\n  context = \"x@1\"\n}\n";
         let source = [Source { name: "a.rules.hcl".to_owned(), text: text.to_owned() }];
         let checked = cairn_ruleset::lang::check(&source);
-        let here = std::env::current_dir().unwrap();
-        let places = [("a.rules.hcl".to_owned(), here.join("rules/a.rules.hcl"))].into();
-        let lines = annotations(&places, &source, &checked.diagnostics, &Problems::default());
+        let cwd = std::env::current_dir().unwrap();
+        let paths = [("a.rules.hcl".to_owned(), cwd.join("rules/a.rules.hcl"))].into();
+        let lines = annotations(&paths, &source, &checked.diagnostics, &Problems::default());
         assert!(
             lines.starts_with(
                 "::error file=rules/a.rules.hcl,line=2,col=13,endColumn=14,title=C0310::dialect 2"

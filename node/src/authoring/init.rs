@@ -28,7 +28,7 @@ const FILES: [(&str, &str); 4] = [
     ("loot.rules.hcl", include_str!("init/loot.rules.hcl")),
     ("game.test.hcl", include_str!("init/game.test.hcl")),
 ];
-/// What the rule set is called in [`FILES`].
+/// Placeholder for the rule set's name in [`FILES`].
 const NAME: &str = "my_game";
 
 /// Create a starter rule set, or one for an existing folder or table
@@ -56,21 +56,23 @@ struct Document<'a> {
     files: Vec<&'a str>,
 }
 
-/// Writes all files or none, and never over others.
+/// Runs `cairn init`. Writes all files or none, and never overwrites.
 ///
 /// # Errors
-/// Exit code 7 when the folder holds something, 2 when it cannot be read, 1 when the disk refuses.
+/// Exit code 7 if the folder is not empty, 2 if it is unreadable, 1 for write errors.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let folder = &args.folder;
     if let Some(file) = &args.table {
         return table::run(folder, file, args.sheet.as_deref(), format);
     }
-    // `.` has a name, too.
-    let whole = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
-    let name = import::word(&whole.file_name().unwrap_or_default().to_string_lossy());
-    let shown = quoted(folder);
+    // Canonicalize, so that `.` yields a name.
+    let canonical = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
+    let name = import::word(&canonical.file_name().unwrap_or_default().to_string_lossy());
+    let path_arg = quoted(folder);
     let (sources, next) = match &args.files {
-        Some(carried) => (vec![files::source(folder, &name, carried)?], files::next(&name, &shown)),
+        Some(content_dir) => {
+            (vec![files::source(folder, &name, content_dir)?], files::next_steps(&name, &path_arg))
+        }
         None => {
             check_empty(folder)?;
             let source = |(file, text): (&str, &str)| Source {
@@ -79,7 +81,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             };
             (
                 FILES.map(source).into(),
-                format!("cairn test {shown}\n  {}", edit_loop(&name, &shown)),
+                format!("cairn test {path_arg}\n  {}", watch_command(&name, &path_arg)),
             )
         }
     };
@@ -97,21 +99,21 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The command that follows edits on this platform.
-fn edit_loop(name: &str, folder: &str) -> String {
+/// Returns this platform's command for rebuilding on every edit.
+fn watch_command(name: &str, folder: &str) -> String {
     match cfg!(windows) {
         true => format!("cairn build {folder} --watch --out {name}.bundle"),
         false => format!("cairn dev {folder}"),
     }
 }
 
-/// A path as an argument of a printed command.
+/// Quotes a path for a printed command.
 fn quoted(path: &Path) -> String {
-    let shown = cairn_platform::with_slashes(path);
-    if shown.contains(' ') { format!("{shown:?}") } else { shown }
+    let path_arg = cairn_platform::with_slashes(path);
+    if path_arg.contains(' ') { format!("{path_arg:?}") } else { path_arg }
 }
 
-/// Hidden files are no hindrance: a new repository has some.
+/// Fails if the folder is not empty. Ignores hidden files, because a new repository has some.
 fn check_empty(folder: &Path) -> Result<(), Failure> {
     let unreadable = |error| Failure::usage(format!("cannot read {}: {error}", folder.display()));
     let entries = match fs::read_dir(folder) {

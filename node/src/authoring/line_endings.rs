@@ -1,7 +1,7 @@
 //! Warns when Git has converted the line endings of plain files.
 //!
-//! Line endings in rules and table sources do not affect a digest. Plain files travel byte for byte, so with
-//! `core.autocrlf`, the default of Git for Windows, one commit would give two different versions.
+//! Line endings in rules and table sources do not affect a digest. Plain files are bundled byte for byte, so
+//! with `core.autocrlf`, the default of Git for Windows, one commit would build two different versions.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,24 +9,24 @@ use std::process::Command;
 
 use cairn_types::text::plural;
 
-use super::compile::Judged;
+use super::compile::Compilation;
 use crate::output;
 
 /// Prints the warning, if it applies. Git runs only if the content has a CRLF.
-pub(super) fn warn(judged: &Judged) {
-    if !judged.content.windows(2).any(|pair| pair == b"\r\n") {
+pub(super) fn warn(compiled: &Compilation) {
+    if !compiled.content.windows(2).any(|pair| pair == b"\r\n") {
         return;
     }
-    let folders = judged.inputs.paths().filter(|path| path.is_dir());
+    let folders = compiled.inputs.paths().filter(|path| path.is_dir());
     let converted: BTreeSet<PathBuf> = folders.flat_map(|folder| converted_in(&folder)).collect();
-    let carried: BTreeSet<PathBuf> =
-        judged.inputs.plain_files().filter(|path| converted.contains(path)).collect();
-    if let Some(first) = carried.first() {
+    let bundled: BTreeSet<PathBuf> =
+        compiled.inputs.plain_files().filter(|path| converted.contains(path)).collect();
+    if let Some(first) = bundled.first() {
         output::note(&format!(
             "warning: line endings are CRLF here but LF in Git in {}, such as {}; another checkout \
              builds another digest\n  hint: add `* text=auto eol=lf` to .gitattributes and check \
              the files out again, or mark them `eol=crlf` if servers need CRLF",
-            plural(carried.len(), "plain file"),
+            plural(bundled.len(), "plain file"),
             cairn_sources::shown(first).display()
         ));
     }
@@ -35,7 +35,7 @@ pub(super) fn warn(judged: &Judged) {
 /// The converted files below a folder; none without Git or outside a repository.
 fn converted_in(folder: &Path) -> Vec<PathBuf> {
     let mut git = Command::new("git");
-    // A repository's configuration could name any program as its monitor.
+    // Disable fsmonitor, through which a repository's configuration could run any program.
     git.args(["-c", "core.fsmonitor=", "ls-files", "--eol", "-z"]).current_dir(folder);
     let listing = git.output().map(|output| output.stdout).unwrap_or_default();
     let listing = String::from_utf8_lossy(&listing);

@@ -12,70 +12,69 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::{line_endings, version};
-use crate::authoring::compile::{self, CompileError, Judged};
+use crate::authoring::compile::{self, Compilation, CompileError};
 use crate::authoring::diagnostics::{self, Tally};
 use crate::output;
 
 /// Builds one version of a folder or a file, and prints the warnings about its table sources and plain files.
 ///
 /// # Errors
-/// Exit code 3 with every finding, 2 when there is nothing to read.
+/// Exit code 3 for compile errors, 2 for missing input.
 pub fn build(path: &Path, version: &str, revision: &str) -> Result<Built, Failure> {
-    bundle(path, judged(path)?, version, revision)
+    bundle(path, check(path)?, version, revision)
 }
 
-/// As [`build`], for a rule set that has been checked.
+/// Like [`build`], for a rule set that is already compiled.
 pub(super) fn bundle(
     path: &Path,
-    judged: Judged,
+    compiled: Compilation,
     version: &str,
     revision: &str,
 ) -> Result<Built, Failure> {
-    if judged.program.is_some() {
-        line_endings::warn(&judged);
-        for problem in judged.diagnostics.iter().filter_map(|one| judged.problems.of(one)) {
+    if compiled.program.is_some() {
+        line_endings::warn(&compiled);
+        for problem in compiled.diagnostics.iter().filter_map(|one| compiled.problems.of(one)) {
             let hint = problem.help.as_ref().map(|help| format!("\n  hint: {help}"));
             output::note(&format!("warning: {problem}{}", hint.unwrap_or_default()));
         }
     }
-    let (_, built) = judged.bundle(version, revision).map_err(|error| refused(path, &error))?;
+    let (_, built) =
+        compiled.bundle(version, revision).map_err(|error| compile_failure(path, &error))?;
     Ok(built)
 }
 
-/// A folder or a file that was read and judged. What looks like rules and was not read is told.
-///
-/// # Errors
-/// As [`unreadable`].
-pub fn judged(path: &Path) -> Result<Judged, Failure> {
-    let judged = compile::judge(path).map_err(|error| unreadable(path, &error))?;
-    overlooked(&judged.inputs.overlooked(path, &judged.sources));
-    Ok(judged)
+/// Compiles a folder or a file, and warns about ignored files. Fails only for unreadable sources.
+pub fn check(path: &Path) -> Result<Compilation, Failure> {
+    let compiled = compile::check(path).map_err(|error| unreadable(path, &error))?;
+    warn_ignored(&compiled.inputs.overlooked(path, &compiled.sources));
+    Ok(compiled)
 }
 
-/// Tells which files look like rules and are not read.
-pub fn overlooked(found: &[Overlooked]) {
+/// Warns about files that look like rule files but are not compiled.
+pub fn warn_ignored(found: &[Overlooked]) {
     for one in found {
         output::note(&format!("warning: {one}\n  hint: {}", one.hint()));
     }
 }
 
-/// A folder, a rule file or a bundle file, ready to be asked.
+/// Loads a folder, a rule file or a bundle file for local queries.
 ///
 /// # Errors
-/// As `program`; exit code 3 for a bundle that does not hold, too.
+/// Exit code 3 for invalid rules or an invalid bundle, 2 for missing input.
 pub fn live(path: &Path, evaluates: bool) -> Result<Live, Failure> {
     if let Some(upload) = version::upload(path)? {
         return of_upload(upload, evaluates);
     }
-    let (_, built) = judged(path)?.bundle("0.0.0", "").map_err(|error| refused(path, &error))?;
+    let (_, built) =
+        check(path)?.bundle("0.0.0", "").map_err(|error| compile_failure(path, &error))?;
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
     Live::local(&built.manifest, &built.blobs, digest, evaluates).map_err(Failure::internal)
 }
 
-/// A bundle, ready to be asked.
+/// Loads a bundle for local queries.
 ///
 /// # Errors
-/// Exit code 3 for what a node would refuse.
+/// Exit code 3 for a bundle that a node would reject.
 pub fn of_upload(upload: Upload, evaluates: bool) -> Result<Live, Failure> {
     let built = Built { manifest: upload.manifest, blobs: upload.blobs };
     let digest = Digest::derive(MANIFEST_DOMAIN, &[&built.manifest.encode()]);
@@ -85,11 +84,10 @@ pub fn of_upload(upload: Upload, evaluates: bool) -> Result<Live, Failure> {
     })
 }
 
-/// A failed compilation.
-pub fn refused(path: &Path, error: &CompileError) -> Failure {
+pub fn compile_failure(path: &Path, error: &CompileError) -> Failure {
     match error {
         CompileError::Sources(error) => unreadable(path, error),
-        CompileError::Rules(judged) => wrong(path, judged),
+        CompileError::Rules(compiled) => invalid_rules(path, compiled),
         CompileError::Build(BuildError::Bundle(error)) => {
             let path = path.display();
             let message = format!("{path} cannot be built: the bundle is over a limit: {error}");
@@ -102,23 +100,27 @@ pub fn refused(path: &Path, error: &CompileError) -> Failure {
     }
 }
 
-/// Rules with errors.
-pub fn wrong(path: &Path, judged: &Judged) -> Failure {
-    let tally = Tally::of(&judged.diagnostics);
+/// Builds a failure that carries the rendered diagnostics.
+pub fn invalid_rules(path: &Path, compiled: &Compilation) -> Failure {
+    let tally = Tally::of(&compiled.diagnostics);
     let mut failure =
         Failure::new(Exit::Findings, format!("{} has {}", path.display(), tally.show()))
             .hint("fix the errors above");
-    if let Some(explain) = diagnostics::explain(&judged.diagnostics) {
+    if let Some(explain) = diagnostics::explain(&compiled.diagnostics) {
         failure = failure.hint(format!("fix the errors above\n  {explain}"));
     }
     failure.findings =
-        diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems);
-    failure.rendered =
-        Some(diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, false));
+        diagnostics::findings(&compiled.sources, &compiled.diagnostics, &compiled.problems);
+    failure.rendered = Some(diagnostics::render(
+        &compiled.sources,
+        &compiled.diagnostics,
+        &compiled.problems,
+        false,
+    ));
     failure
 }
 
-/// A folder that could not be read.
+/// Converts a source read error to a failure with a hint.
 pub fn unreadable(path: &Path, error: &SourcesError) -> Failure {
     match error {
         SourcesError::Missing { .. } => Failure::usage(error.to_string())

@@ -21,17 +21,14 @@ pub struct Args {
     stdio: bool,
 }
 
-/// Serves until the editor goes; exit code 0 when it said `shutdown` before, as the protocol has
-/// it, else 1.
-///
-/// # Errors
-/// What the editor sends is out of step, or it cannot be written to.
+/// Serves until the client exits. As LSP specifies, the exit code is 0 after a `shutdown` request and 1
+/// otherwise. Protocol and I/O errors also exit with 1.
 pub fn run(_: &Args) -> Result<Exit, Failure> {
     let input = BufReader::new(io::stdin());
     match cairn_lsp::run(input, &mut io::stdout().lock()) {
         Ok(true) => Ok(Exit::Ok),
         Ok(false) => Ok(Exit::Internal),
-        // Nothing may be printed where the editor reads messages.
+        // Stdout is reserved for protocol messages.
         Err(error) => {
             eprintln!("cairn lsp: {error}");
             Ok(Exit::Internal)

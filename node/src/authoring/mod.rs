@@ -19,19 +19,23 @@ pub mod export;
 pub mod fmt;
 mod follow;
 pub mod github;
-pub mod given;
 pub mod import;
 pub mod init;
 mod line_endings;
 pub mod local;
 pub mod lsp;
-pub mod place;
 pub mod plan;
 pub mod replace;
 pub mod roll;
 pub mod sarif;
+pub mod scope_args;
 pub mod sim;
+pub mod state_args;
 pub mod test;
 pub mod testing;
 pub mod version;
 pub mod watch;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{scope_args as place, state_args as given};

@@ -81,27 +81,24 @@ impl Serialize for Changes<'_> {
     }
 }
 
-/// Compares and prints.
+/// Runs `cairn plan`.
 ///
 /// # Errors
-/// Exit code 3 for rules that do not hold, 6 when no agent answers.
+/// Exit code 3 for invalid rules, 6 if the agent is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let at_ms = instant(args.at.as_deref())?;
-    // The sources first: whoever has a mistake there need not wait for an agent.
+    // Compile first, so that compile errors are reported without waiting for an agent.
     let (old, new) = match &args.second {
-        Some(second) => (Version::at(&args.first)?, Version::at(second)?),
+        Some(second) => (Version::open(&args.first)?, Version::open(second)?),
         None => {
-            let new = Version::at(&args.first)?;
+            let new = Version::open(&args.first)?;
             (Version::live(&args.node, &args.channel).await?, new)
         }
     };
     print(&old, &new, at_ms, (args.full, args.max_odds_change), format)
 }
 
-/// Prints what `new` changes of `old`, with timers told from `at_ms` on.
-///
-/// # Errors
-/// When the answer is not JSON after all.
+/// Prints the changes from `old` to `new`. Timers are compared from `at_ms` on.
 pub fn between(
     old: &Version,
     new: &Version,
@@ -153,12 +150,12 @@ fn print(
         output::note(&odds_note());
     }
     check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
-    let is_fine = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
-    Ok(if is_fine { Exit::Ok } else { Exit::Findings })
+    let passed = check.map_or(comparison.is_empty(), |check| check.odds_over_limit.is_empty());
+    Ok(if passed { Exit::Ok } else { Exit::Findings })
 }
 
-/// The last line of a plan, and up to `odds_max` of its largest changes of odds. It tries fewer inputs
-/// than `cairn plan`, and estimates costly odds.
+/// Returns a plan's summary line and up to `odds_max` of its largest odds changes. Samples fewer inputs than
+/// `cairn plan`, and estimates odds that are expensive to compute.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
@@ -177,7 +174,7 @@ pub(crate) fn quick<'a>(old: &'a Version, new: &'a Version) -> Result<Comparison
         .map_err(incomparable)
 }
 
-/// The same comparison as [`between`], for a web page.
+/// Renders the comparison of [`between`] as HTML.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
@@ -196,7 +193,7 @@ pub fn incomparable(cause: impl std::fmt::Display) -> Failure {
     Failure::internal(format!("cannot compare the versions: {cause}"))
 }
 
-/// What the shares of loot tables are shares of.
+/// Returns the footnote that explains how loot odds are computed.
 fn odds_note() -> String {
     format!(
         "odds take every condition as true: per draw by weight alone, without pity; per roll with \
@@ -205,17 +202,14 @@ fn odds_note() -> String {
     )
 }
 
-/// A time on the command line, or now.
-///
-/// # Errors
-/// Exit code 2 with what would be one.
+/// Parses a time argument, which defaults to now. An invalid time gives exit code 2.
 pub fn instant(text: Option<&str>) -> Result<i64, Failure> {
     let Some(text) = text else {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         return Ok(i64::try_from(now.as_millis()).unwrap_or(i64::MAX));
     };
-    let wrong = |reason: String| {
+    let invalid = |reason: String| {
         Failure::usage(reason).hint("use a time such as 2026-12-01T00:00:00Z, from 1970 to 9999")
     };
-    super::eval::instant(text).map_err(wrong)
+    super::eval::instant(text).map_err(invalid)
 }

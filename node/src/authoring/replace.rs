@@ -10,23 +10,25 @@ use std::path::Path;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-/// What every refusal ends in, unless something else is to be done.
-const LEFT: &str = "the file is left as it is";
+/// The default hint of a failure.
+const UNCHANGED: &str = "the file is left as it is";
 
-/// Gives the file at `path`, a real path that people know as `name`, another text.
+/// Replaces the text of the file at the canonical `path`. `name` is used in messages.
 ///
 /// # Errors
-/// Exit code 3 when the file is not to be replaced, 7 when it no longer has the text `old`, 1 when
-/// the system refuses. The hint says what became of the file.
+/// Exit code 3 if the file must not be replaced, 7 if its text is no longer `old`, 1 for I/O errors. The hint
+/// describes the resulting state of the file.
 pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(), Failure> {
-    let failed =
-        |error: io::Error| Failure::internal(format!("cannot write {name}: {error}")).hint(LEFT);
+    let failed = |error: io::Error| {
+        Failure::internal(format!("cannot write {name}: {error}")).hint(UNCHANGED)
+    };
     let refused = |reason: String, hint: &str| {
-        Failure::new(Exit::Findings, format!("{name} {reason}")).hint(format!("{LEFT}; {hint}"))
+        Failure::new(Exit::Findings, format!("{name} {reason}"))
+            .hint(format!("{UNCHANGED}; {hint}"))
     };
     let folder = path.parent().unwrap_or(Path::new("/"));
-    let about = fs::symlink_metadata(path).map_err(failed)?;
-    if let Some(read_only) = cairn_platform::read_only(&about) {
+    let meta = fs::symlink_metadata(path).map_err(failed)?;
+    if let Some(read_only) = cairn_platform::read_only(&meta) {
         return Err(refused(read_only.found, &format!("`{}` allows writing", read_only.fix)));
     }
     let link_count = cairn_platform::link_count(path).map_err(failed)?;
@@ -36,10 +38,10 @@ pub(super) fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(
     }
     let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
     file.write_all(new.as_bytes()).map_err(failed)?;
-    cairn_platform::copy_owner(&about, file.as_file())
+    cairn_platform::copy_owner(&meta, file.as_file())
         .map_err(|error| refused(error.to_string(), "ask its owner"))?;
-    // After the owner: changing that one takes permissions away.
-    file.as_file().set_permissions(about.permissions()).map_err(failed)?;
+    // Must follow the owner change, which clears the setuid and setgid bits.
+    file.as_file().set_permissions(meta.permissions()).map_err(failed)?;
     file.as_file().sync_all().map_err(failed)?;
     // An editor may have saved the file since it was read: its text must not be lost.
     if fs::read(path).map_err(failed)? != old.as_bytes() {
@@ -60,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_was_saved_meanwhile_keeps_its_text() {
+    fn concurrent_edit_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.rules.hcl");
         fs::write(&path, "saved").unwrap();
@@ -71,16 +73,16 @@ mod tests {
     }
 
     #[test]
-    fn what_replaces_a_file_has_its_owner_and_its_permissions() {
+    fn replacement_keeps_owner_and_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.rules.hcl");
         fs::write(&path, "old").unwrap();
-        // Only root may give a file away; anybody else keeps it, which is checked all the same.
+        // Only root can change the owner. For other users, the test checks the original owner.
         let _ = std::os::unix::fs::chown(&path, Some(12_345), Some(23_456));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o2664)).unwrap();
         let owner = |path: &Path| {
-            let about = fs::metadata(path).unwrap();
-            (about.uid(), about.gid(), about.mode() & 0o7777)
+            let meta = fs::metadata(path).unwrap();
+            (meta.uid(), meta.gid(), meta.mode() & 0o7777)
         };
         let before = owner(&path);
         replace(&path, "a", "old", "new").unwrap();

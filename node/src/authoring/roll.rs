@@ -14,12 +14,13 @@ use cairn_types::roll::{ExcludedEntry, Request, RollResult};
 use serde_json::{Map, Value};
 
 use super::eval::{
-    CONTEXT_EXAMPLE, PITY_EXAMPLE, instant, misses, object, problem, switched_off, warn_of, written,
+    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, object, pity_table, problem,
+    request_json, warn_unknown_pity,
 };
-use super::given::GivenArgs;
-use super::place::PlaceArgs;
+use super::scope_args::ScopeArgs;
+use super::state_args::StateArgs;
 use super::version::Version;
-use crate::flags::{ChannelArgs, NodeArgs, or_rules};
+use crate::flags::{ChannelArgs, NodeArgs, suggest_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
@@ -57,7 +58,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = instant)]
     at: Option<i64>,
     #[command(flatten)]
-    given: GivenArgs,
+    state: StateArgs,
     /// The player's pity counters, as {"TABLE": {"ENTRY": MISSES}}: inline JSON, a file, or - for stdin. The
     /// result includes the updated counters
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
@@ -66,20 +67,20 @@ pub struct Args {
     #[arg(long, value_name = "PATH")]
     rules: Option<PathBuf>,
     #[command(flatten)]
-    place: PlaceArgs,
+    scope: ScopeArgs,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
     node: NodeArgs,
 }
 
-/// Rolls and prints.
+/// Runs `cairn roll`.
 ///
 /// # Errors
-/// Exit code 2 for a table that the rule set does not know.
+/// Exit code 2 for an unknown table.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let [counter, active] = args.given.options();
-    let [zone, shard] = args.place.options();
+    let [counter, active] = args.state.options();
+    let [zone, shard] = args.scope.options();
     needs_trigger(
         args.trigger.as_deref(),
         &[
@@ -93,32 +94,32 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         ],
     )?;
     let request = request(args)?;
-    let answer: Value = match &args.rules {
+    let response: Value = match &args.rules {
         Some(dir) => {
-            let opened = Version::at(dir)?;
-            on_folder(&opened.evaluator(args.trigger.is_some())?, &request)?
+            let version = Version::open(dir)?;
+            roll_local(&version.evaluator(args.trigger.is_some())?, &request)?
         }
         None => {
             let mut path = "/v1/roll".to_owned();
             if let Some(channel) = &args.channel.channel {
                 path.push_str(&format!("?channel={}", escape(channel)));
             }
-            args.node.client()?.post(&path, &[], request).await.map_err(or_rules)?
+            args.node.client()?.post(&path, &[], request).await.map_err(suggest_rules)?
         }
     };
     match format {
-        Format::Json => output::json(&answer)?,
+        Format::Json => output::json(&response)?,
         Format::Table => {
-            let fallen: RollResult = serde_json::from_value(answer).map_err(|error| {
+            let result: RollResult = serde_json::from_value(response).map_err(|error| {
                 Failure::internal(format!("the response is not a valid roll: {error}"))
             })?;
-            output::line(&show(&fallen));
-            warn_of(&fallen.unknown_pity);
-            if let Some(note) = left_out(args, &fallen.left_out) {
+            output::line(&show(&result));
+            warn_unknown_pity(&result.unknown_pity);
+            if let Some(note) = exclusion_note(args, &result.left_out) {
                 output::note(&note);
             }
-            if !fallen.off.is_empty() {
-                output::note(&switched_off(&fallen.off));
+            if !result.off.is_empty() {
+                output::note(&disabled_note(&result.off));
             }
         }
     }
@@ -133,104 +134,104 @@ fn request(args: &Args) -> Result<String, Failure> {
     if let Some(trigger) = &args.trigger {
         fields.insert("trigger".to_owned(), trigger.clone().into());
     }
-    args.place.put(&mut fields);
+    args.scope.add_to(&mut fields);
     if let Some(player) = args.player {
         fields.insert("player".to_owned(), player.into());
     }
     if let Some(at) = args.at {
         fields.insert("now_ms".to_owned(), at.into());
     }
-    args.given.put(&mut fields);
+    args.state.add_to(&mut fields);
     let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
     let pity = object("pity", &args.pity, PITY_EXAMPLE)?;
-    written(&fields, &[("context", &context), ("pity", &pity)])
+    request_json(&fields, &[("context", &context), ("pity", &pity)])
 }
 
-fn on_folder(live: &Live, request: &str) -> Result<Value, Failure> {
+fn roll_local(live: &Live, request: &str) -> Result<Value, Failure> {
     let request: Request = from_json(request.as_bytes()).map_err(problem)?;
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
-    let fallen: RollResult =
+    let result: RollResult =
         live.roll(&request).map_err(|error| problem(eval_problem(&error)))?.into();
-    let mut answer = serde_json::json!({
+    let mut response = serde_json::json!({
         "ruleset": live.ruleset(),
         "version": live.version(),
         "digest": live.digest(),
         "table": table,
         "seed": seed,
     });
-    let fallen = serde_json::to_value(fallen).map_err(|e| Failure::internal(e.to_string()))?;
-    if let (Value::Object(answer), Value::Object(fallen)) = (&mut answer, fallen) {
-        answer.extend(fallen);
+    let result = serde_json::to_value(result).map_err(|e| Failure::internal(e.to_string()))?;
+    if let (Value::Object(response), Value::Object(result)) = (&mut response, result) {
+        response.extend(result);
     }
-    Ok(answer)
+    Ok(response)
 }
 
-fn show(fallen: &RollResult) -> String {
-    let rows = fallen.loot.iter().map(|drop| vec![drop.item.clone(), drop.count.to_string()]);
+fn show(result: &RollResult) -> String {
+    let rows = result.loot.iter().map(|drop| vec![drop.item.clone(), drop.count.to_string()]);
     let mut text = output::table(&["ITEM", "COUNT"], &rows.collect::<Vec<_>>());
-    if let Some(misses) = misses(&fallen.pity) {
+    if let Some(misses) = pity_table(&result.pity) {
         text.push_str("\n\n");
         text.push_str(&misses);
     }
     text
 }
 
-/// What could not fall, and what would let it.
-fn left_out(args: &Args, all: &[ExcludedEntry]) -> Option<String> {
-    let names = |judged: bool| {
-        let of = all.iter().filter(|out| out.judged == judged);
+/// Describes the entries that were excluded from the roll, and how to include them.
+fn exclusion_note(args: &Args, all: &[ExcludedEntry]) -> Option<String> {
+    let names = |evaluated: bool| {
+        let matching = all.iter().filter(|out| out.judged == evaluated);
         let name = |ExcludedEntry { table, entry, .. }: &ExcludedEntry| match *table == args.table {
             true => entry.clone(),
             false => format!("{table}.{entry}"),
         };
-        of.map(name).collect::<Vec<String>>()
+        matching.map(name).collect::<Vec<String>>()
     };
     let at = args.at.map_or("now".to_owned(), instant_text);
-    let (unjudged, failed) = (names(false), names(true));
+    let (unevaluated, failed) = (names(false), names(true));
     let mut lines = Vec::new();
     if !failed.is_empty() {
-        lines.push(format!("left out: {}: the condition does not hold, at {at}", listed(&failed)));
+        lines.push(format!(
+            "left out: {}: the condition does not hold, at {at}",
+            join_names(&failed)
+        ));
     }
-    if !unjudged.is_empty() {
+    if !unevaluated.is_empty() {
         lines.push(match &args.trigger {
             None => format!(
                 "left out: {}: no condition is evaluated without a trigger\n  hint: give \
                  --trigger, its --context, and --at or --active for timers",
-                listed(&unjudged)
+                join_names(&unevaluated)
             ),
             Some(trigger) => format!(
                 "left out: {}: the table is not on {trigger} and no rule on it rolls it, so its \
                  conditions are not evaluated",
-                listed(&unjudged)
+                join_names(&unevaluated)
             ),
         });
     }
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
-/// Refuses what only a trigger's rules would look at: without one it would be ignored.
-///
-/// # Errors
-/// Exit code 2 with the options.
-pub(super) fn needs_trigger(trigger: Option<&str>, given: &[(&str, bool)]) -> Result<(), Failure> {
-    let given: Vec<&str> =
-        given.iter().filter(|(_, given)| *given).map(|(name, _)| *name).collect();
-    if trigger.is_some() || given.is_empty() {
+/// Fails with exit code 2 if flags that need `--trigger` are set without it, as they would be ignored.
+pub(super) fn needs_trigger(trigger: Option<&str>, flags: &[(&str, bool)]) -> Result<(), Failure> {
+    let flags: Vec<&str> =
+        flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
+    if trigger.is_some() || flags.is_empty() {
         return Ok(());
     }
-    let verb = if given.len() == 1 { "needs" } else { "need" };
+    let verb = if flags.len() == 1 { "needs" } else { "need" };
     Err(Failure::usage(format!(
         "{} {verb} --trigger: conditions of entries are evaluated by the rules of a trigger, and \
          left out without one",
-        given.join(", ")
+        flags.join(", ")
     ))
     .hint("add --trigger TRIGGER, whose rules roll the table, with its --context"))
 }
 
-/// Names for a note; the rest is counted.
-pub(super) fn listed(names: &[String]) -> String {
+/// Joins names with commas, and truncates long lists with a count.
+pub(super) fn join_names(names: &[String]) -> String {
     const SHOWN_MAX: usize = 16;
     let shown: Vec<&str> = names.iter().take(SHOWN_MAX).map(String::as_str).collect();
     match names.len().saturating_sub(SHOWN_MAX) {

@@ -9,14 +9,13 @@ use serde_json::{Value, json};
 
 use crate::authoring::diagnostics;
 
-type Places = BTreeMap<String, PathBuf>;
+type Paths = BTreeMap<String, PathBuf>;
 
-/// One document with one run. Every code that was found is a rule with its page as help; columns
-/// count UTF-16 code units, as the document says and viewers expect. `places` are the real paths of
-/// the sources by their names.
+/// Builds a SARIF log with one run. Each reported code becomes a rule, with its error page as help. Columns
+/// count UTF-16 code units, as viewers expect. `paths` maps source names to real paths.
 pub fn document(
-    places: &Places,
-    read: &[Source],
+    paths: &Paths,
+    sources: &[Source],
     found: &[Diagnostic],
     problems: &Problems,
 ) -> Value {
@@ -24,7 +23,7 @@ pub fn document(
     codes.sort_unstable();
     codes.dedup();
     let results: Vec<Value> =
-        found.iter().map(|found| result(places, read, &codes, found, problems)).collect();
+        found.iter().map(|found| result(paths, sources, &codes, found, problems)).collect();
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",
@@ -54,49 +53,49 @@ fn rule(code: Code) -> Value {
 }
 
 fn result(
-    places: &Places,
-    read: &[Source],
+    paths: &Paths,
+    sources: &[Source],
     codes: &[Code],
-    found: &Diagnostic,
+    diagnostic: &Diagnostic,
     problems: &Problems,
 ) -> Value {
-    let related: Vec<Value> = (found.labels.iter().enumerate())
+    let related: Vec<Value> = (diagnostic.labels.iter().enumerate())
         .map(|(index, (span, note))| {
-            let mut place = location(places, read, *span);
-            place["id"] = json!(index + 1);
-            place["message"] = json!({ "text": note });
-            place
+            let mut loc = location(paths, sources, *span);
+            loc["id"] = json!(index + 1);
+            loc["message"] = json!({ "text": note });
+            loc
         })
         .collect();
-    let (message, place) = match diagnostics::located(problems, found) {
+    let (message, loc) = match diagnostics::located(problems, diagnostic) {
         Some(problem) => {
-            let place = diagnostics::problem_place(problem);
-            let at = (place.line, place.column);
-            (&problem.message, region(places, &place.file, at, at))
+            let loc = diagnostics::problem_location(problem);
+            let at = (loc.line, loc.column);
+            (&problem.message, region(paths, &loc.file, at, at))
         }
-        None => (&found.message, location(places, read, found.span)),
+        None => (&diagnostic.message, location(paths, sources, diagnostic.span)),
     };
-    let message = format!("{message}\ncause: {}\nfix: {}", found.cause, found.help);
+    let message = format!("{message}\ncause: {}\nfix: {}", diagnostic.cause, diagnostic.help);
     let mut result = json!({
-        "ruleId": found.code.to_string(),
-        "ruleIndex": codes.binary_search(&found.code).unwrap_or(0),
-        "level": match found.severity {
+        "ruleId": diagnostic.code.to_string(),
+        "ruleIndex": codes.binary_search(&diagnostic.code).unwrap_or(0),
+        "level": match diagnostic.severity {
             Severity::Error => "error",
             Severity::Warning => "warning",
         },
         "message": { "text": message },
-        "locations": [place],
+        "locations": [loc],
         "relatedLocations": related,
     });
-    if let Some(fix) = &found.fix {
-        let place = location(places, read, fix.span);
-        let place = &place["physicalLocation"];
+    if let Some(fix) = &diagnostic.fix {
+        let loc = location(paths, sources, fix.span);
+        let loc = &loc["physicalLocation"];
         result["fixes"] = json!([{
-            "description": { "text": found.help },
+            "description": { "text": diagnostic.help },
             "artifactChanges": [{
-                "artifactLocation": place["artifactLocation"],
+                "artifactLocation": loc["artifactLocation"],
                 "replacements": [{
-                    "deletedRegion": place["region"],
+                    "deletedRegion": loc["region"],
                     "insertedContent": { "text": fix.text },
                 }],
             }],
@@ -105,14 +104,14 @@ fn result(
     result
 }
 
-fn location(places: &Places, read: &[Source], span: Span) -> Value {
-    let source = read.get(span.file as usize);
+fn location(paths: &Paths, sources: &[Source], span: Span) -> Value {
+    let source = sources.get(span.file as usize);
     let (name, text) = source.map_or(("", ""), |source| (&*source.name, &*source.text));
-    region(places, name, position(text, span.start), position(text, span.end.max(span.start)))
+    region(paths, name, position(text, span.start), position(text, span.end.max(span.start)))
 }
 
-fn region(places: &Places, name: &str, start: (usize, usize), end: (usize, usize)) -> Value {
-    let path = places.get(name).map_or(Path::new(name), |path| cairn_sources::shown(path));
+fn region(paths: &Paths, name: &str, start: (usize, usize), end: (usize, usize)) -> Value {
+    let path = paths.get(name).map_or(Path::new(name), |path| cairn_sources::shown(path));
     let ((start_line, start_column), (end_line, end_column)) = (start, end);
     json!({
         "physicalLocation": {
@@ -127,7 +126,7 @@ fn region(places: &Places, name: &str, start: (usize, usize), end: (usize, usize
     })
 }
 
-/// Line and column from 1; the column counts UTF-16 code units.
+/// Returns the 1-based line and column. The column counts UTF-16 code units.
 fn position(text: &str, offset: u32) -> (usize, usize) {
     let mut offset = (offset as usize).min(text.len());
     while !text.is_char_boundary(offset) {
@@ -139,7 +138,7 @@ fn position(text: &str, offset: u32) -> (usize, usize) {
     (line, 1 + before[start..].encode_utf16().count())
 }
 
-/// A path as a URI reference: relative as it was given, or `file://`.
+/// Converts a path to a relative URI reference, or to a `file://` URI if it is absolute.
 fn uri(path: &Path) -> String {
     let text = cairn_platform::with_slashes(path);
     let text = text.strip_prefix("./").unwrap_or(&text);
@@ -167,7 +166,7 @@ mod tests {
     fn columns_count_utf_16_code_units() {
         let text = "a\n\"é😀\" x";
         let at = u32::try_from(text.find('x').unwrap()).unwrap();
-        // One for the quote, one for é, two for the smile, one each for quote and blank.
+        // The emoji takes two code units; each quote, é and the space take one.
         assert_eq!(position(text, at), (2, 7));
         assert_eq!(position(text, 999), (2, 8));
         assert_eq!(position("", 0), (1, 1));

@@ -31,13 +31,13 @@ use cairn_types::suggest;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use self::text::{absences, sheet, show};
-use super::eval::{CONTEXT_EXAMPLE, decoded, object, problem, written};
-use super::given::GivenArgs;
-use super::place::PlaceArgs;
+use self::text::{exclusion_notes, sheet, show};
+use super::eval::{CONTEXT_EXAMPLE, decode_text, object, problem, request_json};
 use super::roll::needs_trigger;
+use super::scope_args::ScopeArgs;
+use super::state_args::StateArgs;
 use super::version::Version;
-use crate::flags::{ChannelArgs, NodeArgs, or_rules};
+use crate::flags::{ChannelArgs, NodeArgs, suggest_rules};
 use crate::output::{self, Format, Output};
 use crate::signal::Stop;
 
@@ -59,14 +59,14 @@ const EXAMPLES: &str = "Examples:
   # estimate the drops per hour of an event
   cairn sim --rules rules/ --rate boss_kill=12 --rate chest=90 --context day.json";
 
-/// Rolls where nobody says how many.
+/// Default number of rolls.
 const RUNS: u64 = 1_000_000;
 
-/// Players that one thread takes at a time.
-const PLAYERS_AT_A_TIME: u64 = 16;
-/// How often the bar moves.
+/// Number of players that a thread claims at a time.
+const BATCH_PLAYERS: u64 = 16;
+/// Refresh interval of the progress bar.
 const BAR_PERIOD: Duration = Duration::from_millis(100);
-/// Largest file of values.
+/// Maximum size of the `--values` file.
 const VALUES_BYTES_MAX: u64 = 1 << 20;
 
 /// Simulate a loot table: observed and declared odds, droughts and value
@@ -104,12 +104,12 @@ pub struct Args {
     #[arg(long, value_name = "JSON|FILE")]
     context: Option<String>,
     #[command(flatten)]
-    place: PlaceArgs,
+    scope: ScopeArgs,
     /// Evaluation time for conditions: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = super::eval::instant)]
     at: Option<i64>,
     #[command(flatten)]
-    given: GivenArgs,
+    state: StateArgs,
     /// JSON file of item values, as {"ITEM": VALUE} with up to six decimals
     #[arg(long, value_name = "FILE")]
     values: Option<PathBuf>,
@@ -129,30 +129,31 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// An entry that takes no part in any roll.
+/// A conditional entry that is excluded from all rolls.
 #[derive(Serialize)]
-struct Absent {
-    /// As in `entries`.
+struct Excluded {
+    /// The entry's name, in the same form as in `entries`.
     entry: String,
-    /// Its condition, where the sources are at hand.
+    /// The condition's source text, if the sources are available.
     #[serde(skip_serializing_if = "Option::is_none")]
     when: Option<String>,
-    /// Whether the condition was looked at and does not hold.
-    judged: bool,
-    /// What the condition reads, where the sources are at hand.
+    /// True if the condition evaluated to false; false if it was not evaluated.
+    #[serde(rename = "judged")]
+    evaluated: bool,
+    /// The inputs that the condition reads, if the sources are available.
     #[serde(skip)]
     reads: Option<Reads>,
 }
 
-/// One entry of the answer.
+/// Statistics of one loot entry.
 #[derive(Serialize)]
-struct Line {
+struct EntryStats {
     entry: String,
     item: String,
-    /// Share of the rolls that gave it.
+    /// Fraction of rolls that dropped the entry.
     observed: f64,
     interval: [f64; 2],
-    /// Absent when pities combine to too many states.
+    /// Absent if the combined pity counters have too many states.
     declared: Option<f64>,
     inside: Option<bool>,
     drops_per_roll: f64,
@@ -163,85 +164,89 @@ struct Line {
 }
 
 #[derive(Serialize)]
-struct Worth {
+struct ValueStats {
     mean: f64,
     interval: [f64; 2],
     declared: Option<f64>,
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Report {
     ruleset: String,
     table: String,
     runs: u64,
     seed: u64,
     players: u64,
     rolls_per_player: u32,
-    /// Of every interval.
+    /// Confidence level of all intervals.
     confidence: f64,
-    /// False when it was interrupted before all rolls were made.
+    /// False if the simulation was interrupted.
     complete: bool,
-    entries: Vec<Line>,
-    /// Conditional entries that take no part.
-    left_out: Vec<Absent>,
-    /// What the conditions were judged by, and when.
+    entries: Vec<EntryStats>,
+    /// Excluded conditional entries.
+    left_out: Vec<Excluded>,
+    /// The trigger for which conditions were evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
     trigger: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    judged_at_ms: Option<i64>,
+    #[serde(rename = "judged_at_ms")]
+    evaluated_at_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    value_per_roll: Option<Worth>,
+    value_per_roll: Option<ValueStats>,
 }
 
-/// Simulates and prints.
+/// Runs `cairn sim`.
 ///
 /// # Errors
-/// Exit code 2 for a table, a trigger or a value that does not fit.
+/// Exit code 2 for an unknown table or trigger, or an invalid value.
 pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let format = if output == Output::Csv { Format::Table } else { output.format()? };
     let is_csv = output == Output::Csv;
-    let Some(asked) = args.table.as_deref() else { return rate::run(args, format, is_csv).await };
+    let Some(table_name) = args.table.as_deref() else {
+        return rate::run(args, format, is_csv).await;
+    };
     let runs = args.runs.unwrap_or(RUNS);
     let (context, at) = (args.context.is_some(), args.at.is_some());
-    let [counter, active] = args.given.options();
-    let [zone, shard] = args.place.options();
+    let [counter, active] = args.state.options();
+    let [zone, shard] = args.scope.options();
     let options = [("--context", context), ("--at", at), counter, active, zone, shard];
     needs_trigger(args.trigger.as_deref(), &options)?;
-    let opened = match &args.rules {
-        Some(path) => Version::at(path)?,
-        None => Version::live(&args.node, &args.channel).await.map_err(or_rules)?,
+    let version = match &args.rules {
+        Some(path) => Version::open(path)?,
+        None => Version::live(&args.node, &args.channel).await.map_err(suggest_rules)?,
     };
-    let live = opened.evaluator(args.trigger.is_some())?;
+    let live = version.evaluator(args.trigger.is_some())?;
     let image = live.image();
-    let Some(table) = image.table_named(asked) else {
+    let Some(table) = image.table_named(table_name) else {
         let names = || (0..image.table_count() as u16).filter_map(|at| image.table(at));
         let known: Vec<&str> = image.table_ids().chain(names().map(|table| table.name)).collect();
-        return Err(Failure::usage(format!("there is no loot table `{asked}`"))
-            .hint(suggest::hint(asked, known.iter().copied())));
+        return Err(Failure::usage(format!("there is no loot table `{table_name}`"))
+            .hint(suggest::hint(table_name, known.iter().copied())));
     };
-    // The clock is read once: what is judged and what is said are of one moment.
-    let judged_at_ms = match &args.trigger {
+    // Read the clock once, so that the evaluation and the report use the same time.
+    let evaluated_at_ms = match &args.trigger {
         Some(_) => Some(args.at.map_or_else(|| super::plan::instant(None), Ok)?),
         None => None,
     };
-    // A field that no condition of these entries reads need not be given.
+    // Only the fields that the entries' conditions read are required.
     let trigger = args.trigger.as_deref();
-    let read = trigger.and_then(|trigger| opened.reads_of_table(trigger, table.name));
+    let read = trigger.and_then(|trigger| version.reads_of_table(trigger, table.name));
     let reads = |field| read.as_ref().is_none_or(|read| read.fields.contains(&field));
-    let eligible = live.eligible_partial(&request(args, judged_at_ms)?, &reads);
+    let eligible = live.eligible_partial(&request(args, evaluated_at_ms)?, &reads);
     let eligible = eligible.map_err(|error| problem(eval_problem(&error)))?;
-    let absent = |out: Exclusion| Absent {
-        when: opened.condition(&out.table, &out.entry).map(str::to_owned),
-        reads: trigger.and_then(|trigger| opened.reads(trigger, &out.table, &out.entry)),
-        judged: out.evaluated,
+    let excluded = |out: Exclusion| Excluded {
+        when: version.condition(&out.table, &out.entry).map(str::to_owned),
+        reads: trigger.and_then(|trigger| version.reads(trigger, &out.table, &out.entry)),
+        evaluated: out.evaluated,
         entry: match out.table == table.name {
             true => out.entry,
             false => format!("{}.{}", out.table, out.entry),
         },
     };
-    let judged_at_ms = judged_at_ms.filter(|_| live.evaluates_conditions(table.index, &eligible));
-    let left_out: Vec<Absent> =
-        live.excluded(table.index, &eligible).into_iter().map(absent).collect();
+    let evaluated_at_ms =
+        evaluated_at_ms.filter(|_| live.evaluates_conditions(table.index, &eligible));
+    let left_out: Vec<Excluded> =
+        live.excluded(table.index, &eligible).into_iter().map(excluded).collect();
     let masks = eligible.iter().map(|one| one.mask).collect();
     let plan = Plan {
         table: table.index,
@@ -251,9 +256,9 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         seed: args.seed,
         masks,
     };
-    let wrong =
-        |error: sim::SimError| Failure::usage(format!("{asked} cannot be simulated: {error}"));
-    let rows = plan.rows(image).map_err(wrong)?;
+    let invalid =
+        |error: sim::SimError| Failure::usage(format!("{table_name} cannot be simulated: {error}"));
+    let rows = plan.rows(image).map_err(invalid)?;
     let values = match &args.values {
         Some(path) => Some(values(path, image, &rows)?),
         None => None,
@@ -268,7 +273,7 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let prices = values.as_deref().unwrap_or(&[]);
     let empty = Tally::new(&rows, prices);
     let tally = tokio::task::block_in_place(|| {
-        // Ctrl-C ends the work between two players, so what was counted is whole.
+        // Ctrl-C stops the workers between players, so the tally stays consistent.
         let handle = tokio::runtime::Handle::current();
         std::thread::scope(|scope| {
             let (done, finished) = tokio::sync::oneshot::channel::<()>();
@@ -286,13 +291,13 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
             tally
         })
     })
-    .map_err(|error| wrong(error.into()))?;
+    .map_err(|error| invalid(error.into()))?;
     let took = began.elapsed();
     let plan = Plan { runs: tally.rolls.max(1), ..plan };
-    let declared = odds::declared(image, &plan, &rows).map_err(wrong)?;
-    let answer = Answer {
+    let declared = odds::declared(image, &plan, &rows).map_err(invalid)?;
+    let report = Report {
         ruleset: live.ruleset().to_owned(),
-        table: asked.to_owned(),
+        table: table_name.to_owned(),
         runs: tally.rolls,
         seed: args.seed,
         players: plan.players(),
@@ -301,8 +306,8 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
         complete: tally.rolls == runs,
         left_out,
         trigger: args.trigger.clone(),
-        judged_at_ms,
-        entries: lines(image, &plan, &rows, &tally, declared.as_deref()),
+        evaluated_at_ms,
+        entries: entry_stats(image, &plan, &rows, &tally, declared.as_deref()),
         value_per_roll: values.as_ref().map(|values| {
             let (mean, half) = tally.mean_worth(Z_999);
             let of = |all: &[Declared]| {
@@ -310,34 +315,34 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
             };
             let (mean, half) = (mean / 1e6, half / 1e6);
             let interval = [mean - half, mean + half];
-            Worth { mean, interval, declared: declared.as_deref().map(of) }
+            ValueStats { mean, interval, declared: declared.as_deref().map(of) }
         }),
     };
     if let Some(path) = &args.plot {
-        draw(path, &answer)?;
+        draw(path, &report)?;
     }
     if let Some(path) = &args.page {
         let changes = match &args.rules {
             Some(_) => Some(match Version::live(&args.node, &args.channel).await {
-                Ok(live) => Ok(super::plan::markup(&live, &opened)?),
+                Ok(live) => Ok(super::plan::markup(&live, &version)?),
                 Err(failure) => Err(failure.message),
             }),
             None => None,
         };
-        page::write(path, &answer, &absences(&answer, &opened), changes.as_ref())?;
+        page::write(path, &report, &exclusion_notes(&report, &version), changes.as_ref())?;
     }
     match format {
-        Format::Json => output::json(&answer)?,
+        Format::Json => output::json(&report)?,
         Format::Table if is_csv => {
-            output::raw(&sheet(&answer)?);
-            absences(&answer, &opened).iter().for_each(|line| output::note(line));
+            output::raw(&sheet(&report)?);
+            exclusion_notes(&report, &version).iter().for_each(|line| output::note(line));
         }
-        Format::Table => output::line(&show(&answer, &opened, took, threads)),
+        Format::Table => output::line(&show(&report, &version, took, threads)),
     }
     Ok(Exit::Ok)
 }
 
-/// What conditional entries are judged by. Without a trigger they are left out.
+/// Builds the request for evaluating entry conditions. Without a trigger, conditional entries are excluded.
 fn request(args: &Args, at_ms: Option<i64>) -> Result<EvalRequest, Failure> {
     let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
     match &args.trigger {
@@ -346,7 +351,7 @@ fn request(args: &Args, at_ms: Option<i64>) -> Result<EvalRequest, Failure> {
     }
 }
 
-/// What happens on a trigger with this context.
+/// Builds an evaluation request for a trigger and a context.
 fn request_on(
     args: &Args,
     trigger: &str,
@@ -357,15 +362,15 @@ fn request_on(
     fields.insert("trigger".to_owned(), trigger.into());
     fields.insert("seed".to_owned(), args.seed.into());
     fields.insert("now_ms".to_owned(), at_ms.into());
-    args.place.put(&mut fields);
-    args.given.put(&mut fields);
-    let text = written(&fields, &[("context", context)])?;
+    args.scope.add_to(&mut fields);
+    args.state.add_to(&mut fields);
+    let text = request_json(&fields, &[("context", context)])?;
     let request: Request = from_json(text.as_bytes()).map_err(problem)?;
     EvalRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
 }
 
-/// All players on all threads. Sums are of whole numbers: who took which changes nothing.
+/// Simulates all players in parallel. All sums are integers, so the result is independent of scheduling.
 fn simulate(
     image: &Image<ImageBytes>,
     plan: &Plan,
@@ -383,11 +388,11 @@ fn simulate(
             workers.push(scope.spawn(|| {
                 let (mut own, mut failed) = (empty.clone(), None);
                 while !stopped.load(Ordering::Relaxed) {
-                    let first = next.fetch_add(PLAYERS_AT_A_TIME, Ordering::Relaxed);
+                    let first = next.fetch_add(BATCH_PLAYERS, Ordering::Relaxed);
                     if first >= players {
                         break;
                     }
-                    let range = first..players.min(first + PLAYERS_AT_A_TIME);
+                    let range = first..players.min(first + BATCH_PLAYERS);
                     let before = own.rolls;
                     if let Err(error) = cairn_rolls::players(image, plan, range, &mut own) {
                         failed = Some(error);
@@ -412,7 +417,7 @@ fn simulate(
     failed.map_or(Ok(tally), Err)
 }
 
-/// The bar, on its own line of a terminal.
+/// Redraws the progress bar on stderr.
 fn progress(rolled: u64, runs: u64) {
     const WIDTH: u64 = 40;
     let full = rolled.saturating_mul(WIDTH) / runs.max(1);
@@ -423,13 +428,13 @@ fn progress(rolled: u64, runs: u64) {
         write!(err, "\r{bar} {percent:>3} %  {rolled} of {runs} rolls").and_then(|()| err.flush());
 }
 
-fn lines(
+fn entry_stats(
     image: &Image<ImageBytes>,
     plan: &Plan,
     rows: &[(u16, u16)],
     tally: &Tally,
     declared: Option<&[Declared]>,
-) -> Vec<Line> {
+) -> Vec<EntryStats> {
     let rolls = tally.rolls.max(1) as f64;
     let entry = |(table, index): (u16, u16)| {
         let name = image.entries(table).nth(usize::from(index)).map_or("?", |entry| entry.name);
@@ -439,21 +444,21 @@ fn lines(
         }
     };
     (rows.iter().zip(&tally.rows).enumerate())
-        .map(|(at, (row, seen))| {
-            let (low, high) = wilson(seen.hits, tally.rolls, Z_999);
+        .map(|(at, (row, counts))| {
+            let (low, high) = wilson(counts.hits, tally.rolls, Z_999);
             let declared = declared.and_then(|all| all.get(at));
-            Line {
+            EntryStats {
                 entry: entry(*row),
                 item: item(image, *row).to_owned(),
-                observed: seen.hits as f64 / rolls,
+                observed: counts.hits as f64 / rolls,
                 interval: [low, high],
                 declared: declared.map(|one| one.share),
                 inside: declared.map(|one| one.share >= low - 1e-12 && one.share <= high + 1e-12),
-                drops_per_roll: seen.drops as f64 / rolls,
-                items_per_roll: seen.items as f64 / rolls,
+                drops_per_roll: counts.drops as f64 / rolls,
+                items_per_roll: counts.items as f64 / rolls,
                 declared_items_per_roll: declared.map(|one| one.items),
-                drought_p50: seen.drought(500),
-                drought_p99: seen.drought(990),
+                drought_p50: counts.drought(500),
+                drought_p99: counts.drought(990),
             }
         })
         .collect()
@@ -466,42 +471,42 @@ fn item(image: &Image<ImageBytes>, (table, index): (u16, u16)) -> &str {
     }
 }
 
-/// The value of each row's item in millionths; items that the file does not name are worth nothing.
+/// Reads the value of each row's item, in millionths. Items missing from the file have the value 0.
 fn values(
     path: &std::path::Path,
     image: &Image<ImageBytes>,
     rows: &[(u16, u16)],
 ) -> Result<Vec<i64>, Failure> {
     use std::io::Read as _;
-    let wrong = |reason: String| {
+    let invalid = |reason: String| {
         Failure::usage(format!("cannot use the values in {}: {reason}", path.display()))
             .hint("write JSON such as {\"gold_pile\": 12, \"lich_crown\": 2500.5}")
     };
     let mut bytes = Vec::new();
-    let file = std::fs::File::open(path).map_err(|error| wrong(error.to_string()))?;
+    let file = std::fs::File::open(path).map_err(|error| invalid(error.to_string()))?;
     let read = file.take(VALUES_BYTES_MAX + 1).read_to_end(&mut bytes);
-    read.map_err(|error| wrong(error.to_string()))?;
+    read.map_err(|error| invalid(error.to_string()))?;
     if bytes.len() as u64 > VALUES_BYTES_MAX {
-        return Err(wrong(format!("more than {VALUES_BYTES_MAX} bytes")));
+        return Err(invalid(format!("more than {VALUES_BYTES_MAX} bytes")));
     }
-    let text = decoded(bytes).map_err(|error| wrong(error.to_string()))?;
-    let given: BTreeMap<String, Box<RawValue>> =
-        serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+    let text = decode_text(bytes).map_err(|error| invalid(error.to_string()))?;
+    let prices: BTreeMap<String, Box<RawValue>> =
+        serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let items: Vec<&str> = rows.iter().map(|row| item(image, *row)).collect();
     let mut parsed: BTreeMap<&str, i64> = BTreeMap::new();
-    for (name, raw) in &given {
+    for (name, raw) in &prices {
         if !items.contains(&name.as_str()) {
-            return Err(wrong(format!("the table gives no item `{name}`"))
+            return Err(invalid(format!("the table gives no item `{name}`"))
                 .hint(suggest::hint(name, items.iter().copied())));
         }
         let number = value::parse_decimal(raw.get());
-        parsed.insert(name, number.map_err(|error| wrong(format!("{name}: {error}")))?);
+        parsed.insert(name, number.map_err(|error| invalid(format!("{name}: {error}")))?);
     }
     Ok(items.iter().map(|item| parsed.get(item).copied().unwrap_or(0)).collect())
 }
 
-fn draw(path: &std::path::Path, answer: &Answer) -> Result<(), Failure> {
-    let bars: Vec<Bar> = (answer.entries.iter())
+fn draw(path: &std::path::Path, report: &Report) -> Result<(), Failure> {
+    let bars: Vec<Bar> = (report.entries.iter())
         .map(|line| Bar {
             label: line.entry.clone(),
             observed: line.observed,
@@ -509,8 +514,8 @@ fn draw(path: &std::path::Path, answer: &Answer) -> Result<(), Failure> {
             declared: line.declared,
         })
         .collect();
-    let title = format!("{} of {}", answer.table, answer.ruleset);
-    let subtitle = format!("{} rolls, seed {}", answer.runs, answer.seed);
+    let title = format!("{} of {}", report.table, report.ruleset);
+    let subtitle = format!("{} rolls, seed {}", report.runs, report.seed);
     std::fs::write(path, plot::svg(&title, &subtitle, &bars)).map_err(|error| {
         Failure::usage(format!("cannot write the plot {}: {error}", path.display()))
     })

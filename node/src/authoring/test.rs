@@ -10,7 +10,7 @@ use cairn_types::failure::Failure;
 use super::follow::follow;
 use super::local;
 use super::testing::{Coverage, Report, json, junit, run_cases, text};
-use crate::authoring::compile::{self, Judged};
+use crate::authoring::compile::{self, Compilation};
 use crate::output::{self, Output};
 
 const EXAMPLES: &str = "Examples:
@@ -37,35 +37,44 @@ pub struct Args {
     watch: bool,
 }
 
-/// Runs and prints; exit code 3 when a test fails.
+/// Runs `cairn test`. Returns exit code 3 if a test fails.
 ///
 /// # Errors
-/// When the files cannot be read or have mistakes, and when no test is there to run.
+/// If the files are unreadable or have compile errors, or there is no test to run.
 pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     let read = cairn_sources::read_with_tests;
     let options = if args.coverage { Options::TRACE } else { Options::CASES };
     if args.watch {
-        return follow(&args.rules, read, options, |judged, began| {
-            if let Err(failure) = judged.and_then(|judged| once(args, judged, began, output)) {
-                output::failure(output.of_errors(), &failure);
+        return follow(&args.rules, read, options, |compiled, began| {
+            if let Err(failure) =
+                compiled.and_then(|compiled| run_once(args, compiled, began, output))
+            {
+                output::failure(output.error_format(), &failure);
             }
             Ok(())
         });
     }
     let began = Instant::now();
     let sources = read(&args.rules).map_err(|error| local::unreadable(&args.rules, &error))?;
-    once(args, compile::judge_at(&args.rules, sources, options), began, output)
+    run_once(args, compile::check_at(&args.rules, sources, options), began, output)
 }
 
-fn once(args: &Args, mut judged: Judged, began: Instant, output: Output) -> Result<Exit, Failure> {
-    let cases = std::mem::take(&mut judged.cases);
-    let Some(program) = &judged.program else { return Err(local::wrong(&args.rules, &judged)) };
+fn run_once(
+    args: &Args,
+    mut compiled: Compilation,
+    began: Instant,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let cases = std::mem::take(&mut compiled.cases);
+    let Some(program) = &compiled.program else {
+        return Err(local::invalid_rules(&args.rules, &compiled));
+    };
     if cases.is_empty() {
         return Err(no_tests(&args.rules));
     }
     let total = cases.len();
-    let wanted = |name: &str| args.filter.as_ref().is_none_or(|filter| name.contains(filter));
-    let cases: Vec<_> = cases.into_iter().filter(|case| wanted(&case.name())).collect();
+    let is_selected = |name: &str| args.filter.as_ref().is_none_or(|filter| name.contains(filter));
+    let cases: Vec<_> = cases.into_iter().filter(|case| is_selected(&case.name())).collect();
     if cases.is_empty() {
         let filter = args.filter.as_deref().unwrap_or_default();
         return Err(Failure::usage(format!(
@@ -73,9 +82,9 @@ fn once(args: &Args, mut judged: Judged, began: Instant, output: Output) -> Resu
         ))
         .hint("the names are shown by `cairn test` without --filter"));
     }
-    let results = run_cases(program, &judged.sources, &cases)?;
-    let coverage = match &judged.trace {
-        Some(trace) => Some(Coverage::of(program, &judged.sources, trace, &cases)?),
+    let results = run_cases(program, &compiled.sources, &cases)?;
+    let coverage = match &compiled.trace {
+        Some(trace) => Some(Coverage::of(program, &compiled.sources, trace, &cases)?),
         None => None,
     };
     let ruleset = &program.ruleset;

@@ -24,73 +24,74 @@ use hyper::Method;
 use super::local;
 use crate::flags::{ChannelArgs, NodeArgs};
 
-/// A version, opened up.
+/// A decoded version.
 pub struct Version {
-    /// What people call it.
+    /// The display name.
     pub label: String,
-    /// Its manifest's digest.
+    /// The manifest's digest.
     pub digest: Digest,
-    /// What it holds.
     pub contents: Contents,
 }
 
 impl Version {
-    /// A folder of rules, one rule file, or a bundle file as `cairn build --out` writes it.
+    /// Opens a folder of rules, a rule file, or a bundle file from `cairn build --out`.
     ///
     /// # Errors
-    /// Exit code 3 for rules or bundles that do not hold, 2 when there is nothing to read.
-    pub fn at(path: &Path) -> Result<Version, Failure> {
-        let mut opened = match is_rules(path) {
+    /// Exit code 3 for invalid rules or bundles, 2 for missing input.
+    pub fn open(path: &Path) -> Result<Version, Failure> {
+        let mut version = match is_rules(path) {
             true => Version::rules(path)?,
             false => Version::bundle(&file(path)?, &path.display().to_string())?,
         };
-        opened.label = path.display().to_string();
-        Ok(opened)
+        version.label = path.display().to_string();
+        Ok(version)
     }
 
     fn rules(path: &Path) -> Result<Version, Failure> {
-        let judged = local::judged(path)?;
-        let outline = judged.outline.clone();
+        let compiled = local::check(path)?;
+        let outline = compiled.outline.clone();
         let (program, built) =
-            judged.bundle("0.0.0", "").map_err(|error| local::refused(path, &error))?;
+            compiled.bundle("0.0.0", "").map_err(|error| local::compile_failure(path, &error))?;
         let digest = digest(&built.manifest);
-        let contents = Contents::of_sources(program, outline, &built).map_err(|e| unfit(&e))?;
+        let contents =
+            Contents::of_sources(program, outline, &built).map_err(|e| invalid_image(&e))?;
         Ok(Version { label: String::new(), digest, contents })
     }
 
     fn bundle(bytes: &[u8], label: &str) -> Result<Version, Failure> {
-        let upload = decoded(bytes, label)?;
+        let upload = decode(bytes, label)?;
         let contents =
-            Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|e| unfit(&e))?;
+            Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|e| invalid_image(&e))?;
         let digest = digest(&upload.manifest);
         Ok(Version { label: label.to_owned(), digest, contents })
     }
 
-    /// What is live on an agent.
+    /// Downloads an agent's live version.
     ///
     /// # Errors
-    /// Exit code 6 when there is no agent, and what it answers.
+    /// Exit code 6 if the agent is unreachable, or the agent's error.
     pub async fn live(node: &NodeArgs, channel: &ChannelArgs) -> Result<Version, Failure> {
-        let mut opened = Version::bundle(&fetched(node, channel).await?, LIVE)?;
-        let contents = &opened.contents;
-        opened.label = format!("{} {} (live)", contents.schema.ruleset, contents.version);
-        Ok(opened)
+        let mut version = Version::bundle(&fetch_live(node, channel).await?, LIVE)?;
+        let contents = &version.contents;
+        version.label = format!("{} {} (live)", contents.schema.ruleset, contents.version);
+        Ok(version)
     }
 
-    /// A version that an agent holds, live or not.
+    /// Downloads any version that an agent stores.
     ///
     /// # Errors
-    /// Exit code 6 when there is no agent, and what it answers.
-    pub async fn held(client: &Client, version: &BundleRef) -> Result<Version, Failure> {
+    /// Exit code 6 if the agent is unreachable, or the agent's error.
+    pub async fn download(client: &Client, version: &BundleRef) -> Result<Version, Failure> {
         let path = format!("/v1/bundle?digest={}", version.digest);
-        let answer = client.send(Method::GET, &path, &[], bytes::Bytes::new()).await?.success()?;
-        Version::bundle(&answer.body, &version.version)
+        let response =
+            client.send(Method::GET, &path, &[], bytes::Bytes::new()).await?.success()?;
+        Version::bundle(&response.body, &version.version)
     }
 
-    /// The version as games run it; `evaluates` compiles its fragments to machine code.
+    /// Loads the version into the runtime that games use. `evaluates` also compiles its fragments.
     ///
     /// # Errors
-    /// Exit code 1 when this machine cannot.
+    /// Exit code 1 if loading or compiling fails.
     pub fn evaluator(&self, evaluates: bool) -> Result<Live, Failure> {
         let Contents { image, fragments, version, .. } = &self.contents;
         let code: Vec<_> = fragments.iter().map(|code| (code.digest, &code.wasm[..])).collect();
@@ -98,14 +99,13 @@ impl Version {
             .map_err(Failure::internal)
     }
 
-    /// The condition of a table's entry in the words of its sources, when they are at hand.
+    /// Returns the source text of a loot entry's condition, if the sources are available.
     pub fn condition(&self, table: &str, entry: &str) -> Option<&str> {
         let outline = &self.contents.source.as_ref()?.outline;
         outline.entries.get(&(table.to_owned(), entry.to_owned())).map(String::as_str)
     }
 
-    /// What the condition of a table's entry reads where rules on a trigger roll the table, when the
-    /// sources are at hand.
+    /// Returns the inputs that a loot entry's condition reads on `trigger`, if the sources are available.
     pub fn reads(&self, trigger: &str, table: &str, entry: &str) -> Option<Reads> {
         let program = &self.contents.source.as_ref()?.program;
         let (on, mut reads) = (self.on(trigger)?, Reads::default());
@@ -120,20 +120,20 @@ impl Version {
         Some(reads)
     }
 
-    /// What the conditions of a table's entries, and of those of the tables that it leads to, read where
-    /// rules on a trigger roll them, when the sources are at hand.
+    /// Returns the inputs that the conditions of a table and its nested tables read on `trigger`, if the
+    /// sources are available.
     pub fn reads_of_table(&self, trigger: &str, table: &str) -> Option<Reads> {
         let program = &self.contents.source.as_ref()?.program;
         let (on, mut reads) = (self.on(trigger)?, Reads::default());
         let tables = &program.tables;
-        let (mut seen, mut open) = (vec![false; tables.len()], Vec::new());
-        open.extend(tables.iter().position(|def| def.name == table));
-        while let Some(at) = open.pop() {
+        let (mut seen, mut stack) = (vec![false; tables.len()], Vec::new());
+        stack.extend(tables.iter().position(|def| def.name == table));
+        while let Some(at) = stack.pop() {
             if seen.get_mut(at).is_none_or(|seen| std::mem::replace(seen, true)) {
                 continue;
             }
             let entries = tables.get(at).map_or(&[][..], |def| &def.entries);
-            open.extend(entries.iter().filter_map(|entry| match &entry.loot {
+            stack.extend(entries.iter().filter_map(|entry| match &entry.loot {
                 Loot::Table(inner) => Some(usize::from(*inner)),
                 Loot::Item(_) => None,
             }));
@@ -152,7 +152,7 @@ impl Version {
         self.contents.schema.triggers.get(usize::from(at)).map(|def| &def.fields[..])
     }
 
-    /// A trigger, or a timer as `timer.NAME`.
+    /// Resolves a trigger name, or `timer.NAME`.
     fn on(&self, name: &str) -> Option<On> {
         let (schema, timers) = (&self.contents.schema, &self.contents.timers);
         let found = match name.strip_prefix("timer.") {
@@ -163,8 +163,8 @@ impl Version {
         Some(if name.starts_with("timer.") { On::Timer(at) } else { On::Trigger(at) })
     }
 
-    /// What runs it: the reference interpreter where the sources are at hand, else the compiled
-    /// fragments in the SDK's sandbox.
+    /// Returns the execution backend: the reference interpreter if the sources are available, otherwise the
+    /// compiled fragments in the SDK's sandbox.
     pub fn machine(&self) -> Box<dyn Machine + '_> {
         match &self.contents.source {
             Some(_) => Box::new(Interpreted(&self.contents)),
@@ -173,22 +173,22 @@ impl Version {
     }
 }
 
-/// What the live version is called before its name is known.
+/// Label of the live version until its manifest is decoded.
 const LIVE: &str = "the live version";
 
 fn is_rules(path: &Path) -> bool {
     path.is_dir() || path.to_string_lossy().ends_with(".hcl")
 }
 
-/// A bundle file; `None` when the path is one of rules.
+/// Reads a bundle file. Returns `None` if the path refers to rule sources.
 ///
 /// # Errors
-/// Exit code 3 for what is no bundle, 2 when there is nothing to read.
+/// Exit code 3 for an invalid bundle, 2 for an unreadable file.
 pub fn upload(path: &Path) -> Result<Option<Upload>, Failure> {
     if is_rules(path) {
         return Ok(None);
     }
-    decoded(&file(path)?, &path.display().to_string()).map(Some)
+    decode(&file(path)?, &path.display().to_string()).map(Some)
 }
 
 fn file(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -203,17 +203,17 @@ fn file(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-async fn fetched(node: &NodeArgs, channel: &ChannelArgs) -> Result<bytes::Bytes, Failure> {
+async fn fetch_live(node: &NodeArgs, channel: &ChannelArgs) -> Result<bytes::Bytes, Failure> {
     let mut path = "/v1/bundle".to_owned();
     if let Some(channel) = &channel.channel {
         path.push_str(&format!("?channel={}", escape(channel)));
     }
     let client = node.client()?;
-    let answer = client.send(Method::GET, &path, &[], bytes::Bytes::new()).await?.success()?;
-    Ok(answer.body)
+    let response = client.send(Method::GET, &path, &[], bytes::Bytes::new()).await?.success()?;
+    Ok(response.body)
 }
 
-fn decoded(bytes: &[u8], label: &str) -> Result<Upload, Failure> {
+fn decode(bytes: &[u8], label: &str) -> Result<Upload, Failure> {
     Upload::decode(bytes).map_err(|error: BundleError| {
         Failure::new(Exit::Findings, format!("{label} is not a bundle: {error}")).hint(error.hint())
     })
@@ -223,12 +223,12 @@ fn digest(manifest: &Manifest) -> Digest {
     Digest::derive(MANIFEST_DOMAIN, &[&manifest.encode()])
 }
 
-fn unfit(error: &ImageError) -> Failure {
+fn invalid_image(error: &ImageError) -> Failure {
     Failure::new(Exit::Findings, format!("a node would reject this version: {error}"))
         .hint("build it again with this version of cairn")
 }
 
-/// Instantiated when the first fragment is run: most plans run none.
+/// The sandbox backend. It is instantiated lazily, because most plans run no fragment.
 struct Sandboxed<'a> {
     contents: &'a Contents,
     runner: Option<Result<Runner, String>>,

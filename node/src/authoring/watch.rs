@@ -26,26 +26,25 @@ use notify::event::{AccessKind, AccessMode, EventKind, ModifyKind};
 use notify::{RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc;
 
-/// Notifications waiting to be looked at. More are dropped: one is enough to look again.
+/// Capacity of the notification queue. Overflow is dropped, because one notification triggers a full rescan.
 const NOTIFICATIONS_COUNT_MAX: usize = 64;
 
-/// How long nothing must happen before the folder is read. Editors save the files of one command
-/// within a few milliseconds; the default, 30 ms, is three times what was seen and no delay to a
-/// person.
-const QUIET: Duration = Duration::from_millis(30);
-/// How often it is looked at what the name stands for. One system call; whoever switches a link waits for
-/// so long, and whoever edits a file does not.
-const LOOK_PERIOD: Duration = Duration::from_millis(250);
-/// The folder is read after this long even if it never is quiet.
-const QUIET_MAX: Duration = Duration::from_millis(500);
+/// Debounce delay. Editors save the files of one command within a few milliseconds; 30 ms is three times the
+/// observed spread, and imperceptible.
+const DEBOUNCE: Duration = Duration::from_millis(30);
+/// Interval for checking which directory the path resolves to (one system call). It delays the detection of a
+/// switched symlink, but not of file edits.
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+/// Maximum debounce delay under continuous notifications.
+const DEBOUNCE_MAX: Duration = Duration::from_millis(500);
 
-/// The polling period is at least so many times the duration of a poll, which bounds the idle CPU use.
+/// Minimum ratio of polling interval to poll duration, which bounds idle CPU use.
 const POLL_SHARE: u32 = 20;
 
-/// How the folder is read.
+/// A function that reads a folder's sources.
 pub(crate) type Read = fn(&Path) -> Result<Vec<Source>, SourcesError>;
 
-/// A folder that is followed.
+/// A watched rule folder.
 pub(crate) struct Watch {
     path: PathBuf,
     read: Read,
@@ -53,34 +52,33 @@ pub(crate) struct Watch {
     /// The table sources, plain files and schemas of the last compilation.
     inputs: Snapshot,
     unreadable: Option<SourcesError>,
-    /// What looks like rules and is not read.
-    overlooked: Vec<Overlooked>,
+    /// Files that look like rule files but are not compiled.
+    ignored: Vec<Overlooked>,
     notified: mpsc::Receiver<Instant>,
-    /// A notification that was not followed by a look yet: whoever waits may be interrupted.
-    due: Option<Instant>,
+    /// A notification that has not been handled yet. Stored here so that `next` is cancel-safe.
+    pending: Option<Instant>,
     /// Ends the notifications when it is dropped.
     watcher: RecommendedWatcher,
-    /// Files beside the folder that its rules import: their folders are watched, too.
+    /// Imported files outside the folder. Their directories are watched too.
     imported: Arc<Mutex<BTreeSet<PathBuf>>>,
-    /// What the watch holds on to: device and inode.
-    held: Option<(u64, u64)>,
-    /// The folder was removed, and the watch with it. The next one may get the same inode.
+    /// Device and inode of the watched directory.
+    dir_id: Option<(u64, u64)>,
+    /// Set when the folder, and thus the watch, is removed. A new folder may reuse the inode.
     removed: Arc<AtomicBool>,
 }
 
-/// What the folder reads like now.
+/// A change of the watched folder.
 pub(crate) enum Edit {
-    /// The sources after an edit to them or to their inputs, and when it was noticed.
+    /// The sources after an edit to them or to their inputs, and the time of detection.
     #[cfg_attr(windows, allow(dead_code, reason = "only `dev` reports the time since an edit"))]
     Sources(Vec<Source>, Instant),
-    /// It cannot be read.
     Unreadable(SourcesError),
-    /// More looks like rules and is not read than before.
-    Overlooked(Vec<Overlooked>),
+    /// A new file looks like a rule file but is not compiled.
+    Ignored(Vec<Overlooked>),
 }
 
 impl Watch {
-    /// Begins to watch what `read` sees of a folder.
+    /// Starts watching a folder, whose sources are loaded with `read`.
     pub(crate) fn start(path: &Path, read: Read) -> Result<Watch, Failure> {
         let (notify, notified) = mpsc::channel(NOTIFICATIONS_COUNT_MAX);
         let failed = |error: notify::Error| {
@@ -90,74 +88,75 @@ impl Watch {
         };
         // Notifications carry the path that the watch was given.
         let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        let ours = path.clone();
+        let root = path.clone();
         let removed = Arc::new(AtomicBool::new(false));
         let is_gone = Arc::clone(&removed);
         let imported = Arc::new(Mutex::new(BTreeSet::new()));
-        let beside = Arc::clone(&imported);
+        let external = Arc::clone(&imported);
         let mut watcher =
             notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
-                let matters = |event: notify::Event| {
-                    if event.kind.is_remove() && event.paths.contains(&ours) {
+                let needs_scan = |event: notify::Event| {
+                    if event.kind.is_remove() && event.paths.contains(&root) {
                         is_gone.store(true, Relaxed);
                     }
-                    // Folders of imported files have others, too, which are nobody's business.
+                    // Ignore unrelated files in the directories of imports.
                     let is_imported = || {
-                        let beside = beside.lock().unwrap_or_else(PoisonError::into_inner);
-                        event.paths.iter().any(|at| beside.contains(at))
+                        let external = external.lock().unwrap_or_else(PoisonError::into_inner);
+                        event.paths.iter().any(|at| external.contains(at))
                     };
                     // FSEvents reports paths with their links resolved, so they cannot be compared.
-                    let is_ours = || {
+                    let is_inside = || {
                         cfg!(target_os = "macos")
-                            || event.paths.iter().any(|at| at.starts_with(&ours))
+                            || event.paths.iter().any(|at| at.starts_with(&root))
                     };
-                    event.need_rescan() || matters(&event.kind) && (is_ours() || is_imported())
+                    event.need_rescan()
+                        || is_relevant(&event.kind) && (is_inside() || is_imported())
                 };
-                // An error (an overflow, say) means that something was missed: look.
-                if event.map_or(true, matters) {
-                    // Full means that a look is due anyway.
+                // An error, such as an overflow, means that events were missed, so rescan.
+                if event.map_or(true, needs_scan) {
+                    // If the queue is full, a rescan is already pending.
                     let _ = notify.try_send(Instant::now());
                 }
             })
             .map_err(failed)?;
         watcher.watch(&path, RecursiveMode::Recursive).map_err(failed)?;
-        let held = identity(&path);
+        let dir_id = identity(&path);
         Ok(Watch {
             path,
             read,
             last: None,
             inputs: Snapshot::default(),
             unreadable: None,
-            overlooked: Vec::new(),
+            ignored: Vec::new(),
             notified,
-            due: None,
+            pending: None,
             watcher,
             imported,
-            held,
+            dir_id,
             removed,
         })
     }
 
-    /// Watch what the name stands for now.
-    fn hold(&mut self) {
-        let now = identity(&self.path);
-        if !self.removed.swap(false, Relaxed) && now == self.held {
+    /// Moves the watch to the directory that the path now resolves to.
+    fn rewatch(&mut self) {
+        let current = identity(&self.path);
+        if !self.removed.swap(false, Relaxed) && current == self.dir_id {
             return;
         }
-        // It may be gone already, and with it the watch.
+        // This fails if the old directory was already removed.
         let _ = self.watcher.unwatch(&self.path);
-        self.held = match self.watcher.watch(&self.path, RecursiveMode::Recursive) {
-            Ok(()) => now,
-            // Gone again: the next look finds what comes in its place.
+        self.dir_id = match self.watcher.watch(&self.path, RecursiveMode::Recursive) {
+            Ok(()) => current,
+            // The directory was removed again. The next poll detects its replacement.
             Err(_) => None,
         };
-        // Their folders may be others as well.
+        // The directories of imports may have changed too.
         self.imported.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// The next notification, or the moment when the name stands for another folder.
-    async fn notice(&mut self) -> Result<Instant, Failure> {
-        let mut period = LOOK_PERIOD;
+    /// Waits for a notification, a replaced directory or changed inputs, and returns the time of detection.
+    async fn next_change(&mut self) -> Result<Instant, Failure> {
+        let mut period = POLL_PERIOD;
         loop {
             let notified = tokio::time::timeout(period, self.notified.recv()).await;
             match notified {
@@ -166,18 +165,18 @@ impl Watch {
                     return Err(Failure::internal("the watcher of the folder stopped")
                         .hint("run the command again"));
                 }
-                Err(_) if identity(&self.path) != self.held => return Ok(Instant::now()),
+                Err(_) if identity(&self.path) != self.dir_id => return Ok(Instant::now()),
                 Err(_) => {}
             }
             let polled = Instant::now();
             if self.inputs.refreshed() != self.inputs {
                 return Ok(polled);
             }
-            period = LOOK_PERIOD.max(polled.elapsed() * POLL_SHARE);
+            period = POLL_PERIOD.max(polled.elapsed() * POLL_SHARE);
         }
     }
 
-    /// Follows the table sources, plain files and schemas that a compilation read.
+    /// Watches the table sources, plain files and schemas that a compilation read.
     pub(crate) fn follow_inputs(&mut self, inputs: &Snapshot) {
         self.inputs = inputs.clone();
     }
@@ -186,83 +185,83 @@ impl Watch {
     async fn settle_inputs(&mut self) {
         let began = Instant::now();
         loop {
-            let now = self.inputs.refreshed();
-            if now == self.inputs {
+            let current = self.inputs.refreshed();
+            if current == self.inputs {
                 return;
             }
-            (self.inputs, self.last) = (now, None);
-            if began.elapsed() > QUIET_MAX {
+            (self.inputs, self.last) = (current, None);
+            if began.elapsed() > DEBOUNCE_MAX {
                 return;
             }
-            tokio::time::sleep(QUIET).await;
+            tokio::time::sleep(DEBOUNCE).await;
         }
     }
 
-    /// Takes sources as known.
-    pub(crate) fn seen(&mut self, sources: &[Source]) {
-        self.follow(sources);
+    /// Records `sources` as the state against which edits are detected.
+    pub(crate) fn set_baseline(&mut self, sources: &[Source]) {
+        self.watch_imports(sources);
         self.last = Some(digest(sources));
     }
 
-    /// What looks like rules beside these and is not read, if some of it was not told before.
-    pub(crate) fn overlooked(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
-        let now = self.inputs.overlooked(&self.path, sources);
-        let before = std::mem::replace(&mut self.overlooked, now.clone());
-        now.iter().any(|one| !before.contains(one)).then_some(now)
+    /// Returns the ignored files, if any of them has not been reported yet.
+    pub(crate) fn ignored(&mut self, sources: &[Source]) -> Option<Vec<Overlooked>> {
+        let current = self.inputs.overlooked(&self.path, sources);
+        let before = std::mem::replace(&mut self.ignored, current.clone());
+        current.iter().any(|one| !before.contains(one)).then_some(current)
     }
 
-    /// Watches the folders of imported files. One that is no longer imported stays watched, and is
-    /// nobody's business any more.
-    fn follow(&mut self, sources: &[Source]) {
+    /// Watches the directories of imported files. Directories that are no longer needed stay watched, but
+    /// their events are ignored.
+    fn watch_imports(&mut self, sources: &[Source]) {
         let Ok(base) = cairn_sources::base(&self.path) else { return };
-        let beside = sources.iter().filter(|source| source.name.starts_with("../"));
-        let now: BTreeSet<PathBuf> =
-            beside.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
+        let external = sources.iter().filter(|source| source.name.starts_with("../"));
+        let current: BTreeSet<PathBuf> =
+            external.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
         let mut imported = self.imported.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::replace(&mut *imported, now.clone());
+        let before = std::mem::replace(&mut *imported, current.clone());
         // `watch` waits for the watcher's thread, which takes this lock.
         drop(imported);
-        for folder in now.difference(&before).filter_map(|path| path.parent()) {
-            // What cannot be watched is read at the next edit of something else.
+        for folder in current.difference(&before).filter_map(|path| path.parent()) {
+            // If this fails, the import is still reread on the next edit of another file.
             let _ = self.watcher.watch(folder, RecursiveMode::NonRecursive);
         }
     }
 
-    /// Completes when nothing has happened for a moment, or too much for too long: what is read
-    /// may change again then, and is looked at again.
-    async fn quiet(&mut self, first: Instant) {
+    /// Waits until notifications stop, or the maximum delay expires. Later changes trigger another read.
+    async fn debounce(&mut self, first: Instant) {
         let mut last = first;
         while let Ok(Some(at)) =
-            tokio::time::timeout_at(due(first, last).into(), self.notified.recv()).await
+            tokio::time::timeout_at(debounce_deadline(first, last).into(), self.notified.recv())
+                .await
         {
             last = at;
         }
     }
 
-    /// The next edit.
+    /// Waits for the next edit. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Edit, Failure> {
         loop {
-            let at = match self.due {
+            let at = match self.pending {
                 Some(at) => at,
-                None => self.notice().await?,
+                None => self.next_change().await?,
             };
-            self.due = Some(at);
-            self.quiet(at).await;
+            self.pending = Some(at);
+            self.debounce(at).await;
             self.settle_inputs().await;
-            self.due = None;
-            // Before the read: no edit falls between the two.
-            self.hold();
+            self.pending = None;
+            // Move the watch before reading, so that no edit is missed in between.
+            self.rewatch();
             match (self.read)(&self.path) {
                 Ok(sources) => {
                     self.unreadable = None;
-                    self.follow(&sources);
-                    if let Some(found) = self.overlooked(&sources) {
-                        // What else was edited is looked at next.
-                        self.due = Some(at);
-                        return Ok(Edit::Overlooked(found));
+                    self.watch_imports(&sources);
+                    if let Some(found) = self.ignored(&sources) {
+                        // Leave the notification pending, so that the next call reports any source edits.
+                        self.pending = Some(at);
+                        return Ok(Edit::Ignored(found));
                     }
-                    let now = digest(&sources);
-                    if self.last.replace(now) != Some(now) {
+                    let current = digest(&sources);
+                    if self.last.replace(current) != Some(current) {
                         return Ok(Edit::Sources(sources, at));
                     }
                 }
@@ -278,18 +277,18 @@ impl Watch {
     }
 }
 
-/// When to read, after a first and a last notification.
-fn due(first: Instant, last: Instant) -> Instant {
-    (last + QUIET).min(first + QUIET_MAX)
+/// Returns the time to read, given the first and the latest notification.
+fn debounce_deadline(first: Instant, last: Instant) -> Instant {
+    (last + DEBOUNCE).min(first + DEBOUNCE_MAX)
 }
 
 fn identity(path: &Path) -> Option<(u64, u64)> {
     cairn_platform::file_id(path).ok()
 }
 
-/// Whether a file may read differently now. On Linux a file that is being written says so once
-/// more when it is closed; looking earlier would see half of it.
-fn matters(kind: &EventKind) -> bool {
+/// Returns whether an event may have changed a file's content. On Linux, writes count only when the file is
+/// closed, because an earlier read could see a partial file.
+fn is_relevant(kind: &EventKind) -> bool {
     match kind {
         EventKind::Access(access) => *access == AccessKind::Close(AccessMode::Write),
         EventKind::Modify(ModifyKind::Name(_)) | EventKind::Remove(_) => true,
@@ -314,7 +313,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_edit_of_an_imported_file_is_seen() {
+    async fn detects_edit_of_imported_file() {
         let dir = tempfile::tempdir().unwrap();
         let (rules, shared) = (dir.path().join("hunt"), dir.path().join("shared"));
         for folder in [&rules, &shared] {
@@ -324,18 +323,18 @@ mod tests {
         std::fs::write(rules.join("a.rules.hcl"), main).unwrap();
         std::fs::write(shared.join("z.rules.hcl"), "one").unwrap();
         let mut watch = Watch::start(&rules, cairn_sources::read).unwrap();
-        watch.seen(&cairn_sources::read(&rules).unwrap());
+        watch.set_baseline(&cairn_sources::read(&rules).unwrap());
         std::fs::write(shared.join("z.rules.hcl"), "two").unwrap();
         assert!(text(&mut watch).await.contains("two"));
     }
 
     #[tokio::test]
-    async fn an_edit_is_seen_once_and_a_touch_never() {
+    async fn reports_each_edit_once_and_ignores_touch() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.rules.hcl");
         std::fs::write(&file, "one").unwrap();
         let mut watch = Watch::start(dir.path(), cairn_sources::read).unwrap();
-        watch.seen(&cairn_sources::read(dir.path()).unwrap());
+        watch.set_baseline(&cairn_sources::read(dir.path()).unwrap());
         std::fs::write(&file, "one").unwrap();
         std::fs::write(&file, "two").unwrap();
         let Edit::Sources(sources, _) = watch.next().await.unwrap() else { panic!("unreadable") };
@@ -349,11 +348,11 @@ mod tests {
         assert_eq!(sources[0].text, "three");
     }
 
-    /// Our own look opens and reads files: were that news, an idle `dev` would look for ever.
+    /// A rescan opens and reads files. If that counted as a change, an idle `dev` would rescan forever.
     #[test]
-    fn reading_is_no_news_and_the_end_of_writing_is() {
+    fn completed_writes_trigger_rescan_but_reads_do_not() {
         use notify::event::{CreateKind, DataChange, RemoveKind, RenameMode};
-        for (kind, news) in [
+        for (kind, expected) in [
             (EventKind::Access(AccessKind::Open(AccessMode::Any)), false),
             (EventKind::Access(AccessKind::Open(AccessMode::Read)), false),
             (EventKind::Access(AccessKind::Read), false),
@@ -365,20 +364,20 @@ mod tests {
             (EventKind::Create(CreateKind::File), !cfg!(target_os = "linux")),
             (EventKind::Modify(ModifyKind::Data(DataChange::Any)), !cfg!(target_os = "linux")),
         ] {
-            assert_eq!(matters(&kind), news, "{kind:?}");
+            assert_eq!(is_relevant(&kind), expected, "{kind:?}");
         }
     }
 
     #[test]
-    fn the_folder_is_read_when_it_is_quiet_and_never_later_than_the_limit() {
+    fn debounce_extends_up_to_limit() {
         let first = Instant::now();
-        assert_eq!(due(first, first), first + QUIET);
-        assert_eq!(due(first, first + QUIET), first + 2 * QUIET);
-        assert_eq!(due(first, first + QUIET_MAX), first + QUIET_MAX);
+        assert_eq!(debounce_deadline(first, first), first + DEBOUNCE);
+        assert_eq!(debounce_deadline(first, first + DEBOUNCE), first + 2 * DEBOUNCE);
+        assert_eq!(debounce_deadline(first, first + DEBOUNCE_MAX), first + DEBOUNCE_MAX);
     }
 
     #[tokio::test]
-    async fn a_folder_that_is_replaced_further_up_or_by_a_link_is_followed() {
+    async fn follows_replaced_ancestor_and_switched_symlink() {
         let home = tempfile::tempdir().unwrap();
         let at = |path: &str| home.path().join(path);
         let write = |folder: &str, text: &str| {
@@ -393,7 +392,7 @@ mod tests {
             [("site/app/rules", "site/app/rules"), ("current/rules", "releases/2/rules")]
         {
             let mut watch = Watch::start(&at(rules), cairn_sources::read).unwrap();
-            watch.seen(&cairn_sources::read(&at(rules)).unwrap());
+            watch.set_baseline(&cairn_sources::read(&at(rules)).unwrap());
             if rules.starts_with("site") {
                 std::fs::rename(at("site"), at("old")).unwrap();
                 write(rules, "two");
@@ -412,17 +411,17 @@ mod tests {
         match next.expect("the edit was not seen").unwrap() {
             Edit::Sources(sources, _) => sources[0].text.clone(),
             Edit::Unreadable(error) => error.to_string(),
-            Edit::Overlooked(found) => found[0].name.clone(),
+            Edit::Ignored(found) => found[0].name.clone(),
         }
     }
 
     #[tokio::test]
-    async fn a_new_file_whose_name_is_nearly_right_is_told_once() {
+    async fn misnamed_rule_file_is_reported_once() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.rules.hcl");
         std::fs::write(&file, "one").unwrap();
         let mut watch = Watch::start(dir.path(), cairn_sources::read).unwrap();
-        watch.seen(&cairn_sources::read(dir.path()).unwrap());
+        watch.set_baseline(&cairn_sources::read(dir.path()).unwrap());
         std::fs::write(dir.path().join("spring.hcl"), "").unwrap();
         assert_eq!(text(&mut watch).await, "spring.hcl");
         std::fs::write(&file, "two").unwrap();
@@ -430,7 +429,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_folder_that_is_replaced_is_followed() {
+    async fn follows_replaced_folder() {
         let home = tempfile::tempdir().unwrap();
         let rules = home.path().join("rules");
         let make = |dir: &Path, text: &str| {
@@ -439,22 +438,22 @@ mod tests {
         };
         make(&rules, "one");
         let mut watch = Watch::start(&rules, cairn_sources::read).unwrap();
-        watch.seen(&cairn_sources::read(&rules).unwrap());
-        // Deleted, made again, edited.
+        watch.set_baseline(&cairn_sources::read(&rules).unwrap());
+        // Delete, recreate and edit the folder.
         std::fs::remove_dir_all(&rules).unwrap();
         assert!(text(&mut watch).await.contains("rules"));
         std::fs::create_dir(&rules).unwrap();
         assert!(text(&mut watch).await.contains("no *.rules.hcl"));
         std::fs::write(rules.join("a.rules.hcl"), "two").unwrap();
         assert_eq!(text(&mut watch).await, "two");
-        // Another folder takes the name.
+        // Rename another folder to the watched path.
         make(&home.path().join("other"), "three");
         std::fs::rename(&rules, home.path().join("old")).unwrap();
         std::fs::rename(home.path().join("other"), &rules).unwrap();
         while text(&mut watch).await != "three" {}
         std::fs::write(rules.join("a.rules.hcl"), "four").unwrap();
         assert_eq!(text(&mut watch).await, "four");
-        // A neighbour is nobody's business.
+        // Files next to the folder are ignored.
         std::fs::write(home.path().join("b.rules.hcl"), "five").unwrap();
         std::fs::write(rules.join("a.rules.hcl"), "six").unwrap();
         assert_eq!(text(&mut watch).await, "six");

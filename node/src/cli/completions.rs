@@ -23,10 +23,7 @@ pub struct Args {
     shell: Shell,
 }
 
-/// Prints the script of one shell.
-///
-/// # Errors
-/// None today.
+/// Prints the completion script for a shell.
 pub fn run(args: &Args, mut command: Command) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, "cairn", &mut script);
@@ -41,12 +38,12 @@ pub struct ManArgs {
     dir: PathBuf,
 }
 
-/// Writes `cairn.1` and a page for each verb, `cairn-agent.1` and so on.
+/// Writes `cairn.1` and a page for each subcommand, such as `cairn-agent.1`.
 ///
 /// # Errors
 /// When the directory cannot be written.
 pub fn man(args: &ManArgs, command: Command) -> Result<Exit, Failure> {
-    // A page must not say what the environment of its author held.
+    // Man pages must not leak the build machine's environment values.
     let command = without_environment(command);
     clap_mangen::generate_to(command, &args.dir)
         .map_err(|error| Failure::internal(format!("{}: {error}", args.dir.display())))?;
@@ -55,7 +52,7 @@ pub fn man(args: &ManArgs, command: Command) -> Result<Exit, Failure> {
 
 fn without_environment(command: Command) -> Command {
     let names: Vec<String> =
-        command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
+        command.get_subcommands().map(|sub| sub.get_name().to_owned()).collect();
     let command = command.mut_args(|arg| arg.hide_env_values(true));
     names
         .into_iter()

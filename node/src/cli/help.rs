@@ -39,7 +39,7 @@ pub(super) fn with_layout(cairn: Command) -> Command {
         })
 }
 
-/// A command's own `-o` takes the place of the global one that clap would copy into it.
+/// Applies the layout recursively. A command's own `-o` overrides the global flag that clap would propagate.
 fn subcommand(command: Command, output: &Arg) -> Command {
     command
         .help_template(format!("{HEAD}{{all-args}}{{after-help}}\n"))

@@ -30,8 +30,8 @@ pub use platform::*;
 #[doc(hidden)]
 pub use {
     crate::authoring::{
-        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, given,
-        import, init, local, lsp, place, plan, roll, sim, test, testing, version,
+        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, import,
+        init, local, lsp, plan, roll, scope_args, sim, state_args, test, testing, version,
     },
     crate::operating::{
         chart, console, events, history, keys, kill, publish, rollback, rollout, status, token, top,
@@ -68,17 +68,18 @@ struct Cli {
     #[arg(default_value_t)]
     output: Output,
     #[command(subcommand)]
-    verb: Verb,
+    cmd: Cmd,
 }
 
-/// What decides when timers fire stands beside the version.
+/// Returns the `--version` text. It includes the time zone database's version, which affects when timers
+/// fire.
 fn versions() -> String {
     let zones = cairn_ruleset::schedule::zones_version();
     format!("{}\ntime zones {zones}", env!("CARGO_PKG_VERSION"))
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Cmd {
     Init(init::Args),
     Check(check::Args),
     Fmt(fmt::Args),
@@ -107,7 +108,7 @@ enum Verb {
     Sim(sim::Args),
     Events(events::Args),
     #[command(flatten)]
-    Serving(Box<platform::Verb>),
+    Serving(Box<platform::Cmd>),
     Chart(chart::Args),
     Drift(drift::Args),
     Keys(keys::Args),
@@ -123,83 +124,83 @@ enum Verb {
 /// settings that `parse` has read. `parse` reports its own errors.
 fn execute<S>(
     parse: impl FnOnce(&[OsString]) -> Result<(ArgMatches, S), Exit>,
-    serve: impl FnOnce(platform::Verb, &S, Format) -> Result<Exit, Failure>,
+    serve: impl FnOnce(platform::Cmd, &S, Format) -> Result<Exit, Failure>,
 ) -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     if arguments.len() <= 1 {
         output::line(command().render_help().to_string().trim_end());
-        return output::ending(Exit::Ok).into();
+        return output::exit_code(Exit::Ok).into();
     }
     let parsed = parse(&arguments).and_then(|(mut matches, settings)| {
         let cli = Cli::from_arg_matches_mut(&mut matches);
-        Ok((cli.map_err(|error| refused(&error, &arguments))?, settings))
+        Ok((cli.map_err(|error| report_parse_error(&error, &arguments))?, settings))
     });
     let (cli, settings) = match parsed {
         Ok(read) => read,
         Err(exit) => return exit.into(),
     };
-    let format = cli.output.of_errors();
-    let exit = run(cli, |verb, format| serve(verb, &settings, format)).unwrap_or_else(|failure| {
+    let format = cli.output.error_format();
+    let exit = run(cli, |cmd, format| serve(cmd, &settings, format)).unwrap_or_else(|failure| {
         output::failure(format, &failure);
         failure.exit
     });
-    output::ending(exit).into()
+    output::exit_code(exit).into()
 }
 
 fn run(
     cli: Cli,
-    serve: impl FnOnce(platform::Verb, Format) -> Result<Exit, Failure>,
+    serve: impl FnOnce(platform::Cmd, Format) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
-    // Verbs with formats of their own.
-    let verb = match cli.verb {
-        Verb::Test(args) => return test::run(&args, cli.output),
-        Verb::Check(args) => return check::run(&args, cli.output),
-        Verb::Sim(args) => return runtime()?.block_on(sim::run(&args, cli.output)),
-        verb => verb,
+    // These subcommands have additional output formats.
+    let cmd = match cli.cmd {
+        Cmd::Test(args) => return test::run(&args, cli.output),
+        Cmd::Check(args) => return check::run(&args, cli.output),
+        Cmd::Sim(args) => return runtime()?.block_on(sim::run(&args, cli.output)),
+        cmd => cmd,
     };
     let format = cli.output.format()?;
-    match verb {
-        Verb::Serving(verb) => serve(*verb, format),
-        Verb::Init(args) => init::run(&args, format),
-        Verb::Fmt(args) => fmt::run(&args, format),
-        Verb::Import(args) => import::run(&args, format),
-        Verb::Explain(args) => explain::run(&args, format),
-        Verb::Build(args) => build::run(&args, format),
-        Verb::Breaking(args) => breaking::run(&args, format),
-        Verb::Calendar(args) => calendar::run(&args, format),
-        Verb::Codegen(args) => codegen::run(&args, format),
-        Verb::Drift(args) => drift::run(&args, format),
-        Verb::Keys(args) => keys::run(&args, format),
-        Verb::Token(args) => token::run(&args, format),
-        Verb::Lsp(args) => lsp::run(&args),
-        Verb::Completions(args) => completions::run(&args, command()),
-        Verb::Man(args) => completions::man(&args, command()),
-        verb => runtime()?.block_on(async {
-            match verb {
-                Verb::Plan(args) => plan::run(&args, format).await,
-                Verb::Publish(args) => publish::run(&args, format).await,
-                Verb::Preview(args) => preview::run(&args, format).await,
-                Verb::Rollout(args) => rollout::run(&args, format).await,
-                Verb::Rollback(args) => rollback::run(&args, format).await,
-                Verb::Kill(args) => kill::run(&args, format).await,
-                Verb::Unkill(args) => kill::unkill(&args, format).await,
-                Verb::History(args) => history::run(&args, format).await,
-                Verb::Channels(args) => channels::run(&args, format).await,
-                Verb::Status(args) => status::run(&args, format).await,
-                Verb::Top(args) => top::run(&args, format).await,
-                Verb::Console(args) => console::run(args, format).await,
-                Verb::Eval(args) => eval::run(&args, format).await,
-                Verb::Roll(args) => roll::run(&args, format).await,
-                Verb::Export(args) => export::run(&args, format).await,
-                Verb::Events(args) => events::run(&args, format).await,
-                Verb::Chart(args) => chart::run(&args, format).await,
+    match cmd {
+        Cmd::Serving(cmd) => serve(*cmd, format),
+        Cmd::Init(args) => init::run(&args, format),
+        Cmd::Fmt(args) => fmt::run(&args, format),
+        Cmd::Import(args) => import::run(&args, format),
+        Cmd::Explain(args) => explain::run(&args, format),
+        Cmd::Build(args) => build::run(&args, format),
+        Cmd::Breaking(args) => breaking::run(&args, format),
+        Cmd::Calendar(args) => calendar::run(&args, format),
+        Cmd::Codegen(args) => codegen::run(&args, format),
+        Cmd::Drift(args) => drift::run(&args, format),
+        Cmd::Keys(args) => keys::run(&args, format),
+        Cmd::Token(args) => token::run(&args, format),
+        Cmd::Lsp(args) => lsp::run(&args),
+        Cmd::Completions(args) => completions::run(&args, command()),
+        Cmd::Man(args) => completions::man(&args, command()),
+        cmd => runtime()?.block_on(async {
+            match cmd {
+                Cmd::Plan(args) => plan::run(&args, format).await,
+                Cmd::Publish(args) => publish::run(&args, format).await,
+                Cmd::Preview(args) => preview::run(&args, format).await,
+                Cmd::Rollout(args) => rollout::run(&args, format).await,
+                Cmd::Rollback(args) => rollback::run(&args, format).await,
+                Cmd::Kill(args) => kill::run(&args, format).await,
+                Cmd::Unkill(args) => kill::unkill(&args, format).await,
+                Cmd::History(args) => history::run(&args, format).await,
+                Cmd::Channels(args) => channels::run(&args, format).await,
+                Cmd::Status(args) => status::run(&args, format).await,
+                Cmd::Top(args) => top::run(&args, format).await,
+                Cmd::Console(args) => console::run(args, format).await,
+                Cmd::Eval(args) => eval::run(&args, format).await,
+                Cmd::Roll(args) => roll::run(&args, format).await,
+                Cmd::Export(args) => export::run(&args, format).await,
+                Cmd::Events(args) => events::run(&args, format).await,
+                Cmd::Chart(args) => chart::run(&args, format).await,
                 _ => Err(Failure::internal("this subcommand does not use the async runtime")),
             }
         }),
     }
 }
 
-/// The refusal of a subcommand that runs or inspects a production agent on another system.
+/// Returns the error for a Linux-only subcommand on another system.
 fn needs_linux(name: &str) -> Failure {
     Failure::usage(format!("`cairn {name}` needs Linux: the production agent runs only there"))
 }
@@ -208,13 +209,13 @@ fn command() -> clap::Command {
     help::with_layout(Cli::command())
 }
 
-/// Help and version are answers; anything else is a mistake on the command line.
-fn refused(error: &clap::Error, arguments: &[OsString]) -> Exit {
+/// Prints a clap error. Help and version requests succeed; anything else is a usage error.
+fn report_parse_error(error: &clap::Error, arguments: &[OsString]) -> Exit {
     let text = error.to_string();
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             output::line(text.trim_end());
-            return output::ending(Exit::Ok);
+            return output::exit_code(Exit::Ok);
         }
         _ => {}
     }
@@ -228,43 +229,46 @@ fn refused(error: &clap::Error, arguments: &[OsString]) -> Exit {
     Exit::Usage
 }
 
-/// Whether arguments that were not parsed ask for JSON.
+/// Returns whether the raw arguments request JSON output.
 fn wants_json(arguments: &[OsString]) -> bool {
     arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
         || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json")
 }
 
-/// The path of rules that stands alone where a verb takes it behind `--rules`: those that read what
-/// is live unless they are told otherwise.
+/// Returns an existing path that was passed positionally to a subcommand that expects `--rules PATH`.
 fn rules_without_flag(error: &clap::Error, arguments: &[OsString]) -> Option<String> {
     let Some(ContextValue::String(path)) = error.get(ContextKind::InvalidArg) else { return None };
     let command = command();
-    let verb = arguments.iter().skip(1).find_map(|name| command.find_subcommand(name))?;
-    let takes = verb.get_arguments().any(|argument| argument.get_long() == Some("rules"));
-    (error.kind() == ErrorKind::UnknownArgument && takes && Path::new(path).exists())
+    let cmd = arguments.iter().skip(1).find_map(|name| command.find_subcommand(name))?;
+    let has_flag = cmd.get_arguments().any(|argument| argument.get_long() == Some("rules"));
+    (error.kind() == ErrorKind::UnknownArgument && has_flag && Path::new(path).exists())
         .then(|| path.clone())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{scope_args as place, state_args as given};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_definition_of_the_command_line_holds() {
+    fn clap_definition_is_valid() {
         command().debug_assert();
     }
 
     #[test]
-    fn every_verb_shows_an_example_before_its_usage() {
+    fn every_subcommand_shows_example_before_usage() {
         let mut command = command();
         command.build();
-        for verb in command.get_subcommands_mut() {
-            if verb.is_hide_set() || verb.get_name() == "help" {
+        for cmd in command.get_subcommands_mut() {
+            if cmd.is_hide_set() || cmd.get_name() == "help" {
                 continue;
             }
-            let help = verb.render_help().to_string();
+            let help = cmd.render_help().to_string();
             let (example, usage) = (help.find("Example"), help.find("Usage:"));
-            assert!(example.is_some() && example < usage, "{}", verb.get_name());
+            assert!(example.is_some() && example < usage, "{}", cmd.get_name());
         }
     }
 }

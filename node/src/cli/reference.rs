@@ -121,7 +121,7 @@ fn configuration(agent: &Command) -> String {
     );
     for arg in settings::settings(agent) {
         let key = match settings::key(arg) {
-            Some(key) if !settings::secret(arg) => format!("`{key}`"),
+            Some(key) if !settings::is_secret(arg) => format!("`{key}`"),
             _ => "not allowed".to_owned(),
         };
         let variable = format!("`{}`", arg.get_env().expect("a variable").to_string_lossy());
@@ -135,7 +135,7 @@ fn configuration(agent: &Command) -> String {
 fn described(arg: &Arg) -> (String, String) {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     assert!(!help.is_empty(), "{arg} has no description");
-    // A default that clap does not know ends the help text, in clap's notation.
+    // A computed default is stated at the end of the help text, in clap's notation.
     let stated = help.strip_suffix(']').and_then(|help| help.rsplit_once(" [default: "));
     let (help, stated) = stated.unwrap_or((help.as_str(), ""));
     let mut description = format!("{}.", escaped(help.trim_end_matches('.')));
@@ -178,7 +178,7 @@ fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(file)
 }
 
-/// The page as it is stored, and as it should be.
+/// Returns a page's current and expected text.
 fn stored_and_expected(file: &str, generated: &str) -> (String, String) {
     let stored = std::fs::read_to_string(path(file)).expect(file);
     let (introduction, _) = stored.split_once(MARKER).expect("the marker line");

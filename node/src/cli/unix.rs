@@ -9,7 +9,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::{ArgMatches, Subcommand};
 
-use super::{command, execute, needs_linux, refused};
+use super::{command, execute, needs_linux, report_parse_error};
 use crate::executor::runtime;
 use crate::output::{self, Format};
 use crate::serving::settings::Settings;
@@ -20,7 +20,7 @@ use crate::serving::{host_directory, wait};
 pub use crate::serving::{agent, bridge, config, coordinator, dev, doctor};
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Verb {
+pub(super) enum Cmd {
     Dev(dev::Args),
     Agent(agent::Args),
     Bridge(bridge::Args),
@@ -48,35 +48,35 @@ pub fn main() -> ExitCode {
 /// Runs the command line with seeded defects in the agents that it starts. Only tests do that.
 #[doc(hidden)]
 pub fn main_with(defects: Defects) -> ExitCode {
-    execute(parse, |verb, settings, format| run(verb, settings, format, defects))
+    execute(parse, |cmd, settings, format| run(cmd, settings, format, defects))
 }
 
 fn parse(arguments: &[OsString]) -> Result<(ArgMatches, Settings), Exit> {
     config::parse(command, arguments).map_err(|refusal| match refusal {
-        config::Refused::Line(error) => refused(&error, arguments),
-        config::Refused::File(failure, output) => {
-            output::failure(output.of_errors(), &failure);
-            output::ending(failure.exit)
+        config::ParseError::Args(error) => report_parse_error(&error, arguments),
+        config::ParseError::File(failure, output) => {
+            output::failure(output.error_format(), &failure);
+            output::exit_code(failure.exit)
         }
     })
 }
 
-fn run(verb: Verb, settings: &Settings, format: Format, defects: Defects) -> Result<Exit, Failure> {
-    match verb {
-        Verb::Dev(args) => runtime()?.block_on(dev::run(args.options(format, defects))),
-        Verb::Agent(_) if !cfg!(target_os = "linux") => {
+fn run(cmd: Cmd, settings: &Settings, format: Format, defects: Defects) -> Result<Exit, Failure> {
+    match cmd {
+        Cmd::Dev(args) => runtime()?.block_on(dev::run(args.options(format, defects))),
+        Cmd::Agent(_) if !cfg!(target_os = "linux") => {
             Err(needs_linux("agent").hint("for local work, run `cairn dev RULES`"))
         }
-        Verb::Agent(args) => {
+        Cmd::Agent(args) => {
             runtime()?.block_on(agent::run(args, settings, command, format, defects))
         }
-        Verb::Bridge(args) => runtime()?.block_on(bridge::run(args, format)),
-        Verb::Config(args) => config::run(&args, settings, format),
-        Verb::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),
-        Verb::Wait(args) => wait::run(&args, format),
-        Verb::HostDirectory(args) => host_directory::run(&args),
-        Verb::Compile { files } => {
-            // Its exit code is a message to the agent that started it.
+        Cmd::Bridge(args) => runtime()?.block_on(bridge::run(args, format)),
+        Cmd::Config(args) => config::run(&args, settings, format),
+        Cmd::Doctor(args) => runtime()?.block_on(doctor::run(&args, settings, format)),
+        Cmd::Wait(args) => wait::run(&args, format),
+        Cmd::HostDirectory(args) => host_directory::run(&args),
+        Cmd::Compile { files } => {
+            // The parent agent interprets the exit code, so pass it through.
             let code = cairn_runtime::stage::compile_main(&files);
             let all = [Exit::Ok, Exit::Usage, Exit::Findings];
             let exit = all.into_iter().find(|exit| ExitCode::from(*exit) == code);

@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use cairn_types::failure::Failure;
 use clap::Subcommand;
 
-use super::{command, execute, needs_linux, refused};
+use super::{command, execute, needs_linux, report_parse_error};
 use crate::output::{self, Format};
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Verb {
+pub(super) enum Cmd {
     /// Not on Windows: use `cairn build --watch --out FILE`, or WSL2
     Dev(Ignored),
     /// Not on Windows: the production agent runs only on Linux
@@ -25,7 +25,7 @@ pub(super) enum Verb {
     Wait(Ignored),
 }
 
-// Accepts any arguments, so that the user sees the refusal and not a complaint about a flag.
+// Accepts any arguments, so that the user sees the platform error instead of an unknown-flag error.
 #[derive(Debug, clap::Args)]
 pub(super) struct Ignored {
     #[arg(hide = true, allow_hyphen_values = true)]
@@ -36,29 +36,29 @@ pub(super) struct Ignored {
 pub fn main() -> ExitCode {
     let parse = |arguments: &[OsString]| match command().try_get_matches_from(arguments) {
         Ok(matches) => Ok((matches, super::wants_json(arguments))),
-        Err(error) => Err(refused(&error, arguments)),
+        Err(error) => Err(report_parse_error(&error, arguments)),
     };
-    execute(parse, |verb, wants_json, format| {
+    execute(parse, |cmd, wants_json, format| {
         // `Ignored` may have swallowed `-o json`.
-        let failure = refusal(&verb);
+        let failure = unsupported(&cmd);
         output::failure(if *wants_json { Format::Json } else { format }, &failure);
         Ok(failure.exit)
     })
 }
 
-fn refusal(verb: &Verb) -> Failure {
-    let name = match verb {
-        Verb::Dev(_) => {
+fn unsupported(cmd: &Cmd) -> Failure {
+    let name = match cmd {
+        Cmd::Dev(_) => {
             return Failure::usage("`cairn dev` runs agents, which Windows does not support").hint(
                 "run `cairn build --watch --out FILE RULES` and let the game open FILE, which it \
                  then follows; or run `cairn dev` in WSL2",
             );
         }
-        Verb::Agent(_) => "agent",
-        Verb::Bridge(_) => "bridge",
-        Verb::Config(_) => "config",
-        Verb::Doctor(_) => "doctor",
-        Verb::Wait(_) => "wait",
+        Cmd::Agent(_) => "agent",
+        Cmd::Bridge(_) => "bridge",
+        Cmd::Config(_) => "config",
+        Cmd::Doctor(_) => "doctor",
+        Cmd::Wait(_) => "wait",
     };
     needs_linux(name)
         .hint("run it on a Linux host or in WSL2; `cairn status` checks a fleet from here")

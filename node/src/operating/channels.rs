@@ -43,7 +43,7 @@ struct DeleteArgs {
     node: NodeArgs,
 }
 
-/// A channel's name as a path of the API.
+/// Parses a channel name and escapes it for an API path.
 fn name(text: &str) -> Result<String, String> {
     match text.split_once('/') {
         Some((ruleset, name)) if !ruleset.is_empty() && !name.is_empty() => {
@@ -90,11 +90,11 @@ fn row(channel: &Channel) -> Vec<String> {
 async fn delete(args: &DeleteArgs, format: Format) -> Result<Exit, Failure> {
     let author = author(args.record.actor(), &args.record.reason);
     let mut operation = Operation::on(&args.name, &args.keys, &args.node, author, format).await?;
-    let generation = match operation.now.deleted {
-        true => operation.now.generation,
+    let generation = match operation.current.deleted {
+        true => operation.current.generation,
         false => operation.record(Retry::Never, command::delete).await?.0.generation,
     };
-    let channel = operation.now.channel;
+    let channel = operation.current.channel;
     match format {
         Format::Json => output::json(&Proposed { channel, generation })?,
         Format::Table => output::line(&format!("{channel} is deleted (generation {generation})")),

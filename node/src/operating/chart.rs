@@ -33,11 +33,11 @@ const PACKAGE_EXAMPLES: &str = "Examples:
 #[command(before_help = EXAMPLES)]
 pub struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    action: Action,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Verb {
+enum Action {
     Package(PackageArgs),
 }
 
@@ -75,10 +75,10 @@ struct Report<'a> {
 /// Writes a chart.
 ///
 /// # Errors
-/// Exit code 2 for a version that was never published, 6 when nobody can say which ones were.
+/// Exit code 2 for an unpublished version, 6 if the agent or the coordinator is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let Verb::Package(args) = &args.verb;
-    let pace = args.steps.pace(false)?;
+    let Action::Package(args) = &args.action;
+    let strategy = args.steps.strategy(false)?;
     let client = args.node.client()?;
     let channel = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let versions: Versions = client.read(&format!("/v1/versions?channel={channel}")).await?;
@@ -106,7 +106,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             .hint("choose another directory with --out")
     })?;
     let chart = path.display().to_string();
-    let helm_timeout = chart::timeout(pace.as_ref()).map(duration::exact);
+    let helm_timeout = chart::timeout(strategy.as_ref()).map(duration::exact);
     match format {
         Format::Json => output::json(&Report {
             chart,
@@ -122,7 +122,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 "next: helm upgrade --install rules {chart} --namespace cairn --reset-values"
             );
             output::note(&match helm_timeout {
-                _ if pace.is_none() => next,
+                _ if strategy.is_none() => next,
                 Some(timeout) => format!(
                     "{next} --wait --timeout {timeout}\nwith a shorter --timeout, \
                      --rollback-on-failure can undo a healthy rollout"

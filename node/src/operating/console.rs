@@ -2,9 +2,9 @@
 //! the command line. The signing key is read locally for each change and is never sent anywhere.
 
 mod change;
-mod desk;
 mod issued;
 mod pages;
+mod session;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
@@ -23,17 +23,17 @@ use tokio::sync::mpsc;
 use crate::flags::{ChannelArgs, KeyArgs, NodeArgs};
 use crate::output::{self, Format};
 use crate::signal::Stop;
-use desk::Desk;
+use session::Session;
 
 const EXAMPLES: &str = "Examples:
   cairn console                             # view the local agent
   cairn console --addr https://game-1:7600  # view a remote agent (needs --trust and --token)
   cairn console --keys keys/                # also make changes, signed with your key";
 
-/// The port of a page whose settings name none.
+/// Default port of the console.
 const PORT: u16 = 7603;
 
-/// Changes that run at once, and as many again that wait. A form that asks for more is refused.
+/// Maximum number of running changes, and of queued changes. Further submissions are rejected.
 const CHANGES_MAX: usize = 8;
 
 /// Open a web console to view the fleet, roll out, roll back and disable rules
@@ -56,23 +56,23 @@ struct Ready<'a> {
     url: &'a str,
 }
 
-/// Serves the page until a signal asks it to end.
+/// Serves the console until a termination signal arrives.
 ///
 /// # Errors
-/// Exit code 2 for a port that is taken.
+/// Exit code 2 if the port is in use.
 pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let mut stop = Stop::install()?;
     let client = args.node.client()?;
-    let taken = |error: std::io::Error| {
+    let bind_error = |error: std::io::Error| {
         Failure::usage(format!("cannot listen on port {}: {error}", args.port))
             .hint("another console may be running; --port 0 picks a free port")
     };
     let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, args.port))).await;
-    let listener = listener.map_err(taken)?;
-    let addr = listener.local_addr().map_err(taken)?;
-    let (asked, mut changes) = mpsc::channel(CHANGES_MAX);
-    let desk = Arc::new(Desk::new(args.keys, args.node, addr.port(), asked));
-    let mut url = format!("http://{addr}/open?key={}", desk.session());
+    let listener = listener.map_err(bind_error)?;
+    let addr = listener.local_addr().map_err(bind_error)?;
+    let (queue, mut changes) = mpsc::channel(CHANGES_MAX);
+    let session = Arc::new(Session::new(args.keys, args.node, addr.port(), queue));
+    let mut url = format!("http://{addr}/open?key={}", session.access_key());
     if let Some(channel) = &args.channel.channel {
         url.push_str(&format!("&channel={}", escape(channel)));
     }
@@ -86,20 +86,20 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     let mut serving =
-        pin!(axum::serve(listener, pages::routes(client, desk.clone())).into_future());
-    let mut under_way = FuturesUnordered::new();
+        pin!(axum::serve(listener, pages::routes(client, session.clone())).into_future());
+    let mut running = FuturesUnordered::new();
     loop {
         tokio::select! {
             served = &mut serving => {
                 let ended = |error| Failure::internal(format!("the console server stopped: {error}"));
                 return served.map(|()| Exit::Ok).map_err(ended);
             }
-            Some((id, change)) = changes.recv(), if under_way.len() < CHANGES_MAX => under_way.push(async move {
+            Some((id, change)) = changes.recv(), if running.len() < CHANGES_MAX => running.push(async move {
                 let began = Instant::now();
                 let result = change.run().await;
                 (id, began.elapsed(), result)
             }),
-            Some((id, took, result)) = under_way.next() => desk.done(id, took, result),
+            Some((id, took, result)) = running.next() => session.finish(id, took, result),
             () = stop.requested() => return Ok(Exit::Ok),
         }
     }

@@ -8,16 +8,17 @@ use cairn_types::status::Status;
 
 use crate::output;
 
-/// How long a reachable coordinator may take.
+/// Timeout for the coordinator's confirmation.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long the archivist may take to report that a version does not fit.
+/// Timeout for the controller to report that a version exceeds the etcd budget.
 const BUDGET_TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 
-/// Whether the coordinator has the agent's decisions of a kind; prints a warning if not. `None` if the agent is
-/// too old to report that. The decision is in effect either way, so this never fails a command.
+/// Returns whether the coordinator has stored the agent's decisions of this kind, and warns if not. Returns
+/// `None` if the agent is too old to report it. The decision is in effect either way, so this never fails a
+/// command.
 pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
     let started = Instant::now();
     let cause = loop {
@@ -47,7 +48,8 @@ pub(super) async fn confirm(client: &Client, kind: Decisions) -> Option<bool> {
     Some(false)
 }
 
-/// Warns if a version that has just gone live is not in etcd. Only a fleet over its budget waits for that.
+/// Warns if a version that has just gone live is not in etcd. Waits only if the fleet exceeds its etcd
+/// budget.
 pub(super) async fn warn_over_budget(client: &Client, mut status: Status) {
     let started = Instant::now();
     while let Some(durability) =

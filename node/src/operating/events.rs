@@ -51,8 +51,8 @@ pub struct Args {
 enum Action {
     Publish(Publish),
     Tail(Tail),
-    Consumers(Names),
-    Aside(Aside),
+    Consumers(ConsumersArgs),
+    Aside(DeadLetterArgs),
 }
 
 /// Publish an event, which every consumer receives once
@@ -111,7 +111,7 @@ struct Tail {
 /// List or delete the consumers whose cursors an agent stores
 #[derive(Debug, clap::Args)]
 #[command(before_help = CONSUMERS_EXAMPLES)]
-struct Names {
+struct ConsumersArgs {
     /// Delete this consumer and end its session
     #[arg(long, value_name = "NAME")]
     delete: Option<String>,
@@ -125,7 +125,7 @@ struct Names {
 /// period. The other nodes have expired that period, so these events are not delivered automatically.
 #[derive(Debug, clap::Args)]
 #[command(before_help = ASIDE_EXAMPLES)]
-struct Aside {
+struct DeadLetterArgs {
     /// Republish all dead-lettered events with new IDs
     #[arg(long, conflicts_with = "drop")]
     publish: bool,
@@ -136,16 +136,13 @@ struct Aside {
     node: NodeArgs,
 }
 
-/// Publishes or follows.
-///
-/// # Errors
-/// As the agent says.
+/// Runs `cairn events`.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
         Action::Publish(publish) => publish_one(publish, format).await,
         Action::Tail(tail) => follow(tail, format).await,
-        Action::Consumers(names) => consumers(names, format).await,
-        Action::Aside(aside) => decide(aside, format).await,
+        Action::Consumers(args) => consumers(args, format).await,
+        Action::Aside(args) => dead_letters(args, format).await,
     }
 }
 
@@ -181,7 +178,7 @@ async fn publish_one(args: &Publish, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-async fn consumers(args: &Names, format: Format) -> Result<Exit, Failure> {
+async fn consumers(args: &ConsumersArgs, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     if let Some(name) = &args.delete {
         let done: Deleted = client.delete(&format!("/v1/consumers/{}", escape(name))).await?;
@@ -210,17 +207,17 @@ async fn consumers(args: &Names, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
+async fn dead_letters(args: &DeadLetterArgs, format: Format) -> Result<Exit, Failure> {
     const PATH: &str = "/v1/events/aside";
     let client = args.node.client()?;
     let action = match (args.publish, args.drop) {
         (true, _) => Decision::Publish,
         (_, true) => Decision::Drop,
         _ => {
-            let aside: dead_letter::DeadLetters = client.read(PATH).await?;
+            let list: dead_letter::DeadLetters = client.read(PATH).await?;
             match format {
-                Format::Json => output::json(&aside)?,
-                Format::Table => output::line(&show_aside(&aside)),
+                Format::Json => output::json(&list)?,
+                Format::Table => output::line(&show_dead_letters(&list)),
             }
             return Ok(Exit::Ok);
         }
@@ -237,11 +234,11 @@ async fn decide(args: &Aside, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn show_aside(aside: &dead_letter::DeadLetters) -> String {
-    if aside.events.is_empty() {
+fn show_dead_letters(list: &dead_letter::DeadLetters) -> String {
+    if list.events.is_empty() {
         return "no dead-lettered events".to_owned();
     }
-    let mut lines: Vec<String> = aside
+    let mut lines: Vec<String> = list
         .events
         .iter()
         .map(|event| {
@@ -250,7 +247,7 @@ fn show_aside(aside: &dead_letter::DeadLetters) -> String {
             sanitize(&format!("{}  {}  {payload}", event.id, event.topic)).into_owned()
         })
         .collect();
-    if let more @ 1.. = aside.count - aside.events.len() {
+    if let more @ 1.. = list.count - list.events.len() {
         lines.push(format!("and {more} more"));
     }
     lines.join("\n")
@@ -306,8 +303,8 @@ async fn follow(args: &Tail, format: Format) -> Result<Exit, Failure> {
                     output::line(&format!("{}  {}  {payload}", event.id, sanitize(&event.topic)));
                 }
             }
-            if !output::is_read() {
-                // Nobody has seen this one: it is not acknowledged.
+            if !output::is_open() {
+                // Stdout is closed, so this event was not consumed and must not be acknowledged.
                 return Ok(Exit::Ok);
             }
             if args.ack {
@@ -343,10 +340,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys() {
+    fn parses_deduplication_keys() {
         assert_eq!(parse_key("a:b:7"), Ok(("a:b".to_owned(), 7)));
-        for wrong in ["", "a", ":1", "a:x"] {
-            assert!(parse_key(wrong).is_err(), "{wrong}");
+        for invalid in ["", "a", ":1", "a:x"] {
+            assert!(parse_key(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -43,17 +43,18 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Prints the history as the agent remembers it.
+/// Runs `cairn history`.
 ///
 /// # Errors
-/// Exit code 6 when there is no agent, 2 for a version that nobody published.
+/// Exit code 6 if the agent is unreachable, 2 for an unpublished version.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let mut history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
     if let (Some(old), Some(new)) = (&args.old, &args.new) {
         let (old, new) = (find(&client, &history, old).await?, find(&client, &history, new).await?);
-        let (old, new) = (Version::held(&client, &old).await?, Version::held(&client, &new).await?);
+        let (old, new) =
+            (Version::download(&client, &old).await?, Version::download(&client, &new).await?);
         return plan::between(&old, &new, plan::instant(None)?, args.full, format);
     }
     let status: Status = client.read("/v1/status").await?;
@@ -77,7 +78,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// A version by its name: from the history, else from what was published.
+/// Looks up a version by name in the history, and then among the published versions.
 pub(super) async fn find(
     client: &Client,
     history: &History,

@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use super::durable;
 use super::operation::author;
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
+use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
@@ -33,12 +33,12 @@ const EXAMPLES: &str = "Examples:
 const UNKILL_EXAMPLES: &str = "Example:
   cairn unkill crypt_drop --reason \"fixed in 1.4.3\"";
 
-/// How often the agent is asked while nodes follow.
+/// Polling interval while the change propagates.
 const POLL_PERIOD: Duration = Duration::from_millis(10);
-/// Most attempts to record a kill among concurrent changes.
+/// Maximum number of attempts to record a kill switch on conflicts.
 const ATTEMPTS_MAX: usize = 5;
-/// After how long it is said for whom the command waits.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Delay before the lagging nodes are printed.
+const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// Disable a rule on every node with a kill switch, or list the active kill switches
 #[derive(Debug, clap::Args)]
@@ -48,14 +48,14 @@ pub struct Args {
     #[arg(requires = "reason")]
     rule: Option<String>,
     /// Reason to record in the audit history; required with a rule
-    #[arg(long, value_name = "TEXT", value_parser = said, requires = "rule")]
+    #[arg(long, value_name = "TEXT", value_parser = non_empty, requires = "rule")]
     reason: Option<String>,
     /// Actor to record in the audit history [default: $USER]
-    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
+    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
     /// Have the leader enable the rule again after this time, such as 30m or 2h
-    #[arg(long = "for", value_name = "DURATION", value_parser = lasting, requires = "rule")]
-    lasts: Option<Duration>,
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_ttl, requires = "rule")]
+    ttl: Option<Duration>,
     /// Accept a name that is not in the live version, such as a rule of a canary or a future version
     #[arg(long, requires = "rule")]
     unchecked: bool,
@@ -67,7 +67,7 @@ pub struct Args {
     node: NodeArgs,
     /// The state that a console form showed.
     #[arg(skip)]
-    pub(super) seen: Option<Snapshot>,
+    pub(super) snapshot: Option<Snapshot>,
 }
 
 /// Enable a rule that `cairn kill` disabled
@@ -86,25 +86,25 @@ pub struct UnkillArgs {
     node: NodeArgs,
     /// The state that a console form showed.
     #[arg(skip)]
-    pub(super) seen: Option<Snapshot>,
+    pub(super) snapshot: Option<Snapshot>,
 }
 
-/// A time that something may last.
-fn lasting(text: &str) -> Result<Duration, String> {
+/// Parses the non-zero duration of `--for`.
+fn parse_ttl(text: &str) -> Result<Duration, String> {
     match duration::parse(text)? {
         Duration::ZERO => {
             Err("the duration must not be zero; omit --for to disable the rule until `cairn \
                  unkill`"
                 .into())
         }
-        lasts => Ok(lasts),
+        ttl => Ok(ttl),
     }
 }
 
-/// Switches off and waits until every node that can be seen obeys, or shows what is off.
+/// Disables a rule and waits until all reachable nodes confirm. Without a rule, lists the kill switches.
 ///
 /// # Errors
-/// Exit code 2 for a rule that is not there, 5 when it takes too long, 7 when somebody was first.
+/// Exit code 2 for an unknown rule, 5 on timeout, 7 for a conflicting concurrent change.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let (Some(rule), Some(reason)) = (&args.rule, &args.reason) else {
@@ -112,12 +112,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let author = author(actor(args.actor.as_deref()), reason);
-    let duration_ms = args.lasts.map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
+    let duration_ms = args.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     let mut attempts = 1;
     loop {
         let known = read(&client, Some(&name)).await?;
-        if let Some(seen) = &args.seen {
-            seen.check(&channel::read(&client, &name).await?)?;
+        if let Some(snapshot) = &args.snapshot {
+            snapshot.check(&channel::read(&client, &name).await?)?;
         }
         let kill = Kill {
             duration_ms,
@@ -125,7 +125,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         };
         let started = Instant::now();
         match submit(&client, &args.keys, &kill).await {
-            // A kill means the same whatever was recorded meanwhile.
+            // Retrying is safe: a kill switch does not depend on concurrent changes.
             Err(failure) if failure.exit == Exit::Conflict && attempts < ATTEMPTS_MAX => {
                 attempts += 1
             }
@@ -157,17 +157,17 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
 }
 
-/// Switches on again and waits until every node that can be seen obeys.
+/// Re-enables a rule and waits until all reachable nodes confirm.
 ///
 /// # Errors
-/// As [`run`]; exit code 2 for what is not off.
+/// As [`run`]; exit code 2 if the rule is not disabled.
 pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let known = read(&client, Some(&name)).await?;
-    if let Some(seen) = &args.seen {
-        seen.check(&channel::read(&client, &name).await?)?;
-        seen.check_kill(&known, &args.rule)?;
+    if let Some(snapshot) = &args.snapshot {
+        snapshot.check(&channel::read(&client, &name).await?)?;
+        snapshot.check_kill(&known, &args.rule)?;
     }
     let author = author(args.record.actor(), &args.record.reason);
     let kill = command::enable(&known, &name, &args.rule, &author)?;
@@ -176,8 +176,8 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     wait(&client, &kill, started, args.node.timeout, format).await
 }
 
-/// Warns about the kills that disable nothing in the version that is live at the agent. This is advice after a
-/// rollout has succeeded, so an agent that no longer answers is not an error.
+/// Warns about kill switches that match nothing in the agent's live version. This runs after a successful
+/// rollout, so query failures are ignored.
 pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
     let Ok(known) = read(client, Some(channel)).await else { return };
     for kill in command::unmatched(&known) {
@@ -204,7 +204,7 @@ struct Report {
     confirmed: usize,
     nodes: usize,
     took_ms: f64,
-    /// Whether the coordinator has it; absent if the agent is too old to report that.
+    /// Whether the coordinator has stored the record; absent if the agent is too old to report that.
     durable: Option<bool>,
 }
 
@@ -229,14 +229,14 @@ async fn wait(
     format: Format,
 ) -> Result<Exit, Failure> {
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
-    let word = if off { "disabled" } else { "enabled" };
-    let mut said = format != Format::Table;
+    let state = if off { "disabled" } else { "enabled" };
+    let mut reported = format != Format::Table;
     loop {
         let known = read(client, Some(&channel)).await?;
-        let now = command::progress(&known, kill)?;
+        let progress = command::progress(&known, kill)?;
         let took = started.elapsed();
-        if now.confirmed >= now.nodes {
-            let (confirmed, nodes) = (now.confirmed, now.nodes);
+        if progress.confirmed >= progress.nodes {
+            let (confirmed, nodes) = (progress.confirmed, progress.nodes);
             let took_ms = took.as_secs_f64() * 1_000.0;
             super::wait::check_reach(client, &channel).await?;
             let durable = durable::confirm(client, Decisions::Kills).await;
@@ -253,30 +253,30 @@ async fn wait(
                     })?;
                 }
                 Format::Table => output::line(&format!(
-                    "{channel}: {rule} is {word} on {confirmed}/{nodes} nodes in {}{}",
+                    "{channel}: {rule} is {state} on {confirmed}/{nodes} nodes in {}{}",
                     duration::show(took),
                     match kill.duration_ms {
-                        Some(lasts_ms) => format!(", for {}", lasting_text(lasts_ms)),
+                        Some(lasts_ms) => format!(", for {}", format_ttl(lasts_ms)),
                         None => String::new(),
                     }
                 )),
             }
             return Ok(Exit::Ok);
         }
-        if took >= PATIENCE && !std::mem::replace(&mut said, true) {
-            let (confirmed, nodes) = (now.confirmed, now.nodes);
-            let behind = sanitize(&now.behind.join(", ")).into_owned();
-            output::note(&format!("  {word} on {confirmed}/{nodes} nodes, waiting for {behind}"));
+        if took >= PROGRESS_DELAY && !std::mem::replace(&mut reported, true) {
+            let (confirmed, nodes) = (progress.confirmed, progress.nodes);
+            let behind = sanitize(&progress.behind.join(", ")).into_owned();
+            output::note(&format!("  {state} on {confirmed}/{nodes} nodes, waiting for {behind}"));
         }
         if took >= timeout {
             return Err(Failure::new(
                 Exit::Timeout,
                 format!(
-                    "{rule} is {word} on {} of {} nodes after {}; behind: {}",
-                    now.confirmed,
-                    now.nodes,
+                    "{rule} is {state} on {} of {} nodes after {}; behind: {}",
+                    progress.confirmed,
+                    progress.nodes,
                     duration::show(took),
-                    sanitize(&now.behind.join(", "))
+                    sanitize(&progress.behind.join(", "))
                 ),
             )
             .hint("the change continues to propagate; `cairn kill` shows its progress"));
@@ -285,7 +285,7 @@ async fn wait(
     }
 }
 
-fn lasting_text(ms: u64) -> String {
+fn format_ttl(ms: u64) -> String {
     duration::exact(Duration::from_millis(ms))
 }
 
@@ -311,7 +311,7 @@ fn show(kills: &[KillStatus]) -> String {
                 kill.channel.clone(),
                 kill.rule.clone(),
                 instant_text(i64::try_from(kill.time_ms).unwrap_or(i64::MAX)),
-                kill.lasts_ms.map_or_else(|| "-".to_owned(), lasting_text),
+                kill.lasts_ms.map_or_else(|| "-".to_owned(), format_ttl),
                 behind,
                 kill.actor.clone(),
                 kill.reason.clone(),
@@ -331,7 +331,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_shows_what_is_off_and_who_does_not_know_it() {
+    fn list_shows_disabled_rules_and_lagging_nodes() {
         let kill = |rule: &str, off: bool, behind: &[&str]| KillStatus {
             rules: Vec::new(),
             seen: None,
@@ -349,9 +349,9 @@ mod tests {
             signed: Vec::new(),
         };
         assert_eq!(show(&[kill("x", false, &[])]), "no rules are disabled");
-        let shown = show(&[kill("crypt_drop", true, &["game-2"]), kill("x", false, &[])]);
+        let table = show(&[kill("crypt_drop", true, &["game-2"]), kill("x", false, &[])]);
         let row = "hunt/prod  crypt_drop  2023-11-14T22:13:20.000Z  2h   2/3, waiting for game-2  alice  drops twice";
-        assert_eq!(shown.lines().nth(1), Some(row));
-        assert_eq!(shown.lines().count(), 2);
+        assert_eq!(table.lines().nth(1), Some(row));
+        assert_eq!(table.lines().count(), 2);
     }
 }

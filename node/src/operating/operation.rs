@@ -17,35 +17,35 @@ use super::wait::Wait;
 use crate::flags::{KeyArgs, NodeArgs};
 use crate::output::{self, Format};
 
-/// Most attempts to record one change: more than a leader has steps.
+/// Maximum number of attempts to record a change. Exceeds the number of steps that a rollout can have.
 const ATTEMPTS_MAX: usize = 20;
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
-/// After whose concurrent change a command decides again, rather than exit with code 7.
+/// Retry policy for conflicts with concurrent changes. A conflict that is not retried exits with code 7.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Retry {
-    /// Nobody's: the command depends on the state that the operator saw.
+    /// The command depends on the state that the operator saw.
     Never,
-    /// The leader's: its steps must not block a rollback.
+    /// Retry only after changes by the leader, whose rollout steps must not block a rollback.
     AfterLeader,
-    /// Anybody's: the command means the same in every state.
+    /// The command has the same meaning in every state.
     Always,
 }
 
 /// One operator's command on one channel.
 pub(super) struct Operation<'a> {
     pub(super) client: Client,
-    /// The channel as the command last saw it.
-    pub(super) now: Channel,
+    /// The channel's record as last read.
+    pub(super) current: Channel,
     pub(super) keys: &'a KeyArgs,
     pub(super) author: Author,
     /// The state that a console form showed.
-    seen: Option<&'a Snapshot>,
+    snapshot: Option<&'a Snapshot>,
     timeout: Duration,
     format: Format,
 }
 
-/// The author of a change that is made now.
+/// Returns an author with the current time.
 pub(super) fn author(actor: String, reason: &str) -> Author {
     Author { actor, reason: reason.to_owned(), time_ms: wall_ms() }
 }
@@ -72,24 +72,32 @@ impl<'a> Operation<'a> {
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let client = node.client()?;
-        let now = channel::read(&client, name).await?;
-        Ok(Operation { client, now, keys, author, seen: None, timeout: node.timeout, format })
+        let current = channel::read(&client, name).await?;
+        Ok(Operation {
+            client,
+            current,
+            keys,
+            author,
+            snapshot: None,
+            timeout: node.timeout,
+            format,
+        })
     }
 
-    /// Requires every record that the change is based on to match `seen`.
-    pub(super) fn bound_to(self, seen: Option<&'a Snapshot>) -> Result<Operation<'a>, Failure> {
-        let operation = Operation { seen, ..self };
-        operation.check_seen()?;
+    /// Requires every record that the change is based on to match `snapshot`.
+    pub(super) fn bound_to(self, snapshot: Option<&'a Snapshot>) -> Result<Operation<'a>, Failure> {
+        let operation = Operation { snapshot, ..self };
+        operation.check_snapshot()?;
         Ok(operation)
     }
 
     /// Waits until a record that may come from a backup is confirmed or replaced by the fleet.
     pub(super) async fn confirmed(mut self) -> Result<Operation<'a>, Failure> {
         let started = Instant::now();
-        while self.now.restored {
+        while self.current.restored {
             let status = self.client.read("/v1/status").await?;
-            self.now = channel::read(&self.client, &self.now.channel).await?;
-            if !breaking::is_unconfirmed(&self.now, &status) {
+            self.current = channel::read(&self.client, &self.current.channel).await?;
+            if !breaking::is_unconfirmed(&self.current, &status) {
                 break;
             }
             if started.elapsed() >= self.timeout {
@@ -101,11 +109,11 @@ impl<'a> Operation<'a> {
         Ok(self)
     }
 
-    fn check_seen(&self) -> Result<(), Failure> {
-        self.seen.map_or(Ok(()), |seen| seen.check(&self.now))
+    fn check_snapshot(&self) -> Result<(), Failure> {
+        self.snapshot.map_or(Ok(()), |snapshot| snapshot.check(&self.current))
     }
 
-    /// Starts the clock of the wait for the nodes.
+    /// Starts timing the wait for the nodes.
     pub(super) fn wait(&self) -> Wait {
         Wait::start(self.client.clone(), self.timeout, self.format)
     }
@@ -113,11 +121,12 @@ impl<'a> Operation<'a> {
     /// Prints a progress message, unless the output is JSON.
     pub(super) fn note(&self, text: &str) {
         if self.format == Format::Table {
-            output::note(&format!("{}: {text}", self.now.channel));
+            output::note(&format!("{}: {text}", self.current.channel));
         }
     }
 
-    /// Records the change that `decide` chooses. Returns what to wait for, and the change if one was needed.
+    /// Records the change that `decide` returns. Returns the goal to wait for, and the change if one was
+    /// needed.
     pub(super) async fn record(
         &mut self,
         retry: Retry,
@@ -125,9 +134,9 @@ impl<'a> Operation<'a> {
     ) -> Result<(Goal, Option<Change>), Failure> {
         let mut attempts = 1;
         loop {
-            self.check_seen()?;
-            let Some(change) = decide(&self.now)? else {
-                let goal = Goal::current(&self.now)
+            self.check_snapshot()?;
+            let Some(change) = decide(&self.current)? else {
+                let goal = Goal::current(&self.current)
                     .ok_or_else(|| Failure::internal("the channel has no version"))?;
                 goal.check_current(&self.client.read("/v1/status").await?)?;
                 return Ok((goal, None));
@@ -135,7 +144,7 @@ impl<'a> Operation<'a> {
             let prepared = directive::prepare(
                 &self.client,
                 self.keys.path(),
-                &self.now,
+                &self.current,
                 &change,
                 &self.author,
             )
@@ -153,9 +162,9 @@ impl<'a> Operation<'a> {
             if failure.exit != Exit::Conflict || !may_retry || attempts == ATTEMPTS_MAX {
                 return Err(failure);
             }
-            let seen = self.now.generation;
-            self.now = channel::await_change(&self.client, &self.now).await?;
-            let mut since = self.now.chain.iter().take_while(|step| step.generation > seen);
+            let base = self.current.generation;
+            self.current = channel::await_change(&self.client, &self.current).await?;
+            let mut since = self.current.chain.iter().take_while(|step| step.generation > base);
             let is_harmless = |step: &cairn_types::channels::Step| {
                 retry == Retry::Always || (retry == Retry::AfterLeader && step.writer == CONTROLLER)
             };
@@ -168,12 +177,14 @@ impl<'a> Operation<'a> {
 
     /// Whether the record is unchanged, but a node has reported a higher generation since it was read.
     async fn is_below_floor(&self) -> bool {
-        let floor = self.now.generation_floor.max(self.now.generation);
-        let now = channel::read(&self.client, &self.now.channel).await;
-        now.is_ok_and(|now| now.generation == self.now.generation && now.generation_floor > floor)
+        let floor = self.current.generation_floor.max(self.current.generation);
+        let current = channel::read(&self.client, &self.current.channel).await;
+        current.is_ok_and(|current| {
+            current.generation == self.current.generation && current.generation_floor > floor
+        })
     }
 
-    /// Says what was recorded.
+    /// Prints the recorded generation.
     pub(super) fn announce(&self, goal: &Goal, change: Option<&Change>) {
         let detail = match change {
             None => " already".to_owned(),

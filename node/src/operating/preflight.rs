@@ -1,4 +1,4 @@
-//! The checks before a release: warnings, and the refusal of a version that breaks running games.
+//! Pre-release checks: prints warnings, and rejects a version that breaks running games.
 
 use std::time::Duration;
 
@@ -20,10 +20,10 @@ use super::summary::{self, Summary};
 use crate::authoring::version::Version;
 use crate::output::{self, Format};
 
-/// How long a version may take to arrive at this controller: it may have been published at another one.
+/// Timeout for a version that was published on another controller to reach this controller.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(20);
 const ARRIVAL_POLL: Duration = Duration::from_millis(100);
-/// Most breaks that are printed.
+/// Maximum number of breaking changes printed.
 const SHOWN_MAX: usize = 5;
 const ALLOW: &str = "add --allow-breaking to deploy it anyway";
 /// The warning for a version that has an [extended](TableDef::is_extended) loot table.
@@ -31,28 +31,28 @@ pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay
     version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
     agents and games first";
 
-/// The agent's status, once it knows the members that a release of `target` affects. The generation floor in `now`
-/// depends on them too, and is updated.
+/// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
+/// refreshes the generation floor in `current`, which depends on those members.
 ///
 /// # Errors
 /// Exit code 5 after `timeout`, and as [`lockout::check`].
-pub(super) async fn informed_status(
+pub(super) async fn await_membership(
     client: &Client,
-    now: &mut Channel,
+    current: &mut Channel,
     target: &BundleRef,
     timeout: Duration,
 ) -> Result<Status, Failure> {
     let (started, mut has_explained) = (Instant::now(), false);
     loop {
         let status: Status = client.read("/v1/status").await?;
-        if !breaking::must_wait(now, target, &status) {
-            if !line::is_earlier(now, &target.digest) {
-                lockout::check(&status, &now.channel)?;
+        if !breaking::must_wait(current, target, &status) {
+            if !line::is_earlier(current, &target.digest) {
+                lockout::check(&status, &current.channel)?;
             }
-            let later = channel::read(client, &now.channel).await?;
+            let later = channel::read(client, &current.channel).await?;
             // A concurrent change must still cause a conflict.
-            if (later.generation, later.digest) == (now.generation, now.digest) {
-                *now = later;
+            if (later.generation, later.digest) == (current.generation, current.digest) {
+                *current = later;
             }
             return Ok(status);
         }
@@ -67,26 +67,26 @@ pub(super) async fn informed_status(
     }
 }
 
-/// Warns of what `target` breaks. Returns the summary to print once the release is recorded.
+/// Warns about breaking changes in `target`. Returns the summary to print once the release is recorded.
 ///
 /// # Errors
-/// Exit code 3 if it breaks triggers that games use, unless that `is_allowed`. If games use the channel, also the
-/// failure to compare the versions.
+/// Unless `is_allowed`: exit code 3 if `target` breaks triggers that games use, and any comparison failure if
+/// games use the channel.
 pub(super) async fn check(
     client: &Client,
-    (now, status): (&Channel, &Status),
+    (current, status): (&Channel, &Status),
     (target, is_staged): (&BundleRef, bool),
     is_allowed: bool,
     (format, timeout): (Format, Duration),
 ) -> Result<Option<Summary>, Failure> {
-    let Some(baseline) = breaking::baseline(now, target, is_staged) else { return Ok(None) };
-    let is_guarded = !is_allowed && breaking::is_guarded(now, target, status);
+    let Some(baseline) = breaking::baseline(current, target, is_staged) else { return Ok(None) };
+    let is_guarded = !is_allowed && breaking::is_guarded(current, target, status);
     let history = format!("`cairn history {} {}`", baseline.version, target.version);
     let rules_only = baseline.envelope_bytes.max(target.envelope_bytes) > SMALL_ENVELOPE_BYTES;
-    let patience = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
+    let wait = if is_guarded { ARRIVAL_TIMEOUT } else { Duration::ZERO };
     let downloaded = async {
         let old = compare::download(client, &baseline, rules_only).await?;
-        Ok::<_, Failure>([old, arrived(client, target, rules_only, patience).await?])
+        Ok::<_, Failure>([old, download_with_retry(client, target, rules_only, wait).await?])
     };
     let [old, new] = match downloaded.await {
         Ok(both) => both,
@@ -112,17 +112,18 @@ pub(super) async fn check(
         output::note(&format!("warning: {EXTENDED_LOOT}"));
     }
     let breaks = compare::breaks(&old, &new)?;
-    let version = |contents, of: &BundleRef| Version {
-        label: of.version.clone(),
-        digest: of.digest,
+    let version = |contents, bundle: &BundleRef| Version {
+        label: bundle.version.clone(),
+        digest: bundle.digest,
         contents,
     };
     let (old, new) = (version(old, &baseline), version(new, target));
     let summary = (format == Format::Table).then_some(Summary { old, new, rules_only });
-    if let Some(why) = breaking::refusal(now, target, &breaks, status).filter(|_| is_guarded) {
+    if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)
+    {
         summary::print(summary, timeout).await;
         let hint = format!("nothing was changed; {history} shows the changes; {ALLOW}");
-        return Err(Failure::new(Exit::Findings, why).hint(hint));
+        return Err(Failure::new(Exit::Findings, reason).hint(hint));
     }
     for Break { description, .. } in breaks.iter().take(SHOWN_MAX) {
         output::note(&format!("warning: breaking change in {}", sanitize(description)));
@@ -134,13 +135,13 @@ pub(super) async fn check(
 }
 
 /// Downloads a version, which the agent may still be fetching.
-async fn arrived(
+async fn download_with_retry(
     client: &Client,
     version: &BundleRef,
     rules_only: bool,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Contents, Failure> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         match compare::download(client, version, rules_only).await {
             Err(_) if Instant::now() < deadline => tokio::time::sleep(ARRIVAL_POLL).await,

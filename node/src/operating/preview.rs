@@ -22,7 +22,7 @@ const EXAMPLES: &str = "Examples:
   cairn preview 1.4.2
   # for CI: exit with 3 if it would refuse any input, or triple how often an item drops
   cairn preview 1.4.2 --max-odds-change 3x --min-inputs 1000";
-/// Most rows of a table, and most nodes in warnings. JSON has all.
+/// Maximum number of table rows, and of nodes in warnings. The JSON output lists all.
 const SHOWN_MAX: usize = 15;
 
 /// Show what a published version would decide on the recent inputs of running games
@@ -67,23 +67,23 @@ struct Report<'a> {
     preview: &'a Preview,
 }
 
-/// Asks the fleet and prints the totals.
+/// Runs `cairn preview`.
 ///
 /// # Errors
-/// Exit code 2 for a version that was never published, 6 when no agent answers.
+/// Exit code 2 for an unpublished version, 6 if the agent is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    let now = channel::read(&client, &name).await?;
-    let version = channel::version(&client, &now, &args.version).await?;
+    let current = channel::read(&client, &name).await?;
+    let version = channel::version(&client, &current, &args.version).await?;
     let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
     let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
     let totals = &preview.totals;
-    let mut gaps = match now.stable_versions().first().filter(|live| live.digest != version.digest)
-    {
-        Some(live) => Gaps::find(&client, [live, &version], totals, max_odds_change).await,
-        None => Gaps::default(),
-    };
+    let mut gaps =
+        match current.stable_versions().first().filter(|live| live.digest != version.digest) {
+            Some(live) => Gaps::find(&client, [live, &version], totals, max_odds_change).await,
+            None => Gaps::default(),
+        };
     let mut findings = Thresholds { min_inputs, max_differing, max_refused, max_odds_change }
         .findings(&preview, &(&gaps.items_added | &gaps.items_removed));
     findings.append(&mut gaps.upcoming);
@@ -129,8 +129,8 @@ fn show(preview: &Preview, gaps: &Gaps, findings: &[String]) -> String {
     let shifts = totals.shifts().into_iter().map(|shift| {
         let (kind, [live, candidate]) =
             (if shift.is_item { "item" } else { "rule" }, shift.shares());
-        let what = format!("{kind} {}", shift.name);
-        vec![shift.trigger.to_owned(), what, live, candidate, shift.inputs.to_string()]
+        let label = format!("{kind} {}", shift.name);
+        vec![shift.trigger.to_owned(), label, live, candidate, shift.inputs.to_string()]
     });
     let differing =
         totals.triggers.iter().filter(|(_, one)| one.differing > 0).map(|(trigger, one)| {
@@ -155,7 +155,7 @@ fn list<'a>(head: &str, lines: impl IntoIterator<Item = &'a String>) -> String {
     table(&[head], lines.into_iter().map(|line| vec![line.clone()]).collect())
 }
 
-/// The first rows; empty without any.
+/// Renders a truncated table, or an empty string if there are no rows.
 fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
     let (shown, more) = rows.split_at(rows.len().min(SHOWN_MAX));
     match more.len() {

@@ -50,7 +50,7 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Publishes. The same content again is fine.
+/// Runs `cairn publish`. Republishing identical content succeeds.
 ///
 /// # Errors
 /// Exit code 7 when the version exists with other content, 6 when the coordinator is unreachable.
@@ -59,15 +59,16 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = directory::secret(&dir, Role::Publisher).map_err(|error| keys::to_failure(&error))?;
     let (manifest, blobs) = content(args)?;
-    if let Some(warning) = older_ones(&manifest, &blobs) {
+    if let Some(warning) = compatibility_warning(&manifest, &blobs) {
         output::note(&format!("warning: {warning}"));
     }
-    let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| refused(&error))?;
+    let envelope = Envelope::seal(&manifest, &[&key]).map_err(|error| invalid_bundle(&error))?;
     let head = identity::seal_head(&envelope, &manifest, wall_ms(), &key);
-    let upload = Upload::new(envelope, blobs).map_err(|error| refused(&error))?;
+    let upload = Upload::new(envelope, blobs).map_err(|error| invalid_bundle(&error))?;
     let client = args.node.client()?;
     let mut meter = Meter::start();
-    let sent = cairn_client::upload::upload(&client, head, upload, |now| meter.show(now)).await;
+    let sent =
+        cairn_client::upload::upload(&client, head, upload, |progress| meter.show(progress)).await;
     drop(meter);
     let stored = match sent {
         Ok(stored) => stored,
@@ -106,11 +107,11 @@ fn location(Storage { etcd, disks, reason }: &Storage) -> String {
 
 type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
 
-/// Loot tables that agents of the first release take.
-const TABLES_OF_FIRST: usize = 4_096;
+/// Maximum number of loot tables that agents of the initial 0.1.0 build accept.
+const LEGACY_TABLES_MAX: usize = 4_096;
 
-/// Why agents and games of earlier releases stay on the version that they have, if they do.
-fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
+/// Returns a warning if older agents or SDKs cannot load this version.
+fn compatibility_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
     let of_kind = |kind| {
         let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
         entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[][..], Vec::as_slice)
@@ -119,7 +120,7 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
     if loot.first() == Some(&EXTENDED_LOOT_FORMAT) {
         return Some(super::preflight::EXTENDED_LOOT.to_owned());
     }
-    // What neither the first format of these segments nor that of the image has room for.
+    // The version uses features that the original segment and image formats cannot represent.
     if [loot, of_kind(FragmentKind::Timers)].iter().any(|one| one.first() == Some(&BESIDE_FORMAT)) {
         return Some(
             "older agents reject this version, and games linked with an older SDK stay on their \
@@ -129,10 +130,10 @@ fn older_ones(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<
         );
     }
     let count = LootTables::decode(loot).map_or(0, |loot| loot.tables.len());
-    (count > TABLES_OF_FIRST).then(|| {
+    (count > LEGACY_TABLES_MAX).then(|| {
         format!(
             "older agents reject this version and stay on their current one: it has {count} loot \
-             tables, their limit is {TABLES_OF_FIRST}\n  hint: update agents first"
+             tables, their limit is {LEGACY_TABLES_MAX}\n  hint: update agents first"
         )
     })
 }
@@ -151,8 +152,8 @@ fn content(args: &Args) -> Result<Content, Failure> {
     Ok((built.manifest, built.blobs))
 }
 
-/// A bundle that was built before. What it says is checked like anything from outside; who signed
-/// it does not matter, because it is signed anew.
+/// Reads a prebuilt bundle and validates it as untrusted input. Its signatures are ignored, because it is
+/// signed again.
 fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
     let unreadable =
         |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
@@ -168,14 +169,14 @@ fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
         .hint("this is not a bundle that cairn built"));
     }
     let damaged = |error: BundleError| {
-        let failure = refused(&error);
+        let failure = invalid_bundle(&error);
         Failure { message: format!("{}: {}", path.display(), failure.message), ..failure }
     };
     let upload = Upload::decode(&bytes).map_err(damaged)?;
     let manifest = upload.manifest;
-    if let Some(wanted) = version.filter(|wanted| *wanted != manifest.version) {
+    if let Some(expected) = version.filter(|expected| *expected != manifest.version) {
         return Err(Failure::usage(format!(
-            "{} is version {}, but --version is {wanted}",
+            "{} is version {}, but --version is {expected}",
             path.display(),
             manifest.version
         ))
@@ -184,7 +185,7 @@ fn file(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
     Ok((manifest, upload.blobs))
 }
 
-fn refused(error: &BundleError) -> Failure {
+fn invalid_bundle(error: &BundleError) -> Failure {
     Failure::new(Exit::Findings, error.to_string()).hint(error.hint())
 }
 
@@ -195,29 +196,29 @@ mod tests {
     use super::*;
     use crate::authoring::compile;
 
-    /// What is said of so many tables, with `more` in the first.
-    fn warning(more: &str, count: usize) -> Option<String> {
+    /// Returns the warning for `count` loot tables, with `extra` inserted into the first table.
+    fn warning(extra: &str, count: usize) -> Option<String> {
         let table = |at| {
-            let more = if at == 0 { more } else { "" };
-            format!("loot_table \"chest_{at}\" {{\n{more}  entry \"gold\" {{ weight = 1 }}\n}}\n")
+            let extra = if at == 0 { extra } else { "" };
+            format!("loot_table \"chest_{at}\" {{\n{extra}  entry \"gold\" {{ weight = 1 }}\n}}\n")
         };
         let head = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n".to_owned();
         let mut sources = vec![Source { name: "hunt.rules.hcl".to_owned(), text: head }];
-        // A file has room for some hundred.
+        // A source file can hold only a few hundred tables.
         for first in (0..count).step_by(500) {
             let text = (first..count.min(first + 500)).map(table).collect();
             sources.push(Source { name: format!("loot/{first}.rules.hcl"), text });
         }
-        let judged = compile::judge_sources(sources);
-        let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
+        let compiled = compile::check_sources(sources);
+        let program = compiled.program.unwrap_or_else(|| panic!("{:?}", compiled.diagnostics));
         let built = compile::bundle(&program, "1.0.0", "").unwrap();
-        older_ones(&built.manifest, &built.blobs)
+        compatibility_warning(&built.manifest, &built.blobs)
     }
 
     #[test]
-    fn a_publisher_hears_what_older_agents_refuse() {
-        assert_eq!(warning("", TABLES_OF_FIRST), None);
-        let many = warning("", TABLES_OF_FIRST + 1).unwrap();
+    fn warns_about_versions_that_older_agents_reject() {
+        assert_eq!(warning("", LEGACY_TABLES_MAX), None);
+        let many = warning("", LEGACY_TABLES_MAX + 1).unwrap();
         assert!(many.contains("it has 4097 loot tables, their limit is 4096"), "{many}");
         let id = warning("  id = \"game:chest\"\n", 1).unwrap();
         assert!(id.contains("games linked with an older SDK"), "{id}");

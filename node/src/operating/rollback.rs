@@ -35,7 +35,7 @@ const EXAMPLES: &str = "Examples:
 /// Roll back to an earlier version and quarantine the current one
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES, mut_arg("reason", |reason| {
-    // A plan puts nothing on record.
+    // A dry run records nothing, so it needs no reason.
     reason.required(false).required_unless_present("plan").default_value_if("plan", "true", "plan")
 }))]
 pub struct Args {
@@ -66,52 +66,52 @@ pub struct Args {
     node: NodeArgs,
     /// The state that a console form showed.
     #[arg(skip)]
-    pub(super) seen: Option<Snapshot>,
+    pub(super) snapshot: Option<Snapshot>,
 }
 
-/// Puts the old version on record as the next generation and waits until it is active.
+/// Records the earlier version as the next generation and waits until it is active.
 ///
 /// # Errors
-/// As `rollout`; exit code 2 when there is nothing to go back to.
+/// As `rollout`; exit code 2 if there is no version to roll back to.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let pace = args.steps.pace(args.staged)?;
+    let staging = args.steps.strategy(args.staged)?;
     let author = author(args.record.actor(), &args.record.reason);
     let named = args.channel.channel.as_deref();
     let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
-    let operation = operation.bound_to(args.seen.as_ref())?;
-    let (client, now) = (&operation.client, &operation.now);
+    let operation = operation.bound_to(args.snapshot.as_ref())?;
+    let (client, current) = (&operation.client, &operation.current);
     let to = match &args.to {
-        Some(version) => Some(channel::version(client, now, version).await?),
+        Some(version) => Some(channel::version(client, current, version).await?),
         None => None,
     };
     let caller = caller(&operation.author, signer(&operation).as_ref());
-    let target = command::rollback_target(now, &caller, args.from.as_deref(), to)?;
+    let target = command::rollback_target(current, &caller, args.from.as_deref(), to)?;
     let version = &target.version;
-    if args.from.is_none() && args.to.is_none() && caller.is_retry(now) {
+    if args.from.is_none() && args.to.is_none() && caller.is_retry(current) {
         output::note(&format!(
             "this completes an earlier rollback with the same key, actor and reason; \
-             `--from {version}` goes back further"
+             `--from {version}` rolls back further"
         ));
     }
-    if now.digest.is_some_and(|live| live != target.digest)
-        && !line::is_earlier(now, &target.digest)
+    if current.digest.is_some_and(|live| live != target.digest)
+        && !line::is_earlier(current, &target.digest)
     {
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward",
-            now.channel
+            current.channel
         ));
     }
-    if let Some(one) = now.quarantined.iter().find(|one| one.digest == target.digest) {
+    if let Some(one) = current.quarantined.iter().find(|one| one.digest == target.digest) {
         output::note(&format!("warning: {version} is quarantined: {}", sanitize(&one.reason)));
     }
     if !args.plan {
-        return apply(operation, args.from.as_deref(), target, pace, args.break_glass).await;
+        return apply(operation, args.from.as_deref(), target, staging, args.break_glass).await;
     }
-    let live = now
-        .versions
-        .first()
-        .ok_or_else(|| Failure::usage(format!("{} has no version to compare with", now.channel)))?;
-    let (old, new) = (Version::held(client, live).await?, Version::held(client, &target).await?);
+    let live = current.versions.first().ok_or_else(|| {
+        Failure::usage(format!("{} has no version to compare with", current.channel))
+    })?;
+    let (old, new) =
+        (Version::download(client, live).await?, Version::download(client, &target).await?);
     plan::between(&old, &new, plan::instant(None)?, false, format)?;
     Ok(Exit::Ok)
 }
@@ -120,15 +120,15 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 pub(super) async fn abort(operation: Operation<'_>, from: Option<&str>) -> Result<Exit, Failure> {
     let caller = caller(&operation.author, signer(&operation).as_ref());
     let baseline = match from {
-        Some(version) if !guard::is_running(&operation.now, version)? => {
-            command::rollback_target(&operation.now, &caller, from, None)?
+        Some(version) if !guard::is_running(&operation.current, version)? => {
+            command::rollback_target(&operation.current, &caller, from, None)?
         }
-        _ => command::abort(&operation.now, &caller)?,
+        _ => command::abort(&operation.current, &caller)?,
     };
     apply(operation, from, baseline, None, false).await
 }
 
-/// The command's key. A missing one is an error only when there is something to sign.
+/// Opens the signing key. A missing key is an error only later, if there is something to sign.
 fn signer(operation: &Operation<'_>) -> Option<Signer> {
     Signer::open(operation.keys.path()?).ok()
 }
@@ -138,10 +138,10 @@ fn caller<'a>(author: &'a Author, signer: Option<&Signer>) -> Caller<'a> {
     Caller { key, actor: &author.actor, reason: &author.reason }
 }
 
-/// The rollback has succeeded, so this never fails the command.
+/// Records that the rollback is complete. The rollback has succeeded, so a failure is only a warning.
 async fn send_receipt(operation: &Operation<'_>) {
     let Some(signer) = signer(operation) else { return };
-    let (channel, caller) = (&operation.now.channel, caller(&operation.author, Some(&signer)));
+    let (channel, caller) = (&operation.current.channel, caller(&operation.author, Some(&signer)));
     if let Err(failure) =
         directive::send_receipt(&operation.client, channel, &caller, &signer).await
     {
@@ -157,25 +157,28 @@ async fn apply(
     mut operation: Operation<'_>,
     from: Option<&str>,
     target: BundleRef,
-    pace: Option<RolloutStrategy>,
+    staging: Option<RolloutStrategy>,
     break_glass: bool,
 ) -> Result<Exit, Failure> {
     let status: Status = operation.client.read("/v1/status").await?;
-    let strategy =
-        pace.map(|pace| Planner { strategy: pace, status: &status, seed: channel::seed() });
+    let strategy = staging.map(|staging| Planner {
+        strategy: staging,
+        status: &status,
+        seed: channel::seed(),
+    });
     let wait = operation.wait();
-    let mut quarantines = from.and_then(|from| command::abandoned(&operation.now, from));
-    let may_quarantine =
-        operation.now.rollout.is_none() && signer(&operation).is_some_and(|one| one.is_operator());
-    if let Some(left) = quarantines.take_if(|_| !may_quarantine) {
+    let mut quarantines = from.and_then(|from| command::abandoned(&operation.current, from));
+    let may_quarantine = operation.current.rollout.is_none()
+        && signer(&operation).is_some_and(|one| one.is_operator());
+    if let Some(reverted) = quarantines.take_if(|_| !may_quarantine) {
         output::note(&format!(
             "warning: {} is already rolled back, but not quarantined; that takes an operator's key \
              and no running rollout",
-            left.version
+            reverted.version
         ));
     }
-    let decide = |now: &Channel| {
-        let change = command::rollback(now, target.clone(), strategy.clone(), break_glass)?;
+    let decide = |current: &Channel| {
+        let change = command::rollback(current, target.clone(), strategy.clone(), break_glass)?;
         let change = change.or(quarantines.as_ref().map(|_| Change::to(target.clone(), ROLLBACK)));
         Ok(change.map(|change| Change { quarantines: quarantines.clone(), ..change }))
     };
@@ -184,8 +187,8 @@ async fn apply(
     match &change {
         None => operation.announce(&goal, None),
         Some(change) => {
-            let effect = match (&change.quarantines, operation.now.version.as_deref()) {
-                (Some(left), _) => format!("quarantines {}", left.version),
+            let effect = match (&change.quarantines, operation.current.version.as_deref()) {
+                (Some(reverted), _) => format!("quarantines {}", reverted.version),
                 (_, Some(live)) if live == goal.version => format!("confirms {live}"),
                 (_, from) => {
                     format!("rolls back from {} to {}", from.unwrap_or("nothing"), goal.version)
@@ -207,8 +210,8 @@ async fn apply(
     }
     outcome.map_err(|failure| match failure.exit {
         Exit::Timeout => {
-            let left = operation.now.version.as_deref().filter(|left| *left != goal.version);
-            let flag = from.or(left).map_or(format!("--to {}", goal.version), |left| format!("--from {left}"));
+            let reverted = operation.current.version.as_deref().filter(|reverted| *reverted != goal.version);
+            let flag = from.or(reverted).map_or(format!("--to {}", goal.version), |reverted| format!("--from {reverted}"));
             failure.hint(format!(
                 "the rollback is recorded and continues to propagate; repeat the command with {flag} to wait again"
             ))

@@ -10,7 +10,7 @@ use cairn_types::failure::Failure;
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
 use super::{kill, preflight, rollback, rollout_status};
-use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, said};
+use crate::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_empty};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
@@ -41,10 +41,10 @@ pub struct Args {
     #[arg(required = true)]
     version: Option<String>,
     /// Reason to record in the audit history
-    #[arg(long, value_name = "TEXT", required = true, value_parser = said)]
+    #[arg(long, value_name = "TEXT", required = true, value_parser = non_empty)]
     reason: Option<String>,
     /// Actor to record in the audit history [default: $USER]
-    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = said)]
+    #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
     /// Exit with 7 if a version other than this one is live or is being rolled out; safe to repeat
     #[arg(long, value_name = "LIVE")]
@@ -67,9 +67,9 @@ pub struct Args {
     keys: KeyArgs,
     #[command(flatten)]
     node: NodeArgs,
-    /// The state that a console form showed.
+    /// The channel state that the console displayed when the form was submitted.
     #[arg(skip)]
-    pub(super) seen: Option<Snapshot>,
+    pub(super) snapshot: Option<Snapshot>,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -132,81 +132,92 @@ struct ActionArgs {
     node: NodeArgs,
 }
 
-/// Puts the next generation on record and waits until every node that is to serve it does.
+/// Records the next generation and waits until every targeted node serves it.
 ///
 /// # Errors
-/// Exit code 3 when it would break running games, 4 when a node rejects it or it goes back, 5 when it takes
-/// too long, 7 when somebody was first or the channel is frozen.
+/// Exit code 3 if the version would break running games, 4 if a node rejects it or it is rolled back, 5 on
+/// timeout, 7 on a concurrent change or a frozen channel.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let seen = args.seen.as_ref();
+    let snapshot = args.snapshot.as_ref();
     match &args.action {
         None => release(args, format).await,
         Some(Action::Status(args)) => rollout_status::run(args, format).await,
         Some(Action::Promote(PromoteArgs { all, step, running })) => {
-            let mut operation = running.action.open(seen, format).await?.confirmed().await?;
+            let mut operation = running.action.open(snapshot, format).await?.confirmed().await?;
             let wait = operation.wait();
-            let decide = |now: &Channel| guard::promote(now, running.from.as_deref(), *step, *all);
+            let decide =
+                |current: &Channel| guard::promote(current, running.from.as_deref(), *step, *all);
             let (goal, change) = operation.record(Retry::Never, decide).await?;
             operation.announce(&goal, change.as_ref());
             wait.active(&goal).await
         }
         Some(Action::Abort(RunningArgs { from, action })) => {
-            rollback::abort(action.open(seen, format).await?, from.as_deref()).await
+            rollback::abort(action.open(snapshot, format).await?, from.as_deref()).await
         }
         Some(Action::Pause(RunningArgs { from, action })) => {
-            let decide = |now: &Channel| guard::pause(now, from.as_deref(), true);
-            action.set(seen, format, Retry::Always, decide).await
+            let decide = |current: &Channel| guard::pause(current, from.as_deref(), true);
+            action.set(snapshot, format, Retry::Always, decide).await
         }
         Some(Action::Resume(RunningArgs { from, action })) => {
-            let decide = |now: &Channel| guard::pause(now, from.as_deref(), false);
-            action.set(seen, format, Retry::Never, decide).await
+            let decide = |current: &Channel| guard::pause(current, from.as_deref(), false);
+            action.set(snapshot, format, Retry::Never, decide).await
         }
         Some(Action::Freeze(action)) => {
             action
-                .set(seen, format, Retry::Always, |now| command::freeze(now, true).map(Some))
+                .set(snapshot, format, Retry::Always, |current| {
+                    command::freeze(current, true).map(Some)
+                })
                 .await
         }
         Some(Action::Unfreeze(action)) => {
             action
-                .set(seen, format, Retry::Never, |now| command::freeze(now, false).map(Some))
+                .set(snapshot, format, Retry::Never, |current| {
+                    command::freeze(current, false).map(Some)
+                })
                 .await
         }
     }
 }
 
 async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let (Some(wanted), Some(reason)) = (&args.version, &args.reason) else {
+    let (Some(requested), Some(reason)) = (&args.version, &args.reason) else {
         return Err(Failure::usage("specify a version and --reason"));
     };
-    let pace = args.steps.pace(false)?;
+    let steps = args.steps.strategy(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
-    let named = args.channel.channel.as_deref();
-    let operation = Operation::served(named, &args.keys, &args.node, author, format).await?;
-    let mut operation = operation.bound_to(args.seen.as_ref())?;
+    let name = args.channel.channel.as_deref();
+    let operation = Operation::served(name, &args.keys, &args.node, author, format).await?;
+    let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
-    let target = channel::published(&client, &operation.now.channel, wanted).await?;
+    let target = channel::published(&client, &operation.current.channel, requested).await?;
     let status =
-        preflight::informed_status(&client, &mut operation.now, &target, args.node.timeout).await?;
-    let strategy =
-        pace.map(|pace| Planner { strategy: pace, status: &status, seed: channel::seed() });
-    let decide = |now: &Channel| {
-        guard::check_release(now, args.from.as_deref(), &target, strategy.is_some())?;
-        command::release(now, target.clone(), strategy.clone(), args.overrides)
-    };
-    // Its refusals need no download, and come first.
-    decide(&operation.now)?;
-    let release = (&target, strategy.is_some());
-    let shown = (format, args.node.timeout);
-    let summary =
-        preflight::check(&client, (&operation.now, &status), release, args.allow_breaking, shown)
+        preflight::await_membership(&client, &mut operation.current, &target, args.node.timeout)
             .await?;
-    for warning in channel::earlier_rollbacks(&client, &operation.now.channel, &target).await {
+    let strategy =
+        steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
+    let decide = |current: &Channel| {
+        guard::check_release(current, args.from.as_deref(), &target, strategy.is_some())?;
+        command::release(current, target.clone(), strategy.clone(), args.overrides)
+    };
+    // Validate first: these checks need no download.
+    decide(&operation.current)?;
+    let release = (&target, strategy.is_some());
+    let options = (format, args.node.timeout);
+    let summary = preflight::check(
+        &client,
+        (&operation.current, &status),
+        release,
+        args.allow_breaking,
+        options,
+    )
+    .await?;
+    for warning in channel::earlier_rollbacks(&client, &operation.current.channel, &target).await {
         output::note(&format!("warning: {warning}"));
     }
     let wait = operation.wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
-    let before = &operation.now;
+    let before = &operation.current;
     if let (Some(_), Some(version)) = (&before.rollout, &before.version)
         && (before.digest != Some(goal.digest) || !goal.is_staged)
     {
@@ -214,7 +225,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     operation.announce(&goal, change.as_ref());
     if change.is_none() && goal.is_staged && !args.watch {
-        goal.check_progress(&rollout_status::look(&client, &goal.channel).await?)?;
+        goal.check_progress(&rollout_status::fetch(&client, &goal.channel).await?)?;
     }
     let followed = async {
         match args.watch && goal.is_staged {
@@ -230,32 +241,32 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
 impl ActionArgs {
     async fn open<'a>(
         &'a self,
-        seen: Option<&'a Snapshot>,
+        snapshot: Option<&'a Snapshot>,
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let author = author(self.record.actor(), &self.record.reason);
         Operation::served(self.channel.channel.as_deref(), &self.keys, &self.node, author, format)
             .await?
-            .bound_to(seen)
+            .bound_to(snapshot)
     }
 
     /// Records a change that no node has to activate.
     async fn set(
         &self,
-        seen: Option<&Snapshot>,
+        snapshot: Option<&Snapshot>,
         format: Format,
         retry: Retry,
         decide: impl Fn(&Channel) -> Result<Option<Change>, Failure>,
     ) -> Result<Exit, Failure> {
-        let mut operation = self.open(seen, format).await?.confirmed().await?;
+        let mut operation = self.open(snapshot, format).await?.confirmed().await?;
         let (goal, change) = operation.record(retry, decide).await?;
         let Goal { channel, generation, .. } = goal;
         match format {
             Format::Json => output::json(&Proposed { channel, generation })?,
             Format::Table => {
-                let verb =
+                let action =
                     change.map_or("unchanged", |change| change.writer.trim_start_matches("cli "));
-                output::line(&format!("{channel}: {verb}, generation {generation}"));
+                output::line(&format!("{channel}: {action}, generation {generation}"));
             }
         }
         Ok(Exit::Ok)

@@ -14,12 +14,12 @@ use super::wait::Wait;
 use crate::flags::{ChannelArgs, NodeArgs};
 use crate::output::{self, Format};
 
-/// How often a release is looked at while it is followed.
-const LOOK_PERIOD: Duration = Duration::from_millis(200);
-/// How long after the bake time the leader may take to record the next step.
+/// Polling interval of `--watch`.
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+/// Time allowed after the bake time for the leader to record the next step.
 const LEADER_DELAY: Duration = Duration::from_secs(5);
-/// Most nodes that fail or are behind that are named in a table.
-const NAMED_MAX: usize = 10;
+/// Maximum number of failing or lagging nodes listed in table output.
+const LISTED_MAX: usize = 10;
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -42,14 +42,14 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         let goal = latest(&client, &name).await?;
         return follow(&client, &goal, args.node.timeout, format).await;
     }
-    let progress = look(&client, &name).await?;
+    let progress = fetch(&client, &name).await?;
     match format {
         Format::Json => output::json(&progress)?,
         Format::Table => {
-            output::line(&sentence(&progress));
-            let named =
+            output::line(&describe(&progress));
+            let listed =
                 progress.nodes.iter().filter(|node| !matches!(&*node.stage, "outside" | "active"));
-            for node in named.take(NAMED_MAX) {
+            for node in listed.take(LISTED_MAX) {
                 let reason = node.reason.as_deref().map(|reason| format!(": {}", sanitize(reason)));
                 output::line(&format!(
                     "  {} {}{}",
@@ -63,14 +63,14 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-pub(super) async fn look(client: &Client, channel: &str) -> Result<Progress, Failure> {
+pub(super) async fn fetch(client: &Client, channel: &str) -> Result<Progress, Failure> {
     client.read(&format!("/v1/channels/{channel}/rollout")).await
 }
 
-/// The goal of the running rollout, or else of the last one if its result is still live.
+/// Returns the goal of the running rollout, or of the previous rollout if its result is still live.
 async fn latest(client: &Client, name: &str) -> Result<Goal, Failure> {
-    let now = channel::read(client, name).await?;
-    if let Some(goal) = Goal::current(&now).filter(|goal| goal.is_staged) {
+    let current = channel::read(client, name).await?;
+    if let Some(goal) = Goal::current(&current).filter(|goal| goal.is_staged) {
         return Ok(goal);
     }
     let history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
@@ -78,12 +78,13 @@ async fn latest(client: &Client, name: &str) -> Result<Goal, Failure> {
         .ok_or_else(|| Failure::usage(format!("no staged rollout is running on {name}")))?;
     let (generation, digest, version) = (step.generation, step.digest, step.version.clone());
     let goal = Goal { channel: name.to_owned(), generation, digest, version, is_staged: true };
-    // A freeze or a pause since then does not change how it ended.
-    goal.check_record(&Channel { chain: vec![end.clone()], ..now })?;
+    // A later freeze or pause does not change the rollout's outcome.
+    goal.check_record(&Channel { chain: vec![end.clone()], ..current })?;
     Ok(goal)
 }
 
-/// The generation that ended the last rollout, and its last step; `None` once another version was made live.
+/// Returns the generation that ended the last rollout, and its final step. Returns `None` if another version
+/// has been deployed since.
 fn last(newest_first: &[Generation]) -> Option<(&Generation, &Generation)> {
     let (since, rollout) =
         newest_first.split_at(newest_first.iter().position(|one| one.step.is_some())?);
@@ -101,14 +102,14 @@ pub(super) async fn follow(
     let (mut last, mut plan) = (String::new(), None);
     let mut healthy_since: Option<Instant> = None;
     loop {
-        let progress = look(client, &goal.channel).await?;
-        let now = channel::read(client, &goal.channel).await?;
-        if let Some(completed) = goal.completed(&now)? {
+        let progress = fetch(client, &goal.channel).await?;
+        let current = channel::read(client, &goal.channel).await?;
+        if let Some(completed) = goal.completed(&current)? {
             Wait::start(client.clone(), timeout, format)
                 .completed(&completed, plan.as_ref())
                 .await?;
             match format {
-                Format::Json => output::json(&now)?,
+                Format::Json => output::json(&current)?,
                 Format::Table => {
                     output::line(&format!("{} is live on all of {}", goal.version, goal.channel))
                 }
@@ -119,13 +120,13 @@ pub(super) async fn follow(
             progress.rollout.as_ref().filter(|_| progress.generation >= goal.generation)
         {
             plan = Some(rollout.planned().map_err(Failure::internal)?);
-            let shown = sentence(&progress);
-            if shown != last {
+            let line = describe(&progress);
+            if line != last {
                 match format {
                     Format::Json => output::json(&progress)?,
-                    Format::Table => output::note(&shown),
+                    Format::Table => output::note(&line),
                 }
-                last = shown;
+                last = line;
             }
             // A step that has recovered after its deadline gets its bake time.
             healthy_since =
@@ -145,12 +146,12 @@ pub(super) async fn follow(
                 ));
             }
         }
-        tokio::time::sleep(LOOK_PERIOD).await;
+        tokio::time::sleep(POLL_PERIOD).await;
     }
 }
 
-/// One true sentence.
-fn sentence(progress: &Progress) -> String {
+/// Summarizes the rollout in one line.
+fn describe(progress: &Progress) -> String {
     let (channel, version) = (&progress.channel, progress.version.as_deref().unwrap_or("nothing"));
     let Some(rollout) = &progress.rollout else {
         return format!("{channel}: {}; {version} is live", sanitize(&progress.detail));

@@ -22,7 +22,7 @@ const EXAMPLES: &str = "Examples:
   cairn status          # show this agent's view of the fleet
   cairn status --check  # for monitoring: exit with 3 if there is a problem
   cairn status -o json  # for scripts";
-/// Most problems that a table begins with.
+/// Maximum number of problems, and of warnings, printed above the tables.
 const PROBLEMS_SHOWN_MAX: usize = 10;
 
 /// Show desired and live versions, lagging nodes and problems
@@ -42,7 +42,7 @@ pub struct Args {
 /// Prints the agent's status.
 ///
 /// # Errors
-/// Exit code 6 when there is no agent; with `--check` what is wrong ends with 3.
+/// Exit code 6 if the agent is unreachable. With `--check`, problems result in exit code 3.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     if args.check {
@@ -56,12 +56,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let status = Status::deserialize(&json).map_err(|error| {
                 Failure::internal(format!("cannot decode the agent's status: {error}"))
             })?;
-            // A controller without a channel shows those of the fleet.
+            // A controller that serves no channel shows the fleet's channels.
             let operated = match status.channels.is_empty() {
                 true => client.read::<Channels>("/v1/channels").await?.channels,
                 false => Vec::new(),
             };
-            output::line(&show(&status, &operated));
+            output::line(&render(&status, &operated));
         }
     }
     let has_any = |field: &str, flag: &str| match json[field].as_array() {
@@ -74,19 +74,19 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
-fn show(status: &Status, operated: &[Channel]) -> String {
+fn render(status: &Status, operated: &[Channel]) -> String {
     let mut header = vec![summary(status)];
     header.extend(fleet(status));
     let mut parts = vec![header.join("\n")];
     let warnings = [&status.warnings[..], &status.game_warnings].concat();
     for (prefix, all) in [("!", &status.problems), ("warning:", &warnings)] {
-        let shown = all.iter().take(PROBLEMS_SHOWN_MAX);
-        let mut shown: Vec<String> =
-            shown.map(|one| format!("{prefix} {}", sanitize(one))).collect();
+        let lines = all.iter().take(PROBLEMS_SHOWN_MAX);
+        let mut lines: Vec<String> =
+            lines.map(|one| format!("{prefix} {}", sanitize(one))).collect();
         if let more @ 1.. = all.len().saturating_sub(PROBLEMS_SHOWN_MAX) {
-            shown.push(format!("{prefix} … and {more} more, which -o json lists"));
+            lines.push(format!("{prefix} … and {more} more, which -o json lists"));
         }
-        parts.extend((!shown.is_empty()).then(|| shown.join("\n")));
+        parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
     }
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;
@@ -132,7 +132,7 @@ fn show(status: &Status, operated: &[Channel]) -> String {
     parts.join("\n\n")
 }
 
-/// The games of every live node, the stuck ones first.
+/// Returns a row for each game of every live node, stuck games first.
 fn game_rows(status: &Status) -> Vec<Vec<String>> {
     let members = status.members.iter().filter(|member| member.alive);
     let nodes = [(status.name.clone(), &status.usage)]
@@ -155,7 +155,7 @@ fn game_rows(status: &Status) -> Vec<Vec<String>> {
             ));
         }
     }
-    rows.sort_by_key(|(follows, _)| *follows);
+    rows.sort_by_key(|(is_current, _)| *is_current);
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
@@ -169,12 +169,12 @@ fn channel_row(channel: &ChannelStatus) -> Vec<String> {
         format!("{} ms", channel.staleness_ms),
         match &channel.rejected {
             Some(Rejection { code, reason }) => {
-                let verdict = match code {
+                let label = match code {
                     code if is_transient(code) => "retrying",
                     code if is_reload_fault(code) => "not reloaded",
                     _ => "rejected",
                 };
-                format!("{verdict}: {reason} ({code})")
+                format!("{label}: {reason} ({code})")
             }
             None => or_dash(channel.reason.as_deref()),
         },
@@ -206,17 +206,17 @@ fn member_row(member: &MemberStatus) -> Vec<String> {
     ]
 }
 
-/// The first line: the node, its peers and the coordinator.
+/// Formats the first line: the node, its peers and the coordinator.
 fn summary(status: &Status) -> String {
     // Agents that report no state still report how long a member has been down.
     let states = status.members.iter().map(|member| match member.state {
         MemberState::Up if member.down_ms.is_some() => MemberState::Down,
         state => state,
     });
-    let count = |wanted: MemberState| states.clone().filter(|state| *state == wanted).count();
+    let count = |target: MemberState| states.clone().filter(|state| *state == target).count();
     let down = count(MemberState::Down);
     let alive = status.members.len() - down - count(MemberState::Stopped);
-    let unwell = alive - count(MemberState::Up);
+    let unhealthy = alive - count(MemberState::Up);
     let coordinator = match (status.coordinator.reachable, &status.coordinator.leader) {
         (true, _) if !status.coordinator.is_usable() => {
             format!("coordinator NOT USED ({})", or_dash(status.coordinator.detail.as_deref()))
@@ -233,13 +233,13 @@ fn summary(status: &Status) -> String {
         sanitize(&status.name),
         short(&status.node),
         plural(alive, "other node"),
-        if unwell == 0 { String::new() } else { format!(", {unwell} of them unhealthy") },
+        if unhealthy == 0 { String::new() } else { format!(", {unhealthy} of them unhealthy") },
         if down == 0 { String::new() } else { format!(", {down} DOWN") },
         short(&status.root.to_string()),
     )
 }
 
-/// The fleet, this node's role, and what is durable.
+/// Formats the fleet id, this node's role and the durability status.
 fn fleet(status: &Status) -> Option<String> {
     let durability = status.durability.as_ref()?;
     let mut parts: Vec<String> =
@@ -255,7 +255,7 @@ fn fleet(status: &Status) -> Option<String> {
     Some(parts.join("; "))
 }
 
-/// The first 12 digits of an id or a digest.
+/// Truncates an id or a digest to 12 digits.
 fn short(id: &str) -> String {
     sanitize(id).chars().take(12).collect()
 }

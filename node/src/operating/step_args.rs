@@ -18,7 +18,7 @@ pub struct StepArgs {
     /// Steps of a staged rollout, such as 1%,10%,100%; a step can also be zone=NAME or label=NAME
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
-    /// How long a step must be healthy before the next one starts [default: 5m]
+    /// Time that a step must stay healthy before the next one starts [default: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     bake: Option<Duration>,
     /// Advance only on `cairn rollout promote`
@@ -46,12 +46,12 @@ pub struct StepArgs {
 }
 
 impl StepArgs {
-    /// The steps and gates, or `None` for a change of all nodes at once. `is_staged` asks for the default
-    /// steps if none are named.
+    /// Returns the steps and gates, or `None` to change all nodes at once. `is_staged` selects the default
+    /// steps if `--steps` is absent.
     ///
     /// # Errors
     /// Exit code 2 for a flag that has no effect without steps, and for a bake time that is too long.
-    pub fn pace(&self, is_staged: bool) -> Result<Option<RolloutStrategy>, Failure> {
+    pub fn strategy(&self, is_staged: bool) -> Result<Option<RolloutStrategy>, Failure> {
         if self.steps.is_empty() && !is_staged {
             return match self.first_flag() {
                 None => Ok(None),
@@ -64,17 +64,15 @@ impl StepArgs {
         Ok(Some(self.gates().apply(plan::strategy(self.steps.clone(), self.bake())?)))
     }
 
-    /// The steps as they were given.
     pub fn steps(&self) -> &[Step] {
         &self.steps
     }
 
-    /// The bake time, or its default.
     pub fn bake(&self) -> Duration {
         self.bake.unwrap_or(BAKE)
     }
 
-    /// The gates that were given.
+    /// Returns the gates set on the command line.
     pub fn gates(&self) -> GateOptions {
         GateOptions {
             manual: self.manual.then_some(true),
@@ -98,6 +96,6 @@ impl StepArgs {
             (self.no_game_gates, "--no-game-gates"),
             (self.progress_deadline.is_some(), "--progress-deadline"),
         ];
-        flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }
 }

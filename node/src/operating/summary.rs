@@ -9,16 +9,16 @@ use crate::authoring::plan;
 use crate::authoring::version::Version;
 use crate::output;
 
-/// A summary that takes longer is left out.
+/// Time after which the summary is skipped.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Most changes of odds that are printed.
+/// Maximum number of loot probability changes to print.
 const SHOWN_MAX: usize = 5;
 
 /// The versions to summarize.
 pub(super) struct Summary {
     pub(super) old: Version,
     pub(super) new: Version,
-    /// Whether they were downloaded without their content.
+    /// Whether the versions were downloaded without their files and data tables.
     pub(super) rules_only: bool,
 }
 

@@ -33,17 +33,17 @@ pub struct Args {
 }
 
 #[derive(Serialize)]
-struct Made {
+struct IssuedToken {
     token: String,
     role: TokenRole,
     cluster: String,
     ttl_s: u64,
 }
 
-/// Prints it.
+/// Issues a token and prints it.
 ///
 /// # Errors
-/// Exit code 2 without an operator's key.
+/// Exit code 2 if the operator key is missing.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
@@ -51,7 +51,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let cluster = trusted.cluster();
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {
-        Format::Json => output::json(&Made {
+        Format::Json => output::json(&IssuedToken {
             token,
             role: args.role,
             cluster: cluster.to_string(),

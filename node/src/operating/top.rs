@@ -17,13 +17,13 @@ const EXAMPLES: &str = "Examples:
   cairn top | cat    # print once
   cairn top -o json  # print once, for scripts";
 
-/// Where the terminal does not say how wide it is.
+/// Fallback terminal width.
 const COLUMNS: usize = 100;
-/// The screen before is painted over, and what is left of it cleared.
+/// Escape sequences that redraw over the previous frame and clear the remainder.
 const HOME: &str = "\u{1b}[H";
 const CLEAR_LINE: &str = "\u{1b}[K\n";
 const CLEAR_REST: &str = "\u{1b}[J";
-/// A screen of its own, which leaves the terminal as it was.
+/// Escape sequences that enter and leave the alternate screen buffer.
 const ENTER: &str = "\u{1b}[?1049h\u{1b}[?25l";
 const LEAVE: &str = "\u{1b}[?25h\u{1b}[?1049l";
 
@@ -37,14 +37,14 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Shows the fleet until a signal asks it to end; once where nobody watches.
+/// Refreshes the overview until a termination signal. Prints it once for JSON or if stdout is not a terminal.
 ///
 /// # Errors
-/// Exit code 6 when the agent never answered.
+/// Exit code 6 if the first request to the agent fails.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let lookout = Poller::new(args.node.client()?);
+    let poller = Poller::new(args.node.client()?);
     let channel = args.channel.channel.as_deref();
-    let first = lookout.poll(channel, false).await?;
+    let first = poller.poll(channel, false).await?;
     if format == Format::Json {
         output::json(&first.view)?;
         return Ok(Exit::Ok);
@@ -56,20 +56,20 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut stop = Stop::install()?;
     output::raw(ENTER);
     let watch = async {
-        while output::is_read() {
-            let seen = lookout.poll(channel, true).await?;
+        while output::is_open() {
+            let latest = poller.poll(channel, true).await?;
             let (columns, rows) = cairn_platform::terminal_size().unwrap_or((COLUMNS, usize::MAX));
-            let text = screen(&seen.view, seen.outage.as_ref(), columns, colour_on_stdout());
+            let text = screen(&latest.view, latest.outage.as_ref(), columns, colour_on_stdout());
             let lines: Vec<&str> = text.lines().take(rows.saturating_sub(1)).collect();
             output::raw(&format!("{HOME}{}{CLEAR_LINE}{CLEAR_REST}", lines.join(CLEAR_LINE)));
-            tokio::time::sleep(seen.period()).await;
+            tokio::time::sleep(latest.period()).await;
         }
         Ok(())
     };
-    let ended = tokio::select! {
-        ended = watch => ended,
+    let result = tokio::select! {
+        result = watch => result,
         () = stop.requested() => Ok(()),
     };
     output::raw(LEAVE);
-    ended.map(|()| Exit::Ok)
+    result.map(|()| Exit::Ok)
 }

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 use cairn_client::upload::Progress;
 use cairn_types::size;
 
-/// A shorter upload shows nothing.
-const QUIET: Duration = Duration::from_secs(1);
+/// Delay before progress is first shown.
+const INITIAL_DELAY: Duration = Duration::from_secs(1);
 const BAR_PERIOD: Duration = Duration::from_millis(100);
 const LINE_PERIOD: Duration = Duration::from_secs(5);
 const BAR_COLUMNS: usize = 30;
 /// Returns to the start of the line, and clears it.
 const CLEAR: &str = "\r\x1b[K";
 
-/// See the [module](self). Dropping it removes the bar.
+/// An upload progress indicator. Dropping it removes the bar.
 pub(super) struct Meter {
     started: Instant,
     is_terminal: bool,
@@ -27,7 +27,7 @@ pub(super) struct Meter {
 impl Meter {
     pub(super) fn start() -> Meter {
         let is_terminal = io::stderr().is_terminal();
-        Meter { started: Instant::now(), is_terminal, due: QUIET, is_shown: false }
+        Meter { started: Instant::now(), is_terminal, due: INITIAL_DELAY, is_shown: false }
     }
 
     pub(super) fn show(&mut self, progress: Progress) {
@@ -76,8 +76,8 @@ fn write(text: &str) {
 mod tests {
     use super::*;
 
-    /// The output for an upload of 4 MiB that takes so long for each.
-    fn shown(is_terminal: bool, step_ms: u64) -> String {
+    /// Returns the output for a 4 MiB upload that takes `step_ms` per MiB.
+    fn render(is_terminal: bool, step_ms: u64) -> String {
         let mut meter = Meter::start();
         meter.is_terminal = is_terminal;
         let update = |step: u64| {
@@ -89,14 +89,14 @@ mod tests {
 
     #[test]
     fn only_a_long_upload_shows_progress_and_only_a_terminal_gets_a_bar() {
-        assert_eq!(shown(true, 100) + &shown(false, 100), "");
+        assert_eq!(render(true, 100) + &render(false, 100), "");
         assert_eq!(
-            shown(false, 3_000),
+            render(false, 3_000),
             "uploading: 25% (1 MiB of 4 MiB)\nuploading: 75% (3 MiB of 4 MiB)\n\
              uploaded 4 MiB; waiting for the controller\n"
         );
         assert_eq!(
-            shown(true, 400),
+            render(true, 400),
             "\r\x1b[Kuploading [######################        ] 75% (3 MiB of 4 MiB)\
              \r\x1b[Kuploaded 4 MiB; waiting for the controller\n"
         );

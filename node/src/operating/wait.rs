@@ -18,8 +18,8 @@ use serde::Serialize;
 use super::durable;
 use crate::output::{self, Format};
 
-/// Pause between two questions to the agent while nodes converge: a millisecond a node, since every answer
-/// lists them all and is made on the loop that passes the release on.
+/// Returns the polling interval while nodes converge: 1 ms per node, because each response lists all nodes
+/// and is built on the event loop that also propagates the release.
 fn poll_period(nodes: usize) -> Duration {
     Duration::from_millis(nodes.clamp(10, 500) as u64)
 }
@@ -32,13 +32,13 @@ struct Report {
     digest: Digest,
     active: usize,
     nodes: usize,
-    /// Whether those are the nodes of a step alone.
+    /// Whether the counts cover only the nodes of the current rollout step.
     in_step: bool,
     took_ms: f64,
     per_node: Vec<Node>,
-    /// Nodes of the channel that are down: they catch up when they come back.
+    /// Nodes of the channel that are down. They catch up when they rejoin.
     down: Vec<String>,
-    /// For a break-glass rollback: whether the coordinator has it.
+    /// Whether the coordinator has stored the change. Only set for a break-glass rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
     durable: Option<bool>,
 }
@@ -50,7 +50,8 @@ struct Node {
     active_ms: f64,
 }
 
-/// For a change that all live nodes have confirmed: warns of the nodes of `channel` that it has not reached.
+/// Warns about nodes of `channel` that missed a change because they are down or locked out. Call it after all
+/// live nodes have confirmed the change.
 ///
 /// # Errors
 /// As [`lockout::check`].
@@ -75,7 +76,7 @@ fn warn_locked_out(status: &Status, channel: &str) {
     }
 }
 
-/// A wait that began when the change was proposed.
+/// A wait for convergence, timed from the proposal of the change.
 pub struct Wait {
     client: Client,
     timeout: Duration,
@@ -84,21 +85,21 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// The clock starts here.
     pub fn start(client: Client, timeout: Duration, format: Format) -> Wait {
         Wait { client, timeout, format, started: Instant::now() }
     }
 
-    /// Waits until every node that counts serves the goal's version, and prints the result.
+    /// Waits until every targeted node serves the goal's version, and prints the result.
     ///
     /// # Errors
-    /// Exit code 4 when a node rejects it or it is rolled back, 5 after the timeout, 7 when it is superseded.
+    /// Exit code 4 if the version is rejected or rolled back, 5 on timeout, 7 if it is superseded.
     pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
         let report = self.poll(goal, self.format == Format::Table, None).await?;
         self.report(&report)
     }
 
-    /// The same for a change that bypassed the coordinator. Also reports whether the coordinator has it by now.
+    /// Like [`Wait::active`], for a change that bypassed the coordinator. Also reports whether the
+    /// coordinator has since stored the change.
     pub(super) async fn active_without_coordinator(self, goal: &Goal) -> Result<Exit, Failure> {
         let report = self.poll(goal, self.format == Format::Table, None).await?;
         let durable = durable::confirm(&self.client, Decisions::Channels).await;
@@ -125,16 +126,16 @@ impl Wait {
         let mut has_explained = !is_verbose;
         loop {
             let status: Status = self.client.read("/v1/status").await?;
-            let now = channel::read(&self.client, &goal.channel).await?;
+            let current = channel::read(&self.client, &goal.channel).await?;
             let elapsed = self.started.elapsed();
             let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
-            goal.check_record(&now)?;
+            goal.check_record(&current)?;
             lockout::check(&status, &goal.channel)?;
             let tally = goal.tally(&status);
             let rejected =
                 tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_))).count();
             if rejected > plan.map_or(0, |plan| plan.failing_allowed(tally.nodes.len())) {
-                goal.check(&status, &now)?;
+                goal.check(&status, &current)?;
             }
             let active = || tally.nodes.iter().filter(|one| one.state == State::Active);
             for one in active() {

@@ -31,7 +31,7 @@ use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
 use super::{config, coordinator, files, probe};
-use crate::authoring::place;
+use crate::authoring::scope_args;
 use crate::output::{self, Format};
 use crate::serving::node::{self, Node, NodeError};
 use crate::serving::service::Supervisor;
@@ -51,7 +51,7 @@ Every setting also has an environment variable (CAIRN_STATE) and a key in /etc/c
 (state). Flags override variables, which override the file; `cairn config` shows the result.
 SIGHUP reloads `log`, keys and certificates. All other settings require a restart.";
 
-/// The smallest event log: some of the largest batches.
+/// Minimum size of the event log, enough for several maximum-size batches.
 const LOG_BYTES_MIN: u64 = 1 << 20;
 
 /// Run a node that receives rule sets and events and serves them to local games
@@ -83,8 +83,8 @@ pub struct Args {
     /// Seed nodes to join (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_SEEDS", value_name = "HOST:PORT", value_delimiter = ',')]
     pub(super) seed: Vec<Address>,
-    /// Id of the only fleet that this node may join, as `cairn status` shows it. With all 32 digits, a controller
-    /// also founds its fleet under this id
+    /// Id of the only fleet that this node may join, as shown by `cairn status`. Given all 32 digits, a
+    /// controller also uses it when creating a new fleet
     #[arg(long, env = "CAIRN_FLEET", value_name = "ID")]
     fleet: Option<Pin>,
     /// File with the cluster secret, which authenticates this node to its peers [default: cluster.key in
@@ -118,7 +118,7 @@ pub struct Args {
     /// Declare that no game reads from this agent, which excludes it from canaries; ignored with --files
     #[arg(long, env = "CAIRN_NO_GAMES", value_parser = clap::builder::BoolishValueParser::new())]
     no_games: bool,
-    /// Declare that this agent's disk ends with it, as a sidecar's does: it forwards events to a controller
+    /// Declare that this agent has no persistent disk, as in a sidecar: it forwards events to a controller
     /// instead of opening an event stream. Not for controllers
     #[arg(long, env = "CAIRN_EPHEMERAL", value_parser = clap::builder::BoolishValueParser::new())]
     ephemeral: bool,
@@ -133,20 +133,20 @@ pub struct Args {
     #[arg(long, env = "CAIRN_NAME", value_name = "NAME")]
     name: Option<String>,
     /// Zone of this node's games; selects parameter overrides when a request names no zone
-    #[arg(long, env = "CAIRN_ZONE", value_name = "NAME", value_parser = place::zone)]
+    #[arg(long, env = "CAIRN_ZONE", value_name = "NAME", value_parser = scope_args::zone)]
     zone: Option<String>,
     /// Shard of this node's games, if they all belong to one
-    #[arg(long, env = "CAIRN_SHARD", value_name = "NAME", value_parser = place::shard)]
+    #[arg(long, env = "CAIRN_SHARD", value_name = "NAME", value_parser = scope_args::shard)]
     shard: Option<String>,
     /// Node labels that rollout steps can select (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_LABELS", value_name = "NAME", value_delimiter = ',', value_parser = label)]
     label: Vec<String>,
     /// Event retention for offline consumers, from 1m to 4d
     #[arg(long, env = "CAIRN_KEEP_EVENTS", value_name = "DURATION", default_value = "3d",
-          value_parser = kept)]
+          value_parser = event_retention)]
     keep_events: Duration,
-    /// How long an unused consumer name and its cursor are kept, at least 1m
-    #[arg(long, env = "CAIRN_KEEP_CONSUMERS", value_name = "DURATION", default_value = "7d", value_parser = consumers_kept)]
+    /// Retention of an unused consumer name and its cursor, at least 1m
+    #[arg(long, env = "CAIRN_KEEP_CONSUMERS", value_name = "DURATION", default_value = "7d", value_parser = consumer_retention)]
     keep_consumers: Duration,
     /// Maximum size of the event log; the oldest events are deleted first
     #[arg(long, env = "CAIRN_EVENT_LOG", value_name = "SIZE", default_value = "1GiB",
@@ -180,7 +180,7 @@ struct Pki {
 
 impl Pki {
     fn files(self) -> Result<Option<PkiFiles>, Failure> {
-        together(&[
+        all_or_none(&[
             ("--tls-cert (CAIRN_TLS_CERT)", self.tls_cert.is_some()),
             ("--tls-key (CAIRN_TLS_KEY)", self.tls_key.is_some()),
             ("--tls-ca (CAIRN_TLS_CA)", self.tls_ca.is_some()),
@@ -197,14 +197,14 @@ impl Pki {
     }
 }
 
-/// Settings that count only together: each, and whether it was given.
-fn together(settings: &[(&str, bool)]) -> Result<(), Failure> {
-    let given = settings.iter().find(|(_, given)| *given);
-    let lacks = settings.iter().find(|(_, given)| !given);
-    match given.zip(lacks) {
-        Some(((given, _), (lacks, _))) => {
-            let failure = Failure::usage(format!("the setting {lacks} is missing"));
-            Err(failure.hint(format!("{given} requires it")))
+/// Checks that all or none of `settings` are set. Each entry is a name and whether it is set.
+fn all_or_none(settings: &[(&str, bool)]) -> Result<(), Failure> {
+    let set = settings.iter().find(|(_, set)| *set);
+    let unset = settings.iter().find(|(_, set)| !set);
+    match set.zip(unset) {
+        Some(((set, _), (unset, _))) => {
+            let failure = Failure::usage(format!("the setting {unset} is missing"));
+            Err(failure.hint(format!("{set} requires it")))
         }
         None => Ok(()),
     }
@@ -213,7 +213,7 @@ fn together(settings: &[(&str, bool)]) -> Result<(), Failure> {
 /// Runs until SIGINT or SIGTERM.
 ///
 /// # Errors
-/// Exit code 2 for a setting, before any socket is bound; 1 when the agent stops by itself.
+/// Exit code 2 for an invalid setting, before any socket is bound; 1 if the agent stops unexpectedly.
 pub async fn run(
     args: Args,
     settings: &Settings,
@@ -226,7 +226,7 @@ pub async fn run(
     if let Some(path) = &ready_file
         && !args.state.as_deref().is_some_and(cairn_store::is_locked)
     {
-        // It names a run that is over. Never written is as good.
+        // Remove a stale ready file, if any.
         let _ = std::fs::remove_file(path);
     }
     let (listen, socket, metrics) = (args.api, args.socket.clone(), args.metrics);
@@ -242,13 +242,13 @@ pub async fn run(
     let _guard = telemetry::init(logs, &log).map_err(|error| Failure::usage(error.to_string()))?;
     let mut stop = Stop::install()?;
     let hangup = stop.take_hangup();
-    let supervisor = Supervisor::of_process();
+    let supervisor = Supervisor::from_env();
     let mut process = Process { settings, command, format, ready_file, supervisor, stop, hangup };
     while process.run(config.clone(), api.clone()).await? {}
     Ok(Exit::Ok)
 }
 
-/// What an agent runs in.
+/// Process-wide state that outlives in-process restarts of the agent.
 struct Process<'a> {
     settings: &'a Settings,
     /// Defines the command line, which a reload parses again.
@@ -261,21 +261,21 @@ struct Process<'a> {
 }
 
 impl Process<'_> {
-    /// Runs one agent until it is told to stop. True: it took a new key and begins again.
+    /// Runs one agent until it stops. Returns `true` if it must be restarted, as after a change of its key.
     async fn run(&mut self, config: AgentConfig, api: ApiConfig) -> Result<bool, Failure> {
-        let running = Node::start(config, api).await.map_err(|error| refused(&error))?;
-        let place = running.place();
+        let running = Node::start(config, api).await.map_err(|error| node_failure(&error))?;
+        let info = running.info();
         if let Some(path) = &self.ready_file
-            && let Err(error) = node::write_ready(path, &place)
+            && let Err(error) = node::write_ready(path, &info)
         {
             running.stop().await;
             return Err(Failure::internal(format!("cannot write {}: {error}", path.display())));
         }
         match self.format {
-            Format::Json => output::offer(&serde_json::to_string(&place).unwrap_or_default()),
-            Format::Table => output::offer(&format!(
+            Format::Json => output::log_line(&serde_json::to_string(&info).unwrap_or_default()),
+            Format::Table => output::log_line(&format!(
                 "ready {} api={} gossip={}",
-                place.name, place.api, place.gossip
+                info.name, info.api, info.gossip
             )),
         }
         let agent = running.agent().clone();
@@ -284,8 +284,8 @@ impl Process<'_> {
         let stopped = tokio::select! {
             () = self.stop.requested() => None,
             ended = agent.wait_stopped() => Some(ended),
-            () = follow(&agent, self.format) => None,
-            () = self.supervisor.attend(&agent) => None,
+            () = print_activations(&agent, self.format) => None,
+            () = self.supervisor.keep_alive(&agent) => None,
             () = self.supervisor.reload_on(&mut self.hangup, &agent, reload) => None,
         };
         if stopped.as_ref().is_none_or(|ended| !ended.restart) {
@@ -301,47 +301,46 @@ impl Process<'_> {
     }
 }
 
-/// Settings that a running node takes over.
-const RELOADED: [&str; 1] = ["log"];
+/// Settings that take effect without a restart.
+const RELOADABLE: [&str; 1] = ["log"];
 
-/// Reads the settings again, as SIGHUP asks for. A mistake in them changes nothing.
+/// Reloads the settings on SIGHUP. Invalid settings change nothing.
 async fn reload(
     running: &Node,
     started_with: &Settings,
     command: fn() -> clap::Command,
 ) -> Result<(), Failure> {
-    let (args, settings) = config::again(command)?;
-    running.reload(&args.log).await.map_err(|error| refused(&error))?;
+    let (args, settings) = config::reload(command)?;
+    running.reload(&args.log).await.map_err(|error| node_failure(&error))?;
     for key in settings.changed(started_with) {
-        if !RELOADED.contains(&key) {
+        if !RELOADABLE.contains(&key) {
             tracing::warn!("the setting `{key}` takes effect after a restart");
         }
     }
     Ok(())
 }
 
-/// A label: a name as those of zones.
+/// Parses a node label, which has the same syntax as a zone name.
 fn label(text: &str) -> Result<String, String> {
-    let wrong = |error: cairn_ruleset::scope::ScopeError| error.to_string();
-    scope::check_name("label", text).map(|()| text.to_owned()).map_err(wrong)
+    let message = |error: cairn_ruleset::scope::ScopeError| error.to_string();
+    scope::check_name("label", text).map(|()| text.to_owned()).map_err(message)
 }
 
-/// How long events are kept: what is older than the epochs is forgotten whatever is said here.
-fn kept(text: &str) -> Result<Duration, String> {
+/// Parses the event retention. It is capped because events expire with their epoch regardless of this
+/// setting.
+fn event_retention(text: &str) -> Result<Duration, String> {
     let (shortest, longest) = (Duration::from_secs(60), Duration::from_secs(4 * 24 * 3_600));
     match duration::parse(text)? {
-        kept if kept < shortest => {
-            Err(format!("`{text}` is too short: the minimum retention is 1m"))
-        }
-        kept if kept > longest => Err(format!("`{text}` is too long: the maximum retention is 4d")),
-        kept => Ok(kept),
+        age if age < shortest => Err(format!("`{text}` is too short: the minimum retention is 1m")),
+        age if age > longest => Err(format!("`{text}` is too long: the maximum retention is 4d")),
+        age => Ok(age),
     }
 }
 
-fn consumers_kept(text: &str) -> Result<Duration, String> {
-    let kept = duration::parse(text)?;
-    (kept >= Duration::from_secs(60))
-        .then_some(kept)
+fn consumer_retention(text: &str) -> Result<Duration, String> {
+    let age = duration::parse(text)?;
+    (age >= Duration::from_secs(60))
+        .then_some(age)
         .ok_or_else(|| format!("`{text}` is too short: the minimum is 1m"))
 }
 
@@ -357,8 +356,8 @@ fn filter(text: &str) -> Result<String, TelemetryError> {
     telemetry::filter(text).map(|_| text.to_owned())
 }
 
-/// One line per activation, for as long as the agent runs.
-async fn follow(agent: &AgentHandle, format: Format) {
+/// Prints one line per activation. Never returns.
+async fn print_activations(agent: &AgentHandle, format: Format) {
     let mut changes = agent.live_changes();
     let mut seen = std::collections::BTreeMap::new();
     loop {
@@ -369,13 +368,13 @@ async fn follow(agent: &AgentHandle, format: Format) {
                 continue;
             }
             match format {
-                Format::Json => output::offer(&format!(
+                Format::Json => output::log_line(&format!(
                     r#"{{"activated":"{channel}","generation":{},"version":"{}","digest":"{}"}}"#,
                     live.generation(),
                     live.version(),
                     live.digest()
                 )),
-                Format::Table => output::offer(&format!(
+                Format::Table => output::log_line(&format!(
                     "activated {channel} generation={} version={} digest={}",
                     live.generation(),
                     live.version(),
@@ -384,13 +383,13 @@ async fn follow(agent: &AgentHandle, format: Format) {
             }
         }
         if changes.changed().await.is_err() {
-            // The agent is gone; whoever waits for that says so.
+            // The agent has stopped; the caller's `wait_stopped` branch reports it.
             return std::future::pending().await;
         }
     }
 }
 
-/// Settings that were checked, with what they name read.
+/// Validated settings, with the files they refer to loaded.
 pub struct Checked {
     state_dir: PathBuf,
     trust: Keyring,
@@ -403,10 +402,10 @@ pub struct Checked {
     probe: Option<ProbeConfig>,
 }
 
-/// Looks at everything before anything is opened for writing and before any socket is bound.
+/// Validates the settings without writing any file or binding any socket.
 ///
 /// # Errors
-/// Exit code 2 with the setting at fault.
+/// Exit code 2, naming the invalid setting.
 pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     let state_dir =
         required(args.state.clone(), "--state (CAIRN_STATE)", "a directory for this node's data")?;
@@ -427,18 +426,18 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
         ));
     }
     if let Some(files) = &files {
-        files.validate(&channels).map_err(|error| refused(&NodeError::Agent(error)))?;
+        files.validate(&channels).map_err(|error| node_failure(&NodeError::Agent(error)))?;
     }
     if let Some(probe) = &probe {
-        probe.validate().map_err(|error| refused(&NodeError::Agent(error)))?;
+        probe.validate().map_err(|error| node_failure(&NodeError::Agent(error)))?;
     }
     let secret = args.cluster_key.clone().unwrap_or_else(|| trust_dir.join("cluster.key"));
     if !args.api.ip().is_loopback() && args.api_cert.is_none() && !secret.exists() {
-        return Err(refused(&ApiError::NoCertificate { addr: args.api }.into()));
+        return Err(node_failure(&ApiError::NoCertificate { addr: args.api }.into()));
     }
-    // What this node was told while it ran may be later than what was copied here.
-    let heard = directory::read(&state_dir.join(KEYS_LIST)).ok();
-    let trust = directory::open_with(trust_dir, heard.as_deref()).map_err(|error| {
+    // A key list received by gossip may be newer than the copy in the trust directory.
+    let received = directory::read(&state_dir.join(KEYS_LIST)).ok();
+    let trust = directory::open_with(trust_dir, received.as_deref()).map_err(|error| {
         let failure = keys::to_failure(&error);
         Failure { exit: Exit::Usage, ..failure }
     })?;
@@ -446,9 +445,9 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     let pki = args.pki.clone().files()?;
     if !args.gossip.ip().is_loopback() && pki.is_none() && !secret.exists() {
         let error = agent::StartError::NoSecret { addr: args.gossip, secret };
-        return Err(refused(&NodeError::Agent(error)));
+        return Err(node_failure(&NodeError::Agent(error)));
     }
-    together(&[
+    all_or_none(&[
         ("--api-cert (CAIRN_API_CERT)", args.api_cert.is_some()),
         ("--api-key (CAIRN_API_KEY)", args.api_key.is_some()),
     ])?;
@@ -467,7 +466,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
     }
     let controller_file =
         is_controller.then(|| trust_dir.join(directory::key_file(Role::Controller)));
-    let controller = controller_file.as_deref().and_then(controller);
+    let controller = controller_file.as_deref().and_then(controller_key);
     Ok(Checked {
         state_dir,
         trust,
@@ -483,7 +482,7 @@ pub fn check(args: &Args, settings: &Settings) -> Result<Checked, Failure> {
 
 /// Fails with exit code 2 unless an agent could serve these channels.
 pub(super) fn check_channels(channels: &[String]) -> Result<(), Failure> {
-    agent::check_channels(channels).map_err(|error| refused(&NodeError::Agent(error)))
+    agent::check_channels(channels).map_err(|error| node_failure(&NodeError::Agent(error)))
 }
 
 fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<AgentConfig, Failure> {
@@ -538,7 +537,8 @@ fn agent_config(args: Args, settings: &Settings, defects: Defects) -> Result<Age
     })
 }
 
-/// What protects the API: the certificate that was given, else the cluster's where others can come.
+/// Selects the API's TLS certificate: the configured files, or else the cluster's certificate on a
+/// non-loopback address.
 fn https(
     listen: SocketAddr,
     files: Option<(PathBuf, PathBuf)>,
@@ -554,36 +554,37 @@ fn https(
     Ok((!credentials.is_loopback_only()).then(|| HttpsServer::Cluster(credentials)))
 }
 
-/// The key that signs what a leader decides. Agents without it may lead as well; they sign nothing.
-fn controller(file: &Path) -> Option<Arc<SecretKey>> {
+/// Loads the key that signs the leader's decisions. An agent without it can be elected, but signs nothing.
+fn controller_key(file: &Path) -> Option<Arc<SecretKey>> {
     if !file.exists() {
         return None;
     }
-    // The first release never read this file, so one that cannot be used stops no agent.
+    // The initial 0.1.0 build never read this file, so an unusable key must not prevent startup.
     let key = directory::read_key(file);
     key.inspect_err(|error| output::note(&format!("this agent cannot sign epochs: {error}")))
         .ok()
         .map(Arc::new)
 }
 
-fn required<T>(value: Option<T>, setting: &str, what: &str) -> Result<T, Failure> {
-    value.ok_or_else(|| missing(setting, what))
+fn required<T>(value: Option<T>, setting: &str, expected: &str) -> Result<T, Failure> {
+    value.ok_or_else(|| missing(setting, expected))
 }
 
-pub(super) fn missing(setting: &str, what: &str) -> Failure {
-    Failure::usage(format!("the setting {setting} is missing")).hint(format!("set it to {what}"))
+pub(super) fn missing(setting: &str, expected: &str) -> Failure {
+    Failure::usage(format!("the setting {setting} is missing"))
+        .hint(format!("set it to {expected}"))
 }
 
 fn host_name() -> String {
-    // Shells know the variable, few of them export it.
+    // Most shells set this variable without exporting it.
     let exported = std::env::var("HOSTNAME").ok();
     let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
     let mut names = exported.into_iter().chain(host()).map(|name| name.trim().to_owned());
     names.find(|name| !name.is_empty()).unwrap_or_else(|| "agent".to_owned())
 }
 
-/// A node that did not start.
-pub fn refused(error: &NodeError) -> Failure {
+/// Maps a node's startup or reload error to an exit code and a hint.
+pub fn node_failure(error: &NodeError) -> Failure {
     use cairn_agent::agent::StartError;
     let exit = match error {
         NodeError::Api(_)
@@ -596,9 +597,9 @@ pub fn refused(error: &NodeError) -> Failure {
             | StartError::Advertise { .. }
             | StartError::Bind { .. },
         ) => Exit::Usage,
-        // Another agent was there first.
+        // Another agent holds the state directory.
         NodeError::Agent(StartError::Store(StoreError::Locked { .. })) => Exit::Conflict,
-        // The setting names a directory that is not fit.
+        // `--state` names an unusable directory.
         NodeError::Agent(StartError::Store(
             StoreError::Mode { .. } | StoreError::Format { .. } | StoreError::OtherKey { .. },
         )) => Exit::Usage,

@@ -17,18 +17,18 @@ use http_body_util::BodyExt as _;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-/// The API, asked without a connection.
-struct Own {
+/// An in-process client that calls the API's router directly.
+struct LocalApi {
     api: Api,
     routes: TowerToHyperService<Router>,
 }
 
-impl AgentApi for Own {
+impl AgentApi for LocalApi {
     async fn fetch(&self, path: &str) -> Result<ApiResponse, Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure::internal(format!("{path}: {error}"));
         let request = Request::get(path).body(Body::empty()).map_err(|error| failed(&error))?;
-        let answered = self.routes.call(request).await.map_err(|error| failed(&error))?;
-        let (head, body) = answered.into_parts();
+        let response = self.routes.call(request).await.map_err(|error| failed(&error))?;
+        let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(|error| failed(&error))?.to_bytes();
         Ok(ApiResponse { status: head.status, headers: head.headers, body })
     }
@@ -38,10 +38,9 @@ impl AgentApi for Own {
     }
 }
 
-/// The page's routes.
 pub fn routes(api: Api) -> Router {
     let routes = TowerToHyperService::new(cairn_api::router(api.clone()));
-    let poller = Poller::new(Own { api, routes });
+    let poller = Poller::new(LocalApi { api, routes });
     let site = Site { poller, base: "/console", controls: None };
     site::routes(Arc::new(site)).layer(map_response(security_headers))
 }

@@ -23,7 +23,7 @@ const EXAMPLES: &str = "Examples:
 
 The key directory contains bridge.key and bridge.policy (see `cairn keys allow`), or operator.key.";
 
-/// Where a pod finds its service account.
+/// Mount path of a pod's service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Run the Kubernetes controller that reconciles RulesetRelease objects
@@ -53,13 +53,13 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Runs until SIGINT or SIGTERM. What is away, the API server, the agent or etcd, is waited for.
+/// Runs until SIGINT or SIGTERM. Retries while the API server, the agent or etcd is unavailable.
 ///
 /// # Errors
 /// Exit code 2 for a setting or a key that cannot be used.
 pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let (host, namespace) = (host(args.kube)?, namespace(args.namespace)?);
-    // Said now, and not by the first release.
+    // Fail at startup rather than at the first release.
     let keys = directive::key_dir(args.keys.path())?;
     Signer::open(&keys).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
     let logs = match format {
@@ -80,9 +80,9 @@ pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn host(named: Option<Address>) -> Result<String, Failure> {
+fn host(explicit: Option<Address>) -> Result<String, Failure> {
     let missing = "the setting --kube (CAIRN_KUBE) is missing";
-    match named {
+    match explicit {
         Some(Address::Https(host)) => Ok(host),
         Some(other) => Err(Failure::usage(format!("--kube {other} is not https"))
             .hint("write https://HOST:PORT, as `kubectl cluster-info` shows it")),
@@ -102,10 +102,10 @@ fn host(named: Option<Address>) -> Result<String, Failure> {
     }
 }
 
-fn namespace(named: Option<String>) -> Result<String, Failure> {
-    let of_pod = || std::fs::read_to_string(Path::new(ACCOUNT).join("namespace")).ok();
-    let name = named.or_else(of_pod).map(|name| name.trim().to_owned()).unwrap_or_default();
-    // It becomes a part of a path.
+fn namespace(explicit: Option<String>) -> Result<String, Failure> {
+    let from_pod = || std::fs::read_to_string(Path::new(ACCOUNT).join("namespace")).ok();
+    let name = explicit.or_else(from_pod).map(|name| name.trim().to_owned()).unwrap_or_default();
+    // The name is interpolated into URL paths.
     let is_name = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     match name.as_str() {
         "" => Err(Failure::usage("the setting --namespace (CAIRN_NAMESPACE) is missing")
@@ -122,10 +122,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_is_one_part_of_a_path() {
+    fn namespace_must_be_a_single_path_segment() {
         assert_eq!(namespace(Some("games-1\n".to_owned())).unwrap(), "games-1");
-        for wrong in ["", " ", "a/b", "Games", "a?b"] {
-            assert!(namespace(Some(wrong.to_owned())).is_err(), "{wrong:?}");
+        for invalid in ["", " ", "a/b", "Games", "a?b"] {
+            assert!(namespace(Some(invalid.to_owned())).is_err(), "{invalid:?}");
         }
     }
 }

@@ -18,80 +18,78 @@ pub const EXAMPLES: &str = "Examples:
   cairn config                             # list every setting with its value and source
   cairn config && systemctl restart cairn  # validate first: an invalid setting exits with 2";
 
-/// Why the settings cannot be had.
-pub enum Refused {
-    /// The command line, or a variable.
-    Line(clap::Error),
-    /// The settings file, and how the command line wants errors.
+/// A failure to parse the settings.
+pub enum ParseError {
+    /// An invalid argument or environment variable.
+    Args(clap::Error),
+    /// An invalid settings file, with the output format to report it in.
     File(Failure, Output),
 }
 
-impl From<clap::Error> for Refused {
-    fn from(error: clap::Error) -> Refused {
-        Refused::Line(error)
+impl From<clap::Error> for ParseError {
+    fn from(error: clap::Error) -> ParseError {
+        ParseError::Args(error)
     }
 }
 
-/// Reads the command line that `command` defines; for verbs with an agent's settings, with the settings file beneath it.
-///
-/// # Errors
-/// The first mistake.
+/// Parses `arguments` against `command`, stopping at the first error. For subcommands that take the agent's
+/// settings, the settings file supplies the defaults.
 pub fn parse(
     command: fn() -> Command,
     arguments: &[OsString],
-) -> Result<(ArgMatches, Settings), Refused> {
+) -> Result<(ArgMatches, Settings), ParseError> {
     let matches = command().try_get_matches_from(arguments)?;
-    let Some((verb @ ("agent" | "config" | "doctor"), given)) = matches.subcommand() else {
+    let Some((name @ ("agent" | "config" | "doctor"), sub_matches)) = matches.subcommand() else {
         return Ok((matches, Settings::default()));
     };
     let command = command();
-    // Its arguments are the settings; a verb may have more of its own.
+    // Only the arguments of `agent` are settings; `doctor` has additional flags.
     let Some(agent) = command.find_subcommand("agent").cloned() else {
         return Ok((matches, Settings::default()));
     };
-    let named = given.get_one::<PathBuf>("config").map(PathBuf::as_path);
-    let layer = match Layer::read(&agent, named) {
+    let path = sub_matches.get_one::<PathBuf>("config").map(PathBuf::as_path);
+    let layer = match Layer::read(&agent, path) {
         Ok(layer) => layer,
-        // Tells it itself, beside everything else.
-        Err(_) if verb == "doctor" => return Ok((matches, Settings::default())),
+        // `doctor` reports this error among its findings.
+        Err(_) if name == "doctor" => return Ok((matches, Settings::default())),
         Err(error) => {
             let output = matches.get_one::<Output>("output").copied().unwrap_or_default();
-            return Err(Refused::File(Failure::usage(error.to_string()).hint(error.hint), output));
+            return Err(ParseError::File(
+                Failure::usage(error.to_string()).hint(error.hint),
+                output,
+            ));
         }
     };
-    let command = command.mut_subcommand(verb, |agent| layer.beneath(agent));
+    let command = command.mut_subcommand(name, |agent| layer.apply_defaults(agent));
     let matches = command.try_get_matches_from(arguments)?;
     let settings = matches
         .subcommand()
-        .map(|(_, given)| Settings::of(&agent, given, &layer))
+        .map(|(_, sub_matches)| Settings::resolve(&agent, sub_matches, &layer))
         .unwrap_or_default();
     Ok((matches, settings))
 }
 
-/// What is wrong with a settings file: the named one, else the one that every agent reads.
-pub fn mistake(named: Option<&Path>) -> Option<ConfigError> {
-    Layer::read(&agent::Args::augment_args(Command::new("agent")), named).err()
+/// Returns the first error in the settings file at `path`, or in the default file.
+pub fn file_error(path: Option<&Path>) -> Option<ConfigError> {
+    Layer::read(&agent::Args::augment_args(Command::new("agent")), path).err()
 }
 
-/// The settings of this process, an agent, with what its file says by now.
-///
-/// # Errors
-/// The first mistake.
-pub fn again(command: fn() -> Command) -> Result<(agent::Args, Settings), Failure> {
+/// Parses this agent process's command line again, with the current contents of its settings file.
+pub fn reload(command: fn() -> Command) -> Result<(agent::Args, Settings), Failure> {
     let arguments: Vec<OsString> = std::env::args_os().collect();
-    let (matches, settings) = parse(command, &arguments).map_err(|refused| match refused {
-        Refused::Line(error) => Failure::usage(error.to_string()),
-        Refused::File(failure, _) => failure,
+    let (matches, settings) = parse(command, &arguments).map_err(|cause| match cause {
+        ParseError::Args(error) => Failure::usage(error.to_string()),
+        ParseError::File(failure, _) => failure,
     })?;
-    let (_, given) = matches.subcommand().unwrap_or(("", &matches));
-    let args = agent::Args::from_arg_matches(given);
+    let (_, sub_matches) = matches.subcommand().unwrap_or(("", &matches));
+    let args = agent::Args::from_arg_matches(sub_matches);
     Ok((args.map_err(|error| Failure::usage(error.to_string()))?, settings))
 }
 
-/// Prints the settings, then whatever an agent would say against them.
+/// Prints the settings, followed by any validation error.
 ///
 /// # Errors
-/// Exit code 2 with the agent's own error.
+/// Exit code 2, with the error that `cairn agent` would report.
 pub fn run(args: &agent::Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
     let checked = agent::check(args, settings);
     match format {
@@ -129,8 +127,12 @@ fn table(settings: &Settings) -> String {
                 true => "-".to_owned(),
                 false => setting.values.join(","),
             };
-            vec![setting.key.clone(), value, setting.said_by(&file)]
+            vec![setting.key.clone(), value, setting.source(&file)]
         })
         .collect();
     output::table(&["SETTING", "VALUE", "FROM"], &rows)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ParseError as Refused;

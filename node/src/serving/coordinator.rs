@@ -50,13 +50,13 @@ pub struct Args {
     embedded: bool,
 }
 
-/// Who orders directives, with settings that were checked.
+/// The coordinator selected by validated settings.
 pub enum Choice {
-    /// Nobody here: this node is no controller, and joins through its seeds.
+    /// No coordinator: this node is not a controller and joins through its seeds.
     None,
-    /// Inside this process.
+    /// An in-process coordinator.
     Embedded,
-    /// A connection that opens on first use.
+    /// An etcd client that connects on first use.
     Etcd(Arc<Etcd>),
 }
 
@@ -66,16 +66,17 @@ impl Args {
         self.embedded || self.etcd.iter().any(|url| !url.is_empty())
     }
 
-    /// Where etcd is, without scheme and path. What is no address is told by [`Args::choose`].
+    /// Returns the etcd endpoints without scheme and path. Skips invalid ones, which [`Args::choose`]
+    /// reports.
     pub fn routes(&self) -> Vec<Address> {
         let host = |url: &String| url.rsplit("://").next()?.split('/').next()?.parse().ok();
         self.etcd.iter().filter_map(host).collect()
     }
 
-    /// Checks the settings and reads the files that they name. Nothing is written or dialled.
+    /// Validates the settings and reads the files they refer to, without writing or connecting.
     ///
     /// # Errors
-    /// Exit code 2 with the setting at fault.
+    /// Exit code 2, naming the invalid setting.
     pub fn choose(&self, settings: &Settings) -> Result<Choice, Failure> {
         if prefers(settings, "embedded", "etcd_endpoints")? {
             return Ok(Choice::Embedded);
@@ -85,8 +86,8 @@ impl Args {
         if endpoints.is_empty() {
             let credentials =
                 ["etcd_user", "etcd_password", "etcd_password_file", "etcd_cert_file"];
-            if settings.said("seeds").is_some()
-                && credentials.iter().all(|key| settings.said(key).is_none())
+            if settings.explicit("seeds").is_some()
+                && credentials.iter().all(|key| settings.explicit(key).is_none())
             {
                 return Ok(Choice::None);
             }
@@ -115,10 +116,10 @@ impl Args {
 }
 
 impl Choice {
-    /// The coordinator itself.
+    /// Opens the selected coordinator, if any.
     ///
     /// # Errors
-    /// Exit code 2 when the embedded one cannot be kept in `state_dir`.
+    /// Exit code 2 if the embedded coordinator cannot be opened in `state_dir`.
     pub fn open(self, state_dir: &Path) -> Result<Option<Arc<dyn Coordinator>>, Failure> {
         use std::os::unix::fs::DirBuilderExt as _;
 
@@ -127,9 +128,9 @@ impl Choice {
             Choice::Etcd(etcd) => return Ok(Some(etcd)),
             Choice::Embedded => {}
         }
-        // With the mode that the agent itself would give it.
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
-        made.map_err(|error| {
+        // Use the same mode as the agent does.
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
+        created.map_err(|error| {
             Failure::usage(format!("cannot create {}: {error}", state_dir.display()))
                 .hint("choose another directory with --state")
         })?;
@@ -142,16 +143,16 @@ impl Choice {
     }
 }
 
-/// Of two settings that exclude each other, whether the first counts: the nearer one does, so that
-/// a flag wins over what the file says.
-fn prefers(settings: &Settings, one: &str, other: &str) -> Result<bool, Failure> {
-    match (settings.said(one), settings.said(other)) {
+/// Returns whether `key` wins over the mutually exclusive setting `other`. The source with higher precedence
+/// wins, so a flag overrides the file.
+fn prefers(settings: &Settings, key: &str, other: &str) -> Result<bool, Failure> {
+    match (settings.explicit(key), settings.explicit(other)) {
         (Some(a), Some(b)) if a.origin == b.origin => {
             let names = [a, b].map(|setting| setting.name_at_origin());
             Err(Failure::usage(format!("{} and {} are mutually exclusive", names[0], names[1]))
                 .hint("set only one of them"))
         }
         (Some(a), Some(b)) => Ok(a.origin > b.origin),
-        (one, _) => Ok(one.is_some()),
+        (key, _) => Ok(key.is_some()),
     }
 }

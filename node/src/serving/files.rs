@@ -38,8 +38,8 @@ impl Args {
     /// # Errors
     /// Exit code 2 for a command without a directory.
     pub(super) fn config(&self) -> Result<Option<FilesConfig>, Failure> {
-        let given = |line: &Option<String>| line.clone().filter(|line| !line.trim().is_empty());
-        let (check, on_activate) = (given(&self.check_files), given(&self.on_activate));
+        let non_empty = |line: &Option<String>| line.clone().filter(|line| !line.trim().is_empty());
+        let (check, on_activate) = (non_empty(&self.check_files), non_empty(&self.on_activate));
         match self.files.as_ref().filter(|dir| !dir.is_empty()).map(PathBuf::from) {
             Some(dir) => {
                 Ok(Some(FilesConfig { dir, check, on_activate, timeout: self.command_timeout }))

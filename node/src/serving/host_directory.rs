@@ -27,7 +27,7 @@ pub struct Args {
 /// Changes the owner of the directory and of its games directory. A symbolic link is not followed.
 ///
 /// # Errors
-/// Exit code 2 if the directory is in other use; 1 if it cannot be changed.
+/// Exit code 2 if the directory contains unrelated files; 1 if it cannot be changed.
 pub fn run(args: &Args) -> Result<Exit, Failure> {
     let Args { owner, directory } = args;
     let failed = |error: io::Error| {

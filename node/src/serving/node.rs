@@ -15,29 +15,28 @@ use serde::Serialize;
 
 use super::agent_page;
 
-/// A node that runs.
+/// A running node.
 pub struct Node {
     agent: AgentHandle,
     api: ApiServer,
     controller: Option<ControllerHandle>,
 }
 
-/// Why a node did not start, and nothing of it runs; or did not reload, and runs on as it was.
+/// A startup or reload error. A failed start leaves nothing running; a failed reload changes nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// The API cannot listen.
     #[error(transparent)]
     Api(#[from] ApiError),
-    /// The agent did not start.
     #[error("the agent did not start")]
     Agent(#[from] StartError),
-    /// The filter of log lines does not parse.
+    /// The log filter is invalid.
     #[error("setting `log`")]
     Log(#[from] TelemetryError),
 }
 
 impl NodeError {
-    /// The whole story, causes included.
+    /// Formats the error with its chain of causes.
     pub fn describe(&self) -> String {
         let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);
@@ -48,7 +47,7 @@ impl NodeError {
         text
     }
 
-    /// What to do about it.
+    /// Returns a suggested fix.
     pub fn hint(&self) -> Option<String> {
         match self {
             NodeError::Api(error) => Some(error.hint()),
@@ -58,33 +57,30 @@ impl NodeError {
     }
 }
 
-/// Where a node is, as in a ready file.
+/// A node's identity and addresses, as written to the ready file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Place {
+pub struct NodeInfo {
     /// Node id, 32 hex digits.
     pub id: String,
-    /// Its name for people.
+    /// Display name.
     pub name: String,
-    /// Where this machine reaches its API: `http://127.0.0.1:PORT`.
+    /// Local URL of the API: `http://127.0.0.1:PORT`.
     pub api: String,
-    /// The Unix socket.
+    /// Path of the API's Unix socket.
     pub socket: Option<String>,
-    /// Where the SDK reads its rules.
+    /// State directory, from which the SDK reads rules.
     pub state: String,
-    /// Where peers reach it.
+    /// Gossip address.
     pub gossip: String,
-    /// Where it answers probes alone: `http://HOST:PORT/metrics`.
+    /// URL of the separate metrics listener: `http://HOST:PORT/metrics`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics: Option<String>,
 }
 
 impl Node {
-    /// Binds the API, starts the agent, serves.
-    ///
-    /// # Errors
-    /// Any [`NodeError`].
+    /// Binds the API, starts the agent and begins serving.
     pub async fn start(config: AgentConfig, api: ApiConfig) -> Result<Node, NodeError> {
-        // Bound first: a wrong address is refused before anything is written.
+        // Bind first, so that a bad address fails before anything is written.
         let bound = Listeners::bind(api).await?;
         let games = config.games.clone();
         let agent = match agent::start(AgentConfig { api: Some(bound.addr()), ..config }).await {
@@ -100,14 +96,12 @@ impl Node {
         Ok(Node { agent, api, controller: Some(controller) })
     }
 
-    /// Its agent.
     pub fn agent(&self) -> &AgentHandle {
         &self.agent
     }
 
-    /// Where it is.
-    pub fn place(&self) -> Place {
-        Place {
+    pub fn info(&self) -> NodeInfo {
+        NodeInfo {
             id: self.agent.node().to_string(),
             name: self.agent.name().to_owned(),
             api: self.api.url().to_owned(),
@@ -118,13 +112,12 @@ impl Node {
         }
     }
 
-    /// Where peers reach it.
+    /// Returns the gossip address.
     pub fn gossip(&self) -> SocketAddr {
         self.agent.gossip_addr()
     }
 
-    /// Takes over what may change while a node runs: which log lines it writes, what proves that it
-    /// belongs here.
+    /// Applies a new log filter and reloads the node's keys and certificates.
     ///
     /// # Errors
     /// [`NodeError::Log`].
@@ -134,7 +127,7 @@ impl Node {
         Ok(())
     }
 
-    /// Stops: first what asks, then what answers. Returns when nothing of it runs.
+    /// Stops the controller and the API, then the agent that both depend on. Returns once all have stopped.
     pub async fn stop(mut self) {
         if let Some(controller) = self.controller.take() {
             controller.stop().await;
@@ -144,16 +137,17 @@ impl Node {
     }
 }
 
-/// Writes a ready file whole: whoever sees it sees all of it.
-///
-/// # Errors
-/// When the folder cannot be written.
+/// Writes a ready file atomically.
 pub fn write_ready<T: Serialize>(path: &Path, ready: &T) -> std::io::Result<()> {
     let mut text = serde_json::to_vec(ready)?;
     text.push(b'\n');
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".draft");
-    let draft = Path::new(&draft);
-    std::fs::write(draft, text)?;
-    std::fs::rename(draft, path)
+    let mut temp = path.as_os_str().to_owned();
+    temp.push(".draft");
+    let temp = Path::new(&temp);
+    std::fs::write(temp, text)?;
+    std::fs::rename(temp, path)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::NodeInfo as Place;

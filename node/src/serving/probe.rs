@@ -41,8 +41,8 @@ impl Args {
     /// # Errors
     /// Exit code 2 for an invalid URL, or for both a command and a URL.
     pub(super) fn config(&self) -> Result<Option<ProbeConfig>, Failure> {
-        let given = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
-        let target = match (given(&self.health_command), given(&self.health_url)) {
+        let non_empty = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
+        let target = match (non_empty(&self.health_command), non_empty(&self.health_url)) {
             (None, None) => return Ok(None),
             (Some(line), None) => ProbeTarget::Command(line),
             (None, Some(url)) => ProbeTarget::Url(url.parse().map_err(|hint: &str| {

@@ -30,7 +30,7 @@ pub struct Args {
     /// Channel to wait for, as RULESET/NAME
     #[arg(long, env = "CAIRN_CHANNEL", value_name = "CHANNEL")]
     channel: String,
-    /// How long to wait
+    /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     timeout: Duration,
 }

@@ -9,9 +9,6 @@ pub struct Stop(CtrlC, CtrlBreak);
 
 impl Stop {
     /// Handles these events, which then no longer terminate the process.
-    ///
-    /// # Errors
-    /// If the system refuses.
     pub fn install() -> Result<Stop, Failure> {
         let failed = |error| Failure::internal(format!("cannot install signal handlers: {error}"));
         Ok(Stop(ctrl_c().map_err(failed)?, ctrl_break().map_err(failed)?))

@@ -38,14 +38,14 @@ fn build(dir: &Path) -> Cli {
     isolated(CAIRN, dir).args("build . -o json")
 }
 
-/// The digest and the warnings.
+/// Builds `dir` and returns the digest and stderr.
 fn built(dir: &Path) -> (String, String) {
     let output = build(dir).run("").ok();
     (output.json()["digest"].as_str().unwrap().to_owned(), output.stderr)
 }
 
 #[test]
-fn a_game_follows_the_file_of_a_watching_build() {
+fn game_reloads_the_bundle_written_by_build_watch() {
     let dir = rule_set();
     let save = |name: &str, text: &str| {
         fs::write(dir.path().join("draft"), text).unwrap();
@@ -83,7 +83,7 @@ fn a_game_follows_the_file_of_a_watching_build() {
 }
 
 #[test]
-fn a_watching_build_ends_if_its_output_is_unusable() {
+fn build_watch_exits_if_its_output_is_unusable() {
     let dir = rule_set();
     build(dir.path()).exits(2, "--watch");
     for (out, code, message) in [
@@ -107,11 +107,12 @@ fn a_build_does_not_overwrite_its_inputs() {
     assert_eq!(built(dir.path()), before);
 }
 
-/// Copies a rule set with the litter of file managers, and with CRLF except in the plain files of `config`.
+/// Copies a rule set, adding file manager metadata and converting to CRLF, except for the plain files in
+/// `config`.
 fn copy_with_crlf(from: &Path, to: &Path, is_plain: bool) {
     fs::create_dir_all(to).unwrap();
-    for litter in [".DS_Store", "Thumbs.db", "desktop.ini"] {
-        fs::write(to.join(litter), "").unwrap();
+    for junk in [".DS_Store", "Thumbs.db", "desktop.ini"] {
+        fs::write(to.join(junk), "").unwrap();
     }
     for name in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().file_name()) {
         let (from, to) = (from.join(&name), to.join(&name));

@@ -1,5 +1,4 @@
-//! The real binary: `cairn calendar` as a table, as JSON and as a file that a calendar program
-//! reads.
+//! Tests of `cairn calendar`: table, JSON and iCalendar output.
 
 use cairn_harness::blocking::Cli;
 
@@ -34,7 +33,7 @@ fn a_month_is_listed_with_its_overlaps() {
 }
 
 #[test]
-fn the_file_is_one_that_calendars_read() {
+fn ics_output_is_well_formed_and_deterministic() {
     let text = calendar().ok(&[&DECEMBER[..], &["--ics"]].concat());
     assert!(
         text.starts_with("BEGIN:VCALENDAR\r\nVERSION:2.0\r\n")
@@ -45,12 +44,12 @@ fn the_file_is_one_that_calendars_read() {
     let count = ids.len();
     ids.sort_unstable();
     ids.dedup();
-    assert!(count > 0 && ids.len() == count, "each event has an id of its own");
+    assert!(count > 0 && ids.len() == count, "event UIDs must be unique");
     assert!(text.split("\r\n").all(|line| line.len() <= 75 && !line.contains('\n')));
     assert_eq!(
         text,
         calendar().ok(&[&DECEMBER[..], &["--ics"]].concat()),
-        "equal calendars are equal files"
+        "the output must be deterministic"
     );
 }
 
@@ -90,7 +89,7 @@ fn bad_periods_zones_and_timers_are_refused_with_a_hint() {
 }
 
 #[test]
-fn a_timer_that_overlaps_itself_and_covers_the_period_is_told() {
+fn self_overlapping_and_always_active_timer_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let rules = dir.path().join("snow.rules.hcl");
     let timer = "ruleset \"snow\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\ntimer \"snow\" {\n  \

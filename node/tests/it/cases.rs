@@ -1,5 +1,5 @@
-//! `cairn test` through the real binary: the example's own tests, what a failure looks like to a
-//! person and to a pipeline, and that no build sees a test.
+//! Tests of `cairn test` and `cairn eval --explain`: failure reports in every format, coverage, and the
+//! exclusion of tests from bundles.
 
 use cairn_harness::files::{copy, folder};
 
@@ -51,10 +51,8 @@ fn the_example_passes_its_tests() {
     assert_eq!(lured.count(), 2);
 }
 
-/// A weight, a limit and an amount changed in the rules: the tests that are about them fail, and
-/// no others.
 #[test]
-fn a_change_of_the_rules_fails_the_tests_about_it() {
+fn rule_change_fails_only_the_affected_tests() {
     let dir = tempfile::tempdir().unwrap();
     copy(EXAMPLE, dir.path());
     let bosses = dir.path().join("bosses.rules.hcl");
@@ -73,7 +71,7 @@ fn a_change_of_the_rules_fails_the_tests_about_it() {
 }
 
 #[test]
-fn a_failure_shows_both_values_and_its_place_in_every_format() {
+fn failure_shows_both_values_and_its_location_in_every_format() {
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", TESTS)]);
     let rules = dir.path().display().to_string();
     let text = cairn().exits(3, &["test", &rules]);
@@ -83,9 +81,9 @@ fn a_failure_shows_both_values_and_its_place_in_every_format() {
     assert!(text.trim_end().lines().last().unwrap().starts_with("1 of 2 cases of hunt failed"));
 
     let report = cairn().run(&["test", &rules, "-o", "json"]).exits(3).json();
-    let differs = &report["cases"][1]["differences"][0];
-    assert_eq!((&differs["expected"], &differs["actual"]), (&"201".into(), &"200".into()));
-    assert_eq!((&differs["file"], &differs["line"]), (&"a.test.hcl".into(), &10.into()));
+    let difference = &report["cases"][1]["differences"][0];
+    assert_eq!((&difference["expected"], &difference["actual"]), (&"201".into(), &"200".into()));
+    assert_eq!((&difference["file"], &difference["line"]), (&"a.test.hcl".into(), &10.into()));
 
     let xml = cairn().exits(3, &["test", &rules, "-o", "junit"]);
     assert!(xml.starts_with("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"hunt\" tests=\"2\" failures=\"1\""), "{xml}");
@@ -97,28 +95,28 @@ fn a_failure_shows_both_values_and_its_place_in_every_format() {
 }
 
 #[test]
-fn what_cannot_be_run_says_why() {
+fn invalid_or_missing_tests_are_reported() {
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", &TESTS.replace("coins", "coin"))]);
     let rules = dir.path().display().to_string();
-    for verb in ["test", "check"] {
-        let text = cairn().run(&[verb, &rules]).exits(3).text();
+    for command in ["test", "check"] {
+        let text = cairn().run(&[command, &rules]).exits(3).text();
         assert!(text.contains("C1201") && text.contains("did you mean `coins`?"), "{text}");
         assert!(text.contains("a.test.hcl:4:33"), "{text}");
     }
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", TESTS)]);
-    let sound = dir.path().display().to_string();
+    let valid = dir.path().display().to_string();
     cairn().fails(
         2,
-        &["test", &sound, "--filter", "dragon"],
+        &["test", &valid, "--filter", "dragon"],
         &["none of 2 test cases has `dragon` in its name"],
     );
-    cairn().fails(2, &["check", &sound, "-o", "junit"], &["only `cairn test` supports -o junit"]);
+    cairn().fails(2, &["check", &valid, "-o", "junit"], &["only `cairn test` supports -o junit"]);
     let dir = folder(&[("a.rules.hcl", RULES)]);
     cairn().fails(2, &["test", &dir.path().display().to_string()], &["no `test` block"]);
 }
 
 #[test]
-fn a_test_file_alone_is_told_to_be_one() {
+fn test_file_without_rules_is_rejected_with_a_hint() {
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", TESTS)]);
     let (file, rules) = (dir.path().join("a.test.hcl"), dir.path().display().to_string());
     let file = file.display().to_string();
@@ -145,13 +143,13 @@ fn a_bundle_is_the_same_with_and_without_tests() {
     let (without, _) = build(&[("a.rules.hcl", RULES)]);
     let inside = format!("{TESTS}{RULES}");
     assert_eq!(build(&[("a.rules.hcl", &inside), ("b.test.hcl", "")]), (without.clone(), Some(0)));
-    // A test that is wrong fails the check, and never the build of a fix.
-    let wrong = TESTS.replace("coins", "coin");
-    assert_eq!(build(&[("a.rules.hcl", RULES), ("b.test.hcl", &wrong)]), (without, Some(3)));
+    // An invalid test fails `check` but not `build`, so it cannot block a hotfix.
+    let invalid = TESTS.replace("coins", "coin");
+    assert_eq!(build(&[("a.rules.hcl", RULES), ("b.test.hcl", &invalid)]), (without, Some(3)));
 }
 
 #[test]
-fn a_watch_runs_again_after_an_edit() {
+fn watch_reruns_tests_after_an_edit() {
     let dir = folder(&[("a.rules.hcl", RULES), ("a.test.hcl", TESTS)]);
     let rules = dir.path().display().to_string();
     let mut watcher = cairn().spawn(&["test", &rules, "--watch", "-o", "json"]);
@@ -171,14 +169,14 @@ fn coverage_names_the_line_that_no_test_exercised() {
         text.contains("purse:\n        a.rules.hcl:15  never false  trigger.level >= 10\n"),
         "{text}"
     );
-    let said = "coverage: 1 of 2 clause outcomes, 50 %; each clause can be true and false";
-    assert!(text.contains(said), "{text}");
+    let expected = "coverage: 1 of 2 clause outcomes, 50 %; each clause can be true and false";
+    assert!(text.contains(expected), "{text}");
     let report = cairn().run(&["test", &rules, "--coverage", "-o", "json"]).json();
     assert_eq!(report["coverage"]["missing"][0]["line"], 15);
 }
 
 #[test]
-fn a_long_clause_is_cut_with_an_ellipsis_by_coverage_as_by_an_explanation() {
+fn coverage_and_explain_truncate_long_clauses() {
     let long =
         (10..25).map(|n| format!("trigger.level > {n}")).collect::<Vec<_>>().join("\n    + ");
     let long = long.replace("trigger.level > ", "trigger.level * ");
@@ -186,29 +184,32 @@ fn a_long_clause_is_cut_with_an_ellipsis_by_coverage_as_by_an_explanation() {
     let dir = folder(&[("a.rules.hcl", &rules), ("a.test.hcl", TESTS)]);
     let rules = dir.path().display().to_string();
     let text = cairn().run(&["test", &rules, "--coverage"]).stdout;
-    let cut = "(trigger.level * 10 + trigger.level * 11 + trigger.level * 12 + trigger.level * 13 + trigg…";
-    assert!(text.contains(&format!("never false  {cut}\n")), "{text}");
+    let truncated = "(trigger.level * 10 + trigger.level * 11 + trigger.level * 12 + trigger.level * 13 + trigg…";
+    assert!(text.contains(&format!("never false  {truncated}\n")), "{text}");
     let context = ["--context", "{\"level\":9}"];
     let output =
         cairn().run(&[&["eval", "purse", "--explain", "--rules", &rules], &context[..]].concat());
-    assert!(output.stdout.contains(cut), "{output}");
+    assert!(output.stdout.contains(truncated), "{output}");
 }
 
 #[test]
 fn an_explanation_names_the_clause_that_decided() {
     let dir = folder(&[("a.rules.hcl", RULES)]);
     let rules = dir.path().display().to_string();
-    let explain = |more: &[&str]| {
+    let explain = |extra: &[&str]| {
         let mut arguments = vec!["eval", "purse", "--explain", "--rules", &rules];
-        arguments.extend(more);
+        arguments.extend(extra);
         cairn().run(&arguments)
     };
     let text = explain(&["--context", "{\"level\":9}", "--at", "2026-11-20T20:00:00Z"]).ok().stdout;
     assert!(text.starts_with("purse does not fire, decided by\n  a.rules.hcl:15  trigger.level >= 10 is false: trigger.level is 9\n"), "{text}");
     let output = explain(&["--context", "{\"level\":50}", "-o", "json"]);
-    let answer = output.json();
-    assert_eq!((&answer["holds"], &answer["decided_by"][0]["line"]), (&true.into(), &15.into()));
-    let coins = &answer["expressions"][1];
+    let response = output.json();
+    assert_eq!(
+        (&response["holds"], &response["decided_by"][0]["line"]),
+        (&true.into(), &15.into())
+    );
+    let coins = &response["expressions"][1];
     assert_eq!((&coins["what"], &coins["value"]), (&"credit.coins".into(), &"450".into()));
     cairn().fails(2, "eval purse --explain", &["needs the sources", "--rules DIR"]);
     let eval = cairn().args(&["eval", "--explain", "--rules", &rules]);
@@ -218,8 +219,8 @@ fn an_explanation_names_the_clause_that_decided() {
     eval.fails(2, "purse", &["level"]);
 }
 
-/// Two triggers, a condition that reads no field, and an entry that falls for both.
-const TWO: &str = r#"ruleset "fair" {
+/// Rules with two triggers, a condition that reads no field, and a loot entry that can drop for both.
+const TWO_TRIGGERS: &str = r#"ruleset "fair" {
   dialect = 1
   context = "fair@1"
 }
@@ -251,46 +252,46 @@ rule "present" {
 "#;
 
 #[test]
-fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
-    let dir = folder(&[("a.rules.hcl", TWO)]);
+fn explain_names_the_trigger_and_requires_only_fields_it_reads() {
+    let dir = folder(&[("a.rules.hcl", TWO_TRIGGERS)]);
     let rules = dir.path().display().to_string();
-    let explain = |name: &str, more: &[&str]| {
+    let explain = |name: &str, extra: &[&str]| {
         let head = ["eval", name, "--explain", "--rules", &rules, "--at", "2026-12-20"];
-        cairn().run(&[&head[..], more].concat())
+        cairn().run(&[&head[..], extra].concat())
     };
-    let says = |name: &str, more: &[&str], head: &str, last: &str| {
-        let text = explain(name, more).ok().stdout;
+    let expect = |name: &str, extra: &[&str], head: &str, last: &str| {
+        let text = explain(name, extra).ok().stdout;
         assert!(text.starts_with(head) && text.trim_end().ends_with(last), "{text}");
     };
     let either = "evaluated for fell; for another: --trigger open";
-    says("condition.season", &[], "condition.season holds", either);
-    says(
+    expect("condition.season", &[], "condition.season holds", either);
+    expect(
         "condition.season",
         &["--trigger", "open"],
         "condition.season holds",
         "evaluated for open",
     );
     let level = ["--context", "{\"level\":40}"];
-    says("condition.veteran", &level, "condition.veteran holds", either);
-    says("chest.crown", &level, "chest.crown may drop", either);
-    // What is given says which trigger is meant.
+    expect("condition.veteran", &level, "condition.veteran holds", either);
+    expect("chest.crown", &level, "chest.crown may drop", either);
+    // The context's fields select the trigger.
     let size = ["--context", "{\"level\":9,\"size\":1}"];
     let open = "evaluated for open; for another: --trigger fell";
-    says("chest.crown", &size, "chest.crown cannot drop", open);
+    expect("chest.crown", &size, "chest.crown cannot drop", open);
     let size = ["--context", "{\"size\":1}"];
-    says("present", &size, "present does not fire", "trigger.size = 1");
+    expect("present", &size, "present does not fire", "trigger.size = 1");
     let output = explain("chest.crown", &[&level[..], &["-o", "json"]].concat());
-    let answer = output.json();
-    let triggers = (&answer["trigger"], &answer["other_triggers"]);
+    let response = output.json();
+    let triggers = (&response["trigger"], &response["other_triggers"]);
     assert_eq!(triggers, (&"fell".into(), &serde_json::json!(["open"])));
-    let fails = |name: &str, more: &[&str], says: &[&str], not: &str| {
-        let text = explain(name, more).exits(2).stderr;
-        assert!(says.iter().all(|part| text.contains(part)) && !text.contains(not), "{text}");
+    let fails = |name: &str, extra: &[&str], expect: &[&str], not: &str| {
+        let text = explain(name, extra).exits(2).stderr;
+        assert!(expect.iter().all(|part| text.contains(part)) && !text.contains(not), "{text}");
     };
     let missing = "the field `level` is missing";
     fails("chest.crown", &[], &[missing, "evaluated for fell; for another"], "warmth");
     fails("snow", &[], &[missing], "warmth");
-    // By its bare name.
+    // An unqualified name gets a suggestion.
     fails(
         "season",
         &[],
@@ -298,48 +299,48 @@ fn an_explanation_says_for_which_trigger_and_asks_for_what_is_read_alone() {
         "snow",
     );
     fails("crown", &[], &["did you mean `chest.crown`?"], "snow");
-    // What stands on stdin is read once.
+    // A context on stdin is read only once.
     let cli = cairn().stdin(r#"{"level":9,"size":1}"#);
     let text = cli.ok(&["eval", "chest.crown", "--explain", "--rules", &rules, "--context", "-"]);
     assert!(
         text.starts_with("chest.crown cannot drop") && text.contains("evaluated for open"),
         "{text}"
     );
-    // Without a time it is this machine's, and that is said where it matters.
-    let clocked = |name: &str| {
+    // Without `--at` the system time is used, and printed only if the result depends on it.
+    let explain_now = |name: &str| {
         cairn().run(&["eval", name, "--explain", "--rules", &rules, level[0], level[1]]).stdout
     };
-    let text = clocked("condition.season");
+    let text = explain_now("condition.season");
     assert!(
         text.contains("\nevaluated at 20") && text.contains("use --at TIME for another time\n"),
         "{text}"
     );
-    assert!(!clocked("condition.veteran").contains("evaluated at"));
-    // Without an explanation all rules of the trigger are evaluated, on all of its fields.
+    assert!(!explain_now("condition.veteran").contains("evaluated at"));
+    // Without `--explain` all rules of the trigger are evaluated, so all its fields are required.
     let output = cairn().run(&["eval", "snow", "--rules", &rules, level[0], level[1]]);
     assert!(output.stderr.contains("`warmth` is missing"), "{output}");
 }
 
 #[test]
-fn a_test_that_fails_is_told_that_it_gives_no_time_where_rules_ask_for_it() {
-    let case = |more: &str| {
+fn failing_test_lists_the_inputs_it_omits() {
+    let case = |extra: &str| {
         format!(
-            "test \"late\" {{\n  on      = fell\n  trigger = {{ level = 50 }}\n{more}  fired   = [snow]\n}}\n"
+            "test \"late\" {{\n  on      = fell\n  trigger = {{ level = 50 }}\n{extra}  fired   = [snow]\n}}\n"
         )
     };
     let run = |tests: &str| {
-        let dir = folder(&[("a.rules.hcl", TWO), ("a.test.hcl", tests)]);
+        let dir = folder(&[("a.rules.hcl", TWO_TRIGGERS), ("a.test.hcl", tests)]);
         cairn().run(&["test", &dir.path().display().to_string()])
     };
     let text = run(&case("")).exits(3).stdout;
-    let told = "the test leaves out now = 1970-01-01T00:00:00.000Z, warmth = 0";
-    assert!(text.contains(told), "{text}");
+    let expected = "the test leaves out now = 1970-01-01T00:00:00.000Z, warmth = 0";
+    assert!(text.contains(expected), "{text}");
     let output = run(&case("  now     = \"2026-12-01T00:00:00Z\"\n"));
     let text = output.stdout;
     assert!(text.contains("the test leaves out warmth") && !text.contains("now ="), "{text}");
     run(&case("  now     = \"2026-12-20T00:00:00Z\"\n")).ok();
-    // Timers that a test does not name are not active, whatever their schedule says.
-    let rules = TWO.replace("condition.season &&", "active(dawn) &&").replace(
+    // Timers that a test does not name are inactive, regardless of their schedule.
+    let rules = TWO_TRIGGERS.replace("condition.season &&", "active(dawn) &&").replace(
         "condition \"season\"",
         "timer \"dawn\" {\n  every    = \"1d\"\n  duration = \"1h\"\n}\ncondition \"season\"",
     );
@@ -349,12 +350,12 @@ fn a_test_that_fails_is_told_that_it_gives_no_time_where_rules_ask_for_it() {
         (cairn().run(&["test", &path]).stdout, cairn().run(&["test", &path, "-o", "json"]).stdout)
     };
     let (text, report) = run("");
-    let told = "the test leaves out active(dawn) = false, warmth = 0";
-    assert!(text.contains(told), "{text}");
+    let expected = "the test leaves out active(dawn) = false, warmth = 0";
+    assert!(text.contains(expected), "{text}");
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
     let case = &report["cases"][0];
-    let unsaid = (&case["unsaid"]["active(dawn)"], &case["left_out"]["warmth"]);
-    assert_eq!(unsaid, (&"false".into(), &"0".into()), "{report}");
+    let omitted = (&case["unsaid"]["active(dawn)"], &case["left_out"]["warmth"]);
+    assert_eq!(omitted, (&"false".into(), &"0".into()), "{report}");
     let (text, _) = run("  active  = { dawn = true }\n");
     assert!(text.contains("1 case of fair passed"), "{text}");
 }

@@ -1,4 +1,4 @@
-//! The real binary: help, exit codes, and errors that say what, where, how much and what now.
+//! Tests of the binary's help, exit codes and error messages.
 
 use std::path::{Path, PathBuf};
 
@@ -7,12 +7,12 @@ use cairn_harness::Args;
 use crate::{HUNT, cairn};
 
 #[track_caller]
-fn fails(arguments: &(impl Args + ?Sized), exit: i32, says: &[&str]) {
-    let text = cairn().run(arguments).exits(exit).prints(says).text();
+fn fails(arguments: &(impl Args + ?Sized), exit: i32, expected: &[&str]) {
+    let text = cairn().run(arguments).exits(exit).prints(expected).text();
     assert!(!text.contains("panicked"), "{text}");
 }
 
-/// A folder of rules that goes when it is dropped.
+/// A temporary rule directory.
 struct Folder(tempfile::TempDir);
 
 impl Folder {
@@ -39,17 +39,17 @@ fn help_shows_examples_before_usage_and_exits_with_0() {
         let text = cairn().ok(arguments);
         let examples = text.find("Examples:").unwrap();
         assert!(examples < text.find("Usage:").unwrap(), "{text}");
-        for verb in [
+        for command in [
             "check", "plan", "breaking", "calendar", "build", "publish", "rollout", "rollback",
             "status", "eval", "roll", "events", "dev", "agent", "keys",
         ] {
-            assert!(text.contains(&format!("\n  {verb} ")), "{verb}: {text}");
+            assert!(text.contains(&format!("\n  {command} ")), "{command}: {text}");
         }
         assert!(!text.contains("__compile"));
         assert!(text.contains("7 conflict"));
     }
-    for verb in ["check", "rollback", "dev", "events", "agent"] {
-        let text = cairn().run(&[verb, "--help"]).stdout;
+    for command in ["check", "rollback", "dev", "events", "agent"] {
+        let text = cairn().run(&[command, "--help"]).stdout;
         assert!(text.find("Example").unwrap() < text.find("Usage:").unwrap(), "{text}");
     }
     let version = cairn().run("--version").stdout;
@@ -57,7 +57,7 @@ fn help_shows_examples_before_usage_and_exits_with_0() {
 }
 
 #[test]
-fn a_wrong_command_line_is_exit_code_2_and_names_the_mistake() {
+fn usage_errors_exit_with_2_and_name_the_argument() {
     fails("chekc", 2, &["chekc", "check"]);
     fails("check", 2, &["RULES"]);
     fails("check x --wat", 2, &["--wat"]);
@@ -75,7 +75,7 @@ fn a_wrong_command_line_is_exit_code_2_and_names_the_mistake() {
 }
 
 #[test]
-fn errors_are_json_when_json_is_asked_for() {
+fn errors_are_json_with_json_output() {
     let output = cairn().run("check /nowhere -o json").exits(2);
     assert!(output.stderr.is_empty());
     let error = &output.json()["error"];
@@ -87,7 +87,7 @@ fn errors_are_json_when_json_is_asked_for() {
 }
 
 #[test]
-fn an_agent_that_is_not_there_is_exit_code_6() {
+fn unreachable_agent_exits_with_6() {
     // Nothing listens on port 1 of loopback.
     let addr = "http://127.0.0.1:1";
     fails(&["status", "--addr", addr], 6, &["no agent at http://127.0.0.1:1", "cairn dev"]);
@@ -96,7 +96,7 @@ fn an_agent_that_is_not_there_is_exit_code_6() {
 }
 
 #[test]
-fn bad_json_on_the_command_line_is_named_before_anything_is_sent() {
+fn invalid_arguments_are_reported_before_any_request() {
     fails("events publish t {oops", 2, &["not JSON", "line 1 column 2"]);
     fails("events publish t {} --level all", 2, &["replicated:2"]);
     fails("events publish t {} --key x", 2, &["SCOPE:NUMBER"]);
@@ -109,7 +109,7 @@ fn bad_json_on_the_command_line_is_named_before_anything_is_sent() {
 }
 
 #[test]
-fn a_sound_folder_is_checked_and_built_to_one_digest() {
+fn valid_rules_pass_check_and_build_reproducibly() {
     let output = cairn().run(&["check", HUNT]).ok();
     assert!(output.stdout.contains("0 errors"), "{}", output.stdout);
     let build = |rules: &str| {
@@ -118,7 +118,7 @@ fn a_sound_folder_is_checked_and_built_to_one_digest() {
     };
     let first = build(HUNT);
     assert_eq!(first.len(), 64);
-    // Elsewhere, written in another order: the same digest.
+    // The digest does not depend on the directory or the file creation order.
     let read = |name: &str| std::fs::read(Path::new(HUNT).join(name)).unwrap();
     let (base, crypt) = (read("base.rules.hcl"), read("crypt.rules.hcl"));
     let other = Folder::new(&[("crypt.rules.hcl", &crypt), ("base.rules.hcl", &base)]);
@@ -129,11 +129,11 @@ fn a_sound_folder_is_checked_and_built_to_one_digest() {
 }
 
 #[test]
-fn a_mistake_shows_file_line_caret_code_cause_and_fix() {
+fn diagnostic_shows_file_line_caret_code_cause_and_fix() {
     let base = std::fs::read(Path::new(HUNT).join("base.rules.hcl")).unwrap();
-    let wrong =
+    let invalid =
         b"rule \"r\" {\n  on   = boss_kil\n  when = trigger.level >= 10\n  emit \"e\" {}\n}\n";
-    let folder = Folder::new(&[("base.rules.hcl", &base), ("wrong.rules.hcl", wrong)]);
+    let folder = Folder::new(&[("base.rules.hcl", &base), ("wrong.rules.hcl", invalid)]);
     let text = cairn().exits(3, &["check", &folder.arg()]);
     for part in ["error[C0", "wrong.rules.hcl:2:", "boss_kil", "^", "cause", "fix", "1 error"] {
         assert!(text.contains(part), "no {part:?} in\n{text}");
@@ -150,7 +150,7 @@ fn a_mistake_shows_file_line_caret_code_cause_and_fix() {
     for field in ["cause", "fix", "message"] {
         assert!(!finding[field].as_str().unwrap().is_empty(), "{field}: {finding}");
     }
-    // The verbs that need a program say the same and stop.
+    // Other subcommands that compile fail with the same diagnostic.
     fails(&["build", &folder.arg()], 3, &["error[C0", "wrong.rules.hcl:2:"]);
 }
 
@@ -207,7 +207,7 @@ fn a_damaged_bundle_file_is_refused() {
     let bytes = std::fs::read(&file).unwrap();
     let publish = ["publish", &name, "--keys", &keys, "--addr", "http://127.0.0.1:1"];
     fails(&publish, 6, &["no agent"]);
-    for (damaged, what) in [
+    for (damaged, case) in [
         (bytes[..bytes.len() / 2].to_vec(), "truncated"),
         (
             bytes
@@ -222,13 +222,13 @@ fn a_damaged_bundle_file_is_refused() {
     ] {
         std::fs::write(&file, damaged).unwrap();
         let output = cairn().run(&publish);
-        assert_eq!(output.code(), Some(3), "{what}: {}", output.stderr);
-        assert!(output.stderr.contains("hunt.bundle"), "{what}: {}", output.stderr);
+        assert_eq!(output.code(), Some(3), "{case}: {}", output.stderr);
+        assert!(output.stderr.contains("hunt.bundle"), "{case}: {}", output.stderr);
     }
 }
 
 #[test]
-fn eval_and_roll_work_on_a_folder_and_correct_slips() {
+fn eval_and_roll_work_on_a_directory_and_suggest_fixes_for_typos() {
     let context = r#"{"level":50,"zone":"crypt","party":2}"#;
     let cli = cairn().args(&["eval", "crypt_drop", "--rules", HUNT, "--context", context]);
     let eval = |seed: &str| cli.json(&["--seed", seed]);
@@ -240,34 +240,34 @@ fn eval_and_roll_work_on_a_folder_and_correct_slips() {
     assert!(!hit["outcomes"][0]["loot"].as_array().unwrap().is_empty());
     let roll = ["roll", "crypt_rare", "--rules", HUNT, "--seed", "7", "--count", "3", "-o", "json"];
     assert_eq!(cairn().run(&roll).json()["loot"], cairn().run(&roll).json()["loot"]);
-    let slip = |arguments: &[&str], says: &[&str]| {
+    let rejects = |arguments: &[&str], expected: &[&str]| {
         let mut all = arguments.to_vec();
         all.extend(["--rules", HUNT]);
-        fails(&all, 2, says);
+        fails(&all, 2, expected);
     };
-    slip(&["eval", "crypt_dorp", "--context", context], &["crypt_dorp", "crypt_drop"]);
-    slip(&["eval", "--trigger", "bos_kill", "--context", context], &["boss_kill"]);
-    slip(
+    rejects(&["eval", "crypt_dorp", "--context", context], &["crypt_dorp", "crypt_drop"]);
+    rejects(&["eval", "--trigger", "bos_kill", "--context", context], &["boss_kill"]);
+    rejects(
         &["eval", "crypt_drop", "--context", r#"{"levle":50,"zone":"crypt","party":2}"#],
         &["level"],
     );
-    slip(
+    rejects(
         &["eval", "crypt_drop", "--context", r#"{"level":50,"zone":"crpyt","party":2}"#],
         &["crypt"],
     );
-    slip(
+    rejects(
         &["eval", "crypt_drop", "--context", r#"{"level":500,"zone":"crypt","party":2}"#],
         &["500", "100"],
     );
-    slip(
+    rejects(
         &["eval", "crypt_drop", "--context", r#"{"level":5.5,"zone":"crypt","party":2}"#],
         &["level"],
     );
-    slip(&["roll", "crypt_rar"], &["crypt_rare"]);
+    rejects(&["roll", "crypt_rar"], &["crypt_rare"]);
 }
 
 #[test]
-fn a_warning_is_shown_and_stops_nothing() {
+fn warnings_fail_neither_check_nor_build() {
     let rules = br#"ruleset "hunt" {
   dialect = 1
   context = "hunt@1"
@@ -291,7 +291,7 @@ rule "backup_begins" {
     cairn().ok(&["build", &folder.arg()]);
 }
 
-/// A table with a pity, and one that rolls it.
+/// A loot table with a pity counter, and a second table that nests it.
 const PITY: &[u8] = br#"ruleset "hunt" {
   dialect = 1
   context = "hunt@1"
@@ -312,81 +312,80 @@ loot_table "chest" {
 "#;
 
 #[test]
-fn a_pity_goes_in_and_comes_out_of_every_roll() {
+fn roll_accepts_and_returns_pity_counters() {
     let folder = Folder::new(&[
         ("hunt.rules.hcl", PITY),
         ("player.json", br#"{"crypt_rare":{"lich_crown":250}}"#),
     ]);
     let (rules, file) = (folder.arg(), folder.path().join("player.json").display().to_string());
     let roll = |table: &str, seed: &str, count: &str, pity: &str| {
-        let asked = ["--seed", seed, "--count", count, "--pity", pity, "-o", "json"];
-        cairn().run(&[&["roll", table, "--rules", &rules][..], &asked].concat()).ok().json()
+        let flags = ["--seed", seed, "--count", count, "--pity", pity, "-o", "json"];
+        cairn().run(&[&["roll", table, "--rules", &rules][..], &flags].concat()).ok().json()
     };
-    let crowns = |answer: &serde_json::Value| {
-        let loot = answer["loot"].as_array().unwrap();
+    let crowns = |response: &serde_json::Value| {
+        let loot = response["loot"].as_array().unwrap();
         loot.iter().filter(|drop| drop["item"] == "lich_crown").count()
     };
-    let kept = |misses: u32| serde_json::json!({"crypt_rare": {"lich_crown": misses}});
-    // Somebody who missed it 250 times gets it at once and begins again, whatever the seed.
+    let counters = |misses: u32| serde_json::json!({"crypt_rare": {"lich_crown": misses}});
+    // After 250 misses the item drops and the counter resets, for any seed.
     for seed in ["1", "2", "3"] {
-        let answer = roll("crypt_rare", seed, "1", &file);
-        assert_eq!((crowns(&answer), &answer["pity"]), (1, &kept(0)));
+        let response = roll("crypt_rare", seed, "1", &file);
+        assert_eq!((crowns(&response), &response["pity"]), (1, &counters(0)));
     }
-    // In two requests what it is in one, whichever table leads there.
+    // Counters carry over between requests, and through nested tables.
     let first = roll("crypt_rare", "5", "200", "{}");
-    assert_eq!((crowns(&first), &first["pity"]), (0, &kept(200)));
+    assert_eq!((crowns(&first), &first["pity"]), (0, &counters(200)));
     let second = roll("crypt_rare", "6", "50", &first["pity"].to_string());
-    assert_eq!((crowns(&second), &second["pity"]), (0, &kept(250)));
+    assert_eq!((crowns(&second), &second["pity"]), (0, &counters(250)));
     let chest = roll("chest", "7", "2", &second["pity"].to_string());
     let items = chest["loot"].as_array().unwrap();
-    assert!((5..=7).contains(&items.len()), "a token, and twice two or three finds: {chest}");
+    assert!((5..=7).contains(&items.len()), "expected a token and 4 to 6 finds: {chest}");
     assert_eq!((&items[0]["item"], &items[1]["item"]), (&"token".into(), &"lich_crown".into()));
-    assert_eq!(chest["pity"], kept(items.len() as u32 - 2));
+    assert_eq!(chest["pity"], counters(items.len() as u32 - 2));
     let text = cairn().run(&["roll", "crypt_rare", "--rules", &rules, "--pity", &file]).stdout;
     assert!(text.contains("MISSES") && text.contains("lich_crown"), "{text}");
 
-    let slip = |pity: &str, says: &[&str]| {
-        fails(&["roll", "crypt_rare", "--rules", &rules, "--pity", pity], 2, says);
+    let rejects = |pity: &str, expected: &[&str]| {
+        fails(&["roll", "crypt_rare", "--rules", &rules, "--pity", pity], 2, expected);
     };
-    slip(r#"{"crypt_rare":{"lich_crown":1000001}}"#, &["1000001", "1000000"]);
-    slip(r#"{"crypt_rare":{"lich_crown":-1}}"#, &["-1"]);
-    slip("[]", &["the pity", "lich_crown"]);
-    slip("nowhere.json", &["cannot read the pity nowhere.json"]);
+    rejects(r#"{"crypt_rare":{"lich_crown":1000001}}"#, &["1000001", "1000000"]);
+    rejects(r#"{"crypt_rare":{"lich_crown":-1}}"#, &["-1"]);
+    rejects("[]", &["the pity", "lich_crown"]);
+    rejects("nowhere.json", &["cannot read the pity nowhere.json"]);
 }
 
-/// What a newer version returned comes back after a rollback: nothing of it is refused or lost.
+/// After a rollback, games still send the newer version's counters, which must not be rejected or lost.
 #[test]
-fn misses_that_a_version_does_not_know_are_handed_back() {
+fn unknown_pity_counters_are_returned_unchanged() {
     let folder = Folder::new(&[("hunt.rules.hcl", PITY)]);
     let rules = folder.arg();
     let newer = r#"{"crypt_rar":{"lich_crown":1},"crypt_rare":{"lich_crown":250,"lich_crwn":7}}"#;
-    let of = ["crypt_rare", "--rules", &rules, "--pity", newer];
-    let answer = cairn().run(&[&["roll"][..], &of, &["-o", "json"]].concat()).ok().json();
-    assert_eq!(answer["loot"][0]["item"], "lich_crown");
-    let kept = r#"{"crypt_rar":{"lich_crown":1},"crypt_rare":{"lich_crown":0,"lich_crwn":7}}"#;
-    assert_eq!(answer["pity"], serde_json::from_str::<serde_json::Value>(kept).unwrap());
+    let args = ["crypt_rare", "--rules", &rules, "--pity", newer];
+    let response = cairn().run(&[&["roll"][..], &args, &["-o", "json"]].concat()).ok().json();
+    assert_eq!(response["loot"][0]["item"], "lich_crown");
+    let counters = r#"{"crypt_rar":{"lich_crown":1},"crypt_rare":{"lich_crown":0,"lich_crwn":7}}"#;
+    assert_eq!(response["pity"], serde_json::from_str::<serde_json::Value>(counters).unwrap());
     let unknown = serde_json::json!([
         {"table": "crypt_rar", "entry": "lich_crown", "hint": "did you mean `crypt_rare`?"},
         {"table": "crypt_rare", "entry": "lich_crwn", "hint": "did you mean `lich_crown`?"},
     ]);
-    assert_eq!(answer["unknown_pity"], unknown);
-    let text = cairn().run(&[&["roll"][..], &of].concat()).stderr;
+    assert_eq!(response["unknown_pity"], unknown);
+    let text = cairn().run(&[&["roll"][..], &args].concat()).stderr;
     assert!(
         text.contains("warning: there is no pity counter crypt_rar.lich_crown")
             && text.contains("hint: did"),
         "{text}"
     );
-    // What could never come back is refused, whoever knows it; the list is short however much is
-    // unknown.
+    // Out-of-range values are rejected even for unknown counters. The list of unknown counters is capped.
     let over = r#"{"gone":{"x":1000001}}"#;
     fails(&["roll", "crypt_rare", "--rules", &rules, "--pity", over], 2, &["`gone.x`", "1000000"]);
     let many: Vec<String> = (0..100).map(|at| format!("\"t{at}\":{{\"x\":1}}")).collect();
     let many = format!("{{{}}}", many.join(","));
-    let answer = cairn()
+    let response = cairn()
         .run(&["roll", "crypt_rare", "--rules", &rules, "--pity", &many, "-o", "json"])
         .json();
-    assert_eq!(answer["unknown_pity"].as_array().unwrap().len(), 16);
-    assert_eq!(answer["pity"].as_object().unwrap().len(), 101);
+    assert_eq!(response["unknown_pity"].as_array().unwrap().len(), 16);
+    assert_eq!(response["pity"].as_object().unwrap().len(), 101);
 }
 
 #[test]
@@ -404,7 +403,7 @@ fn keys_are_private_and_never_overwritten() {
 }
 
 #[test]
-fn an_agent_without_its_settings_names_them_and_binds_nothing() {
+fn agent_reports_missing_settings_before_binding() {
     let folder = Folder::new(&[]);
     let keys = folder.path().join("keys").display().to_string();
     cairn().ok(&["keys", "new", &keys]);
@@ -413,14 +412,14 @@ fn an_agent_without_its_settings_names_them_and_binds_nothing() {
     fails(&["agent", "--state", &state], 2, &["--trust", "CAIRN_TRUST"]);
     fails(&["agent", "--state", &state, "--trust", &keys], 2, &["--channel"]);
     let base = ["agent", "--state", &state, "--trust", &keys, "--channel", "hunt/prod"];
-    let refused = |more: &[&str], says: &[&str]| fails(&[&base, more].concat(), 2, says);
-    refused(&[], &["--etcd", "--embedded"]);
-    refused(&["--etcd", "ftp://x"], &["ftp://x"]);
-    // With the cluster's secret it would listen there.
+    let rejects = |extra: &[&str], expected: &[&str]| fails(&[&base, extra].concat(), 2, expected);
+    rejects(&[], &["--etcd", "--embedded"]);
+    rejects(&["--etcd", "ftp://x"], &["ftp://x"]);
+    // Non-loopback addresses are only rejected without the cluster secret.
     let _ = std::fs::remove_file(folder.path().join("keys/cluster.key"));
-    refused(&["--embedded", "--api", "0.0.0.0:0"], &["--api", "loopback"]);
-    refused(&["--embedded", "--gossip", "192.0.2.1:0"], &["--gossip", "loopback"]);
-    refused(&["--embedded", "--etcd", "http://127.0.0.1:1"], &["--etcd", "--embedded"]);
+    rejects(&["--embedded", "--api", "0.0.0.0:0"], &["--api", "loopback"]);
+    rejects(&["--embedded", "--gossip", "192.0.2.1:0"], &["--gossip", "loopback"]);
+    rejects(&["--embedded", "--etcd", "http://127.0.0.1:1"], &["--etcd", "--embedded"]);
     let agent = cairn().env("CAIRN_ETCD_USER", "cairn").env("CAIRN_ETCD_PASSWORD", "").args(&base);
     agent.fails(2, "--etcd http://127.0.0.1:1", &["CAIRN_ETCD_PASSWORD"]);
     assert!(!Path::new(&state).exists(), "nothing was written");
@@ -442,29 +441,29 @@ fn check_prints_warnings_and_fails_for_them_only_when_they_are_denied() {
 }
 
 #[test]
-fn check_shows_what_rules_cost_and_refuses_what_is_over_budget() {
+fn check_reports_rule_costs_and_enforces_the_budget() {
     let output = cairn().run(&["check", HUNT, "--cost"]).ok();
     for part in ["bytes per player", "FRAGMENT / RULE", "INSTRUCTIONS"] {
         assert!(output.stdout.contains(part), "{}", output.stdout);
     }
-    // The lines below a fragment add up to it.
+    // A fragment's cost is the sum of the rows below it.
     let rules = b"ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\ntrigger \"kill\" { fields = { level = int(1, 9) } }\nloot_table \"l\" {\n  entry \"a\" { weight = 1 }\n  entry \"b\" {\n    weight = 1\n    when   = trigger.level > 3\n  }\n}\nrule \"drop\" {\n  on = kill\n  when = trigger.level > 5\n  emit \"a\" { table = l }\n}\n";
     let folder = Folder::new(&[("a.rules.hcl", rules)]);
-    let told = cairn().run(&["check", &folder.arg(), "--cost"]).stdout;
+    let stdout = cairn().run(&["check", &folder.arg(), "--cost"]).stdout;
     let operations = |row: &str| -> u64 {
-        let line = told.lines().find(|line| line.trim_start().starts_with(row)).unwrap();
+        let line = stdout.lines().find(|line| line.trim_start().starts_with(row)).unwrap();
         let rest = line.trim_start().trim_start_matches(row);
         rest.split_whitespace().next().unwrap().parse().unwrap()
     };
     let parts = operations("drop") + operations("conditions of loot entries");
-    assert_eq!(operations("a/kill"), parts, "{told}");
+    assert_eq!(operations("a/kill"), parts, "{stdout}");
     let rules = b"ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n  budget {\n    fragment_operations = 3\n  }\n}\ntrigger \"kill\" { fields = {} }\nrule \"dear\" {\n  on = kill\n  when = pick(6) + pick(6) > 7\n  emit \"a\" {}\n}\n";
     let folder = Folder::new(&[("a.rules.hcl", rules)]);
     fails(&["check", &folder.arg()], 3, &["C1001", "budget 3", "operations"]);
 }
 
 #[test]
-fn an_imported_file_is_part_of_the_rule_set_wherever_both_folders_stand() {
+fn imports_resolve_relative_to_the_rule_directory() {
     let main = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\nimport \"../shared/kill.rules.hcl\" {}\nrule \"a\" {\n  on = kill\n  emit \"a\" {}\n}\n";
     let shared =
         "trigger \"kill\" { fields = {} }\nrule \"b\" {\n  on = kill\n  emit \"b\" {}\n}\n";

@@ -1,5 +1,4 @@
-//! `cairn codegen` on the example: what it writes is what a compiler takes without a warning, and
-//! a file that is out of date is found.
+//! Tests of `cairn codegen`: the output compiles without warnings, and `--check` detects stale files.
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::files::copy;
@@ -25,7 +24,7 @@ fn generated_rust_compiles_without_a_warning() {
 }
 
 #[test]
-fn every_language_names_the_schema_and_a_stale_file_is_found() {
+fn every_language_includes_the_schema_and_detects_stale_output() {
     let home = tempfile::tempdir().unwrap();
     for lang in ["rust", "ts", "go", "csharp", "cpp", "java"] {
         let file = home.path().join(lang);

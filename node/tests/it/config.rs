@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::cairn;
 
-/// A file with settings, and a trust directory that they may name.
+/// Creates a settings file and a trust directory, whose path replaces `KEYS` in `settings`.
 fn home(settings: &str) -> (tempfile::TempDir, String) {
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys").display().to_string();
@@ -27,7 +27,7 @@ const GOOD: &str = "state = \"/nowhere/state\"\ntrust = \"KEYS\"\n\n# Two games.
                     name = \"file\"\nzone = \"file\"\nshard = \"file\"\n";
 
 #[test]
-fn a_flag_wins_over_a_variable_over_the_file_over_the_default() {
+fn precedence_is_flag_then_variable_then_file_then_default() {
     let (_home, file) = home(GOOD);
     let args = ["config", "-o", "json", "--shard", "flag"];
     let cli = cairn().env("CAIRN_CONFIG", &file).env("CAIRN_SHARD", "v").env("CAIRN_ZONE", "v");
@@ -54,7 +54,7 @@ fn a_flag_wins_over_a_variable_over_the_file_over_the_default() {
 }
 
 #[test]
-fn of_two_that_exclude_each_other_the_nearer_one_counts() {
+fn precedence_resolves_mutually_exclusive_settings() {
     let (home, file) = home(GOOD);
     let etcd = ["config", "--config", &file, "--etcd", "nonsense"];
     assert!(cairn().run(&etcd).text().contains("http(s)://host:port"), "the flag is read");
@@ -63,28 +63,28 @@ fn of_two_that_exclude_each_other_the_nearer_one_counts() {
     let both = cairn().run(&["config", "--config", &file]).exits(2);
     assert!(both.text().contains("embedded and etcd_endpoints are mutually exclusive"), "{both:?}");
 
-    let word = home.path().join("password");
-    fs::write(&word, "secret-of-the-file\n").unwrap();
+    let password = home.path().join("password");
+    fs::write(&password, "secret-of-the-file\n").unwrap();
     let args = ["config", "-o", "json", "--config", &file, "--etcd", "http://e:1"];
     let user = cairn().env("CAIRN_ETCD_USER", "u");
     let with_password = user.env("CAIRN_ETCD_PASSWORD", "secret-of-the-variable");
     let masked = with_password.run(&args).ok();
     assert!(!masked.text().contains("secret-of"), "{masked:?}");
-    let word = word.display().to_string();
-    user.ok(&[&args[..], &["--etcd-password-file", &word]].concat());
-    let gone = with_password.run(&[&args[..], &["--etcd-password-file", "/nowhere"]].concat());
-    assert!(gone.text().contains("CAIRN_ETCD_PASSWORD_FILE: /nowhere"), "{gone:?}");
+    let password = password.display().to_string();
+    user.ok(&[&args[..], &["--etcd-password-file", &password]].concat());
+    let missing = with_password.run(&[&args[..], &["--etcd-password-file", "/nowhere"]].concat());
+    assert!(missing.text().contains("CAIRN_ETCD_PASSWORD_FILE: /nowhere"), "{missing:?}");
 }
 
 #[test]
-fn a_mistake_names_its_line_the_same_way_to_the_agent() {
+fn config_and_agent_report_the_same_error_and_line() {
     let check = |settings: &str, line: usize, reason: &str, hint: &str| {
         let (_home, file) = home(settings);
-        let said = cairn().run(&["config", "--config", &file]).exits(2).text();
-        assert!(said.contains(&format!("{file}:{line}: ")), "{said}");
-        assert!(said.contains(reason) && said.contains(hint), "{said}");
+        let text = cairn().run(&["config", "--config", &file]).exits(2).text();
+        assert!(text.contains(&format!("{file}:{line}: ")), "{text}");
+        assert!(text.contains(reason) && text.contains(hint), "{text}");
         let agent = cairn().run(&["agent", "--config", &file]);
-        assert_eq!((agent.code(), agent.text()), (Some(2), said));
+        assert_eq!((agent.code(), agent.text()), (Some(2), text));
     };
     check("\nchanels = [\"a/b\"]", 2, "no setting `chanels`", "did you mean `channels`?");
     check("state = true", 1, "`state` is of type boolean", "a quoted string");
@@ -98,27 +98,27 @@ fn a_mistake_names_its_line_the_same_way_to_the_agent() {
 }
 
 #[test]
-fn a_certificate_and_its_key_count_together_wherever_they_stand() {
+fn certificate_and_key_are_required_together_across_sources() {
     let api = "api_cert = \"/c/api.crt\"\n";
     let tls = "tls_cert = \"/c/a.crt\"\ntls_key = \"/c/a.key\"\ntls_ca = \"/c/ca.crt\"\n";
-    let (_home, whole) =
+    let (_home, complete) =
         home(&format!("{GOOD}{api}api_key = \"/c/api.key\"\n{tls}tls_names = [\"*.a.example\"]\n"));
-    cairn().ok(&["config", "--config", &whole]);
+    cairn().ok(&["config", "--config", &complete]);
 
-    for (settings, lacks) in
+    for (settings, missing) in
         [(api, "--api-key (CAIRN_API_KEY)"), (tls, "--tls-names (CAIRN_TLS_NAMES)")]
     {
-        let (_home, half) = home(&format!("{GOOD}{settings}"));
-        let output = cairn().run(&["config", "--config", &half]).exits(2);
-        assert!(output.text().contains(&format!("{lacks} is missing")), "{}", output.text());
+        let (_home, partial) = home(&format!("{GOOD}{settings}"));
+        let output = cairn().run(&["config", "--config", &partial]).exits(2);
+        assert!(output.text().contains(&format!("{missing} is missing")), "{}", output.text());
     }
-    // One half from the file, the other from a variable.
-    let (_home, half) = home(&format!("{GOOD}{api}"));
-    cairn().env("CAIRN_API_KEY", "/c/api.key").ok(&["config", "--config", &half]);
+    // The certificate comes from the file and the key from a variable.
+    let (_home, partial) = home(&format!("{GOOD}{api}"));
+    cairn().env("CAIRN_API_KEY", "/c/api.key").ok(&["config", "--config", &partial]);
 }
 
 #[test]
-fn a_controllers_key_that_others_can_read_stops_no_agent() {
+fn world_readable_controller_key_is_only_a_warning() {
     use std::os::unix::fs::PermissionsExt as _;
     let (home, file) = home(GOOD);
     let key = home.path().join("keys/controller.key");

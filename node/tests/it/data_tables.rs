@@ -120,7 +120,7 @@ fn digest(name: &str, bytes: &[u8]) -> String {
 }
 
 #[test]
-fn six_spellings_of_one_sheet_give_one_digest() {
+fn all_six_formats_give_the_same_digest() {
     let digests = SOURCES.map(|(name, bytes)| (name, digest(name, bytes)));
     assert!(digests.iter().all(|(_, digest)| *digest == digests[0].1), "{digests:#?}");
     let edited = CSV.replace("0,125", "0,125001");
@@ -128,20 +128,20 @@ fn six_spellings_of_one_sheet_give_one_digest() {
 }
 
 /// Runs `init --table` for a new rule set beside the source, checks it, and returns the rule file.
-fn proposal(name: &str, bytes: &[u8]) -> String {
+fn scaffold(name: &str, bytes: &[u8]) -> String {
     let folder = folder_with(name, bytes);
-    let at = folder.path();
-    cairn().dir(at).ok(&["init", "armory", "--table", name]);
+    let dir = folder.path();
+    cairn().dir(dir).ok(&["init", "armory", "--table", name]);
     for command in [&["check", "armory"][..], &["fmt", "--check", "armory"]] {
-        cairn().dir(at).ok(command);
+        cairn().dir(dir).ok(command);
     }
-    fs::read_to_string(at.join("armory/weapons.rules.hcl")).unwrap()
+    fs::read_to_string(dir.join("armory/weapons.rules.hcl")).unwrap()
 }
 
 #[test]
-fn the_proposal_for_every_format_compiles_with_the_narrowest_types() {
+fn init_table_infers_the_narrowest_types_for_every_format() {
     for (name, bytes) in SOURCES {
-        let text = proposal(name, bytes);
+        let text = scaffold(name, bytes);
         let words: Vec<&str> = text.split_whitespace().collect();
         let text = words.join(" ");
         for expected in [
@@ -160,11 +160,11 @@ fn the_proposal_for_every_format_compiles_with_the_narrowest_types() {
 }
 
 #[test]
-fn the_proposal_compiles_for_awkward_headings_and_names_its_doubts() {
+fn init_table_handles_awkward_headings_and_notes_ambiguities() {
     let csv = "ID,名前,説明,for,${x},\"a\n\"\"b\",hp,hp,code,price,empty\n\
                1,a,x,x,x,x,1,1,007,5,\n\
                1,b,x,x,x,x,1,1,008,\"1,500\",\n";
-    let text = proposal("weapons.csv", csv.as_bytes());
+    let text = scaffold("weapons.csv", csv.as_bytes());
     for expected in [
         "`hp` is left out: its heading is repeated",
         "`ID` is not the key",
@@ -178,20 +178,20 @@ fn the_proposal_compiles_for_awkward_headings_and_names_its_doubts() {
 #[test]
 fn init_adds_a_table_to_a_rule_set_and_overwrites_nothing() {
     let folder = folder_with("Level Curve.csv", b"level,xp\n1,0\n2,100\n");
-    let at = folder.path();
-    cairn().dir(at).ok("init game");
+    let dir = folder.path();
+    cairn().dir(dir).ok("init game");
     let init = ["init", "game", "--table", "Level Curve.csv", "-o", "json"];
-    let written = cairn().dir(at).run(&init).json();
-    assert_eq!(written["files"], json!(["level_curve.rules.hcl"]));
-    cairn().dir(at).ok("check game");
-    cairn().dir(at).exits(7, &init);
+    let report = cairn().dir(dir).run(&init).json();
+    assert_eq!(report["files"], json!(["level_curve.rules.hcl"]));
+    cairn().dir(dir).ok("check game");
+    cairn().dir(dir).exits(7, &init);
 
     for (csv, cause) in
         [("a,b\n1,x\n1,x\n", "no column can be the key"), ("a,b\nx,1,500\n", "3 fields")]
     {
-        fs::write(at.join("bad.csv"), csv).unwrap();
-        let err = cairn().dir(at).stderr(3, "init other --table bad.csv");
+        fs::write(dir.join("bad.csv"), csv).unwrap();
+        let err = cairn().dir(dir).stderr(3, "init other --table bad.csv");
         assert!(err.contains(cause), "{err}");
-        assert!(!at.join("other").exists());
+        assert!(!dir.join("other").exists());
     }
 }

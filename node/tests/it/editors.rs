@@ -1,8 +1,8 @@
-//! What editors get, tried with what editors are made of: VS Code's client library drives
-//! `cairn lsp`, and VS Code's highlighting engine colours rule files with our grammar.
+//! Editor integration tests: VS Code's client library drives `cairn lsp`, and its highlighting engine
+//! tokenizes rule files with the TextMate grammar.
 //!
-//! Both come from npm, pinned by `editors/package-lock.json`, into `target/tools`. A machine
-//! without `node` and `npm` fails these tests and says what is missing; nothing is skipped.
+//! Both are installed from npm into `target/tools`, pinned by `editors/package-lock.json`. Without `node` and
+//! `npm` the tests fail with an explanation rather than being skipped.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::{CAIRN, EXAMPLE};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-/// The scripts, and what `npm ci` installs beside them.
+/// The test scripts and their npm manifests.
 const FILES: [(&str, &str); 4] = [
     ("package.json", include_str!("editors/package.json")),
     ("package-lock.json", include_str!("editors/package-lock.json")),
@@ -23,19 +23,19 @@ const FILES: [(&str, &str); 4] = [
     ("grammar.mjs", include_str!("editors/grammar.mjs")),
 ];
 
-/// Runs a program to its end without input; its stdout, or a panic with all that it said.
+/// Runs a command with no stdin and returns its stdout. Panics with the full output on failure.
 fn run(command: &mut Command) -> String {
-    let shown = format!("{command:?}");
+    let line = format!("{command:?}");
     let out = command.stdin(Stdio::null()).output().unwrap_or_else(|error| {
         panic!(
-            "cannot run {shown}: {error}\nthis test needs Node.js 18 or later with npm on PATH \
+            "cannot run {line}: {error}\nthis test needs Node.js 18 or later with npm on PATH \
              (Debian: apt-get install nodejs npm)"
         )
     });
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     assert!(
         out.status.success(),
-        "{shown}: {}\n{}\n{}",
+        "{line}: {}\n{}\n{}",
         out.status,
         text(&out.stdout),
         text(&out.stderr)
@@ -43,29 +43,29 @@ fn run(command: &mut Command) -> String {
     text(&out.stdout)
 }
 
-/// A folder below `target/tools` with the scripts and their packages. Made once for each content
-/// of the files: installed aside and moved into place, so that two tests at once do no harm.
+/// Returns a directory under `target/tools` with the scripts and their packages, cached by content. It is
+/// installed in a staging directory and renamed, so concurrent tests are safe.
 fn tools() -> PathBuf {
     let parts: Vec<&[u8]> = FILES.iter().map(|(_, text)| text.as_bytes()).collect();
     let digest = cairn_merkle::Digest::derive("cairn 2026 editor tests v1", &parts).to_string();
     let target = Path::new(CAIRN).ancestors().nth(2).expect("target");
-    let place = target.join("tools").join(format!("editors-{}", &digest[..16]));
-    if place.is_dir() {
-        return place;
+    let dir = target.join("tools").join(format!("editors-{}", &digest[..16]));
+    if dir.is_dir() {
+        return dir;
     }
     let tools = target.join("tools");
     std::fs::create_dir_all(&tools).expect("target/tools");
-    // Removed when another test was faster: its own name keeps threads of one process apart, too.
-    let aside = tempfile::tempdir_in(&tools).expect("a folder in target/tools");
+    // The name is unique across threads too. The directory is removed if another test wins the race.
+    let staging = tempfile::tempdir_in(&tools).expect("a folder in target/tools");
     for (name, text) in FILES {
-        std::fs::write(aside.path().join(name), text).expect("a script");
+        std::fs::write(staging.path().join(name), text).expect("a script");
     }
     let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-    run(Command::new("npm").args(install).current_dir(aside.path()));
-    if std::fs::rename(aside.path(), &place).is_err() {
-        assert!(place.is_dir(), "cannot move the packages to {}", place.display());
+    run(Command::new("npm").args(install).current_dir(staging.path()));
+    if std::fs::rename(staging.path(), &dir).is_err() {
+        assert!(dir.is_dir(), "cannot move the packages to {}", dir.display());
     }
-    place
+    dir
 }
 
 fn rule_files(folder: &Path, found: &mut Vec<PathBuf>) {
@@ -81,7 +81,7 @@ fn rule_files(folder: &Path, found: &mut Vec<PathBuf>) {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn the_client_of_an_editor_is_served() {
+fn vscode_client_completes_an_lsp_session() {
     let folder = tempfile::tempdir().unwrap();
     let rules = folder.path().join("rüles with a blank");
     copy(EXAMPLE, &rules);
@@ -90,8 +90,8 @@ fn the_client_of_an_editor_is_served() {
     assert!(steps.trim_end().ends_with("shutdown and exit"), "{steps}");
 }
 
-/// Line, text and innermost scope of every token.
-fn colour(files: &[PathBuf]) -> Vec<(String, u64, String, String)> {
+/// Returns the file, line, text and innermost scope of every token.
+fn tokenize(files: &[PathBuf]) -> Vec<(String, u64, String, String)> {
     let grammar = Path::new(ROOT).join("editors/cairn.tmLanguage.json");
     let script = tools().join("grammar.mjs");
     let out = run(Command::new("node").arg(script).arg(grammar).args(files));
@@ -100,11 +100,11 @@ fn colour(files: &[PathBuf]) -> Vec<(String, u64, String, String)> {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn the_grammar_leaves_nothing_of_the_examples_without_a_colour() {
+fn grammar_highlights_every_token_of_the_examples() {
     let mut files = Vec::new();
     rule_files(&Path::new(ROOT).join("examples"), &mut files);
     assert!(files.len() > 10, "{files:?}");
-    let tokens = colour(&files);
+    let tokens = tokenize(&files);
     assert!(tokens.len() > 10_000, "{}", tokens.len());
     for (file, line, text, scope) in tokens {
         let coloured = scope != "source.cairn" && !scope.starts_with("invalid");
@@ -114,9 +114,9 @@ fn the_grammar_leaves_nothing_of_the_examples_without_a_colour() {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn the_grammar_knows_every_word_of_the_language() {
+fn grammar_covers_every_keyword() {
     let words = vocabulary();
-    // Each word where it belongs, and the scope it must have there.
+    // Keywords, a template that uses them at `@`, and the expected scope.
     let rows = [
         (&words.blocks, "@ \"x\" {\n}\n", "keyword.other.block.cairn"),
         (&words.attributes, "rule \"x\" {\n  @ = 1\n}\n", "support.type.property-name.cairn"),
@@ -130,36 +130,37 @@ fn the_grammar_knows_every_word_of_the_language() {
     for (number, (words, template, scope)) in rows.into_iter().enumerate() {
         assert!(!words.is_empty());
         let line =
-            1 + template.lines().position(|line| line.contains('@')).expect("the word") as u64;
+            1 + template.lines().position(|line| line.contains('@')).expect("a placeholder") as u64;
         for word in words.iter() {
             let path = dir.path().join(format!("{number}_{word}.rules.hcl"));
             std::fs::write(&path, template.replace('@', word)).unwrap();
             expected.push((path, line, (*word).to_owned(), scope));
-            // A word with a tail is another word.
+            // A keyword with a suffix is an ordinary identifier.
             let path = dir.path().join(format!("{number}_{word}x.rules.hcl"));
             std::fs::write(&path, template.replace('@', &format!("{word}_x"))).unwrap();
             expected.push((path, line, format!("{word}_x"), ""));
         }
     }
     let files: Vec<PathBuf> = expected.iter().map(|(path, ..)| path.clone()).collect();
-    let tokens = colour(&files);
+    let tokens = tokenize(&files);
     for (path, line, word, scope) in expected {
         let path = path.to_str().unwrap();
-        // A reference that begins with another word is one token with what follows.
-        let is = |text: &str| text == word || (scope.is_empty() && text.starts_with(&word));
+        // A reference whose root is not a keyword is a single token.
+        let is_match = |text: &str| text == word || (scope.is_empty() && text.starts_with(&word));
         let found =
-            tokens.iter().find(|(file, at, text, _)| file == path && *at == line && is(text));
-        let (_, _, _, found) = found.unwrap_or_else(|| panic!("`{word}` is torn: {path}"));
+            tokens.iter().find(|(file, at, text, _)| file == path && *at == line && is_match(text));
+        let (_, _, _, found) =
+            found.unwrap_or_else(|| panic!("`{word}` is split across tokens: {path}"));
         if scope.is_empty() {
-            let special = rows_scopes().contains(&found.as_str());
-            assert!(!special, "`{word}` is no word of the language, and is {found}");
+            let special = keyword_scopes().contains(&found.as_str());
+            assert!(!special, "`{word}` is not a keyword, but has the scope {found}");
         } else {
             assert_eq!(found, scope, "`{word}`: add it to editors/cairn.tmLanguage.json");
         }
     }
 }
 
-fn rows_scopes() -> [&'static str; 6] {
+fn keyword_scopes() -> [&'static str; 6] {
     [
         "keyword.other.block.cairn",
         "support.type.property-name.cairn",
@@ -172,12 +173,12 @@ fn rows_scopes() -> [&'static str; 6] {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn the_colours_of_a_rule() {
+fn grammar_tokenizes_a_sample_rule() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.rules.hcl");
     let text = "rule \"drop\" { # why\n  when = trigger.zone == \"cr\\u00e9\\q\" && chance(0.5)\n  emit \"x\" { n = -veteran }\n}\nrul \"y\" {\n}\n";
     std::fs::write(&path, text).unwrap();
-    let found: Vec<String> = colour(&[path])
+    let found: Vec<String> = tokenize(&[path])
         .into_iter()
         .map(|(_, line, text, scope)| format!("{line} {text} {}", scope.trim_end_matches(".cairn")))
         .collect();

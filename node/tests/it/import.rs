@@ -1,4 +1,4 @@
-//! `cairn import` through the real binary: the examples of `docs/import.md`, then what players get.
+//! Tests of `cairn import`: runs the examples of `docs/import.md` and checks the resulting drops.
 
 use std::fs;
 use std::io::Write as _;
@@ -28,31 +28,32 @@ fn crypt() -> tempfile::TempDir {
     folder
 }
 
-/// What `check` and `fmt --check` say of a folder that was written.
-fn accepted(folder: &Path, rules: &str) {
+/// Asserts that the imported rules pass `check` and `fmt --check`.
+fn assert_clean(folder: &Path, rules: &str) {
     cairn().dir(folder).ok(&["check", rules, "--deny-warnings"]);
     cairn().dir(folder).ok(&["fmt", "--check", rules]);
 }
 
 #[test]
-fn a_loot_table_is_written_checked_formatted_and_rolls_with_its_odds() {
+fn imported_loot_table_is_valid_and_keeps_its_odds() {
     let folder = crypt();
-    let at = folder.path();
-    // A recipe of the same pack is none of our business.
-    fs::create_dir_all(at.join("data/hunt/recipe")).unwrap();
-    fs::write(at.join("data/hunt/recipe/bread.json"), "not even JSON").unwrap();
+    let dir = folder.path();
+    // Recipes in the same data pack are ignored.
+    fs::create_dir_all(dir.join("data/hunt/recipe")).unwrap();
+    fs::write(dir.join("data/hunt/recipe/bread.json"), "not even JSON").unwrap();
     let import = ["import", "minecraft", "data", "--out", "rules"];
-    let Output { stdout: out, stderr: err, .. } = cairn().dir(at).run(&import).ok();
+    let Output { stdout: out, stderr: err, .. } = cairn().dir(dir).run(&import).ok();
     assert_eq!(out, "rules/hunt_crypt.rules.hcl\nrules/ruleset.rules.hcl\n", "{err}");
     assert!(err.starts_with(include_str!("../../../examples/import/left-out.txt")), "{err}");
-    let written = fs::read_to_string(at.join("rules/hunt_crypt.rules.hcl")).unwrap();
+    let written = fs::read_to_string(dir.join("rules/hunt_crypt.rules.hcl")).unwrap();
     assert_eq!(written, include_str!("../../../examples/import/hunt_crypt.rules.hcl"));
-    accepted(at, "rules");
-    let mode = fs::metadata(at.join("rules/hunt_crypt.rules.hcl")).unwrap().permissions().mode();
+    assert_clean(dir, "rules");
+    let mode = fs::metadata(dir.join("rules/hunt_crypt.rules.hcl")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o644);
 
-    // Of 1,000 entries the standard deviation is at most 16; the seed is fixed, the bounds are five.
-    let rolled = cairn().dir(at).json("roll hunt_crypt_1 --rules rules --seed 7 --count 1000");
+    // The standard deviation over 1,000 draws is at most 16. The seed is fixed and the tolerance is five
+    // sigma.
+    let rolled = cairn().dir(dir).json("roll hunt_crypt_1 --rules rules --seed 7 --count 1000");
     let rows = rolled["loot"].as_array().unwrap();
     let share = |item: &str| {
         rows.iter().filter(|row| row["item"] == item).count() as f64 / rows.len() as f64
@@ -65,15 +66,15 @@ fn a_loot_table_is_written_checked_formatted_and_rolls_with_its_odds() {
 }
 
 #[test]
-fn files_are_never_replaced_unasked_and_appear_all_or_none() {
+fn import_is_all_or_nothing_and_overwrites_only_with_force() {
     let folder = crypt();
-    let at = folder.path();
-    fs::create_dir(at.join("rules")).unwrap();
-    fs::write(at.join("rules/ruleset.rules.hcl"), "mine").unwrap();
+    let dir = folder.path();
+    fs::create_dir(dir.join("rules")).unwrap();
+    fs::write(dir.join("rules/ruleset.rules.hcl"), "mine").unwrap();
     let import = ["import", "minecraft", "data", "--out", "rules"];
-    cairn().dir(at).fails(7, &import, &["ruleset.rules.hcl exists already", "--force"]);
+    cairn().dir(dir).fails(7, &import, &["ruleset.rules.hcl exists already", "--force"]);
     let names = || -> Vec<String> {
-        let mut names: Vec<String> = fs::read_dir(at.join("rules"))
+        let mut names: Vec<String> = fs::read_dir(dir.join("rules"))
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
@@ -81,41 +82,41 @@ fn files_are_never_replaced_unasked_and_appear_all_or_none() {
         names
     };
     assert_eq!(names(), ["ruleset.rules.hcl"]);
-    assert_eq!(fs::read_to_string(at.join("rules/ruleset.rules.hcl")).unwrap(), "mine");
-    cairn().dir(at).ok(&[&import[..], &["--force"]].concat());
+    assert_eq!(fs::read_to_string(dir.join("rules/ruleset.rules.hcl")).unwrap(), "mine");
+    cairn().dir(dir).ok(&[&import[..], &["--force"]].concat());
     assert_eq!(names(), ["hunt_crypt.rules.hcl", "ruleset.rules.hcl"]);
-    accepted(at, "rules");
+    assert_clean(dir, "rules");
 }
 
 #[test]
 fn strict_writes_nothing_and_json_lists_everything() {
     let folder = crypt();
-    let at = folder.path();
+    let dir = folder.path();
     let Output { stdout: out, stderr: err, .. } =
-        cairn().dir(at).run("import minecraft data --out rules --strict").exits(3);
+        cairn().dir(dir).run("import minecraft data --out rules --strict").exits(3);
     assert_eq!(out, "", "{err}");
-    assert!(err.contains("--strict writes nothing") && !at.join("rules").exists(), "{err}");
+    assert!(err.contains("--strict writes nothing") && !dir.join("rules").exists(), "{err}");
     let Output { stdout: out, stderr: err, .. } =
-        cairn().dir(at).run("import minecraft data --all -o json").ok();
+        cairn().dir(dir).run("import minecraft data --all -o json").ok();
     assert_eq!(err, "");
     let document: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(document["written"], false);
     assert_eq!(document["table_count"], 4);
     let items = document["items"].as_array().unwrap();
-    let of = |pointer: &str| items.iter().find(|item| item["pointer"] == pointer).unwrap();
-    let quality = of("/pools/0/entries/1/quality");
+    let item_at = |pointer: &str| items.iter().find(|item| item["pointer"] == pointer).unwrap();
+    let quality = item_at("/pools/0/entries/1/quality");
     assert_eq!(
         (&quality["fate"], &quality["effect"], &quality["line"], &quality["column"]),
         (&"left_out".into(), &"odds".into(), &22.into(), &22.into())
     );
-    assert_eq!(of("/pools/1/conditions/1/chance")["fate"], "carried");
-    let document = cairn().dir(at).run("import minecraft data -o json").json();
+    assert_eq!(item_at("/pools/1/conditions/1/chance")["fate"], "carried");
+    let document = cairn().dir(dir).run("import minecraft data -o json").json();
     let items = document["items"].as_array().unwrap();
     assert!(items.iter().all(|item| item["fate"] != "carried"), "{items:?}");
-    assert!(!at.join("rules").exists());
+    assert!(!dir.join("rules").exists());
 }
 
-/// Writes an archive of texts.
+/// Writes a zip archive of text files.
 fn pack(path: &Path, files: &[(&str, &str)]) {
     let mut archive = ZipWriter::new(fs::File::create(path).unwrap());
     for (name, text) in files {
@@ -126,9 +127,9 @@ fn pack(path: &Path, files: &[(&str, &str)]) {
 }
 
 #[test]
-fn an_archive_is_read_like_its_folder_into_rules_that_are_there() {
+fn archive_imports_like_a_directory_and_extends_existing_rules() {
     let folder = crypt();
-    let at = folder.path();
+    let dir = folder.path();
     let table = CRYPT;
     let other = r#"{"type": "chest", "pools": []}"#;
     let files = [
@@ -138,11 +139,11 @@ fn an_archive_is_read_like_its_folder_into_rules_that_are_there() {
         ("data/hunt/loot_table/crypt.json", table),
         ("overlay_48/data/hunt/loot_table/crypt.json", other),
     ];
-    pack(&at.join("hunt.zip"), &files);
-    pack(&at.join("hunt.jar"), &files);
+    pack(&dir.join("hunt.zip"), &files);
+    pack(&dir.join("hunt.jar"), &files);
     let rules = |from: &str, out: &str| {
-        let err = cairn().dir(at).stderr(0, &["import", "minecraft", from, "--out", out]);
-        let text = fs::read_to_string(at.join(out).join("hunt_crypt.rules.hcl")).unwrap();
+        let err = cairn().dir(dir).stderr(0, &["import", "minecraft", from, "--out", out]);
+        let text = fs::read_to_string(dir.join(out).join("hunt_crypt.rules.hcl")).unwrap();
         (text.lines().skip(1).map(str::to_owned).collect::<Vec<_>>(), err)
     };
     let (expected, _) = rules("data", "folder");
@@ -152,27 +153,27 @@ fn an_archive_is_read_like_its_folder_into_rules_that_are_there() {
         assert!(err.contains("not read: hunt.") && err.contains("overlay_48"), "{err}");
     }
 
-    // A second pack joins the rules of the first.
+    // A second pack is added to the existing rule set.
     let vault = table.replace("diamond", "emerald");
-    pack(&at.join("more.zip"), &[("data/more/loot_table/vault.json", &vault)]);
+    pack(&dir.join("more.zip"), &[("data/more/loot_table/vault.json", &vault)]);
     let more = ["import", "minecraft", "more.zip", "--out", "folder"];
-    let out = cairn().dir(at).ok(&more);
+    let out = cairn().dir(dir).ok(&more);
     assert_eq!(out, "folder/more_vault.rules.hcl\n");
-    accepted(at, "folder");
-    cairn().dir(at).fails(
+    assert_clean(dir, "folder");
+    cairn().dir(dir).fails(
         7,
         &[&more[..], &["--ruleset", "other"]].concat(),
         &["`imported`, not `other`"],
     );
 
-    fs::write(at.join("cut.zip"), &fs::read(at.join("hunt.zip")).unwrap()[..200]).unwrap();
-    cairn().dir(at).fails(3, "import minecraft cut.zip", &["cut.zip: "]);
+    fs::write(dir.join("cut.zip"), &fs::read(dir.join("hunt.zip")).unwrap()[..200]).unwrap();
+    cairn().dir(dir).fails(3, "import minecraft cut.zip", &["cut.zip: "]);
 }
 
 #[test]
-fn values_are_read_in_the_formats_of_games() {
+fn values_import_from_every_config_format() {
     let folder = tempfile::tempdir().unwrap();
-    let at = folder.path();
+    let dir = folder.path();
     let files = [
         ("game.toml", "[loot]\ngold = 3\nrelic = 1\n"),
         ("game.properties", "# a chest\nloot.gold=3\nloot.relic=1\n"),
@@ -182,13 +183,13 @@ fn values_are_read_in_the_formats_of_games() {
     ];
     let mut first = None;
     for (name, text) in files {
-        fs::write(at.join(name), text).unwrap();
-        let mapping = cairn().dir(at).ok(&["import", "values", name, "--suggest"]);
-        fs::write(at.join("map.yaml"), mapping).unwrap();
+        fs::write(dir.join(name), text).unwrap();
+        let mapping = cairn().dir(dir).ok(&["import", "values", name, "--suggest"]);
+        fs::write(dir.join("map.yaml"), mapping).unwrap();
         let out = name.replace('.', "_");
         let import = ["import", "values", name, "--mapping", "map.yaml", "--out", &out, "--strict"];
-        cairn().dir(at).ok(&import);
-        let text = fs::read_to_string(at.join(out).join("loot.rules.hcl")).unwrap();
+        cairn().dir(dir).ok(&import);
+        let text = fs::read_to_string(dir.join(out).join("loot.rules.hcl")).unwrap();
         let rules = text.split_once('\n').unwrap().1.to_owned();
         assert!(rules.contains("entry \"gold\"  { weight = 3 }"), "{name}: {rules}");
         assert_eq!(*first.get_or_insert(rules.clone()), rules, "{name}");
@@ -196,14 +197,14 @@ fn values_are_read_in_the_formats_of_games() {
 }
 
 #[test]
-fn what_cannot_be_imported_says_why() {
+fn import_errors_name_the_cause() {
     let folder = crypt();
-    let at = folder.path();
-    fs::create_dir(at.join("empty")).unwrap();
-    fs::write(at.join("bad.json"), "{\n  \"pools\": [\n}").unwrap();
-    fs::write(at.join("latin.json"), b"\"\xe9\"").unwrap();
-    fs::write(at.join("large.json"), "é".repeat(600_000)).unwrap();
-    let cli = cairn().dir(at);
+    let dir = folder.path();
+    fs::create_dir(dir.join("empty")).unwrap();
+    fs::write(dir.join("bad.json"), "{\n  \"pools\": [\n}").unwrap();
+    fs::write(dir.join("latin.json"), b"\"\xe9\"").unwrap();
+    fs::write(dir.join("large.json"), "é".repeat(600_000)).unwrap();
+    let cli = cairn().dir(dir);
     cli.fails(3, "import minecraft bad.json", &["bad.json:3:1: expected a value, found `}`"]);
     cli.fails(3, "import minecraft latin.json", &["latin.json: byte 1 is not UTF-8"]);
     cli.fails(3, "import minecraft large.json", &["limit 1048576"]);
@@ -217,52 +218,52 @@ fn what_cannot_be_imported_says_why() {
 }
 
 #[test]
-fn values_are_written_as_the_document_says_and_a_mapping_is_suggested() {
+fn values_import_matches_the_docs_and_suggests_a_mapping() {
     let folder = tempfile::tempdir().unwrap();
-    let at = folder.path();
-    fs::write(at.join("game.yaml"), block("yaml game.yaml")).unwrap();
-    fs::write(at.join("map.yaml"), block("yaml map.yaml")).unwrap();
+    let dir = folder.path();
+    fs::write(dir.join("game.yaml"), block("yaml game.yaml")).unwrap();
+    fs::write(dir.join("map.yaml"), block("yaml map.yaml")).unwrap();
     let import = ["import", "values", "game.yaml", "--mapping", "map.yaml", "--out", "rules"];
-    let Output { stdout: out, stderr: err, .. } = cairn().dir(at).run(&import).ok();
+    let Output { stdout: out, stderr: err, .. } = cairn().dir(dir).run(&import).ok();
     assert_eq!(
         out,
         "rules/conditions.rules.hcl\nrules/loot.rules.hcl\nrules/params.rules.hcl\nrules/ruleset.rules.hcl\n"
     );
     assert!(err.contains("left out (nothing): game.yaml:8:8 /notes"), "{err}");
-    let written = fs::read_to_string(at.join("rules/params.rules.hcl")).unwrap();
+    let written = fs::read_to_string(dir.join("rules/params.rules.hcl")).unwrap();
     assert_eq!(written, block("text params.rules.hcl"));
-    cairn().dir(at).ok("check rules");
-    cairn().dir(at).ok("fmt --check rules");
-    cairn().dir(at).exits(7, &import);
+    cairn().dir(dir).ok("check rules");
+    cairn().dir(dir).ok("fmt --check rules");
+    cairn().dir(dir).exits(7, &import);
 
-    let suggested = cairn().dir(at).ok("import values game.yaml --suggest");
-    fs::write(at.join("first.yaml"), suggested).unwrap();
+    let suggested = cairn().dir(dir).ok("import values game.yaml --suggest");
+    fs::write(dir.join("first.yaml"), suggested).unwrap();
     let first = ["import", "values", "game.yaml", "--mapping", "first.yaml", "--out", "other"];
-    cairn().dir(at).ok(&first);
-    cairn().dir(at).ok("check other");
+    cairn().dir(dir).ok(&first);
+    cairn().dir(dir).ok("check other");
 
-    fs::write(at.join("bad.yaml"), "map: [{path: a}]\n").unwrap();
-    cairn().dir(at).fails(3, "import values game.yaml --mapping bad.yaml", &["bad.yaml:1:7"]);
-    cairn().dir(at).fails(2, "import values game.yaml", &["--mapping"]);
+    fs::write(dir.join("bad.yaml"), "map: [{path: a}]\n").unwrap();
+    cairn().dir(dir).fails(3, "import values game.yaml --mapping bad.yaml", &["bad.yaml:1:7"]);
+    cairn().dir(dir).fails(2, "import values game.yaml", &["--mapping"]);
 }
 
 #[test]
 fn links_are_followed_or_reported() {
     let folder = crypt();
-    let at = folder.path();
-    fs::create_dir(at.join("shared")).unwrap();
-    fs::write(at.join("shared/lich.json"), CRYPT).unwrap();
+    let dir = folder.path();
+    fs::create_dir(dir.join("shared")).unwrap();
+    fs::write(dir.join("shared/lich.json"), CRYPT).unwrap();
     for (link, target) in [
         ("bosses", "shared"),
         ("one.json", "shared/lich.json"),
         ("loop", "data"),
         ("broken", "gone"),
     ] {
-        std::os::unix::fs::symlink(at.join(target), at.join("data/hunt/loot_table").join(link))
+        std::os::unix::fs::symlink(dir.join(target), dir.join("data/hunt/loot_table").join(link))
             .unwrap();
     }
     let Output { stdout: out, stderr: err, .. } =
-        cairn().dir(at).run("import minecraft data --out rules").ok();
+        cairn().dir(dir).run("import minecraft data --out rules").ok();
     assert_eq!(out.lines().count(), 4, "{out}{err}");
     assert!(out.contains("hunt_bosses_lich") && out.contains("hunt_one"), "{out}");
     assert!(err.contains("left out (odds): data/hunt/loot_table/broken"), "{err}");
@@ -272,21 +273,21 @@ fn links_are_followed_or_reported() {
 #[test]
 fn hytale_lists_are_found_in_a_folder_or_an_archive() {
     let folder = tempfile::tempdir().unwrap();
-    let at = folder.path();
+    let dir = folder.path();
     let files = [
         ("Server/Drops/NPCs/Drop_Wolf.json", block("json Drop_Wolf.json")),
         ("manifest.json", "?"),
     ];
-    pack(&at.join("mod.zip"), &files);
-    fs::create_dir_all(at.join("mod/Server/Drops/NPCs")).unwrap();
+    pack(&dir.join("mod.zip"), &files);
+    fs::create_dir_all(dir.join("mod/Server/Drops/NPCs")).unwrap();
     for (name, text) in files {
-        fs::write(at.join("mod").join(name), text).unwrap();
+        fs::write(dir.join("mod").join(name), text).unwrap();
     }
     for (from, out) in [("mod", "a"), ("mod.zip", "b")] {
-        cairn().dir(at).ok(&["import", "hytale", from, "--out", out, "--strict"]);
-        accepted(at, out);
+        cairn().dir(dir).ok(&["import", "hytale", from, "--out", out, "--strict"]);
+        assert_clean(dir, out);
         let out = cairn()
-            .dir(at)
+            .dir(dir)
             .run(&["sim", "Drop_Wolf", "--rules", out, "--runs", "10", "-o", "csv"])
             .stdout;
         assert!(out.contains(",Wolf_Fang,0.05,"), "{out}");
@@ -294,11 +295,11 @@ fn hytale_lists_are_found_in_a_folder_or_an_archive() {
 }
 
 #[test]
-fn an_import_of_nothing_fails_and_writes_nothing() {
+fn empty_import_fails_and_writes_nothing() {
     let folder = crypt();
-    let at = folder.path();
-    fs::write(at.join("wolf.json"), block("json Drop_Wolf.json")).unwrap();
-    fs::write(at.join("map.yaml"), "map: []").unwrap();
+    let dir = folder.path();
+    fs::write(dir.join("wolf.json"), block("json Drop_Wolf.json")).unwrap();
+    fs::write(dir.join("map.yaml"), "map: []").unwrap();
     for (arguments, reason) in [
         (&["minecraft", "wolf.json"][..], "cairn import hytale"),
         (&["hytale", "data"], "no `Container`"),
@@ -306,11 +307,11 @@ fn an_import_of_nothing_fails_and_writes_nothing() {
     ] {
         for format in ["table", "json"] {
             let Output { stdout: out, stderr: err, .. } = cairn()
-                .dir(at)
+                .dir(dir)
                 .run(&[&["import"], arguments, &["--out", "rules", "-o", format]].concat())
                 .exits(3);
             assert!(format!("{out}{err}").contains(reason), "{out}{err}");
-            assert!(!at.join("rules").exists());
+            assert!(!dir.join("rules").exists());
         }
     }
 }
@@ -318,30 +319,30 @@ fn an_import_of_nothing_fails_and_writes_nothing() {
 #[test]
 fn a_monster_database_becomes_loot_and_data_and_is_imported_again() {
     let folder = tempfile::tempdir().unwrap();
-    let at = folder.path();
-    fs::write(at.join("monsters.yaml"), block("yaml monsters.yaml")).unwrap();
+    let dir = folder.path();
+    fs::write(dir.join("monsters.yaml"), block("yaml monsters.yaml")).unwrap();
     let mapping = block("yaml monsters.map.yaml");
-    fs::write(at.join("map.yaml"), mapping).unwrap();
+    fs::write(dir.join("map.yaml"), mapping).unwrap();
     let import =
         ["import", "values", "monsters.yaml", "--mapping", "map.yaml", "--out", "rules", "--force"];
-    let err = cairn().dir(at).stderr(0, &import);
+    let err = cairn().dir(dir).stderr(0, &import);
     assert!(err.starts_with("1 loot table, 1 data table;") && err.contains(" 0 left out"), "{err}");
-    accepted(at, "rules");
+    assert_clean(dir, "rules");
 
     // An exported sheet imports without a change.
-    cairn().dir(at).ok("export table --rules rules --out loot.csv");
-    let out = cairn().dir(at).ok("import table loot.csv --out rules");
+    cairn().dir(dir).ok("export table --rules rules --out loot.csv");
+    let out = cairn().dir(dir).ok("import table loot.csv --out rules");
     assert_eq!(out, "");
 
-    fs::write(at.join("map.yaml"), "map: [{path: monsters, data: monsters}]").unwrap();
-    cairn().dir(at).ok(&import);
-    assert!(!at.join("rules/loot.rules.hcl").exists(), "a stale loot table remains");
+    fs::write(dir.join("map.yaml"), "map: [{path: monsters, data: monsters}]").unwrap();
+    cairn().dir(dir).ok(&import);
+    assert!(!dir.join("rules/loot.rules.hcl").exists(), "a stale loot table remains");
 }
 
 #[test]
 fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
     let folder = tempfile::tempdir().unwrap();
-    let at = folder.path();
+    let dir = folder.path();
     let cell = |text| format!("<table:table-cell><text:p>{text}</text:p></table:table-cell>");
     let row = |a, b| format!("<table:table-row>{}{}</table:table-row>", cell(a), cell(b));
     let (rows, note) = (row("Item", "Weight") + &row("gem", "1"), cell("far"));
@@ -353,10 +354,10 @@ fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
         </table:table><table:table table:name="boss" table:style-name="h">{rows}</table:table>
         </office:spreadsheet>"#
     );
-    pack(&at.join("loot.ods"), &[("content.xml", &content)]);
-    let err = cairn().dir(at).stderr(0, "import table loot.ods");
+    pack(&dir.join("loot.ods"), &[("content.xml", &content)]);
+    let err = cairn().dir(dir).stderr(0, "import table loot.ods");
     assert!(err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
     assert!(err.contains("1048003: a column without a heading"), "{err}");
-    let err = cairn().dir(at).stderr(0, "import table loot.ods --sheet boss");
+    let err = cairn().dir(dir).stderr(0, "import table loot.ods --sheet boss");
     assert!(err.starts_with("boss (boss.rules.hcl): new"), "{err}");
 }

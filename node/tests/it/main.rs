@@ -1,4 +1,4 @@
-//! The integration tests: one binary, because every further one is linked with all it depends on.
+//! Integration tests, in a single binary to save link time.
 
 mod build;
 mod calendar;
@@ -7,13 +7,13 @@ mod cli;
 mod codegen;
 mod config;
 mod data_tables;
-mod doors;
 mod editors;
+mod eval_inputs;
 mod files;
 mod fmt;
-mod given;
 mod import;
 mod packaged;
+mod parity;
 mod plan;
 mod pre_commit;
 mod readers;

@@ -11,28 +11,28 @@ use crate::CAIRN;
 const PUBLIC: [&str; 6] =
     ["cairn-build", "cairn-bundle", "cairn-merkle", "cairn-ruleset", "cairn-sdk", "cairn-sources"];
 
-/// The files that the public libraries were built from, as the compiler noted them beside each.
+/// Returns the source files of the public libraries, from the compiler's dep-info (`.d`) files.
 fn built_from() -> BTreeSet<PathBuf> {
-    let notes = Path::new(CAIRN).with_file_name("deps");
+    let deps = Path::new(CAIRN).with_file_name("deps");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = BTreeSet::new();
-    for note in fs::read_dir(&notes).unwrap().map(|entry| entry.unwrap().path()) {
-        let name = note.file_name().unwrap().to_string_lossy();
+    for dep_file in fs::read_dir(&deps).unwrap().map(|entry| entry.unwrap().path()) {
+        let name = dep_file.file_name().unwrap().to_string_lossy();
         let package = name.split('-').next().unwrap().replace('_', "-");
         if !PUBLIC.contains(&package.as_str()) || !name.ends_with(".d") {
             continue;
         }
         // "OUTPUT: FILE FILE", then a line for each other output and each file.
-        let text = fs::read_to_string(&note).unwrap().replace("\\ ", "\0");
-        // Only what a binary links: unit tests and lints read more, and no archive is built for them.
+        let text = fs::read_to_string(&dep_file).unwrap().replace("\\ ", "\0");
+        // Only library builds count: unit tests and lints read extra files that need not be packaged.
         if !text.contains(".rlib: ") || text.contains("/clippy.toml") {
             continue;
         }
         let (_, inputs) = text.lines().next().unwrap().split_once(": ").unwrap();
         files.extend(inputs.split(' ').map(|file| root.join(file.replace('\0', " "))));
     }
-    // Notes of earlier builds name files that are gone.
-    files.retain(|file| !file.starts_with(notes.parent().unwrap()) && file.exists());
+    // Stale dep-info files may list deleted sources.
+    files.retain(|file| !file.starts_with(deps.parent().unwrap()) && file.exists());
     files
 }
 
@@ -49,16 +49,16 @@ fn only_the_public_crates_are_publishable() {
 
 #[test]
 #[ignore = "needs tar"]
-fn archives_hold_all_that_the_public_crates_are_built_from() {
+fn crate_archives_contain_every_build_input() {
     let target = tempfile::tempdir().unwrap();
     let package =
         Cli::new(env!("CARGO")).dir("..").args("package --no-verify --allow-dirty --offline");
     let packages = PUBLIC.map(|name| format!("--package={name}"));
-    let said = package.arg("--target-dir").arg(target.path()).stderr(0, &packages);
+    let stderr = package.arg("--target-dir").arg(target.path()).stderr(0, &packages);
 
     let mut packaged = BTreeSet::new();
     // "Packaging NAME vVERSION (FOLDER)"
-    for line in said.lines().filter_map(|line| line.trim().strip_prefix("Packaging ")) {
+    for line in stderr.lines().filter_map(|line| line.trim().strip_prefix("Packaging ")) {
         let (name, folder) = line.trim_end_matches(')').split_once(" (").unwrap();
         let name = name.replace(" v", "-");
         let archive = target.path().join("package").join(format!("{name}.crate"));
@@ -68,8 +68,8 @@ fn archives_hold_all_that_the_public_crates_are_built_from() {
     }
     let built_from = built_from();
     assert!(built_from.iter().any(|file| file.ends_with("errors/C0412.md")), "{built_from:?}");
-    // A folder stands for what is in it.
-    let is_there = |file: &&PathBuf| packaged.iter().any(|one| one.starts_with(file));
-    let missing: Vec<&PathBuf> = built_from.iter().filter(|file| !is_there(file)).collect();
+    // A directory counts as packaged if any file under it is.
+    let is_packaged = |file: &&PathBuf| packaged.iter().any(|one| one.starts_with(file));
+    let missing: Vec<&PathBuf> = built_from.iter().filter(|file| !is_packaged(file)).collect();
     assert!(missing.is_empty(), "in no archive: {missing:#?}");
 }

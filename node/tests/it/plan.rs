@@ -1,5 +1,5 @@
-//! The real binary: what `plan` and `breaking` say between folders and bundle files, and that a witness
-//! holds when it is evaluated.
+//! Tests of `plan` and `breaking` on directories and bundle files. A witness is an input on which two
+//! versions differ; the tests confirm each by evaluating it.
 
 use std::path::PathBuf;
 
@@ -8,34 +8,34 @@ use serde_json::Value;
 use crate::{HUNT, cairn};
 
 /// The fixture and an edited copy of it, as folders and as bundle files.
-pub(crate) struct Two {
+pub(crate) struct VersionPair {
     pub(crate) dir: tempfile::TempDir,
 }
 
-impl Two {
-    pub(crate) fn new(edits: &[(&str, &str)]) -> Two {
+impl VersionPair {
+    pub(crate) fn new(edits: &[(&str, &str)]) -> VersionPair {
         let dir = tempfile::tempdir().unwrap();
         for name in ["old", "new"] {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }
-        let mut made = 0;
+        let mut replaced = 0;
         for entry in std::fs::read_dir(HUNT).unwrap() {
             let entry = entry.unwrap();
             let mut text = std::fs::read_to_string(entry.path()).unwrap();
             std::fs::write(dir.path().join("old").join(entry.file_name()), &text).unwrap();
             for (from, to) in edits {
-                made += text.matches(from).count();
+                replaced += text.matches(from).count();
                 text = text.replace(from, to);
             }
             std::fs::write(dir.path().join("new").join(entry.file_name()), &text).unwrap();
         }
-        assert_eq!(made, edits.len());
-        let two = Two { dir };
+        assert_eq!(replaced, edits.len());
+        let versions = VersionPair { dir };
         for name in ["old", "new"] {
-            let out = two.arg(&format!("{name}.bundle"));
-            cairn().ok(&["build", &two.arg(name), "--out", &out]);
+            let out = versions.arg(&format!("{name}.bundle"));
+            cairn().ok(&["build", &versions.arg(name), "--out", &out]);
         }
-        two
+        versions
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -54,7 +54,7 @@ pub(crate) const EDITS: [(&str, &str); 4] = [
     ("count = 2", "count = 3"),
 ];
 
-/// The witness of one change.
+/// Returns the witness of the named change.
 fn witness<'j>(plan: &'j Value, kind: &str, name: &str) -> &'j Value {
     let changes = plan["changes"].as_array().unwrap();
     let change = changes.iter().find(|c| c["kind"] == kind && c["name"] == name);
@@ -63,8 +63,8 @@ fn witness<'j>(plan: &'j Value, kind: &str, name: &str) -> &'j Value {
     decision
 }
 
-/// What `cairn eval` says of a rule on a witness.
-fn evaluated(rules: &str, rule: &str, witness: &Value) -> Value {
+/// Evaluates `rule` on a witness with `cairn eval`.
+fn evaluate(rules: &str, rule: &str, witness: &Value) -> Value {
     let fields = witness["context"]
         .as_array()
         .unwrap()
@@ -77,9 +77,9 @@ fn evaluated(rules: &str, rule: &str, witness: &Value) -> Value {
 }
 
 #[test]
-fn a_plan_speaks_of_values_odds_and_inputs_and_its_witness_holds() {
-    let two = Two::new(&EDITS);
-    let (old, new) = (two.arg("old"), two.arg("new"));
+fn plan_reports_values_odds_and_a_valid_witness() {
+    let versions = VersionPair::new(&EDITS);
+    let (old, new) = (versions.arg("old"), versions.arg("new"));
     let text = cairn().exits(3, &["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"]);
     for part in [
         "~ param drop_bonus 1.25 → 1.5",
@@ -96,24 +96,24 @@ fn a_plan_speaks_of_values_odds_and_inputs_and_its_witness_holds() {
         last,
         "Plan: 4 changed, 0 added, 0 removed; 2 rules or conditions decide differently"
     );
-    // Between sources, between bundles, and across: each witness is decided differently indeed.
-    let (old_bundle, new_bundle) = (two.arg("old.bundle"), two.arg("new.bundle"));
+    // For every combination of sources and bundles, the witness evaluates differently.
+    let (old_bundle, new_bundle) = (versions.arg("old.bundle"), versions.arg("new.bundle"));
     for (a, b) in
         [(&old, &new), (&old_bundle, &new_bundle), (&old_bundle, &new), (&old, &new_bundle)]
     {
         let plan = cairn().run(&["plan", a, b, "-o", "json"]).exits(3).json();
         let found = witness(&plan, "rule", "crypt_drop");
-        let (was, is) =
-            (evaluated(&old, "crypt_drop", found), evaluated(&new, "crypt_drop", found));
-        assert_ne!(was, is, "{a} {b}: {found}");
+        let (before, after) =
+            (evaluate(&old, "crypt_drop", found), evaluate(&new, "crypt_drop", found));
+        assert_ne!(before, after, "{a} {b}: {found}");
         assert_ne!(found["old"], found["new"]);
     }
-    // The same rules in a folder and in a file are no difference.
+    // A directory and its bundle compare as equal.
     let same = cairn().ok(&["plan", &old, &old_bundle]);
     assert_eq!(same.trim_end(), "Plan: no change in meaning");
 }
 
-/// A pity, a timer and an instant: what a designer of an event changes on the last day.
+/// Rules with a pity counter, a timer and an instant, all typical targets of last-minute edits.
 const EVENT: &str = r#"
 ruleset "event" {
   dialect = 1
@@ -139,7 +139,7 @@ rule "gift" {
 "#;
 
 #[test]
-fn odds_are_those_of_sim_timers_are_local_and_instants_are_readable() {
+fn plan_matches_sim_odds_and_formats_timers_and_instants() {
     let dir = tempfile::tempdir().unwrap();
     let edited = EVENT
         .replace("after = 100", "after = 10")
@@ -153,23 +153,26 @@ fn odds_are_those_of_sim_timers_are_local_and_instants_are_readable() {
     let output = cairn().run(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"]);
     let text = output.stdout;
     let declared = |rules: &str| {
-        let answer =
+        let report =
             cairn().json(&["sim", "gift", "--rules", rules, "--runs", "1000", "--threads", "1"]);
-        let wolf = answer["entries"].as_array().unwrap().iter().find(|e| e["entry"] == "wolf");
+        let wolf = report["entries"].as_array().unwrap().iter().find(|e| e["entry"] == "wolf");
         (wolf.unwrap()["declared"].as_f64().unwrap() * 10_000.0).round() / 100.0
     };
-    let (was, is) = (declared(&old), declared(&new));
-    assert!(is > 4.0 * was, "{was} {is}");
+    let (before, after) = (declared(&old), declared(&new));
+    assert!(after > 4.0 * before, "{before} {after}");
     let line = text.lines().find(|line| line.trim().starts_with("wolf per roll")).unwrap();
     let shares: Vec<f64> = line
         .split(" %")
         .take(2)
         .map(|part| part.split(' ').next_back().unwrap().parse::<f64>().unwrap())
         .collect();
-    assert!((shares[0] - was).abs() < 0.01 && (shares[1] - is).abs() < 0.01, "{line}: {was} {is}");
+    assert!(
+        (shares[0] - before).abs() < 0.01 && (shares[1] - after).abs() < 0.01,
+        "{line}: {before} {after}"
+    );
     for part in [
         "wolf pity after 100 misses → after 10 misses",
-        // Half past seven in Stockholm is the event's time, whatever it is in UTC.
+        // Timers are shown in their own time zone, not in UTC.
         "next Fri 2026-12-04 19:00 +01:00",
         "→ Fri 2026-12-04 18:00 +01:00",
         "on open with joined = \"",
@@ -178,23 +181,23 @@ fn odds_are_those_of_sim_timers_are_local_and_instants_are_readable() {
     }
     let note = output.stderr;
     assert!(note.contains("per draw by weight alone, without pity"), "{note}");
-    // What it shows is what `eval` takes.
+    // The witness is valid input for `eval`.
     let plan = cairn()
         .run(&["plan", &old, &new, "--at", "2026-12-01T00:00:00Z", "-o", "json"])
         .exits(3)
         .json();
     let found = witness(&plan, "rule", "gift");
     assert!(found["context"][0][1].as_str().unwrap().ends_with("Z\""), "{found}");
-    assert_ne!(evaluated(&old, "gift", found), evaluated(&new, "gift", found));
+    assert_ne!(evaluate(&old, "gift", found), evaluate(&new, "gift", found));
 }
 
 #[test]
-fn breaking_says_whom_and_exits_with_3() {
-    let two = Two::new(&[
+fn breaking_names_the_affected_games_and_exits_with_3() {
+    let versions = VersionPair::new(&[
         ("party = int(1, 5)", "party = int(1, 4)"),
         ("    bonus = param.drop_bonus\n", ""),
     ]);
-    let (old, new) = (two.arg("old.bundle"), two.arg("new"));
+    let (old, new) = (versions.arg("old.bundle"), versions.arg("new"));
     let text = cairn().exits(3, &["breaking", &old, &new]);
     for part in [
         "field-range-narrowed: trigger boss_kill: the field party was int(1, 5) and is int(1, 4)",
@@ -212,11 +215,11 @@ fn breaking_says_whom_and_exits_with_3() {
 }
 
 #[test]
-fn what_is_no_version_is_refused_with_a_hint() {
-    let two = Two::new(&[]);
-    let bytes = std::fs::read(two.path("old.bundle")).unwrap();
-    std::fs::write(two.path("cut.bundle"), &bytes[..bytes.len() - 1]).unwrap();
-    std::fs::write(two.path("text.bundle"), "no bundle").unwrap();
+fn invalid_version_argument_is_rejected_with_a_hint() {
+    let versions = VersionPair::new(&[]);
+    let bytes = std::fs::read(versions.path("old.bundle")).unwrap();
+    std::fs::write(versions.path("cut.bundle"), &bytes[..bytes.len() - 1]).unwrap();
+    std::fs::write(versions.path("text.bundle"), "no bundle").unwrap();
     for (line, exit, part) in [
         ("plan gone old", 2, "cannot read"),
         ("plan cut.bundle old", 3, "cut short"),
@@ -224,12 +227,12 @@ fn what_is_no_version_is_refused_with_a_hint() {
         ("plan old old --at noon", 2, "2026-12-01T00:00:00Z"),
         ("plan old --addr http://127.0.0.1:1", 6, "no agent"),
     ] {
-        cairn().dir(&two.dir).fails(exit, line, &[part, "hint: "]);
+        cairn().dir(&versions.dir).fails(exit, line, &[part, "hint: "]);
     }
 }
 
 #[test]
-fn what_was_compared_is_said_where_one_version_alone_gives_something() {
+fn plan_notes_a_partial_comparison_when_payload_fields_differ() {
     let dir = tempfile::tempdir().unwrap();
     let folder = |name: &str, when: &str, payload: &str| {
         let path = dir.path().join(name);
@@ -252,9 +255,9 @@ fn what_was_compared_is_said_where_one_version_alone_gives_something() {
 }
 
 #[test]
-fn a_limit_on_odds_decides_the_exit_code_alone() {
-    let two = Two::new(&[("weight = 5\n", "weight = 5000\n"), EDITS[0]]);
-    let (old, new) = (two.arg("old"), two.arg("new"));
+fn max_odds_change_alone_determines_the_exit_code() {
+    let versions = VersionPair::new(&[("weight = 5\n", "weight = 5000\n"), EDITS[0]]);
+    let (old, new) = (versions.arg("old"), versions.arg("new"));
     for (from, to) in [(&old, &new), (&new, &old)] {
         let over = cairn()
             .run(&["plan", from, to, "--max-odds-change", "10x", "-o", "json"])

@@ -1,8 +1,8 @@
 //! The hooks of `.pre-commit-hooks.yaml`, run by pre-commit itself: a bad file blocks a commit, a
 //! good one passes.
 //!
-//! pre-commit is `CAIRN_PRE_COMMIT`, or the one on `PATH`, or is installed from PyPI into a folder
-//! below `target`. When none of that works the test fails and says what was tried.
+//! Uses `CAIRN_PRE_COMMIT`, else `pre-commit` on `PATH`, else installs it from PyPI under `target`. If all of
+//! these fail, so does the test.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use cairn_harness::{Output, files};
 
 use crate::CAIRN;
 
-/// The release that is installed when none is there.
+/// The version to install if pre-commit is missing.
 const PRE_COMMIT: &str = "pre-commit==4.3.0";
 
 const GOOD: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n";
@@ -24,11 +24,11 @@ fn on_path(name: &str) -> Option<PathBuf> {
 }
 
 fn pre_commit() -> PathBuf {
-    if let Some(named) = std::env::var_os("CAIRN_PRE_COMMIT") {
-        return PathBuf::from(named);
+    if let Some(path) = std::env::var_os("CAIRN_PRE_COMMIT") {
+        return PathBuf::from(path);
     }
     if let Some(found) = on_path("pre-commit").filter(|found| {
-        // A shim without its program does not count.
+        // Skip a version manager's shim whose target is missing.
         Command::new(found).arg("--version").output().is_ok_and(|output| output.status.success())
     }) {
         return found;
@@ -42,20 +42,20 @@ fn pre_commit() -> PathBuf {
     program
 }
 
-/// A git repository that hides what the machine's user has configured.
+/// A Git repository isolated from the user's configuration.
 struct Repository {
     path: PathBuf,
     git: Cli,
 }
 
 impl Repository {
-    fn new(below: &Path, name: &str) -> Repository {
-        let path = below.join(name);
+    fn new(parent: &Path, name: &str) -> Repository {
+        let path = parent.join(name);
         fs::create_dir_all(&path).unwrap();
         let binary = Path::new(CAIRN).parent().unwrap().to_owned();
         let rest = std::env::var_os("PATH").unwrap_or_default();
         let folders = std::iter::once(binary).chain(std::env::split_paths(&rest));
-        let home = below.join("home");
+        let home = parent.join("home");
         fs::create_dir_all(&home).unwrap();
         let git = Cli::new("git")
             .dir(&path)
@@ -104,7 +104,7 @@ fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
     );
     game.git.program(pre_commit()).ok("install");
 
-    // Laid out badly, and right.
+    // Valid, but not formatted.
     game.write("rules/a.rules.hcl", &GOOD.replace("dialect = 1", "dialect=1"));
     let output = game.commit();
     let text = output.text();
@@ -113,7 +113,7 @@ fn a_bad_file_blocks_a_commit_and_a_good_one_passes() {
         assert!(text.contains(part), "{part}: {text}");
     }
 
-    // Laid out well, and wrong.
+    // Formatted, but invalid.
     game.write("rules/a.rules.hcl", &GOOD.replace("dialect = 1", "dialect = 2"));
     let output = game.commit();
     let text = output.text();

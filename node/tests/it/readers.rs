@@ -1,5 +1,5 @@
-//! A build script reads a folder as `cairn build` does: over one matrix of folders, the same bundle
-//! comes out of both, or both refuse it.
+//! Build scripts and `cairn build` agree on a matrix of directory layouts: both produce the same bundle, or
+//! both fail.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ const MAIN: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}
     trigger \"kill\" { fields = {} }\nrule \"r\" {\n  on = kill\n  emit \"a\" {}\n}\n";
 const MORE: &str = "rule \"more\" {\n  on = kill\n  emit \"b\" {}\n}\n";
 
-/// A folder: its files, and links as name and target.
+/// A directory layout: the case name, its files, and its symlinks as name and target.
 type Layout = (&'static str, Vec<(&'static str, String)>, Vec<(&'static str, &'static str)>);
 
 fn layouts() -> Vec<Layout> {
@@ -24,7 +24,7 @@ fn layouts() -> Vec<Layout> {
         ("hidden file", vec![main(), more("rules/.wip.rules.hcl")], vec![]),
         ("hidden folder", vec![main(), more("rules/.git/b.rules.hcl")], vec![]),
         ("import", vec![importing("../shared/b.rules.hcl"), more("shared/b.rules.hcl")], vec![]),
-        ("import of nothing", vec![importing("../shared/b.rules.hcl")], vec![]),
+        ("missing import", vec![importing("../shared/b.rules.hcl")], vec![]),
         ("link", vec![main(), more("b.rules.hcl")], vec![("rules/b.rules.hcl", "../b.rules.hcl")]),
         (
             "imported link",
@@ -34,18 +34,18 @@ fn layouts() -> Vec<Layout> {
         ("linked folder", vec![main(), more("other/b.rules.hcl")], vec![("rules/in", "../other")]),
         ("no rules", vec![("rules/README.md", String::new())], vec![]),
         ("too long", vec![main(), ("rules/b.rules.hcl", "#".repeat((1 << 20) + 1))], vec![]),
-        ("mistake", vec![main(), ("rules/b.rules.hcl", "rule \"x\" {}\n".to_owned())], vec![]),
+        ("invalid rule", vec![main(), ("rules/b.rules.hcl", "rule \"x\" {}\n".to_owned())], vec![]),
     ]
 }
 
-/// The digest that `cairn build` gives, `None` when it refuses.
-fn of_command(rules: &Path) -> Option<String> {
+/// Returns the digest from `cairn build`, or `None` if it fails.
+fn cli_digest(rules: &Path) -> Option<String> {
     let output = cairn().args("build --version 1.0.0 -o json").run(&[rules]);
     let report = output.json();
     output.status.success().then(|| report["digest"].as_str().unwrap().to_owned())
 }
 
-fn of_build_script(rules: &Path) -> Option<String> {
+fn build_script_digest(rules: &Path) -> Option<String> {
     use cairn_merkle::Digest;
     use cairn_ruleset::envelope::MANIFEST_DOMAIN;
     let program = cairn_build::program(rules).ok()?;
@@ -54,9 +54,9 @@ fn of_build_script(rules: &Path) -> Option<String> {
 }
 
 #[test]
-fn a_build_script_reads_what_the_command_reads() {
+fn build_script_and_cli_read_the_same_files() {
     let mut accepted = Vec::new();
-    for (what, files, links) in layouts() {
+    for (case, files, links) in layouts() {
         let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
             files::write(dir.path().join(name), text);
@@ -65,17 +65,18 @@ fn a_build_script_reads_what_the_command_reads() {
             std::os::unix::fs::symlink(target, dir.path().join(name)).unwrap();
         }
         let rules = dir.path().join("rules");
-        let command = of_command(&rules);
-        assert_eq!(of_build_script(&rules), command, "{what}");
-        accepted.extend(command.map(|digest| (what, digest)));
+        let command = cli_digest(&rules);
+        assert_eq!(build_script_digest(&rules), command, "{case}");
+        accepted.extend(command.map(|digest| (case, digest)));
     }
-    let names: Vec<&str> = accepted.iter().map(|(what, _)| *what).collect();
+    let names: Vec<&str> = accepted.iter().map(|(case, _)| *case).collect();
     assert_eq!(
         names,
         ["one file", "nested", "hidden file", "hidden folder", "import", "linked folder"]
     );
-    // What is passed over changes nothing; what is read does.
-    let digest = |of: &str| accepted.iter().find(|(what, _)| *what == of).map(|(_, d)| d.as_str());
+    // Hidden files do not affect the digest; imported files do.
+    let digest =
+        |label: &str| accepted.iter().find(|(case, _)| *case == label).map(|(_, d)| d.as_str());
     assert_eq!(digest("hidden file"), digest("one file"));
     assert_ne!(digest("import"), digest("one file"));
 }

@@ -44,29 +44,29 @@ fn rules() -> tempfile::TempDir {
     folder(&[("a.rules.hcl", RULES)])
 }
 
-fn sim(dir: &Path, more: &[&str]) -> Output {
-    cairn().args("sim chest --runs 50000 --seed 7 --rules").arg(dir).run(more)
+fn sim(dir: &Path, extra: &[&str]) -> Output {
+    cairn().args("sim chest --runs 50000 --seed 7 --rules").arg(dir).run(extra)
 }
 
 #[test]
-fn observed_is_beside_declared_and_equal_on_any_number_of_threads() {
+fn observed_odds_match_declared_odds_on_any_thread_count() {
     let dir = rules();
-    let (with, at) =
+    let (flags, at) =
         (["--trigger", "kill", "--context", "{\"level\":50}", "-o", "json"], "2026-12-20");
-    let answers: Vec<String> = ["1", "2", "5"]
+    let reports: Vec<String> = ["1", "2", "5"]
         .iter()
         .map(|threads| {
-            let mut more = with.to_vec();
-            more.extend(["--at", at, "--threads", threads]);
-            let output = sim(dir.path(), &more).ok();
-            assert!(output.stderr.is_empty(), "a bar outside a terminal");
+            let mut extra = flags.to_vec();
+            extra.extend(["--at", at, "--threads", threads]);
+            let output = sim(dir.path(), &extra).ok();
+            assert!(output.stderr.is_empty(), "no progress bar without a terminal");
             output.stdout
         })
         .collect();
-    assert!(answers.iter().all(|answer| *answer == answers[0]));
-    let answer: serde_json::Value = serde_json::from_str(&answers[0]).unwrap();
-    assert_eq!((&answer["runs"], &answer["players"]), (&50_000.into(), &50.into()));
-    let names: Vec<&str> = answer["entries"]
+    assert!(reports.iter().all(|report| *report == reports[0]));
+    let report: serde_json::Value = serde_json::from_str(&reports[0]).unwrap();
+    assert_eq!((&report["runs"], &report["players"]), (&50_000.into(), &50.into()));
+    let names: Vec<&str> = report["entries"]
         .as_array()
         .unwrap()
         .iter()
@@ -74,15 +74,15 @@ fn observed_is_beside_declared_and_equal_on_any_number_of_threads() {
         .collect();
     assert_eq!(names, ["coin", "crown", "gems.ruby", "gems.opal"]);
     for (entry, declared) in [(0, 0.6), (1, 0.01), (2, 0.0975), (3, 0.2925)] {
-        let entry = &answer["entries"][entry];
+        let entry = &report["entries"][entry];
         assert!((entry["declared"].as_f64().unwrap() - declared).abs() < 1e-12, "{entry}");
         assert_eq!(entry["inside"], true, "{entry}");
     }
-    assert!(answer["entries"][1]["drought_p99"].as_u64().unwrap() > 300);
+    assert!(report["entries"][1]["drought_p99"].as_u64().unwrap() > 300);
 }
 
 #[test]
-fn conditional_entries_worth_and_picture() {
+fn sim_reports_expected_value_and_writes_a_plot() {
     let dir = rules();
     let (values, plot) = (dir.path().join("values.json"), dir.path().join("odds.svg"));
     std::fs::write(&values, "{\"coin\": 1, \"opal\": 2.5}").unwrap();
@@ -97,7 +97,7 @@ fn conditional_entries_worth_and_picture() {
 }
 
 #[test]
-fn what_does_not_fit_is_exit_code_2_with_the_limit_and_a_hint() {
+fn invalid_arguments_exit_with_2_and_give_the_limit_or_a_hint() {
     let dir = rules();
     let sim = cairn().args("sim --rules").arg(dir.path());
     sim.fails(2, &["chets"], &["no loot table `chets`", "did you mean `chest`?"]);
@@ -117,27 +117,27 @@ fn a_bundle_rolls_like_its_sources() {
     let path = dir.path().display().to_string();
     let bundle = dir.path().join("hunt.bundle").display().to_string();
     cairn().ok(&["build", &path, "--out", &bundle]);
-    let by = |more: &[&str]| cairn().args("sim chest --runs 20000 --seed 7").json(more);
-    let mut sources = by(&["--rules", &path]);
-    // All but the words, which a bundle does not hold.
+    let run = |extra: &[&str]| cairn().args("sim chest --runs 20000 --seed 7").json(extra);
+    let mut sources = run(&["--rules", &path]);
+    // Reports differ only in the condition's source text, which bundles omit.
     let when = sources["left_out"][0].as_object_mut().unwrap().remove("when");
     assert_eq!(when, Some("trigger.level >= 40".into()));
-    assert_eq!(by(&["--rules", &bundle]), sources);
-    // Neither a bundle nor rules, and no agent.
+    assert_eq!(run(&["--rules", &bundle]), sources);
+    // An invalid bundle, then an unreachable agent.
     let broken = dir.path().join("broken.bundle");
     std::fs::write(&broken, "no bundle").unwrap();
     cairn().exits(3, &["sim", "chest", "--rules", &broken.display().to_string()]);
-    let alone = "to use a folder of rules or a bundle without an agent, pass --rules PATH";
-    for verb in ["sim", "roll", "eval"] {
-        let text = cairn().stderr(6, &[verb, "chest", "--addr", "http://127.0.0.1:1"]);
-        assert!(text.contains("cairn dev") && text.contains(alone), "{text}");
+    let hint = "to use a folder of rules or a bundle without an agent, pass --rules PATH";
+    for command in ["sim", "roll", "eval"] {
+        let text = cairn().stderr(6, &[command, "chest", "--addr", "http://127.0.0.1:1"]);
+        assert!(text.contains("cairn dev") && text.contains(hint), "{text}");
     }
 }
 
-/// The same table, and one whose crown falls while it snows.
-fn snowing() -> tempfile::TempDir {
+/// Extends the rules with a table whose `wolf` entry drops only while the `snow` timer is active.
+fn snow_rules() -> tempfile::TempDir {
     let dir = rules();
-    let more = r#"
+    let extra = r#"
 timer "snow" {
   cron     = "0 18 20 DEC *"
   zone     = "UTC"
@@ -155,52 +155,54 @@ rule "gift" {
   emit "gift" { table = gift }
 }
 "#;
-    std::fs::write(dir.path().join("a.rules.hcl"), format!("{RULES}{more}")).unwrap();
+    std::fs::write(dir.path().join("a.rules.hcl"), format!("{RULES}{extra}")).unwrap();
     dir
 }
 
 #[test]
-fn what_is_left_out_is_told_with_its_reason_and_its_time() {
-    let dir = snowing();
+fn excluded_entries_are_reported_with_reason_and_time() {
+    let dir = snow_rules();
     let rules = dir.path().display().to_string();
-    let gift = |more: &[&str]| {
+    let gift = |extra: &[&str]| {
         let arguments = ["sim", "gift", "--rules", &rules, "--runs", "1000"];
-        cairn().run(&[&arguments[..], more].concat())
+        cairn().run(&[&arguments[..], extra].concat())
     };
     let kill = ["--trigger", "kill", "--context", "{\"level\":1}"];
     let text = gift(&[]).stdout;
-    let told = "left out: wolf (when active(snow)): no condition is evaluated without --trigger";
-    assert!(text.contains(told), "{text}");
-    // Snow falls for two hours a year: at any other time the entry is out, and says when it was.
+    let expected =
+        "left out: wolf (when active(snow)): no condition is evaluated without --trigger";
+    assert!(text.contains(expected), "{text}");
+    // The timer is active for two hours a year. At other times the entry is excluded and the evaluation time
+    // is shown.
     let text = gift(&[&kill[..], &["--at", "2026-12-20T20:00:00Z"]].concat()).stdout;
-    let hint = "evaluated at 2026-12-20T20:00:00.000Z\n  hint: give another --active snow=true or false, --at TIME\n";
+    let hint = "evaluated at 2026-12-20T20:00:00.000Z\n  hint: try a different --active snow=true or false, --at TIME\n";
     assert!(text.contains(hint), "{text}");
     let text = gift(&[&kill[..], &["--at", "2026-12-20T19:59:59Z"]].concat()).stdout;
     assert!(text.contains("\nwolf") && !text.contains("left out"), "{text}");
     assert!(text.contains("conditions evaluated at 2026-12-20T19:59:59.000Z"), "{text}");
-    // A date is the midnight that it begins with. Without a time it is now, and that is said.
-    let json = |more: &[&str]| -> serde_json::Value {
-        gift(&[&kill[..], more, &["-o", "json"]].concat()).json()
+    // A date means its starting midnight. Without `--at` the current time is used and reported.
+    let json = |extra: &[&str]| -> serde_json::Value {
+        gift(&[&kill[..], extra, &["-o", "json"]].concat()).json()
     };
-    let answer = json(&["--at", "2026-12-20"]);
-    assert_eq!(answer["judged_at_ms"], 1_797_724_800_000_i64);
+    let report = json(&["--at", "2026-12-20"]);
+    assert_eq!(report["judged_at_ms"], 1_797_724_800_000_i64);
     assert_eq!(
-        answer["left_out"],
+        report["left_out"],
         serde_json::json!([{"entry": "wolf", "when": "active(snow)", "judged": true}])
     );
     let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
-    let (before, answer, after) = (now(), json(&[]), now());
-    assert!((before..=after).contains(&answer["judged_at_ms"].as_i64().unwrap()), "{answer}");
-    // Where no entry has a condition, none was judged.
-    let more = "loot_table \"plain\" {\n  entry \"coin\" { weight = 1 }\n}\n\
+    let (before, report, after) = (now(), json(&[]), now());
+    assert!((before..=after).contains(&report["judged_at_ms"].as_i64().unwrap()), "{report}");
+    // A table without conditions reports no evaluation time.
+    let extra = "loot_table \"plain\" {\n  entry \"coin\" { weight = 1 }\n}\n\
                 rule \"plain\" {\n  on = kill\n  emit \"plain\" { table = plain }\n}\n";
     let path = dir.path().join("plain.rules.hcl");
-    std::fs::write(&path, more).unwrap();
+    std::fs::write(&path, extra).unwrap();
     let plain = ["sim", "plain", "--rules", &rules, "--runs", "1000"];
     let plain = cairn().run(&[&plain[..], &kill].concat()).stdout;
     assert!(plain.contains("\ncoin") && !plain.contains("evaluated at"), "{plain}");
     std::fs::remove_file(path).unwrap();
-    // What would be ignored is refused.
+    // Flags that would have no effect are rejected.
     for (option, value) in [
         ("--at", "2026-12-20"),
         ("--context", "{}"),
@@ -218,9 +220,9 @@ fn what_is_left_out_is_told_with_its_reason_and_its_time() {
 }
 
 #[test]
-fn counters_and_timers_are_given_and_the_hint_names_what_the_conditions_read() {
-    let dir = snowing();
-    let more = r#"
+fn sim_accepts_counters_and_timers_and_hints_at_condition_inputs() {
+    let dir = snow_rules();
+    let extra = r#"
 counter "kills" {
   on     = kill
   per    = player
@@ -257,58 +259,57 @@ rule "sack" {
 "#;
     let path = dir.path().join("a.rules.hcl");
     let rules = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(&path, format!("{rules}{more}")).unwrap();
+    std::fs::write(&path, format!("{rules}{extra}")).unwrap();
     let rules = dir.path().display().to_string();
-    let sack = |level: u8, more: &[&str]| {
+    let sack = |level: u8, extra: &[&str]| {
         let context = format!("{{\"level\":{level}}}");
         let arguments = ["sim", "sack", "--rules", &rules, "--runs", "1000", "--trigger", "kill"];
-        cairn().ok(&[&arguments[..], &["--context", &context], more].concat())
+        cairn().ok(&[&arguments[..], &["--context", &context], extra].concat())
     };
     let inside = ["--at", "2026-12-20T18:30:00Z"];
     let text = sack(50, &[&inside[..], &["--counter", "kills=3"]].concat());
     assert!(text.contains("\ncrown") && text.contains("left out: owl"), "{text}");
-    assert!(text.contains("hint: give another --at TIME\n"), "{text}");
+    assert!(text.contains("hint: try a different --at TIME\n"), "{text}");
     let text = sack(50, &["--at", "2027-01-01", "--counter", "kills=3", "--active", "snow=true"]);
     assert!(text.contains("\ncrown") && !text.contains("left out"), "{text}");
     let text = sack(50, &[&inside[..], &["--counter", "kills=2", "--zone", "eu"]].concat());
     assert!(text.contains("\ncrown"), "{text}");
-    // The time is right and the count is not.
+    // The timer is active, but the counter is too low.
     let text = sack(1, &inside);
-    let hint = "hint: give another --context (level), --counter kills=N, --active snow=true or false, \
+    let hint = "hint: try a different --context (level), --counter kills=N, --active snow=true or false, \
                 --at TIME, --zone and --shard for overrides\n";
     assert!(text.contains("left out: crown (when rate(kills)") && text.contains(hint), "{text}");
 }
 
 #[test]
 fn a_bundle_file_is_simulated_as_its_folder_is() {
-    let dir = snowing();
+    let dir = snow_rules();
     let rules = dir.path().display().to_string();
     let bundle = dir.path().join("hunt.bundle").display().to_string();
     cairn().ok(&["build", &rules, "--out", &bundle]);
-    let answer = |of: &str| -> serde_json::Value {
-        let more = ["--trigger", "kill", "--context", "{\"level\":50}", "--at", "2026-12-20"];
-        let arguments = ["sim", "chest", "--rules", of, "--runs", "1000", "-o", "json"];
-        cairn().run(&[&arguments[..], &more].concat()).ok().json()
+    let report = |path: &str| -> serde_json::Value {
+        let extra = ["--trigger", "kill", "--context", "{\"level\":50}", "--at", "2026-12-20"];
+        let arguments = ["sim", "chest", "--rules", path, "--runs", "1000", "-o", "json"];
+        cairn().run(&[&arguments[..], &extra].concat()).ok().json()
     };
-    assert_eq!(answer(&rules), answer(&bundle));
-    // A bundle has no words: the entry is named without its condition.
+    assert_eq!(report(&rules), report(&bundle));
+    // A bundle has no source text, so the entry is named without its condition.
     let output = cairn().run(&["sim", "gift", "--rules", &bundle, "--runs", "10"]);
     assert!(output.stdout.contains("left out: wolf: no condition"), "{output}");
 }
 
-/// On a terminal the bar moves, and Ctrl-C ends the rolls with what was counted until then.
 #[test]
 #[ignore = "needs script"]
-fn a_terminal_has_a_bar_and_ctrl_c_keeps_what_was_rolled() {
+fn terminal_shows_a_progress_bar_and_ctrl_c_prints_partial_results() {
     let dir = rules();
-    // More rolls than anybody waits for; should the bar never come, they end by themselves. `exec`,
-    // because Ctrl-C goes to the shell too, and some shells would end by it while this goes on.
+    // The run is long enough to interrupt, but finite in case the bar never appears. `exec` is needed because
+    // Ctrl-C also reaches the shell, and some shells would exit before the command does.
     let sim = format!(
         "exec {} sim chest --rules {} --runs 100000000 --threads 1",
         CAIRN,
         dir.path().display()
     );
-    // `script`, of every Debian's base system, gives it a terminal whose keyboard is our pipe.
+    // `script`, part of Debian's base system, provides a pseudoterminal whose input is our pipe.
     let mut child = Command::new("script")
         .args(["-qefc", &sim, "/dev/null"])
         .env("SHELL", "/bin/sh")
@@ -335,12 +336,12 @@ fn a_terminal_has_a_bar_and_ctrl_c_keeps_what_was_rolled() {
     assert!(child.wait().unwrap().success(), "{text}");
     assert!(text.contains('░') && text.contains(" %  "), "{text}");
     assert!(text.contains("stopped early") && text.contains("ENTRY"), "{text}");
-    // The line of the bar is gone before the table is shown.
+    // The progress bar is cleared before the table is printed.
     assert!(text.contains("\r\u{1b}[K"), "{text}");
 }
 
 #[test]
-fn what_no_condition_of_the_table_reads_need_not_be_given() {
+fn fields_that_no_condition_reads_are_optional() {
     let dir = tempfile::tempdir().unwrap();
     let fields = "level = int(1, 100), party = int(1, 5), rank = int(1, 9)";
     let rules = RULES.replace("level = int(1, 100)", fields).replace(
@@ -354,10 +355,10 @@ fn what_no_condition_of_the_table_reads_need_not_be_given() {
         text.contains("\ncrown") && text.contains("ruby") && !text.contains("left out"),
         "{text}"
     );
-    // What the tables that it leads to read is asked for, what nothing reads is not.
-    let told = run("{\"level\":50}").exits(2).stderr;
-    assert!(told.contains("party") && !told.contains("rank"), "{told}");
-    // What is given all the same is held to its range.
+    // Fields read by nested tables are required; unused fields are not.
+    let stderr = run("{\"level\":50}").exits(2).stderr;
+    assert!(stderr.contains("party") && !stderr.contains("rank"), "{stderr}");
+    // An unused field is still range-checked if present.
     run("{\"level\":50,\"party\":3,\"rank\":10}").exits(2);
 }
 
@@ -401,14 +402,14 @@ rule "opened" {
 "#;
 
 #[test]
-fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
+fn sim_computes_hourly_yield_and_accepts_external_table_ids() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("isles.rules.hcl"), EVENT).unwrap();
     let rules = dir.path().to_str().unwrap();
     let json = |arguments: &[&str]| cairn().args(arguments).json(&["--rules", rules]);
     let rates = ["--rate", "kill=10", "--rate", "opened=0.5", "--runs", "4000"];
     let hour = json(&[&["sim", "--context", r#"{"level": 1}"#][..], &rates].concat());
-    // Ten kills, half of which give two rolls of two; half an opening of 200,000.
+    // Per hour: 10 kills × 0.5 × 2 rolls × 2 beef, and 0.5 openings × 200,000 gold.
     let expected = [("gold", 100_000.0), ("isles:beef", 20.0)];
     assert_eq!(hour["items"].as_array().unwrap().len(), expected.len(), "{hour}");
     for (line, (item, per_hour)) in hour["items"].as_array().unwrap().iter().zip(expected) {
@@ -418,19 +419,19 @@ fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
         assert!(interval[0] <= per_hour && per_hour <= interval[1], "{per_hour}: {line}");
         assert!(interval[1] - interval[0] < per_hour / 5.0, "{line}");
     }
-    let of = |verb: &str, level: &str, more: &[&str]| {
-        let table = [verb, "isles:entities/Cow", "--trigger", "kill", "--context", level];
-        json(&[&table[..], more].concat())
+    let run = |command: &str, level: &str, extra: &[&str]| {
+        let table = [command, "isles:entities/Cow", "--trigger", "kill", "--context", level];
+        json(&[&table[..], extra].concat())
     };
-    let odds = of("sim", r#"{"level": 50}"#, &["--runs", "1000"]);
+    let odds = run("sim", r#"{"level": 50}"#, &["--runs", "1000"]);
     let declared = |at: usize| odds["entries"][at]["declared"].as_f64().unwrap();
     assert!((declared(0) - 0.25).abs() < 1e-9 && (declared(1) - 0.75).abs() < 1e-9, "{odds}");
-    let rolled = of("roll", r#"{"level": 1}"#, &["--count", "3"]);
+    let rolled = run("roll", r#"{"level": 1}"#, &["--count", "3"]);
     let beef = serde_json::json!({"item": "isles:beef", "count": 2});
     assert_eq!(rolled["loot"], serde_json::json!([beef, beef, beef]));
     assert_eq!(rolled["left_out"][0]["judged"], true);
 
-    for (arguments, says) in [
+    for (arguments, message) in [
         (&["isles:entities/cow"][..], "did you mean `isles:entities/Cow`"),
         (&["--rate", "kill"], "TRIGGER=PER_HOUR"),
         (&["--rate", "kill=-1"], "outside 0 to"),
@@ -443,7 +444,7 @@ fn an_hour_of_an_event_adds_up_and_a_table_has_the_games_name() {
         (&["cow", "--rate", "kill=1"], "cannot be used with"),
         (&[], "<TABLE>"),
     ] {
-        cairn().args(&["sim", "--rules", rules]).fails(2, arguments, &[says]);
+        cairn().args(&["sim", "--rules", rules]).fails(2, arguments, &[message]);
     }
 }
 

@@ -12,54 +12,59 @@ fn run_into(args: &[&str], folder: &Path, stdout: Stdio) -> Output {
     cairn().dir(folder).command(args).stdout(stdout).output().unwrap()
 }
 
-/// A pipe that nobody reads.
-fn unread() -> Stdio {
+/// Returns a pipe whose read end is closed.
+fn closed_pipe() -> Stdio {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     writer.into()
 }
 
-/// A disk without room.
+/// Returns a sink that fails with `ENOSPC`.
 fn full() -> Stdio {
     OpenOptions::new().write(true).open("/dev/full").unwrap().into()
 }
 
 #[test]
-fn a_reader_that_went_away_changes_no_exit_code() {
+fn broken_pipe_does_not_change_the_exit_code() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("bad.rules.hcl"), "rule {").unwrap();
     for format in ["table", "json", "sarif", "github"] {
-        let checked = run_into(&["check", "bad.rules.hcl", "-o", format], folder.path(), unread());
+        let checked =
+            run_into(&["check", "bad.rules.hcl", "-o", format], folder.path(), closed_pipe());
         assert_eq!(checked.status.code(), Some(3), "{format}: {checked:?}");
     }
-    let help = run_into(&["--help"], folder.path(), unread());
+    let help = run_into(&["--help"], folder.path(), closed_pipe());
     assert_eq!((help.status.code(), help.stderr.as_slice()), (Some(0), b"".as_slice()));
 }
 
 #[test]
-fn what_cannot_be_written_is_an_error_and_is_said_once() {
+fn write_failure_exits_with_1_and_is_reported_once() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.rules.hcl"), GOOD).unwrap();
     let commands: [&[&str]; 4] =
         [&["check", "."], &["check", ".", "-o", "sarif"], &["explain"], &["--help"]];
     for args in commands {
-        let done = run_into(args, folder.path(), full());
-        let said = String::from_utf8(done.stderr).unwrap();
-        assert_eq!(done.status.code(), Some(1), "{args:?}: {said}");
-        assert_eq!(said.matches("cannot write to standard output").count(), 1, "{args:?}: {said}");
+        let output = run_into(args, folder.path(), full());
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{args:?}: {stderr}");
+        assert_eq!(
+            stderr.matches("cannot write to standard output").count(),
+            1,
+            "{args:?}: {stderr}"
+        );
     }
 }
 
 #[test]
-fn formatting_goes_on_when_nobody_reads_the_list() {
+fn fmt_continues_after_a_broken_pipe() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.rules.hcl"), GOOD).unwrap();
     let file = |number: usize| folder.path().join(format!("f{number}.rules.hcl"));
     for number in 0..50 {
         fs::write(file(number), format!("enum \"e{number}\" {{ values=[\"a\"] }}\n")).unwrap();
     }
-    let done = run_into(&["fmt", "."], folder.path(), unread());
-    assert_eq!(done.status.code(), Some(0), "{done:?}");
+    let output = run_into(&["fmt", "."], folder.path(), closed_pipe());
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
     for number in 0..50 {
         let text = fs::read_to_string(file(number)).unwrap();
         assert!(text.contains("values = [\"a\"]"), "{number}: {text}");

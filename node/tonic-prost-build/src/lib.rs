@@ -13,7 +13,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use tonic_build::CodeGenBuilder;
 
-/// What to generate. Made by [`configure`].
+/// Code generation options, created by [`configure`].
 #[derive(Clone, Debug)]
 pub struct Builder {
     build_server: bool,
@@ -25,7 +25,7 @@ pub fn configure() -> Builder {
 }
 
 impl Builder {
-    /// Whether server traits are generated beside the clients.
+    /// Sets whether server traits are generated in addition to clients.
     #[must_use]
     pub fn build_server(mut self, enable: bool) -> Self {
         self.build_server = enable;

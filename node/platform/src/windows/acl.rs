@@ -29,10 +29,10 @@ use windows_sys::Win32::Storage::FileSystem::{
 };
 use windows_sys::Win32::System::Threading::{GetCurrentProcess, OpenProcessToken};
 
-/// The system, the administrators and a file's owner, who can obtain access whatever its list says.
+/// SYSTEM, Administrators and the file's owner, which can obtain access regardless of the ACL.
 pub(super) const PRIVILEGED: [&str; 3] = ["S-1-5-18", "S-1-5-32-544", "S-1-3-4"];
 const EVERYONE: &str = "S-1-1-0";
-/// `ACCESS_ALLOWED_ACE_TYPE` and `ACCESS_ALLOWED_CALLBACK_ACE_TYPE`, whose entries begin alike.
+/// `ACCESS_ALLOWED_ACE_TYPE` and `ACCESS_ALLOWED_CALLBACK_ACE_TYPE`, which share a layout prefix.
 const ALLOWING: [u8; 2] = [0, 9];
 
 /// Memory that Windows allocated for a result.
@@ -48,7 +48,7 @@ impl Drop for Local {
 /// Creates a file for writing that only the current user can open. It must not exist.
 pub fn create_private_file(path: &Path) -> io::Result<File> {
     let (path, descriptor) = (wide(path.as_os_str())?, private_descriptor("")?);
-    // SAFETY: The path ends with a zero, and the descriptor outlives the call.
+    // SAFETY: The path is NUL-terminated, and the descriptor outlives the call.
     let handle = unsafe {
         CreateFileW(
             path.as_ptr(),
@@ -67,10 +67,10 @@ pub fn create_private_file(path: &Path) -> io::Result<File> {
     Ok(unsafe { File::from_raw_handle(handle) })
 }
 
-/// Creates one private directory. Files that are copied into it inherit its list.
+/// Creates one private directory. Files that are copied into it inherit its ACL.
 pub(super) fn create_dir(path: &Path) -> io::Result<()> {
     let (path, descriptor) = (wide(path.as_os_str())?, private_descriptor("OICI")?);
-    // SAFETY: The path ends with a zero, and the descriptor outlives the call.
+    // SAFETY: The path is NUL-terminated, and the descriptor outlives the call.
     check(unsafe { CreateDirectoryW(path.as_ptr(), &attributes(&descriptor)) })
 }
 
@@ -79,7 +79,7 @@ fn private_descriptor(inheritance: &str) -> io::Result<Local> {
     let user = current_user()?;
     let text = wide(format!("O:{user}D:P(A;{inheritance};FA;;;{user})").as_ref())?;
     let mut descriptor = Local(null_mut());
-    // SAFETY: The text ends with a zero, and the size is an optional result.
+    // SAFETY: The text is NUL-terminated, and the size out-parameter is optional.
     check(unsafe {
         ConvertStringSecurityDescriptorToSecurityDescriptorW(
             text.as_ptr(),
@@ -99,10 +99,11 @@ fn attributes(descriptor: &Local) -> SECURITY_ATTRIBUTES {
     }
 }
 
-/// The accounts that are granted any of `rights`. Denials are ignored, so the result may name too many.
+/// Returns the accounts that are granted any of `rights`. Deny entries are ignored, so this may be a
+/// superset.
 pub(super) fn grantees(file: &File, rights: u32) -> io::Result<BTreeSet<String>> {
     let (mut list, mut descriptor) = (null_mut(), Local(null_mut()));
-    // SAFETY: The handle is open, and the results that are not requested may be null.
+    // SAFETY: The handle is open, and unused out-parameters may be null.
     let status = unsafe {
         GetSecurityInfo(
             file.as_raw_handle(),
@@ -118,7 +119,7 @@ pub(super) fn grantees(file: &File, rights: u32) -> io::Result<BTreeSet<String>>
     if status != 0 {
         return Err(io::Error::from_raw_os_error(status.cast_signed()));
     }
-    // A file without a list, as on FAT, is open to all.
+    // A file without a DACL, as on FAT, is accessible to everyone.
     if list.is_null() {
         return Ok([EVERYONE.to_owned()].into());
     }
@@ -142,7 +143,7 @@ pub(super) fn grantees(file: &File, rights: u32) -> io::Result<BTreeSet<String>>
 
 /// The account that this process runs as.
 pub(super) fn current_user() -> io::Result<String> {
-    // Aligned for `TOKEN_USER`, with room for it and for the longest SID, of 68 bytes.
+    // Aligned for `TOKEN_USER`, and large enough for that struct plus the longest SID (68 bytes).
     let mut buffer = [0_u64; 16];
     let (mut token, mut length) = (null_mut(), size_of_val(&buffer) as u32);
     let user = buffer.as_mut_ptr().cast::<TOKEN_USER>();
@@ -160,10 +161,10 @@ pub(super) fn current_user() -> io::Result<String> {
 /// `sid` points to a valid SID.
 unsafe fn sid_text(sid: PSID) -> io::Result<String> {
     let mut text = null_mut();
-    // SAFETY: The caller vouches for the SID.
+    // SAFETY: The caller guarantees that the SID is valid.
     check(unsafe { ConvertSidToStringSidA(sid, &mut text) })?;
     let text = Local(text.cast());
-    // SAFETY: The call succeeded, so the result ends with a zero.
+    // SAFETY: The call succeeded, so the result is NUL-terminated.
     Ok(unsafe { CStr::from_ptr(text.0.cast()) }.to_string_lossy().into_owned())
 }
 

@@ -22,15 +22,16 @@ use crate::BadPermissions;
 
 pub use acl::create_private_file;
 
-/// The rights to write a file or to add one to a directory, and the rights to obtain those.
+/// The rights to write a file or create a directory entry, and the rights that allow acquiring them.
 const WRITE: u32 = FILE_WRITE_DATA | GENERIC_WRITE | GENERIC_ALL | WRITE_DAC | WRITE_OWNER;
 
-/// The main thread's stack on Linux, for which the compiler's nesting limits are set. Windows gives 1 MiB.
+/// The main thread's stack size on Linux, which the compiler's nesting limits assume. Windows defaults to 1
+/// MiB.
 const STACK_BYTES: usize = 8 << 20;
 
 /// A blocked rename is retried for two seconds, and then fails.
 const RENAME_RETRIES_MAX: u32 = 40;
-const RENAME_PAUSE: Duration = Duration::from_millis(50);
+const RENAME_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Creates a directory and its parents for the current user alone. Existing ones are unchanged.
 pub fn create_private_dir(path: &Path) -> io::Result<()> {
@@ -39,7 +40,7 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     missing.into_iter().rev().try_for_each(acl::create_dir)
 }
 
-/// Whether other users have access to a secret, which was opened from `path`.
+/// Checks whether other users can access the secret `file`, which was opened from `path`.
 pub fn exposed_secret(file: &File, path: &Path) -> io::Result<Option<BadPermissions>> {
     exposed(file, path, WRITE | FILE_READ_DATA | GENERIC_READ, "F")
 }
@@ -66,12 +67,12 @@ fn exposed(file: &File, path: &Path, rights: u32, own: &str) -> io::Result<Optio
 }
 
 /// Whether a file is marked read-only.
-pub fn read_only(about: &Metadata) -> Option<BadPermissions> {
+pub fn read_only(meta: &Metadata) -> Option<BadPermissions> {
     let bad = || BadPermissions { found: "is read-only".to_owned(), fix: "attrib -r".to_owned() };
-    about.permissions().readonly().then(bad)
+    meta.permissions().readonly().then(bad)
 }
 
-/// Does nothing: only administrators can give a file away, and access rarely depends on the owner.
+/// Does nothing: only administrators can change a file's owner, and access rarely depends on the owner.
 pub fn copy_owner(_old: &Metadata, _new: &File) -> io::Result<()> {
     Ok(())
 }
@@ -83,8 +84,8 @@ pub fn link_count(path: &Path) -> io::Result<u64> {
 
 /// The volume and index of the file or directory that a path resolves to.
 pub fn file_id(path: &Path) -> io::Result<(u64, u64)> {
-    let about = file::information(open_any(path)?)?;
-    Ok((about.volume_serial_number(), about.file_index()))
+    let meta = file::information(open_any(path)?)?;
+    Ok((meta.volume_serial_number(), meta.file_index()))
 }
 
 /// Opens a file or a directory.
@@ -92,19 +93,19 @@ fn open_any(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
 }
 
-/// Does nothing: Windows documents no way to flush a directory, and NTFS journals its names.
+/// Does nothing: Windows documents no way to flush a directory, and NTFS journals directory entries.
 pub fn sync_dir(_path: &Path) -> io::Result<()> {
     Ok(())
 }
 
 /// Atomically renames a file over another, which other processes may be reading. A reader such as a virus
 /// scanner can block that for a moment.
-#[allow(clippy::disallowed_methods, reason = "Windows has no event for the end of a file's use")]
+#[allow(clippy::disallowed_methods, reason = "Windows does not signal when a file is closed")]
 pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
     for _ in 0..RENAME_RETRIES_MAX {
         match fs::rename(from, to) {
             Err(error) if is_in_use(&error) || error.kind() == ErrorKind::PermissionDenied => {
-                std::thread::sleep(RENAME_PAUSE);
+                std::thread::sleep(RENAME_RETRY_DELAY);
             }
             done => return done,
         }
@@ -112,14 +113,14 @@ pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 
-/// Takes a directory's advisory lock until the result is dropped; `None` if it is taken. The lock is an
-/// unshared file, which the system deletes even if the process is killed.
+/// Holds a directory's advisory lock until the result is dropped. Returns `None` if it is already locked. The
+/// lock is an unshared file, which the system deletes even if the process is killed.
 pub fn try_lock_dir(path: &Path) -> io::Result<Option<File>> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).share_mode(0).custom_flags(FILE_FLAG_DELETE_ON_CLOSE);
     match options.open(path.join(".lock")) {
         Err(error) if is_in_use(&error) => Ok(None),
-        held => held.map(Some),
+        result => result.map(Some),
     }
 }
 
@@ -143,7 +144,7 @@ pub fn terminal_size() -> Option<(usize, usize)> {
 /// Runs the body of `main` with the stack size and the terminal escape sequences that Unix has.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     for mut console in [Console::stdout(), Console::stderr()].into_iter().flatten() {
-        // Only the legacy console refuses, and it then shows the sequences as text.
+        // This fails only on the legacy console, which then shows the sequences as text.
         let _ = console.set_virtual_terminal_processing(true);
     }
     match std::thread::Builder::new().stack_size(STACK_BYTES).spawn(main) {

@@ -11,15 +11,15 @@ use maud::{Markup, html};
 
 use super::Failure;
 
-/// The line's own units.
+/// Width of a timeline, in SVG user units.
 const WIDTH: f64 = 1_000.0;
-/// Times of one timer that are listed; `cairn calendar` lists all.
+/// Maximum number of occurrences listed per timer. The text output lists all.
 const LISTED_MAX: usize = 100;
 
 /// Writes the page to a file.
 ///
 /// # Errors
-/// Exit code 2 when that cannot be written.
+/// Exit code 2 if the file cannot be written.
 pub(super) fn write(
     path: &Path,
     title: &str,
@@ -50,7 +50,7 @@ fn markup(
                 @for (timer, windows) in &timers {
                     tr {
                         th { (timer) }
-                        td class="wide" { (line(windows, from_ms, to_ms)) }
+                        td class="wide" { (timeline(windows, from_ms, to_ms)) }
                         td class="number" { (plural(windows.len(), "time")) }
                     }
                 }
@@ -79,8 +79,8 @@ fn markup(
                 summary { strong { (timer) } ", " (plural(windows.len(), "time")) }
                 ul {
                     @for window in windows.iter().take(LISTED_MAX) {
-                        @let lasts = window.end_ms - window.start_ms;
-                        li { (zone.text(window.start_ms)) @if lasts > 0 { ", for " (duration_text(lasts)) } }
+                        @let duration = window.end_ms - window.start_ms;
+                        li { (zone.text(window.start_ms)) @if duration > 0 { ", for " (duration_text(duration)) } }
                     }
                     (more(windows.len()))
                 }
@@ -97,10 +97,10 @@ fn more(count: usize) -> Markup {
     html! { @if count > LISTED_MAX { li { "and " (count - LISTED_MAX) " more" } } }
 }
 
-/// When one timer is active, from the begin of the period to its end.
-fn line(windows: &[&Window], from_ms: i64, to_ms: i64) -> Markup {
-    let whole = (to_ms - from_ms).max(1) as f64;
-    let at = |ms: i64| (ms.clamp(from_ms, to_ms) - from_ms) as f64 / whole * WIDTH;
+/// Renders a timer's active windows over the period.
+fn timeline(windows: &[&Window], from_ms: i64, to_ms: i64) -> Markup {
+    let period_ms = (to_ms - from_ms).max(1) as f64;
+    let at = |ms: i64| (ms.clamp(from_ms, to_ms) - from_ms) as f64 / period_ms * WIDTH;
     html! {
         svg class="bar" viewBox="0 0 1000 10" preserveAspectRatio="none" aria-hidden="true" {
             @for window in windows {

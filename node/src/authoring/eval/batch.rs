@@ -17,23 +17,23 @@ use hyper::Method;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::{CONTEXT_BYTES_MAX, evaluate_here};
+use super::{CONTEXT_BYTES_MAX, evaluate_local};
 use crate::authoring::local;
-use crate::flags::or_rules;
+use crate::flags::suggest_rules;
 use crate::output;
 
-/// Bytes of the requests of one batch: what an agent takes, less what is put around them.
+/// Maximum size of a batch: the agent's body limit, minus the JSON wrapper.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX - 64;
 
-/// Who evaluates.
+/// The evaluation backend.
 pub(super) enum Evaluator<'a> {
     /// An agent: a client and the path with its query.
     Agent(Client, String),
-    /// A folder.
+    /// A local rule set.
     Folder(&'a Path),
 }
 
-/// Requests that wait, with the number of each one's line.
+/// Pending requests with their line numbers.
 #[derive(Default)]
 struct Batch {
     requests: Vec<(u64, Box<RawValue>)>,
@@ -41,7 +41,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn has_room(&self, bytes: usize) -> bool {
+    fn fits(&self, bytes: usize) -> bool {
         self.requests.is_empty()
             || (self.requests.len() < REQUESTS_COUNT_MAX && self.bytes + bytes <= BATCH_BYTES_MAX)
     }
@@ -52,17 +52,17 @@ impl Batch {
     }
 }
 
-/// What a refused request of several begins with.
-const REFUSED: &str = "{\"error\":";
+/// Prefix of an error result in a batch response.
+const ERROR_PREFIX: &str = "{\"error\":";
 
-/// Lines that were refused while others were answered.
+/// The first per-line error, and the number of further errors.
 #[derive(Default)]
-struct Refused {
+struct LineErrors {
     first: Option<Failure>,
     more: u64,
 }
 
-impl Refused {
+impl LineErrors {
     fn add(&mut self, failure: Failure) {
         match self.first {
             None => self.first = Some(failure),
@@ -70,7 +70,7 @@ impl Refused {
         }
     }
 
-    fn all(self) -> Result<(), Failure> {
+    fn into_result(self) -> Result<(), Failure> {
         let Some(mut first) = self.first else { return Ok(()) };
         if self.more > 0 {
             first.message.push_str(&format!("; {} more lines were rejected", self.more));
@@ -79,19 +79,18 @@ impl Refused {
     }
 }
 
-/// Evaluates every line and prints a result for each, in order, which is an error for a line that is
-/// refused. Empty lines are left out.
+/// Evaluates every non-empty line and prints its result or error, in input order.
 ///
 /// # Errors
-/// The first line that is wrong, by its number, once all are answered. One that is no JSON ends the run,
-/// and so does a batch of which nothing can be answered; what stands before that batch was printed.
+/// Reports the first rejected line after all lines are processed. Invalid JSON or the failure of a whole
+/// batch aborts the run; earlier batches have already been printed.
 pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Result<(), Failure> {
     let live = match evaluator {
         Evaluator::Folder(dir) => Some(local::live(dir, true)?),
         Evaluator::Agent(..) => None,
     };
     let mut batch = Batch::default();
-    let (mut reader, mut refused) = (lines, Refused::default());
+    let (mut reader, mut errors) = (lines, LineErrors::default());
     for number in 1_u64.. {
         let Some(text) = line(&mut reader, number)? else { break };
         if text.trim().is_empty() {
@@ -103,16 +102,16 @@ pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Resul
                  {\"rule\":\"crypt_drop\",\"context\":{\"level\":50}}",
             )
         })?;
-        if !batch.has_room(request.get().len()) {
-            flush(evaluator, live.as_ref(), std::mem::take(&mut batch), &mut refused).await?;
+        if !batch.fits(request.get().len()) {
+            flush(evaluator, live.as_ref(), std::mem::take(&mut batch), &mut errors).await?;
         }
         batch.push(number, request);
     }
-    flush(evaluator, live.as_ref(), batch, &mut refused).await?;
-    refused.all()
+    flush(evaluator, live.as_ref(), batch, &mut errors).await?;
+    errors.into_result()
 }
 
-/// The next line without its end; `None` at the end of the input.
+/// Reads the next line, or returns `None` at the end of the input.
 fn line(reader: &mut impl BufRead, number: u64) -> Result<Option<String>, Failure> {
     let mut bytes = Vec::new();
     let read = std::io::Read::take(&mut *reader, CONTEXT_BYTES_MAX + 1)
@@ -139,69 +138,69 @@ async fn flush(
     evaluator: &Evaluator<'_>,
     live: Option<&Live>,
     batch: Batch,
-    refused: &mut Refused,
+    errors: &mut LineErrors,
 ) -> Result<(), Failure> {
     if batch.requests.is_empty() {
         return Ok(());
     }
     match (evaluator, live) {
         (Evaluator::Agent(client, path), _) => {
-            ask(client, path, &batch, refused).await.map_err(or_rules)
+            run_remote(client, path, &batch, errors).await.map_err(suggest_rules)
         }
-        (Evaluator::Folder(_), Some(live)) => here(live, &batch, refused),
+        (Evaluator::Folder(_), Some(live)) => run_local(live, &batch, errors),
         (Evaluator::Folder(_), None) => Err(Failure::internal("the folder was not compiled")),
     }
 }
 
-async fn ask(
+async fn run_remote(
     client: &Client,
     path: &str,
     batch: &Batch,
-    refused: &mut Refused,
+    errors: &mut LineErrors,
 ) -> Result<(), Failure> {
     let requests: Vec<&str> = batch.requests.iter().map(|(_, request)| request.get()).collect();
     let body = Bytes::from(format!("{{\"requests\":[{}]}}", requests.join(",")));
     let headers = [("content-type", "application/json".to_owned())];
-    let answer = client.send(Method::POST, path, &headers, body).await?;
-    if answer.status.as_u16() >= 400
-        && let Ok(problem) = serde_json::from_slice::<Problem>(&answer.body)
-        && let Some((line, rest)) = place(&problem, batch)
+    let response = client.send(Method::POST, path, &headers, body).await?;
+    if response.status.as_u16() >= 400
+        && let Ok(problem) = serde_json::from_slice::<Problem>(&response.body)
+        && let Some((line, rest)) = locate(&problem, batch)
     {
-        return Err(wrong(line, &rest, problem));
+        return Err(line_error(line, &rest, problem));
     }
-    // Results stay as they were written: numbers keep their digits.
-    let answer: BatchResponse<Box<RawValue>> = answer.decode()?;
-    let (asked, given) = (batch.requests.len(), answer.results.len());
-    if asked != given {
-        let message = format!("the agent returned {given} results for {asked} requests");
+    // Keep the raw JSON, so that numbers lose no precision.
+    let response: BatchResponse<Box<RawValue>> = response.decode()?;
+    let (expected, actual) = (batch.requests.len(), response.results.len());
+    if expected != actual {
+        let message = format!("the agent returned {actual} results for {expected} requests");
         return Err(Failure::internal(message));
     }
-    for result in &answer.results {
-        note(result.get(), batch, refused);
-        print(&answer.served.version, result.get());
+    for result in &response.results {
+        record_error(result.get(), batch, errors);
+        print(&response.served.version, result.get());
     }
     Ok(())
 }
 
-/// Remembers a result that is an error.
-fn note(result: &str, batch: &Batch, refused: &mut Refused) {
-    if result.starts_with(REFUSED)
+/// Records `result` if it is an error.
+fn record_error(result: &str, batch: &Batch, errors: &mut LineErrors) {
+    if result.starts_with(ERROR_PREFIX)
         && let Ok(Refusal { error }) = serde_json::from_str(result)
     {
-        let (line, rest) = place(&error, batch).unwrap_or_default();
-        refused.add(wrong(line, &rest, error));
+        let (line, rest) = locate(&error, batch).unwrap_or_default();
+        errors.add(line_error(line, &rest, error));
     }
 }
 
-/// The line that a problem is about, and the rest of the place that it names.
-fn place(problem: &Problem, batch: &Batch) -> Option<(u64, String)> {
+/// Returns the input line of a problem, and the field path within that request.
+fn locate(problem: &Problem, batch: &Batch) -> Option<(u64, String)> {
     let field = problem.location.field.as_deref()?;
     let (index, rest) = field.strip_prefix("requests[")?.split_once(']')?;
     let (line, _) = batch.requests.get(index.parse::<usize>().ok()?)?;
     Some((*line, rest.trim_start_matches('.').to_owned()))
 }
 
-fn wrong(line: u64, rest: &str, problem: Problem) -> Failure {
+fn line_error(line: u64, rest: &str, problem: Problem) -> Failure {
     let at = if rest.is_empty() { String::new() } else { format!(", {rest}") };
     let mut failure =
         Failure::usage(format!("line {line}{at}: {}: {}", problem.title, problem.detail));
@@ -209,29 +208,29 @@ fn wrong(line: u64, rest: &str, problem: Problem) -> Failure {
     failure
 }
 
-/// As an agent answers.
-fn here(live: &Live, batch: &Batch, refused: &mut Refused) -> Result<(), Failure> {
+/// Evaluates a batch in process, with the same output as an agent.
+fn run_local(live: &Live, batch: &Batch, errors: &mut LineErrors) -> Result<(), Failure> {
     let each = batch.requests.iter().enumerate().map(|(index, (_, request))| {
-        evaluate_here(live, request.get()).map_err(|problem| {
+        evaluate_local(live, request.get()).map_err(|problem| {
             let field = problem.location.field.clone().unwrap_or_default();
             let dot = if field.is_empty() || field.starts_with('.') { "" } else { "." };
             problem.field(format!("requests[{index}]{dot}{field}"))
         })
     });
     let results = batch_items(each.collect()).map_err(|problem| {
-        let (line, rest) = place(&problem, batch).unwrap_or_default();
-        wrong(line, &rest, problem)
+        let (line, rest) = locate(&problem, batch).unwrap_or_default();
+        line_error(line, &rest, problem)
     })?;
     for result in results {
         let text = serde_json::to_string(&result);
         let text = text.map_err(|error| Failure::internal(error.to_string()))?;
-        note(&text, batch, refused);
+        record_error(&text, batch, errors);
         print(live.version(), &text);
     }
     Ok(())
 }
 
-/// A result with the version that gave it in front.
+/// Prints a result with `version` as its first field.
 fn print(version: &str, result: &str) {
     let version = Value::from(version);
     let members = result.strip_prefix('{').unwrap_or(result);

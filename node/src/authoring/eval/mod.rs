@@ -13,9 +13,9 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 mod batch;
-mod explained;
+mod explanation;
 mod param;
-mod why;
+mod subject;
 
 use cairn_client::escape;
 use cairn_runtime::live::Live;
@@ -25,10 +25,10 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
 
-use crate::authoring::given::GivenArgs;
 use crate::authoring::local;
-use crate::authoring::place::PlaceArgs;
-use crate::flags::{ChannelArgs, NodeArgs, or_rules};
+use crate::authoring::scope_args::ScopeArgs;
+use crate::authoring::state_args::StateArgs;
+use crate::flags::{ChannelArgs, NodeArgs, suggest_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
@@ -47,7 +47,7 @@ const EXAMPLES: &str = "Examples:
   # evaluate one request per line
   cairn eval --batch fights.jsonl";
 
-/// Largest context that is read, and longest line of a batch.
+/// Maximum size of a context, and of one line of a batch.
 const CONTEXT_BYTES_MAX: u64 = 1 << 20;
 
 /// Evaluate rules against a context, on an agent or from local sources
@@ -71,7 +71,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::player)]
     player: u64,
     #[command(flatten)]
-    place: PlaceArgs,
+    scope: ScopeArgs,
     /// Evaluation time: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
     #[arg(long, value_name = "TIME", value_parser = instant)]
     at: Option<i64>,
@@ -80,7 +80,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "batch")]
     explain: bool,
     #[command(flatten)]
-    given: GivenArgs,
+    state: StateArgs,
     /// The player's pity counters, as {"TABLE": {"ENTRY": MISSES}}: inline JSON, a file, or - for stdin. The
     /// result includes the updated counters
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
@@ -101,10 +101,10 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Evaluates and prints.
+/// Runs `cairn eval`.
 ///
 /// # Errors
-/// Exit code 2 for a name or a value that the rule set does not know.
+/// Exit code 2 for an unknown name or an invalid value.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut path = "/v1/evaluate".to_owned();
     if let Some(channel) = &args.channel.channel {
@@ -127,54 +127,54 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     if args.explain {
         return match &args.rules {
-            Some(dir) => why::run(args, dir, format),
-            None => Err(why::needs_sources(args)),
+            Some(dir) => explanation::run(args, dir, format),
+            None => Err(explanation::needs_sources(args)),
         };
     }
     if let Some(name) = args.rule.as_deref().and_then(|rule| rule.strip_prefix("param.")) {
         return param::run(args, name, format).await;
     }
     let request = request_for(args, args.rule.as_deref(), args.trigger.as_deref())?;
-    // As it was written: numbers keep their digits.
-    let answer: Box<RawValue> = match &args.rules {
+    // Keep the raw JSON, so that numbers lose no precision.
+    let response: Box<RawValue> = match &args.rules {
         Some(dir) => {
             let live = local::live(dir, true)?;
-            on_folder(&live, &request)?
+            local_response(&live, &request)?
         }
         None => {
             let body = format!("{{\"requests\":[{request}]}}");
-            args.node.client()?.post(&path, &[], body).await.map_err(or_rules)?
+            args.node.client()?.post(&path, &[], body).await.map_err(suggest_rules)?
         }
     };
     match format {
-        Format::Json => output::line(answer.get()),
-        Format::Table => output::line(&show(answer.get())),
+        Format::Json => output::line(response.get()),
+        Format::Table => output::line(&show(response.get())),
     }
     Ok(Exit::Ok)
 }
 
-fn on_folder(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> {
+fn local_response(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> {
     #[derive(Serialize)]
-    struct Answer<'a> {
+    struct Response<'a> {
         ruleset: &'a str,
         version: &'a str,
         digest: Digest,
         results: [Outcome; 1],
     }
-    let answer = Answer {
+    let response = Response {
         ruleset: live.ruleset(),
         version: live.version(),
         digest: live.digest(),
-        results: [evaluate_here(live, request).map_err(problem)?],
+        results: [evaluate_local(live, request).map_err(problem)?],
     };
-    serde_json::value::to_raw_value(&answer).map_err(|error| Failure::internal(error.to_string()))
+    serde_json::value::to_raw_value(&response).map_err(|error| Failure::internal(error.to_string()))
 }
 
-/// One request as JSON, evaluated in this process.
-fn evaluate_here(live: &Live, request: &str) -> Result<Outcome, Problem> {
+/// Evaluates one JSON request in process.
+fn evaluate_local(live: &Live, request: &str) -> Result<Outcome, Problem> {
     let request: Request = from_json(request.as_bytes())?;
     let request = EvalRequest::try_from(request).map_err(|(field, reason)| {
-        Problem::bad("bad-value", "a value does not fit", reason).field(field)
+        Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
     let mut results = live.evaluate(std::slice::from_ref(&request));
     match results.pop() {
@@ -188,15 +188,15 @@ fn evaluate_here(live: &Live, request: &str) -> Result<Outcome, Problem> {
     }
 }
 
-/// An API problem as it reads on the command line.
+/// Converts an API problem to a usage error.
 pub fn problem(problem: Problem) -> Failure {
-    let place = problem.location.field.map_or_else(String::new, |field| format!(" ({field})"));
-    let mut failure = Failure::usage(format!("{}: {}{place}", problem.title, problem.detail));
+    let location = problem.location.field.map_or_else(String::new, |field| format!(" ({field})"));
+    let mut failure = Failure::usage(format!("{}: {}{location}", problem.title, problem.detail));
     failure.hint = problem.hint;
     failure
 }
 
-/// The request as JSON.
+/// Builds the JSON request from the arguments.
 fn request_for(args: &Args, rule: Option<&str>, trigger: Option<&str>) -> Result<String, Failure> {
     let mut fields = Map::new();
     if let Some(rule) = rule {
@@ -207,18 +207,18 @@ fn request_for(args: &Args, rule: Option<&str>, trigger: Option<&str>) -> Result
     }
     fields.insert("seed".to_owned(), args.seed.into());
     fields.insert("player".to_owned(), args.player.into());
-    args.place.put(&mut fields);
+    args.scope.add_to(&mut fields);
     if let Some(at) = args.at {
         fields.insert("now_ms".to_owned(), at.into());
     }
-    args.given.put(&mut fields);
+    args.state.add_to(&mut fields);
     let context = object("context", &args.context, CONTEXT_EXAMPLE)?;
     let pity = object("pity", &args.pity, PITY_EXAMPLE)?;
-    written(&fields, &[("context", &context), ("pity", &pity)])
+    request_json(&fields, &[("context", &context), ("pity", &pity)])
 }
 
-/// A request as JSON: fields, and objects as somebody wrote them, so that numbers keep their digits.
-pub(super) fn written(
+/// Serializes `fields` and appends `objects` verbatim, so that numbers lose no precision.
+pub(super) fn request_json(
     fields: &Map<String, Value>,
     objects: &[(&str, &RawValue)],
 ) -> Result<String, Failure> {
@@ -231,48 +231,47 @@ pub(super) fn written(
     Ok(text)
 }
 
-/// A context, for hints.
+/// Example `--context` value for hints.
 pub const CONTEXT_EXAMPLE: &str = "{\"level\":50,\"zone\":\"crypt\"}";
-/// A player's misses, for hints.
+/// Example `--pity` value for hints.
 pub const PITY_EXAMPLE: &str = "{\"crypt_rare\":{\"lich_crown\":49}}";
 
-/// A JSON object from the command line, a file or stdin.
+/// Reads a JSON object from the argument itself, a file or stdin.
 ///
 /// # Errors
-/// Exit code 2 with the line and the column.
-pub fn object(what: &str, argument: &str, example: &str) -> Result<Box<RawValue>, Failure> {
+/// Exit code 2 for unreadable or invalid JSON. Syntax errors include the line and column.
+pub fn object(label: &str, argument: &str, example: &str) -> Result<Box<RawValue>, Failure> {
     let text = match argument {
-        "-" => bounded(std::io::stdin())
+        "-" => read_bounded(std::io::stdin())
             .map_err(|error| Failure::usage(format!("cannot read stdin: {error}")))?,
         inline if inline.trim_start().starts_with('{') => inline.to_owned(),
-        path => std::fs::File::open(path).and_then(bounded).map_err(|error| {
-            Failure::usage(format!("cannot read the {what} {path}: {error}"))
+        path => std::fs::File::open(path).and_then(read_bounded).map_err(|error| {
+            Failure::usage(format!("cannot read the {label} {path}: {error}"))
                 .hint(format!("pass JSON such as '{example}', or the path of a JSON file"))
         })?,
     };
-    let wrong = |error: serde_json::Error| {
-        Failure::usage(format!("the {what} is not a JSON object: {error}"))
+    let invalid = |error: serde_json::Error| {
+        Failure::usage(format!("the {label} is not a JSON object: {error}"))
             .hint(format!("example: '{example}'"))
     };
     let object: std::collections::BTreeMap<String, Box<RawValue>> =
-        serde_json::from_str(&text).map_err(wrong)?;
-    let text = serde_json::to_string(&object).map_err(wrong)?;
-    RawValue::from_string(text).map_err(wrong)
+        serde_json::from_str(&text).map_err(invalid)?;
+    let text = serde_json::to_string(&object).map_err(invalid)?;
+    RawValue::from_string(text).map_err(invalid)
 }
 
-/// All of it as text, if it is no longer than a context may be.
-fn bounded(from: impl Read) -> std::io::Result<String> {
+/// Reads text to the end, and fails if it exceeds [`CONTEXT_BYTES_MAX`].
+fn read_bounded(from: impl Read) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     from.take(CONTEXT_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > CONTEXT_BYTES_MAX {
         return Err(std::io::Error::other(format!("longer than {CONTEXT_BYTES_MAX} bytes")));
     }
-    decoded(bytes)
+    decode_text(bytes)
 }
 
-/// Text as editors and shells write it: UTF-8, or UTF-16 behind its byte order mark. None of the marks
-/// is part of the text.
-pub(super) fn decoded(bytes: Vec<u8>) -> std::io::Result<String> {
+/// Decodes UTF-8, or UTF-16 with a byte order mark (BOM). Strips the BOM.
+pub(super) fn decode_text(bytes: Vec<u8>) -> std::io::Result<String> {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
         char::decode_utf16(units).collect::<Result<String, _>>().ok()
@@ -286,31 +285,31 @@ pub(super) fn decoded(bytes: Vec<u8>) -> std::io::Result<String> {
     text.ok_or_else(|| std::io::Error::other("it is neither UTF-8 nor UTF-16"))
 }
 
-/// What an agent's answer and a local one have in common.
+/// The fields common to agent and local responses.
 #[derive(Deserialize)]
 struct Results {
     version: String,
     results: Vec<Outcome<Box<RawValue>>>,
 }
 
-fn show(answer: &str) -> String {
-    let parsed = serde_json::from_str::<Results>(answer);
-    let Ok(Some((version, shown))) =
-        parsed.map(|answer| answer.results.into_iter().next().map(|shown| (answer.version, shown)))
-    else {
-        return answer.to_owned();
+fn show(response: &str) -> String {
+    let parsed = serde_json::from_str::<Results>(response);
+    let Ok(Some((version, result))) = parsed.map(|response| {
+        response.results.into_iter().next().map(|result| (response.version, result))
+    }) else {
+        return response.to_owned();
     };
-    warn_of(&shown.unknown_pity);
-    let mut missed = misses(&shown.pity).map_or(String::new(), |table| format!("\n\n{table}"));
-    if !shown.off.is_empty() {
-        let off = switched_off(&shown.off);
-        missed.insert_str(0, &format!("\n{off}"));
+    warn_unknown_pity(&result.unknown_pity);
+    let mut footer = pity_table(&result.pity).map_or(String::new(), |table| format!("\n\n{table}"));
+    if !result.off.is_empty() {
+        let off = disabled_note(&result.off);
+        footer.insert_str(0, &format!("\n{off}"));
     }
-    if shown.fired.is_empty() {
-        return format!("no rule fired (version {version}){missed}");
+    if result.fired.is_empty() {
+        return format!("no rule fired (version {version}){footer}");
     }
     let mut rows = Vec::new();
-    for outcome in &shown.outcomes {
+    for outcome in &result.outcomes {
         let loot: Vec<String> =
             outcome.loot.iter().map(|drop| format!("{} ×{}", drop.item, drop.count)).collect();
         rows.push(vec![
@@ -323,27 +322,27 @@ fn show(answer: &str) -> String {
     }
     let head = ["RULE", "OUTCOME", "FOR", "LOOT", "PAYLOAD"];
     format!(
-        "fired: {} (version {version})\n{}{missed}",
-        shown.fired.join(", "),
+        "fired: {} (version {version})\n{}{footer}",
+        result.fired.join(", "),
         output::table(&head, &rows)
     )
 }
 
-/// Says that rules are off, and where to look why.
-pub(super) fn switched_off(rules: &[String]) -> String {
+/// Formats the note about rules that a kill switch has disabled.
+pub(super) fn disabled_note(rules: &[String]) -> String {
     format!(
         "disabled by a kill switch: {} (`cairn kill` shows the actor and reason)",
         rules.join(", ")
     )
 }
 
-/// A date begins at midnight in UTC.
+/// Parses a time argument. A bare date means midnight UTC.
 pub(super) fn instant(text: &str) -> Result<i64, String> {
     TimeZone::default().first(text).map_err(|error| error.to_string())
 }
 
-/// What a player has missed, as it stands after the rolls. `None` when there is nothing to keep.
-pub(super) fn misses(pity: &PityMap) -> Option<String> {
+/// Renders the updated pity counters, or returns `None` if there are none.
+pub(super) fn pity_table(pity: &PityMap) -> Option<String> {
     let rows = pity.iter().flat_map(|(table, entries)| {
         entries.iter().map(|(entry, n)| vec![table.clone(), entry.clone(), n.to_string()])
     });
@@ -351,8 +350,8 @@ pub(super) fn misses(pity: &PityMap) -> Option<String> {
     (!rows.is_empty()).then(|| output::table(&["TABLE", "ENTRY", "MISSES"], &rows))
 }
 
-/// Warns of misses that changed nothing, on stderr: somebody typed them.
-pub(super) fn warn_of(unknown: &[UnknownCounter]) {
+/// Warns on stderr about unknown pity counters, which are probably typos.
+pub(super) fn warn_unknown_pity(unknown: &[UnknownCounter]) {
     for UnknownCounter { table, entry, hint } in unknown {
         output::note(&format!(
             "warning: there is no pity counter {table}.{entry} in this version; its misses are \

@@ -10,7 +10,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::Args;
 use crate::authoring::local;
-use crate::flags::or_rules;
+use crate::flags::suggest_rules;
 use crate::output::{self, Format};
 
 /// The fields of `GET /v1/params/NAME` that are printed.
@@ -28,7 +28,7 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
     let resolved = match &args.rules {
         Some(path) => {
             let live = local::live(path, false)?;
-            let param = live.param(name, &args.place.scope()).ok_or_else(|| {
+            let param = live.param(name, &args.scope.scope()).ok_or_else(|| {
                 Failure::usage(format!("there is no parameter `{name}`"))
                     .hint(suggest::hint(name, live.param_names()))
             })?;
@@ -43,13 +43,13 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
         }
         None => {
             let mut query = Map::new();
-            args.place.put(&mut query);
+            args.scope.add_to(&mut query);
             query.extend(args.channel.channel.clone().map(|name| ("channel".into(), name.into())));
             let query =
                 query.iter().filter_map(|(key, value)| Some((key, escape(value.as_str()?))));
             let query: Vec<String> = query.map(|(key, value)| format!("{key}={value}")).collect();
             let path = format!("/v1/params/{}?{}", escape(name), query.join("&"));
-            args.node.client()?.read(&path).await.map_err(or_rules)?
+            args.node.client()?.read(&path).await.map_err(suggest_rules)?
         }
     };
     let Resolved { version, value, origin, .. } = &resolved;

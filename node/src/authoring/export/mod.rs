@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::csv;
 use super::import::write;
 use super::version::Version;
-use crate::flags::{ChannelArgs, NodeArgs, or_rules};
+use crate::flags::{ChannelArgs, NodeArgs, suggest_rules};
 use crate::output::{self, Format};
 
 const EXAMPLES: &str = "Examples:
@@ -30,11 +30,11 @@ const EXAMPLES: &str = "Examples:
 #[command(before_help = EXAMPLES)]
 pub struct Args {
     #[command(subcommand)]
-    what: What,
+    target: Target,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum What {
+enum Target {
     /// Export loot tables as CSV: items, weights and counts
     #[command(before_help = EXAMPLES)]
     Table(TableArgs),
@@ -72,17 +72,17 @@ struct SheetArgs {
 /// The headings of a sheet of loot tables.
 const HEAD: [&str; 7] = ["Table", "Entry", "Item", "Rolls on", "Weight", "Min", "Max"];
 
-/// One entry.
+/// One loot table entry.
 #[derive(Serialize)]
 struct Line<'a> {
     table: &'a str,
     entry: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     item: Option<&'a str>,
-    /// The table that it rolls on instead.
+    /// The nested table that the entry rolls instead of dropping an item.
     #[serde(skip_serializing_if = "Option::is_none")]
     rolls_on: Option<&'a str>,
-    /// Absent for a guaranteed one, and for one with a chance.
+    /// Absent for guaranteed entries and for entries with a chance.
     #[serde(skip_serializing_if = "Option::is_none")]
     weight: Option<u32>,
     /// A fraction such as `1/128`, for an entry that drops independently.
@@ -107,18 +107,18 @@ struct Params<'a> {
 /// Writes the sheet to the file or to stdout.
 ///
 /// # Errors
-/// Exit code 2 for a table that is not there, 7 for a file that exists.
+/// Exit code 2 for an unknown table, 7 if the output file exists.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    match &args.what {
-        What::Table(TableArgs { tables, sheet }) => {
+    match &args.target {
+        Target::Table(TableArgs { tables, sheet }) => {
             let contents = &sheet.open().await?.contents;
-            let entries: Vec<Line<'_>> = (chosen(contents, tables)?.into_iter())
+            let entries: Vec<Line<'_>> = (select_tables(contents, tables)?.into_iter())
                 .flat_map(|table| table.entries.iter().map(|entry| line(contents, table, entry)))
                 .collect();
             let rows = entries.iter().map(row).collect();
             sheet.write(&HEAD, rows, &Document { ruleset: &contents.ruleset, entries }, format)
         }
-        What::Params(sheet) => {
+        Target::Params(sheet) => {
             let live = sheet.open().await?.evaluator(false)?;
             let params = params::lines(&live);
             let rows = params.iter().flat_map(params::Line::rows).collect();
@@ -130,8 +130,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 impl SheetArgs {
     async fn open(&self) -> Result<Version, Failure> {
         match &self.rules {
-            Some(path) => Version::at(path),
-            None => Version::live(&self.node, &self.channel).await.map_err(or_rules),
+            Some(path) => Version::open(path),
+            None => Version::live(&self.node, &self.channel).await.map_err(suggest_rules),
         }
     }
 
@@ -146,7 +146,7 @@ impl SheetArgs {
             Some(end) if end.eq_ignore_ascii_case("tsv") => b'\t',
             _ => b',',
         };
-        // A file or a pipe gets the text unchanged, but a terminal would obey its control characters.
+        // A file or a pipe gets the text unchanged, but a terminal would interpret control characters.
         if self.out.is_none() && std::io::stdout().is_terminal() {
             rows.iter_mut().flatten().for_each(|cell| *cell = text::sanitize(cell).into_owned());
         }
@@ -166,7 +166,10 @@ impl SheetArgs {
     }
 }
 
-fn chosen<'a>(contents: &'a Contents, names: &[String]) -> Result<Vec<&'a TableDef>, Failure> {
+fn select_tables<'a>(
+    contents: &'a Contents,
+    names: &[String],
+) -> Result<Vec<&'a TableDef>, Failure> {
     let all = &contents.tables;
     if names.is_empty() {
         return Ok(all.iter().collect());

@@ -13,7 +13,7 @@ pub(super) const HEAD: [&str; 6] = ["Parameter", "Type", "Zone", "Shard", "Item"
 pub(super) struct Line {
     name: String,
     #[serde(rename = "type")]
-    word: &'static str,
+    type_name: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     items: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -29,7 +29,7 @@ pub(super) fn lines(live: &Live) -> Vec<Line> {
         let values = std::iter::once((Scope::default(), default)).chain(overrides);
         values.map(move |(Scope { zone, shard }, value)| Line {
             name: name.clone(),
-            word: ty.name,
+            type_name: ty.name,
             items: ty.items,
             zone,
             shard,
@@ -42,7 +42,8 @@ pub(super) fn lines(live: &Live) -> Vec<Line> {
 impl Line {
     /// One row, or one for each item of a list, so that an item's text needs no further quoting.
     pub(super) fn rows(&self) -> Vec<Vec<String>> {
-        let ty = self.items.map_or_else(|| self.word.to_owned(), |items| format!("list({items})"));
+        let ty =
+            self.items.map_or_else(|| self.type_name.to_owned(), |items| format!("list({items})"));
         let row = |item: String, value: String| {
             let [zone, shard] =
                 [&self.zone, &self.shard].map(|name| name.clone().unwrap_or_default());
@@ -58,7 +59,7 @@ impl Line {
     }
 }
 
-/// A value as the API spells it, without quotes.
+/// Formats a value as in the API, without quotes.
 fn cell(value: &Value) -> String {
     match value {
         Value::Enum(text) | Value::Symbol(text) => text.clone(),

@@ -10,29 +10,29 @@ use cairn_types::failure::Failure;
 use zip::ZipArchive;
 use zip::result::ZipError;
 
-use super::folder::{self, Found, Game};
+use super::folder::{self, Document, Game};
 
-/// Most files of an archive.
+/// Maximum number of entries in an archive.
 const ENTRY_COUNT_MAX: usize = 200_000;
 
-/// Whether a file is one, by its name.
+/// Returns whether the path has an archive extension.
 pub(super) fn is_archive(path: &Path) -> bool {
-    let end = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-    matches!(end.as_str(), "zip" | "jar")
+    let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    matches!(extension.as_str(), "zip" | "jar")
 }
 
-/// The loot tables of an archive: those in the game's folder, or every `*.json` where there is none. They are
-/// unpacked one after the other, and never written.
+/// Reads the loot tables in the archive's loot directory, or every `*.json` if there is no such directory.
+/// Entries are decompressed one at a time, in memory.
 ///
 /// # Errors
-/// Exit code 2 when it cannot be opened, 3 when it is damaged or too large.
-pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Found>, Failure> {
+/// Exit code 2 if the archive cannot be opened, 3 if it is corrupt or too large.
+pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Document>, Failure> {
     let file = File::open(path).map_err(|error| folder::unreadable(path, &error))?;
-    let broken = |error: ZipError| {
+    let corrupt = |error: ZipError| {
         Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
             .hint("download the archive again, or unpack it and name its folder")
     };
-    let mut archive = ZipArchive::new(BufReader::new(file)).map_err(broken)?;
+    let mut archive = ZipArchive::new(BufReader::new(file)).map_err(corrupt)?;
     if archive.len() > ENTRY_COUNT_MAX {
         let message =
             format!("{}: {} files, limit {ENTRY_COUNT_MAX}", path.display(), archive.len());
@@ -47,13 +47,13 @@ pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Found>, Failure> {
     game.narrow(&mut names, |(_, name)| Path::new(name));
     let (mut found, mut total) = (Vec::new(), 0);
     for (index, name) in names {
-        let shown = path.join(&name);
+        let entry_path = path.join(&name);
         let mut bytes = Vec::new();
-        let entry = archive.by_index(index).map_err(broken)?;
+        let entry = archive.by_index(index).map_err(corrupt)?;
         entry
             .take(DOCUMENT_BYTES_MAX as u64 + 1)
             .read_to_end(&mut bytes)
-            .map_err(|error| broken(ZipError::Io(error)))?;
+            .map_err(|error| corrupt(ZipError::Io(error)))?;
         total += bytes.len();
         if total > IMPORT_BYTES_MAX {
             let message =
@@ -61,12 +61,12 @@ pub(super) fn read(path: &Path, game: Game) -> Result<Vec<Found>, Failure> {
             return Err(Failure::new(Exit::Findings, message)
                 .hint("unpack it and import folder by folder, each to a rule set of its own"));
         }
-        found.push(Found {
-            text: folder::decode(&shown, bytes, DOCUMENT_BYTES_MAX)?,
+        found.push(Document {
+            text: folder::decode(&entry_path, bytes, DOCUMENT_BYTES_MAX)?,
             id: game.id(Path::new(&name), Path::new(&name)),
             depth: folder::depth(Path::new(&name)),
-            path: shown,
-            top: path.to_owned(),
+            path: entry_path,
+            root: path.to_owned(),
         });
     }
     Ok(found)

@@ -10,12 +10,12 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::archive;
-use crate::authoring::eval::decoded;
+use crate::authoring::eval::decode_text;
 use crate::output;
 
-/// Deepest folder that is entered.
+/// Maximum directory nesting depth.
 const FOLDER_DEPTH_MAX: usize = 32;
-/// Most entries of folders that are looked at; a folder of something else ends there.
+/// Maximum number of directory entries visited. Stops the walk of an unrelated, large tree.
 const ENTRY_COUNT_MAX: usize = 100_000;
 
 /// Determines where a pack keeps its loot tables, and their ids.
@@ -28,13 +28,13 @@ pub(super) enum Game {
 impl Game {
     pub(super) fn may_hold_loot(self, path: &Path) -> bool {
         path.extension().is_some_and(|end| end.eq_ignore_ascii_case("json"))
-            && (self == Game::Hytale || !elsewhere(path))
+            && (self == Game::Hytale || !is_other_resource(path))
     }
 
-    /// Keeps only the files in the game's folder for loot, if there are any.
+    /// Keeps only the files in the game's loot directory, if there are any.
     pub(super) fn narrow<T>(self, files: &mut Vec<T>, path: impl Fn(&T) -> &Path) {
         let is_loot = |file: &T| match self {
-            Game::Minecraft => is_packed(path(file)),
+            Game::Minecraft => is_loot_path(path(file)),
             Game::Hytale => path(file).ancestors().any(|folder| folder.ends_with("Server/Drops")),
         };
         if files.iter().any(is_loot) {
@@ -42,22 +42,21 @@ impl Game {
         }
     }
 
-    pub(super) fn id(self, path: &Path, below: &Path) -> String {
+    pub(super) fn id(self, path: &Path, relative: &Path) -> String {
         match self {
-            Game::Minecraft => id(path, below),
+            Game::Minecraft => id(path, relative),
             Game::Hytale => path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
         }
     }
 }
 
-/// A document that was read.
-pub(super) struct Found {
+pub(super) struct Document {
     pub(super) path: PathBuf,
     pub(super) id: String,
     pub(super) text: String,
-    /// The folder, archive or file that was named.
-    pub(super) top: PathBuf,
-    /// How far above it its folder `data` lies.
+    /// The directory, archive or file from the command line.
+    pub(super) root: PathBuf,
+    /// Number of path components before the `data` directory.
     pub(super) depth: usize,
 }
 
@@ -65,13 +64,13 @@ pub(super) struct Found {
 /// each link that cannot be followed.
 ///
 /// # Errors
-/// Exit code 2 for a path that cannot be read or holds none, 3 for a file that is no text.
+/// Exit code 2 for an unreadable path or if no document is found, 3 for a file that is not text.
 pub(super) fn read(paths: &[PathBuf], game: Game) -> Result<(Vec<Input>, Vec<Item>), Failure> {
     let mut walk = Walk { game, files: Vec::new(), skipped: Vec::new(), open: Vec::new(), seen: 0 };
     let mut found = Vec::new();
     for path in paths {
-        let about = fs::metadata(path).map_err(|error| unreadable(path, &error))?;
-        match about.is_dir() {
+        let meta = fs::metadata(path).map_err(|error| unreadable(path, &error))?;
+        match meta.is_dir() {
             true => {
                 let earlier = std::mem::take(&mut walk.files);
                 walk.folder(path, path)?;
@@ -82,8 +81,8 @@ pub(super) fn read(paths: &[PathBuf], game: Game) -> Result<(Vec<Input>, Vec<Ite
             }
             false if archive::is_archive(path) => found.extend(archive::read(path, game)?),
             false => {
-                let below = PathBuf::from(path.file_name().unwrap_or_default());
-                walk.files.push((path.clone(), below, path.clone()));
+                let relative = PathBuf::from(path.file_name().unwrap_or_default());
+                walk.files.push((path.clone(), relative, path.clone()));
             }
         }
     }
@@ -98,35 +97,35 @@ pub(super) fn read(paths: &[PathBuf], game: Game) -> Result<(Vec<Input>, Vec<Ite
         return Err(Failure::usage(format!("{count} documents, limit {DOCUMENT_COUNT_MAX}"))
             .hint("import folder by folder, each to a rule set of its own"));
     }
-    for (path, below, top) in walk.files {
+    for (path, relative, root) in walk.files {
         let (id, text, depth) =
-            (game.id(&path, &below), text(&path, DOCUMENT_BYTES_MAX)?, depth(&path));
-        found.push(Found { path, id, text, top, depth });
+            (game.id(&path, &relative), text(&path, DOCUMENT_BYTES_MAX)?, depth(&path));
+        found.push(Document { path, id, text, root, depth });
     }
     walk.skipped.sort_by(|a, b| a.path.cmp(&b.path));
-    Ok((uppermost(found), walk.skipped))
+    Ok((drop_overlays(found), walk.skipped))
 }
 
-/// Packs for several versions of the game have a table again in folders of their own (`overlays`): the one that
-/// lies highest counts, the others are told.
-fn uppermost(found: Vec<Found>) -> Vec<Input> {
+/// Packs for several game versions repeat a table in overlay directories. Keeps the shallowest copy and
+/// reports the other copies.
+fn drop_overlays(found: Vec<Document>) -> Vec<Input> {
     let mut highest: BTreeMap<(PathBuf, String), usize> = BTreeMap::new();
     for one in &found {
-        let depth = highest.entry((one.top.clone(), one.id.clone())).or_insert(one.depth);
+        let depth = highest.entry((one.root.clone(), one.id.clone())).or_insert(one.depth);
         *depth = one.depth.min(*depth);
     }
-    let (mut inputs, mut below) = (Vec::new(), Vec::new());
-    for Found { path, id, text, top, depth } in found {
+    let (mut inputs, mut shadowed) = (Vec::new(), Vec::new());
+    for Document { path, id, text, root, depth } in found {
         let path = path.display().to_string();
-        match highest.get(&(top, id.clone())) {
-            Some(least) if *least < depth => below.push(path),
+        match highest.get(&(root, id.clone())) {
+            Some(least) if *least < depth => shadowed.push(path),
             _ => inputs.push(Input { path, id, text }),
         }
     }
-    if let Some(first) = below.first() {
+    if let Some(first) = shadowed.first() {
         output::note(&format!(
             "not read: {first}{}, since the pack has the same table higher up\n  hint: name the folder above its `data` to import that one",
-            match below.len() {
+            match shadowed.len() {
                 1 => String::new(),
                 more => format!(" and {} more", more - 1),
             }
@@ -135,7 +134,7 @@ fn uppermost(found: Vec<Found>) -> Vec<Input> {
     inputs
 }
 
-/// Reads one document, at most a byte more than may be: the import refuses it then.
+/// Reads at most `bytes_max + 1` bytes of a document, so that the importer can detect oversized input.
 pub(super) fn text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(|error| unreadable(path, &error))?;
@@ -145,14 +144,15 @@ pub(super) fn text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     decode(path, bytes, bytes_max)
 }
 
-/// Text as editors write it, of a document that was read as far as it may be.
+/// Decodes a possibly truncated document as UTF-8, or as UTF-16 with a byte order mark.
 pub(super) fn decode(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<String, Failure> {
-    // Where the limit cuts a character in two, the length is what is wrong.
+    // Truncation may split a character. Decode lossily, so that the size is reported rather than the
+    // encoding.
     if bytes.len() > bytes_max {
         return Ok(String::from_utf8_lossy(&bytes).into_owned());
     }
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return decoded(bytes).map_err(|error| {
+        return decode_text(bytes).map_err(|error| {
             Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
                 .hint("save the file as UTF-8")
         });
@@ -173,7 +173,7 @@ struct Walk {
     skipped: Vec<Item>,
     /// The real paths of the folders that are being read, outermost first.
     open: Vec<PathBuf>,
-    /// With their paths below the folder that was named, and that folder.
+    /// Each file's path, its path relative to the root, and the root.
     files: Vec<(PathBuf, PathBuf, PathBuf)>,
     seen: usize,
 }
@@ -194,7 +194,7 @@ impl Walk {
         });
     }
 
-    fn folder(&mut self, top: &Path, folder: &Path) -> Result<(), Failure> {
+    fn folder(&mut self, root: &Path, folder: &Path) -> Result<(), Failure> {
         let real = fs::canonicalize(folder).map_err(|error| unreadable(folder, &error))?;
         if self.open.iter().any(|open| open.starts_with(&real)) {
             let effect = if self.open.contains(&real) { Effect::Nothing } else { Effect::Odds };
@@ -211,15 +211,15 @@ impl Walk {
             let entry = entry.map_err(|error| unreadable(folder, &error))?;
             self.seen += 1;
             if self.seen > ENTRY_COUNT_MAX {
-                let message = format!("{}: more than {ENTRY_COUNT_MAX} files", top.display());
+                let message = format!("{}: more than {ENTRY_COUNT_MAX} files", root.display());
                 return Err(Failure::usage(message).hint("name the folder with the loot tables"));
             }
             let path = entry.path();
             match fs::metadata(&path) {
-                Ok(target) if target.is_dir() => self.folder(top, &path)?,
+                Ok(target) if target.is_dir() => self.folder(root, &path)?,
                 Ok(target) if target.is_file() && self.game.may_hold_loot(&path) => {
-                    let below = path.strip_prefix(top).unwrap_or(&path).to_owned();
-                    self.files.push((path, below, top.to_owned()));
+                    let relative = path.strip_prefix(root).unwrap_or(&path).to_owned();
+                    self.files.push((path, relative, root.to_owned()));
                 }
                 Ok(_) => {}
                 Err(error) if path.is_symlink() => {
@@ -237,35 +237,35 @@ fn parts(path: &Path) -> Vec<String> {
     path.iter().map(|part| part.to_string_lossy().into_owned()).collect()
 }
 
-/// `data/NAMESPACE/KIND` in a path, with what follows.
-fn packed(path: &Path) -> Option<(String, String, Vec<String>)> {
+/// Splits `…/data/NAMESPACE/KIND/REST` into its last three parts.
+fn split_pack_path(path: &Path) -> Option<(String, String, Vec<String>)> {
     let parts = parts(path);
     let at = parts.iter().rposition(|part| part == "data")?;
     let [namespace, kind, rest @ ..] = &parts[at + 1..] else { return None };
     (!rest.is_empty()).then(|| (namespace.clone(), kind.clone(), rest.to_vec()))
 }
 
-/// Whether a data pack has a loot table there.
-fn is_packed(path: &Path) -> bool {
-    packed(path).is_some() && !elsewhere(path)
+/// Returns whether the path is a loot table of a data pack.
+fn is_loot_path(path: &Path) -> bool {
+    split_pack_path(path).is_some() && !is_other_resource(path)
 }
 
-/// Folders above the folder `data` of a data pack.
+/// Returns the number of path components before a data pack's `data` directory.
 pub(super) fn depth(path: &Path) -> usize {
     parts(path).iter().rposition(|part| part == "data").unwrap_or(0)
 }
 
-/// Whether a data pack has something other than loot tables there.
-fn elsewhere(path: &Path) -> bool {
-    packed(path).is_some_and(|(_, kind, _)| kind != "loot_table" && kind != "loot_tables")
+/// Returns whether the path is a data pack resource other than a loot table.
+fn is_other_resource(path: &Path) -> bool {
+    split_pack_path(path).is_some_and(|(_, kind, _)| kind != "loot_table" && kind != "loot_tables")
 }
 
-/// `data/hunt/loot_table/chests/crypt.json` is `hunt:chests/crypt`; outside a data pack the path
-/// below what was named counts, as one of `minecraft`.
-fn id(path: &Path, below: &Path) -> String {
-    let (namespace, mut rest) = match packed(path).filter(|_| !elsewhere(path)) {
+/// Derives a table ID: `data/hunt/loot_table/chests/crypt.json` becomes `hunt:chests/crypt`. Outside a data
+/// pack, uses the relative path in the `minecraft` namespace.
+fn id(path: &Path, relative: &Path) -> String {
+    let (namespace, mut rest) = match split_pack_path(path).filter(|_| !is_other_resource(path)) {
         Some((namespace, _, rest)) => (namespace, rest),
-        None => ("minecraft".to_owned(), parts(below)),
+        None => ("minecraft".to_owned(), parts(relative)),
     };
     if let Some(last) = rest.last_mut()
         && let Some(stem) = last.strip_suffix(".json").or(last.strip_suffix(".JSON"))
@@ -280,16 +280,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_follow_the_folders_of_a_data_pack() {
-        for (path, below, expected) in [
+    fn ids_derive_from_data_pack_paths() {
+        for (path, relative, expected) in [
             ("/a/data/hunt/loot_table/chests/crypt.json", "crypt.json", "hunt:chests/crypt"),
             ("data/minecraft/loot_tables/fish.json", "fish.json", "minecraft:fish"),
             ("tables/chests/crypt.json", "chests/crypt.json", "minecraft:chests/crypt"),
             ("data/crypt.json", "crypt.json", "minecraft:crypt"),
         ] {
-            assert_eq!(id(Path::new(path), Path::new(below)), expected);
+            assert_eq!(id(Path::new(path), Path::new(relative)), expected);
         }
-        assert!(elsewhere(Path::new("data/hunt/recipe/bread.json")));
-        assert!(!elsewhere(Path::new("data/crypt.json")));
+        assert!(is_other_resource(Path::new("data/hunt/recipe/bread.json")));
+        assert!(!is_other_resource(Path::new("data/crypt.json")));
     }
 }

@@ -62,7 +62,7 @@ const VALUES_EXAMPLES: &str = "Examples:
   # write formatted and checked *.rules.hcl files
   cairn import values game.toml --mapping map.yaml --out rules/";
 
-/// Most items that are listed for people; JSON has them all.
+/// Maximum number of items per list in the text output. The JSON output lists all.
 const LISTED_COUNT_MAX: usize = 200;
 
 /// Import loot tables and values from other formats, and report what is unsupported
@@ -70,11 +70,11 @@ const LISTED_COUNT_MAX: usize = 200;
 #[command(before_help = EXAMPLES)]
 pub struct Args {
     #[command(subcommand)]
-    from: From,
+    from: Importer,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum From {
+enum Importer {
     /// Import Minecraft JSON loot tables: pools, rolls, weights, counts and conditions
     #[command(before_help = MINECRAFT_EXAMPLES)]
     Minecraft(MinecraftArgs),
@@ -101,7 +101,7 @@ struct ValuesArgs {
     #[arg(long, conflicts_with_all = ["mapping", "out"])]
     suggest: bool,
     #[command(flatten)]
-    into: Into,
+    dest: Destination,
 }
 
 #[derive(Debug, clap::Args)]
@@ -110,7 +110,7 @@ struct MinecraftArgs {
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
-    into: Into,
+    dest: Destination,
 }
 
 #[derive(Debug, clap::Args)]
@@ -119,12 +119,12 @@ struct HytaleArgs {
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
-    into: Into,
+    dest: Destination,
 }
 
 /// The destination of an import.
 #[derive(Debug, clap::Args)]
-struct Into {
+struct Destination {
     /// Output directory, which may already contain a rule set; omit it for a dry run
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
@@ -145,16 +145,16 @@ struct Into {
     all: bool,
 }
 
-impl Into {
-    /// What is made, and the rules that are there already.
+impl Destination {
+    /// Returns the target rule set and the existing sources in the output directory.
     fn target(&self) -> Result<(Target, Vec<Source>), Failure> {
         let found = match self.out.as_deref().filter(|out| out.is_dir()) {
             None => Vec::new(),
-            Some(out) => table::there(out)?,
+            Some(out) => table::existing_sources(out)?,
         };
-        let there = import::ruleset(&found);
+        let existing = import::ruleset(&found);
         let ruleset = (self.ruleset.clone())
-            .or(there.map(|(name, _)| name))
+            .or(existing.map(|(name, _)| name))
             .unwrap_or_else(|| "imported".to_owned());
         let context = self.context.clone().unwrap_or_else(|| format!("{ruleset}@1"));
         Ok((Target { ruleset, context }, found))
@@ -163,7 +163,7 @@ impl Into {
 
 #[derive(Serialize)]
 struct Document<'a> {
-    /// Written, or to be written.
+    /// The generated files, also in a dry run.
     files: Vec<&'a str>,
     written: bool,
     #[serde(flatten)]
@@ -175,17 +175,17 @@ struct Suggested<'a> {
     mapping: &'a str,
 }
 
-/// Imports; exit code 3 if nothing could be imported, or with `--strict` when something was left out.
+/// Runs `cairn import`. Returns exit code 3 if nothing was imported, or if `--strict` finds omissions.
 ///
 /// # Errors
-/// Exit code 3 for documents that cannot be read, 2 for paths that hold none, 7 for files that
-/// exist already. Nothing is written then.
+/// Exit code 3 for invalid documents, 2 for paths without documents, 7 for existing output files. Nothing is
+/// written on error.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.from {
-        From::Minecraft(args) => pack(Game::Minecraft, &args.paths, &args.into, format),
-        From::Hytale(args) => pack(Game::Hytale, &args.paths, &args.into, format),
-        From::Values(args) => {
-            let input = single(&args.file)?;
+        Importer::Minecraft(args) => pack(Game::Minecraft, &args.paths, &args.dest, format),
+        Importer::Hytale(args) => pack(Game::Hytale, &args.paths, &args.dest, format),
+        Importer::Values(args) => {
+            let input = read_input(&args.file)?;
             let Some(mapping) = &args.mapping else {
                 let text = import::suggest(&input)
                     .map_err(|error| failed(&ImportError::Unreadable(vec![error])))?;
@@ -195,18 +195,23 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 }
                 return Ok(Exit::Ok);
             };
-            let (target, found) = args.into.target()?;
-            let imported = import::values(&input, &single(mapping)?, &target, &found)
+            let (target, found) = args.dest.target()?;
+            let imported = import::values(&input, &read_input(mapping)?, &target, &found)
                 .map_err(|error| failed(&error))?;
-            finish(&imported, &found, &args.into, format)
+            finish(&imported, &found, &args.dest, format)
         }
-        From::Table(args) => table::run(args, format),
+        Importer::Table(args) => table::run(args, format),
     }
 }
 
-fn pack(game: Game, paths: &[PathBuf], into: &Into, format: Format) -> Result<Exit, Failure> {
+fn pack(
+    game: Game,
+    paths: &[PathBuf],
+    dest: &Destination,
+    format: Format,
+) -> Result<Exit, Failure> {
     let (inputs, skipped) = folder::read(paths, game)?;
-    let (target, found) = into.target()?;
+    let (target, found) = dest.target()?;
     let (imported, removable) = match game {
         // A generated file may also hold tables of documents that are not imported again.
         Game::Minecraft => (import::loot_tables(&inputs, &target, &found), &[][..]),
@@ -214,47 +219,44 @@ fn pack(game: Game, paths: &[PathBuf], into: &Into, format: Format) -> Result<Ex
     };
     let mut imported = imported.map_err(|error| failed(&error))?;
     imported.report.items.splice(..0, skipped);
-    finish(&imported, removable, into, format)
+    finish(&imported, removable, dest, format)
 }
 
-fn single(path: &Path) -> Result<Input, Failure> {
-    let shown = path.display().to_string();
-    Ok(Input {
-        path: shown.clone(),
-        id: shown,
-        text: folder::text(path, import::VALUES_BYTES_MAX)?,
-    })
+fn read_input(path: &Path) -> Result<Input, Failure> {
+    let name = path.display().to_string();
+    Ok(Input { path: name.clone(), id: name, text: folder::text(path, import::VALUES_BYTES_MAX)? })
 }
 
 fn finish(
     imported: &Imported,
     found: &[Source],
-    into: &Into,
+    dest: &Destination,
     format: Format,
 ) -> Result<Exit, Failure> {
     let report = &imported.report;
-    let made = made(imported);
-    let refused = made.is_empty() || (into.strict && report.with(Fate::LeftOut).next().is_some());
-    let out = into.out.as_deref().filter(|_| !refused);
+    let generated = generated(imported);
+    let rejected =
+        generated.is_empty() || (dest.strict && report.with(Fate::LeftOut).next().is_some());
+    let out = dest.out.as_deref().filter(|_| !rejected);
     if let Some(out) = out {
         let superseded = import::superseded(found, &imported.files);
-        write::replacing(out, &imported.files, &superseded, into.force)?;
+        write::replacing(out, &imported.files, &superseded, dest.force)?;
     }
     match format {
         Format::Json => {
             let files = imported.files.iter().map(|file| file.name.as_str()).collect();
-            let mut shown = report.clone();
-            shown.items.retain(|item| into.all || item.fate != Fate::Carried);
-            output::json(&Document { files, written: out.is_some(), report: &shown })?;
+            let mut filtered = report.clone();
+            filtered.items.retain(|item| dest.all || item.fate != Fate::Carried);
+            output::json(&Document { files, written: out.is_some(), report: &filtered })?;
         }
         Format::Table => {
-            show(report, into.all);
+            show(report, dest.all);
             if let Some(out) = out {
                 for file in &imported.files {
                     output::line(&out.join(&file.name).display().to_string());
                 }
             }
-            if made.is_empty() {
+            if generated.is_empty() {
                 let failure = Failure::new(
                     Exit::Findings,
                     "nothing could be imported, for the reasons above",
@@ -263,16 +265,16 @@ fn finish(
                     failure.hint("nothing was written; `cairn import --help` lists the formats")
                 );
             }
-            summary(report, &made, into, refused);
+            summary(report, &generated, dest, rejected);
         }
     }
-    Ok(if refused { Exit::Findings } else { Exit::Ok })
+    Ok(if rejected { Exit::Findings } else { Exit::Ok })
 }
 
-/// Lists items on stderr, the worst loss first.
+/// Lists items on stderr: omitted, then adapted, then unchanged.
 fn show(report: &Report, all: bool) {
     for path in report.missing.iter().take(LISTED_COUNT_MAX) {
-        output::note(&format!("missing: {path}: nothing of this table is in the rules"));
+        output::note(&format!("missing: {path}: no part of this table was imported"));
     }
     for (fate, head) in [
         (Fate::LeftOut, "left out"),
@@ -314,34 +316,34 @@ fn line(head: &str, item: &Item) -> String {
 }
 
 /// The counts of the generated declarations; empty if there are none.
-fn made(Imported { files, report }: &Imported) -> String {
-    let made = [
+fn generated(Imported { files, report }: &Imported) -> String {
+    let generated = [
         (report.table_count, "loot table"),
         (report.rule_count, "rule"),
         (report.param_count, "parameter"),
         (report.condition_count, "condition"),
         (files.iter().filter(|file| !file.name.ends_with(SUFFIX)).count(), "data table"),
     ];
-    let made: Vec<String> =
-        made.iter().filter(|(n, _)| *n > 0).map(|(n, what)| plural(*n, what)).collect();
-    made.join(", ")
+    let generated: Vec<String> =
+        generated.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| plural(*n, noun)).collect();
+    generated.join(", ")
 }
 
-fn summary(report: &Report, made: &str, into: &Into, refused: bool) {
+fn summary(report: &Report, generated: &str, dest: &Destination, rejected: bool) {
     let count = |fate| report.with(fate).count();
     if !report.missing.is_empty() {
         let count = plural(report.missing.len(), "table");
         output::note(&format!("{count} missing altogether; -o json lists all"));
     }
     output::note(&format!(
-        "{made}; {} carried over, {} in another form, {} left out",
+        "{generated}; {} carried over, {} in another form, {} left out",
         plural(count(Fate::Carried), "value"),
         count(Fate::Adapted),
         count(Fate::LeftOut)
     ));
-    if refused {
+    if rejected {
         output::note("  hint: --strict writes nothing while something is left out");
-    } else if into.out.is_none() {
+    } else if dest.out.is_none() {
         output::note("  hint: --out FOLDER writes the rules");
     }
 }

@@ -11,19 +11,18 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use encoding_rs::Encoding;
 
-/// Largest file.
 const FILE_BYTES_MAX: u64 = 16 << 20;
-/// Most cells of a file, including the empty ones before the last of each row.
+/// Maximum number of cells per file, including empty cells before the last cell of each row.
 const CELL_COUNT_MAX: usize = 4_000_000;
 
 /// A sheet and its title, which is empty for a text file.
 pub(super) type Titled = (String, Sheet);
 
-/// Reads the sheet `title`, or every visible one, and describes what it skips. `reading` says which columns are
-/// wanted, which tells separators apart.
+/// Reads the sheet `title`, or all visible sheets, and returns notes on skipped content. The expected columns
+/// in `reading` are used to detect the separator.
 ///
 /// # Errors
-/// Exit code 2 for a file that cannot be read, 3 for one that is damaged or no sheet.
+/// Exit code 2 for an unreadable file, 3 for a corrupt file or one that is not a spreadsheet.
 pub(super) fn read(
     path: &Path,
     title: Option<&str>,
@@ -41,16 +40,16 @@ pub(super) fn read(
         return Err(Failure::usage(message).hint("save only the loot sheet, as CSV"));
     }
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let refused = |problem: Problem| {
+    let invalid = |problem: Problem| {
         let failure =
             Failure::new(Exit::Findings, format!("{}: {}", path.display(), problem.message));
         failure.hint(problem.help.unwrap_or_else(|| "save only the loot sheet, as CSV".to_owned()))
     };
-    let mut left_out = Vec::new();
+    let mut omitted = Vec::new();
     let grids = if table::is_workbook(&bytes) {
         let (grids, skipped) =
-            table::workbook_and_skipped(&name, &bytes, title).map_err(refused)?;
-        left_out.extend(skipped.iter().filter(|_| title.is_none()).map(|hidden| {
+            table::workbook_and_skipped(&name, &bytes, title).map_err(invalid)?;
+        omitted.extend(skipped.iter().filter(|_| title.is_none()).map(|hidden| {
             format!("{name}: the hidden sheet {hidden:?} (effect: odds, if it holds loot; --sheet reads it)")
         }));
         grids
@@ -64,7 +63,7 @@ pub(super) fn read(
                 .hint("omit --encoding, or save the file as UTF-8")
         })?;
         let known_columns = |grid: &Grid| score(&sheet(grid, &name), reading);
-        vec![table::delimited(&name, &text, &known_columns, true).map_err(refused)?]
+        vec![table::delimited(&name, &text, &known_columns, true).map_err(invalid)?]
     };
     check_size(path, &grids)?;
     let titled = |grid: &Grid| match grid.layout() {
@@ -77,11 +76,11 @@ pub(super) fn read(
     let sheets: Vec<Titled> = grids.iter().map(titled).collect();
     for (grid, (_, Sheet { name, .. })) in grids.iter().zip(&sheets) {
         let row = grid.rows().find(|row| row.cells().any(|cell| cell.kind == CellKind::Formula));
-        left_out.extend(row.map(|GridRow { number, .. }| {
+        omitted.extend(row.map(|GridRow { number, .. }| {
             format!("{name}: formulas without a saved result, first in row {number} (effect: odds)")
         }));
     }
-    Ok((sheets, left_out))
+    Ok((sheets, omitted))
 }
 
 /// Limits the memory of the sheets, which also store empty cells.
@@ -92,7 +91,7 @@ fn check_size(path: &Path, grids: &[Grid]) -> Result<(), Failure> {
         return Ok(());
     }
     let message =
-        format!("{}: {count} cells with the empty ones, limit {CELL_COUNT_MAX}", path.display());
+        format!("{}: {count} cells including blanks, limit {CELL_COUNT_MAX}", path.display());
     Err(Failure::new(Exit::Findings, message).hint("save only the loot sheet, as CSV"))
 }
 
@@ -102,7 +101,7 @@ fn sheet(grid: &Grid, name: &str) -> Sheet {
         for cell in row.cells() {
             let (text, kind) = match cell.kind {
                 CellKind::Number => (cell.text.to_owned(), Kind::Number),
-                // A date must pass neither for a number nor for a name.
+                // The prefix keeps a date from parsing as a number or a name.
                 CellKind::Date => (format!("date {}", cell.text), Kind::Date),
                 CellKind::Formula => continue,
                 _ => (cell.text.to_owned(), Kind::Text),
@@ -120,7 +119,7 @@ fn sheet(grid: &Grid, name: &str) -> Sheet {
 mod tests {
     use super::*;
 
-    fn cut(name: &str, bytes: &[u8]) -> Vec<(usize, Vec<String>)> {
+    fn read_rows(name: &str, bytes: &[u8]) -> Vec<(usize, Vec<String>)> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(name);
         std::fs::write(&path, bytes).unwrap();
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_cut_into_the_same_cells_however_it_was_saved() {
+    fn cells_are_independent_of_encoding_and_separator() {
         let text = "Hafen\n\n\nItem;Weight\n\"a\nb\";\"1,5\"\n\nc;2\n";
         let row = |number, cells: [&str; 2]| (number, cells.map(str::to_owned).to_vec());
         let expected = [
@@ -141,7 +140,7 @@ mod tests {
         ];
         let wide =
             |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
-        let marked = [&[0xff, 0xfe][..], &wide(u16::to_le_bytes)].concat();
+        let with_bom = [&[0xff, 0xfe][..], &wide(u16::to_le_bytes)].concat();
         for bytes in [
             text.as_bytes(),
             format!("\u{feff}{text}").replace('\n', "\r\n").as_bytes(),
@@ -149,25 +148,25 @@ mod tests {
             text.replace(';', "\t").as_bytes(),
             &wide(u16::to_le_bytes),
             &wide(u16::to_be_bytes),
-            &marked,
+            &with_bom,
         ] {
-            assert_eq!(cut("loot.csv", bytes), expected, "{bytes:?}");
+            assert_eq!(read_rows("loot.csv", bytes), expected, "{bytes:?}");
         }
     }
 
     #[test]
-    fn distant_cells_are_refused_before_the_gaps_are_filled() {
+    fn oversized_sparse_sheet_is_rejected_before_allocation() {
         let mut grid = Grid::new("loot.xlsx", Layout::Workbook("a".to_owned()));
         for number in 1..=1_000 {
             grid.start_row(number, number);
             grid.push(16_000, CellKind::Text, "note").unwrap();
         }
         let failure = check_size(Path::new("loot.xlsx"), &[grid]).unwrap_err();
-        assert_eq!(failure.message, "loot.xlsx: 16001000 cells with the empty ones, limit 4000000");
+        assert_eq!(failure.message, "loot.xlsx: 16001000 cells including blanks, limit 4000000");
     }
 
     #[test]
-    fn an_open_quotation_mark_swallows_no_rows() {
+    fn unclosed_quote_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("loot.csv");
         std::fs::write(&path, "Item,Weight\n\"a,1\nb,2\n").unwrap();

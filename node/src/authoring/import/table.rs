@@ -32,7 +32,7 @@ pub(super) const EXAMPLES: &str = "Examples:
   # assign columns whose headings are not recognized
   cairn import table loot.csv --column item=Beute --column weight=Los --out rules/";
 
-/// Most questions that are shown at once.
+/// Maximum number of ambiguities reported at once.
 const QUESTION_COUNT_MAX: usize = 20;
 
 /// `--decimal`.
@@ -72,7 +72,7 @@ pub(super) struct Args {
     /// Decimal separator, if the numbers are ambiguous
     #[arg(long, value_enum)]
     decimal: Option<Decimal>,
-    /// How to treat chances that do not add up to 100%
+    /// Handling of chances that do not add up to 100%
     #[arg(long, value_enum)]
     rest: Option<Remainder>,
     /// Roll each row separately with its own chance, instead of drawing one row of each table
@@ -99,7 +99,8 @@ pub(super) struct Args {
 fn column(text: &str) -> Result<(Column, String), String> {
     let known = || Column::names().collect::<Vec<_>>().join(", ");
     let (name, heading) = text.split_once('=').ok_or("write WHAT=HEADING, as in item=Beute")?;
-    let column = Column::named(name).ok_or_else(|| format!("`{name}` is none of {}", known()))?;
+    let column =
+        Column::named(name).ok_or_else(|| format!("`{name}` is not one of {}", known()))?;
     Ok((column, heading.to_owned()))
 }
 
@@ -112,11 +113,11 @@ fn encoding(text: &str) -> Result<&'static Encoding, String> {
 
 #[derive(Serialize)]
 struct Document {
-    /// Written, or to be written.
+    /// The generated files, also in a dry run.
     files: Vec<String>,
     written: bool,
     tables: Vec<Line>,
-    /// What of the sheet is not in the rules.
+    /// Sheet content that was not imported.
     left_out: Vec<String>,
 }
 
@@ -127,9 +128,9 @@ struct Line {
     new: bool,
     changed: Vec<String>,
     added: Vec<String>,
-    /// The sheet does not name them.
+    /// Existing entries that the sheet does not list.
     kept: Vec<String>,
-    /// They have a weight of 0.
+    /// Entries with a weight of 0.
     never: Vec<String>,
 }
 
@@ -140,11 +141,11 @@ impl From<Change> for Line {
     }
 }
 
-/// Imports.
+/// Runs `cairn import table`.
 ///
 /// # Errors
-/// Exit code 3 for a sheet that leaves something open, and for rules that have mistakes with it or without;
-/// 2 for what cannot be read. Nothing is written then.
+/// Exit code 3 for an ambiguous sheet or for compile errors in the existing or merged rules, 2 for unreadable
+/// input. Nothing is written on error.
 pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut reading = Reading {
         columns: args.column.clone(),
@@ -165,10 +166,10 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (sheets, mut left_out) = read(&args.file, args.sheet.as_deref(), args.encoding, &reading)?;
     let with_loot = sheets.iter().filter(|(_, sheet)| sheet::score(sheet, &reading) > 0).count();
     if with_loot == 0 {
-        left_out.iter().for_each(|what| output::note(&format!("left out: {what}")));
-        return Err(nameless(&args.file, &sheets));
+        left_out.iter().for_each(|text| output::note(&format!("left out: {text}")));
+        return Err(missing_headings(&args.file, &sheets));
     }
-    let (mut tables, mut asked) = (Vec::new(), Vec::new());
+    let (mut tables, mut ambiguities) = (Vec::new(), Vec::new());
     for (title, sheet) in &sheets {
         let own = if with_loot > 1 || args.sheet.is_some() { title } else { &stem };
         reading.table = args.table.as_ref().unwrap_or(own).clone();
@@ -181,18 +182,18 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 tables.extend(found.tables);
                 left_out.extend(found.left_out);
             }
-            Err(questions) => asked.extend(questions),
+            Err(questions) => ambiguities.extend(questions),
         }
     }
-    if !asked.is_empty() {
-        return Err(open(&asked));
+    if !ambiguities.is_empty() {
+        return Err(ambiguous(&ambiguities));
     }
     if tables.is_empty() {
         let message = format!("{}: there are no rows below the headings", args.file.display());
         return Err(Failure::new(Exit::Findings, message).hint("nothing was written"));
     }
-    let there = match &args.out {
-        Some(out) if out.exists() => there(out)?,
+    let existing = match &args.out {
+        Some(out) if out.exists() => existing_sources(out)?,
         _ => Vec::new(),
     };
     let context = args.context.clone().unwrap_or_else(|| format!("{}@1", args.ruleset));
@@ -201,18 +202,20 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         [one] => one.name(),
         _ => stem.as_str(),
     };
-    let merged = sheet::merge(&there, &tables, &target, file).map_err(|asked| open(&asked))?;
+    let merged = sheet::merge(&existing, &tables, &target, file)
+        .map_err(|ambiguities| ambiguous(&ambiguities))?;
     let mut all: BTreeMap<&str, &Source> =
-        there.iter().map(|one| (one.name.as_str(), one)).collect();
+        existing.iter().map(|one| (one.name.as_str(), one)).collect();
     all.extend(merged.files.iter().map(|one| (one.name.as_str(), one)));
-    let place = args.out.as_deref().unwrap_or(&args.file);
-    let judged = compile::judge_at(place, all.into_values().cloned().collect(), Default::default());
-    if judged.program.is_none() {
-        return Err(local::wrong(place, &judged));
+    let path = args.out.as_deref().unwrap_or(&args.file);
+    let compiled =
+        compile::check_at(path, all.into_values().cloned().collect(), Default::default());
+    if compiled.program.is_none() {
+        return Err(local::invalid_rules(path, &compiled));
     }
     if let Some(out) = &args.out {
-        // What is replaced was read, and what is new has a name of its own.
-        write::files(out, &merged.files, !there.is_empty())?;
+        // Overwriting is safe: replaced files were merged, and new files have unique names.
+        write::files(out, &merged.files, !existing.is_empty())?;
     }
     let name = |file: &str| match &args.out {
         Some(out) => out.join(file).display().to_string(),
@@ -224,7 +227,7 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&Document { files, written, tables, left_out })?,
         Format::Table => {
-            left_out.iter().for_each(|what| output::note(&format!("left out: {what}")));
+            left_out.iter().for_each(|text| output::note(&format!("left out: {text}")));
             tables.iter().for_each(|line| output::note(&show(line)));
             if written {
                 files.iter().for_each(|file| output::line(file));
@@ -236,8 +239,8 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The rules that a folder has.
-pub(super) fn there(out: &Path) -> Result<Vec<Source>, Failure> {
+/// Reads the rule files in `out`, if there are any.
+pub(super) fn existing_sources(out: &Path) -> Result<Vec<Source>, Failure> {
     match cairn_sources::read(out) {
         Ok(sources) => Ok(sources),
         Err(SourcesError::Empty { .. } | SourcesError::TestsOnly { .. }) => Ok(Vec::new()),
@@ -245,8 +248,8 @@ pub(super) fn there(out: &Path) -> Result<Vec<Source>, Failure> {
     }
 }
 
-/// No sheet has a row of headings.
-fn nameless(file: &Path, sheets: &[Titled]) -> Failure {
+/// Returns the error for a file in which no sheet has a header row.
+fn missing_headings(file: &Path, sheets: &[Titled]) -> Failure {
     let rows = sheets.iter().flat_map(|(_, sheet)| &sheet.rows);
     let texts = |row: &sheet::Row| {
         let cells = row.cells.iter().map(|cell| cell.text.trim()).filter(|text| !text.is_empty());
@@ -265,10 +268,10 @@ fn nameless(file: &Path, sheets: &[Titled]) -> Failure {
     )
 }
 
-fn open(asked: &[Question]) -> Failure {
-    let shown = asked.iter().take(QUESTION_COUNT_MAX);
+fn ambiguous(ambiguities: &[Question]) -> Failure {
+    let shown = ambiguities.iter().take(QUESTION_COUNT_MAX);
     let mut lines: Vec<String> = shown.map(|one| format!("{one}\n  {}", one.choice)).collect();
-    if let Some(more) = asked.len().checked_sub(QUESTION_COUNT_MAX + 1) {
+    if let Some(more) = ambiguities.len().checked_sub(QUESTION_COUNT_MAX + 1) {
         lines.push(format!("… and {} more", more + 1));
     }
     Failure::new(Exit::Findings, lines.join("\n")).hint("nothing was written")
@@ -283,7 +286,7 @@ fn show(line: &Line) -> String {
         (&line.never, "not written, because they never drop:"),
     ];
     let mut parts: Vec<String> = (named.iter().filter(|(names, _)| !names.is_empty()))
-        .map(|(names, what)| format!("{what} {}", names.join(", ")))
+        .map(|(names, text)| format!("{text} {}", names.join(", ")))
         .collect();
     if line.new {
         parts.insert(0, format!("new, with {}", plural(line.added.len(), "item")));
@@ -298,9 +301,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_questions_are_counted() {
+    fn excess_ambiguities_are_counted() {
         let one = Question { place: "a".into(), message: "b".into(), choice: "c".into() };
-        assert_eq!(open(&vec![one.clone(); 20]).message.lines().count(), 40);
-        assert!(open(&vec![one; 23]).message.ends_with("\n… and 3 more"));
+        assert_eq!(ambiguous(&vec![one.clone(); 20]).message.lines().count(), 40);
+        assert!(ambiguous(&vec![one; 23]).message.ends_with("\n… and 3 more"));
     }
 }

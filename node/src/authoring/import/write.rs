@@ -9,32 +9,32 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use tempfile::NamedTempFile;
 
-/// Writes all files below a folder, which is made when it is not there.
+/// Writes all files to a folder, creating it if necessary.
 ///
-/// Every file is written and synced beside its place first; then they are moved there. A move that
-/// fails takes back those before it, unless `force` let them replace something.
+/// All files are first written to temporary files and synced, then renamed. A failed rename undoes the
+/// earlier renames, except with `force`, where they may have replaced files.
 ///
 /// # Errors
-/// Exit code 7 when a file exists and `force` is not given, 1 when the disk refuses.
+/// Exit code 7 if a file exists and `force` is not set, 1 for I/O errors.
 pub(in crate::authoring) fn files(
     folder: &Path,
     files: &[Source],
     force: bool,
 ) -> Result<(), Failure> {
-    let places: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
-    if !force && let Some(taken) = places.iter().find(|place| place.symlink_metadata().is_ok()) {
+    let paths: Vec<PathBuf> = files.iter().map(|file| folder.join(&file.name)).collect();
+    if !force && let Some(taken) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(exists(taken));
     }
-    let made = !folder.exists();
-    let result = move_all(folder, files, &places, force);
-    if result.is_err() && made {
-        // Empty again by now; whatever else is in it is not ours.
+    let is_new = !folder.exists();
+    let result = move_all(folder, files, &paths, force);
+    if result.is_err() && is_new {
+        // Removes the folder only if it is empty, which preserves files of other processes.
         let _ = fs::remove_dir(folder);
     }
     result
 }
 
-/// As [`files`], and then removes the files of an earlier import that these supersede, which also needs `force`.
+/// Like [`files`], but also removes the superseded files of an earlier import, which requires `force`.
 pub(super) fn replacing(
     folder: &Path,
     new: &[Source],
@@ -58,60 +58,60 @@ pub(super) fn replacing(
 fn move_all(
     folder: &Path,
     files: &[Source],
-    places: &[PathBuf],
+    paths: &[PathBuf],
     force: bool,
 ) -> Result<(), Failure> {
-    let refused = |place: &Path, error: &io::Error| {
-        Failure::internal(format!("cannot write {}: {error}", place.display()))
+    let write_error = |path: &Path, error: &io::Error| {
+        Failure::internal(format!("cannot write {}: {error}", path.display()))
             .hint("nothing was written; choose a writable directory")
     };
-    fs::create_dir_all(folder).map_err(|error| refused(folder, &error))?;
+    fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
     let mut ready = Vec::new();
-    for (file, place) in files.iter().zip(places) {
+    for (file, path) in files.iter().zip(paths) {
         let written =
             NamedTempFile::with_prefix_in(".import-", folder).and_then(|mut temporary| {
                 temporary.write_all(file.text.as_bytes())?;
                 temporary.as_file().sync_all()?;
-                readable(temporary.as_file())?;
+                make_readable(temporary.as_file())?;
                 Ok(temporary)
             });
-        ready.push(written.map_err(|error| refused(place, &error))?);
+        ready.push(written.map_err(|error| write_error(path, &error))?);
     }
     let mut moved: Vec<&PathBuf> = Vec::new();
-    for (temporary, place) in ready.into_iter().zip(places) {
+    for (temporary, path) in ready.into_iter().zip(paths) {
         let result = match force {
-            true => temporary.persist(place),
-            false => temporary.persist_noclobber(place),
+            true => temporary.persist(path),
+            false => temporary.persist_noclobber(path),
         };
         if let Err(error) = result {
             if !force {
-                for place in moved {
-                    let _ = fs::remove_file(place);
+                for path in moved {
+                    let _ = fs::remove_file(path);
                 }
             }
             return Err(match error.error.kind() {
-                io::ErrorKind::AlreadyExists => exists(place),
-                _ => refused(place, &error.error),
+                io::ErrorKind::AlreadyExists => exists(path),
+                _ => write_error(path, &error.error),
             });
         }
-        moved.push(place);
+        moved.push(path);
     }
     Ok(())
 }
 
-/// Temporary files are for their owner alone; rules are read like any source file.
+/// Changes the owner-only mode of a temporary file to that of a normal source file.
 #[cfg(unix)]
-fn readable(file: &fs::File) -> io::Result<()> {
+fn make_readable(file: &fs::File) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
     file.set_permissions(fs::Permissions::from_mode(0o644))
 }
 
 #[cfg(not(unix))]
-fn readable(_: &fs::File) -> io::Result<()> {
+fn make_readable(_: &fs::File) -> io::Result<()> {
     Ok(())
 }
 
-fn exists(place: &Path) -> Failure {
-    Failure::new(Exit::Conflict, format!("{} exists already", place.display()))
+fn exists(path: &Path) -> Failure {
+    Failure::new(Exit::Conflict, format!("{} exists already", path.display()))
         .hint("nothing was written; name another folder, or replace files with --force")
 }

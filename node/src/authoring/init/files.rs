@@ -11,12 +11,13 @@ use cairn_types::failure::Failure;
 
 use crate::authoring::local;
 
-/// The only source of a new rule set `name` in `folder`, which need not exist yet.
+/// Generates the source file of a new rule set `name` in `folder`, which need not exist yet.
 ///
 /// # Errors
-/// Exit code 2 if `carried` is not a folder, contains `folder`, or is out of its reach; 7 if `folder` has rules.
-pub(super) fn source(folder: &Path, name: &str, carried: &Path) -> Result<Source, Failure> {
-    let block = block(folder, carried)?;
+/// Exit code 2 if `content_dir` is not a folder, contains `folder`, or is outside the parent of `folder`; 7
+/// if `folder` has rules.
+pub(super) fn source(folder: &Path, name: &str, content_dir: &Path) -> Result<Source, Failure> {
+    let block = block(folder, content_dir)?;
     match cairn_sources::read(folder) {
         Err(SourcesError::Missing { .. } | SourcesError::Empty { .. }) => {}
         Err(error) => return Err(local::unreadable(folder, &error)),
@@ -31,41 +32,42 @@ pub(super) fn source(folder: &Path, name: &str, carried: &Path) -> Result<Source
     Ok(Source { name: format!("files{SUFFIX}"), text: format!("{head}\n{block}") })
 }
 
-/// The commands that lead to a published version of the rule set `name` in `folder`.
-pub(super) fn next(name: &str, folder: &str) -> String {
-    let edit_loop = super::edit_loop(name, folder);
+/// Returns the commands that check and publish the rule set `name` in `folder`.
+pub(super) fn next_steps(name: &str, folder: &str) -> String {
+    let watch = super::watch_command(name, folder);
     format!(
-        "cairn check {folder}\n  {edit_loop}\n\
+        "cairn check {folder}\n  {watch}\n\
          on a fleet, with CAIRN_ADDR and CAIRN_KEYS set:\n  \
          cairn publish {folder} --version 1.0.0\n  cairn rollout 1.0.0 --channel {name}/prod --reason \"first version\""
     )
 }
 
-fn block(folder: &Path, carried: &Path) -> Result<String, Failure> {
-    let shown = carried.display();
-    let real = fs::canonicalize(carried)
+fn block(folder: &Path, content_dir: &Path) -> Result<String, Failure> {
+    let display = content_dir.display();
+    let real = fs::canonicalize(content_dir)
         .and_then(|real| fs::read_dir(&real).map(|_| real))
         .map_err(|error| {
-            Failure::usage(format!("cannot read the folder {shown}: {error}"))
+            Failure::usage(format!("cannot read the folder {display}: {error}"))
                 .hint("pass --files the folder that holds your configuration")
         })?;
     let base = resolve(folder)
         .map_err(|error| Failure::usage(format!("cannot read {}: {error}", folder.display())))?;
-    let beside = || {
+    let sibling_hint = || {
         let parent = cairn_sources::shown(real.parent().unwrap_or(&real)).join("my-config");
-        let (parent, carried) = (super::quoted(&parent), super::quoted(carried));
-        format!("put the rule set beside it: `cairn init {parent} --files {carried}`")
+        let (parent, content_dir) = (super::quoted(&parent), super::quoted(content_dir));
+        format!("put the rule set beside it: `cairn init {parent} --files {content_dir}`")
     };
     if base.starts_with(&real) {
-        let message = format!("the rule set would be written into {shown}, which stays unchanged");
-        return Err(Failure::usage(message).hint(beside()));
+        let message =
+            format!("the rule set would be written into {display}, which stays unchanged");
+        return Err(Failure::usage(message).hint(sibling_hint()));
     }
     let within = real.strip_prefix(&base).map(Path::to_owned).ok();
     let from =
         within.or_else(|| Some(Path::new("..").join(real.strip_prefix(base.parent()?).ok()?)));
     let from = from.ok_or_else(|| {
-        Failure::usage(format!("{shown} is not below {} or its parent", folder.display()))
-            .hint(beside())
+        Failure::usage(format!("{display} is not below {} or its parent", folder.display()))
+            .hint(sibling_hint())
     })?;
     let is_plain = |from: &String| {
         !from.contains(|c: char| c.is_control() || "\"\\:".contains(c))
@@ -75,7 +77,7 @@ fn block(folder: &Path, carried: &Path) -> Result<String, Failure> {
     let from =
         from.to_str().map(|_| cairn_platform::with_slashes(&from)).filter(is_plain).ok_or_else(
             || {
-                Failure::usage(format!("the path {shown} cannot be written in a rule file"))
+                Failure::usage(format!("the path {display} cannot be written in a rule file"))
                     .hint("rename the folder: use UTF-8, and none of \" \\ : ${ %{")
             },
         )?;

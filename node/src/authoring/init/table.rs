@@ -27,8 +27,8 @@ struct Document<'a> {
 /// Adds one rule file to `folder`. It includes a `ruleset` block if the folder has no rule set yet.
 ///
 /// # Errors
-/// Exit code 2 for a path that is missing or out of the rule set's reach, 3 for a source that gives no table,
-/// and 7 if the rule file exists. Nothing is written then.
+/// Exit code 2 for a path that is missing or outside the parent of `folder`, 3 for a source without a valid
+/// table, 7 if the rule file exists. Nothing is written on error.
 pub(super) fn run(
     folder: &Path,
     file: &Path,
@@ -41,7 +41,7 @@ pub(super) fn run(
     })?;
     let outcome = add(folder, file, sheet, format);
     if outcome.is_err() && is_new {
-        // The first error matters more than an empty folder that remains.
+        // Best-effort cleanup: the original error takes precedence.
         let _ = fs::remove_dir(folder);
     }
     outcome
@@ -68,7 +68,7 @@ fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Resul
         sources => import::ruleset(&sources.map_err(|error| local::unreadable(folder, &error))?),
     };
 
-    let refused = |problem: Problem| {
+    let invalid = |problem: Problem| {
         let problem = Problem::error(file.display().to_string(), problem.message)
             .at(problem.line, problem.column)
             .help(problem.help.unwrap_or_else(|| "nothing was written".to_owned()));
@@ -76,20 +76,21 @@ fn add(folder: &Path, file: &Path, sheet: Option<&str>, format: Format) -> Resul
             problem.help.as_deref().unwrap_or_default().replace("`sheet = \"…\"`", "--sheet");
         Failure::new(Exit::Findings, problem.to_string()).hint(hint)
     };
-    let grid = Folder::new(folder).table(&from, sheet).map_err(refused)?;
+    let grid = Folder::new(folder).table(&from, sheet).map_err(invalid)?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let table = import::word(sheet.unwrap_or(&stem));
-    let declaration = import::declaration(&table, &from, &grid).map_err(refused)?;
+    let declaration = import::declaration(&table, &from, &grid).map_err(invalid)?;
 
-    let own_name = || import::word(&base.file_name().unwrap_or_default().to_string_lossy());
-    let ruleset = existing.as_ref().map_or_else(own_name, |(name, _)| name.clone());
+    let default_name = || import::word(&base.file_name().unwrap_or_default().to_string_lossy());
+    let ruleset = existing.as_ref().map_or_else(default_name, |(name, _)| name.clone());
     let head =
         format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");
     let mut source = Source { name: format!("{table}{SUFFIX}"), text: head + &declaration.text };
-    // No declaration fits a source with malformed rows. The other rule files' errors do not matter here.
-    let judged = compile::judge_at(folder, vec![source.clone()], Options::default());
-    if judged.program.is_none() {
-        return Err(local::wrong(file, &judged));
+    // Compile the new file on its own to detect malformed rows. Errors in other rule files are irrelevant
+    // here.
+    let compiled = compile::check_at(folder, vec![source.clone()], Options::default());
+    if compiled.program.is_none() {
+        return Err(local::invalid_rules(file, &compiled));
     }
     if existing.is_some() {
         source.text = declaration.text;

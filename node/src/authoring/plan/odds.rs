@@ -1,4 +1,4 @@
-//! The check of `--max-odds-change`, and changes of odds as text.
+//! The `--max-odds-change` check, and the formatting of odds changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +35,7 @@ impl Check {
             .map(|one| format!("{}, which is within sampling error of the limit", line(one)))
             .collect();
         let mut over: Vec<_> = tables.changes.into_iter().filter(is_over).collect();
-        // A changed table shows again in every trigger that rolls it.
+        // Deduplicate: a changed table reappears in every trigger that rolls it.
         let mut items: BTreeSet<_> = over.iter().map(|change| change.item.clone()).collect();
         over.extend(
             rules.changes.into_iter().filter(|one| is_over(one) && items.insert(one.item.clone())),
@@ -57,15 +57,15 @@ impl Check {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (how, tables) in [("new in", &self.items_added), ("removed from", &self.items_removed)]
+        for (verb, tables) in [("new in", &self.items_added), ("removed from", &self.items_removed)]
         {
             lines.extend(
                 tables.iter().map(|(table, items)| {
-                    format!("{how} loot_table {table}: {}", items.join(", "))
+                    format!("{verb} loot_table {table}: {}", items.join(", "))
                 }),
             );
         }
-        lines.extend(self.not_examined.iter().map(|what| format!("not examined: {what}")));
+        lines.extend(self.not_examined.iter().map(|effect| format!("not examined: {effect}")));
         let over = self.odds_over_limit.iter().map(line);
         lines.extend(over.map(|line| format!("over the limit of {}: {line}", self.max)));
         lines
@@ -82,17 +82,17 @@ pub(crate) fn of_rules([old, new]: [&Version; 2], at_ms: i64) -> Odds {
     )
 }
 
-/// The effects of changes that no evaluation of the rules shows.
+/// Lists the effects of changes that evaluating the rules cannot reveal.
 pub(crate) fn outside_rules(comparison: &Comparison<'_>) -> Vec<String> {
     const READS: &str = "direct reads by games";
     let declared = comparison.plan().changes.iter().filter_map(|change| {
-        let what = match change.kind {
+        let effect = match change.kind {
             Kind::Parameter => READS,
             Kind::Timer => "its schedule",
             Kind::Counter => "how games count it",
             _ => return None,
         };
-        Some(format!("{} {}: {what}", change.kind.word(), change.name))
+        Some(format!("{} {}: {effect}", change.kind.word(), change.name))
     });
     let content = comparison.content(Extent::Brief);
     declared
@@ -100,10 +100,10 @@ pub(crate) fn outside_rules(comparison: &Comparison<'_>) -> Vec<String> {
         .collect()
 }
 
-/// A change in one line.
+/// Formats an odds change as one line.
 pub(crate) fn line(change: &OddsChange) -> String {
     let OddsChange { table, item, on, when, old, new, .. } = change;
-    let how = match (change.factor(), new > old) {
+    let verb = match (change.factor(), new > old) {
         (f64::INFINITY, true) => "starts to drop".to_owned(),
         (f64::INFINITY, false) => "no longer drops".to_owned(),
         (factor, true) => format!("drops {factor:.2}x more"),
@@ -115,7 +115,7 @@ pub(crate) fn line(change: &OddsChange) -> String {
     });
     let when = when.as_ref().map(|when| format!(" {when}")).unwrap_or_default();
     match on {
-        Some(on) => format!("{on}: {item} {how}{when}, {old} → {new} on average"),
-        None => format!("loot_table {table}: {item} {how}, {old} → {new} per roll"),
+        Some(on) => format!("{on}: {item} {verb}{when}, {old} → {new} on average"),
+        None => format!("loot_table {table}: {item} {verb}, {old} → {new} per roll"),
     }
 }

@@ -5,8 +5,7 @@ use std::io::{self, Write};
 use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
 use cairn_types::text::sanitize;
 
-/// Most changes to rules, most changed tables and files, and most details of one change to rules that
-/// are shown without --full.
+/// Display limits without `--full`: rule changes and content changes, and details per rule change.
 const CHANGE_COUNT_SHOWN: usize = 50;
 const DETAIL_COUNT_SHOWN: usize = 12;
 
@@ -62,8 +61,8 @@ impl<W: Write> Text<W> {
         for line in change.diff() {
             let escaped = line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
             let line = match line.as_bytes().first() {
-                Some(b'+') => self.painted(Action::Added, escaped),
-                Some(b'-') => self.painted(Action::Removed, escaped),
+                Some(b'+') => self.colored(Action::Added, escaped),
+                Some(b'-') => self.colored(Action::Removed, escaped),
                 _ => escaped,
             };
             // The bar keeps a file's line from starting a line of the output, where it could close a
@@ -80,11 +79,11 @@ impl<W: Write> Text<W> {
             Action::Changed => "~",
             Action::Removed => "-",
         };
-        let sign = self.painted(action, sign.to_owned());
+        let sign = self.colored(action, sign.to_owned());
         write!(self.out, "{sign} {kind} {}", sanitize(name))
     }
 
-    /// Starts a line for the detail; one without a name continues the line of its change.
+    /// Writes a detail on a new line, or on the change's line if the detail has no name.
     fn detail(&mut self, detail: &Detail, action: Action, colon: &str) -> io::Result<()> {
         if !detail.what.is_empty() {
             write!(self.out, "\n    {}", sanitize(&detail.what))?;
@@ -101,8 +100,8 @@ impl<W: Write> Text<W> {
     }
 
     fn breaks(&mut self, breaks: &[String]) -> io::Result<()> {
-        breaks.iter().try_for_each(|what| {
-            writeln!(self.out, "    ! breaking: {} (see `cairn breaking`)", sanitize(what))
+        breaks.iter().try_for_each(|message| {
+            writeln!(self.out, "    ! breaking: {} (see `cairn breaking`)", sanitize(message))
         })
     }
 
@@ -117,7 +116,7 @@ impl<W: Write> Text<W> {
         if self.extent == Extent::Full { usize::MAX } else { brief }
     }
 
-    fn painted(&self, action: Action, text: String) -> String {
+    fn colored(&self, action: Action, text: String) -> String {
         let code = match action {
             Action::Added => 32,
             Action::Changed => 33,

@@ -8,35 +8,35 @@ use cairn_console::view::grouped;
 use cairn_ruleset::sim::plot::percent;
 use maud::{Markup, html};
 
-use super::{Answer, Failure, Line};
+use super::{EntryStats, Failure, Report};
 
-/// Writes the page to a file. `compared` is what the version changes of the one that is live, or why that is
-/// not known.
+/// Writes the page to a file. `compared` is the diff against the live version, or the error that prevented
+/// it.
 ///
 /// # Errors
 /// Exit code 2 when the file cannot be written.
 pub(super) fn write(
     path: &Path,
-    answer: &Answer,
-    absences: &[String],
+    report: &Report,
+    exclusions: &[String],
     compared: Option<&Result<Markup, String>>,
 ) -> Result<(), Failure> {
-    let title = format!("Odds of {}", answer.table);
-    parts::write(path, &title, &markup(&title, answer, absences, compared))
+    let title = format!("Odds of {}", report.table);
+    parts::write(path, &title, &markup(&title, report, exclusions, compared))
 }
 
 fn markup(
     title: &str,
-    answer: &Answer,
-    absences: &[String],
+    report: &Report,
+    exclusions: &[String],
     compared: Option<&Result<Markup, String>>,
 ) -> Markup {
-    let outside = answer.entries.iter().filter(|line| line.inside == Some(false)).count();
+    let outside = report.entries.iter().filter(|line| line.inside == Some(false)).count();
     html! {
         h1 { (title) }
         p {
-            (grouped(answer.runs)) " rolls by " (grouped(answer.players)) " players on " (answer.ruleset) ", seed "
-            (answer.seed) ". "
+            (grouped(report.runs)) " rolls by " (grouped(report.players)) " players on " (report.ruleset) ", seed "
+            (report.seed) ". "
             @match outside {
                 0 => "The observed odds match the declared odds.",
                 _ => strong { (outside) " entries dropped more or less often than declared." }
@@ -44,18 +44,18 @@ fn markup(
         }
         div class="scroll" { table {
             tr {
-                th { "Entry" } th class="number" { "Declared" } th class="number" { "Fell" } th {}
+                th { "Entry" } th class="number" { "Declared" } th class="number" { "Observed" } th {}
                 th class="number" { "Items per roll" } th class="number" { "Typical wait" }
                 th class="number" { "Unlucky wait" }
             }
-            @for line in &answer.entries { (entry(line, answer.rolls_per_player)) }
+            @for line in &report.entries { (entry(line, report.rolls_per_player)) }
         } }
-        @if let Some(worth) = &answer.value_per_roll { p { "A roll is worth " (format!("{:.4}", worth.mean)) "." } }
+        @if let Some(stats) = &report.value_per_roll { p { "A roll is worth " (format!("{:.4}", stats.mean)) "." } }
         p class="soft" {
-            "A wait is a player's longest run of rolls without the entry, in " (answer.rolls_per_player)
+            "A wait is a player's longest run of rolls without the entry, in " (report.rolls_per_player)
             " rolls. The typical wait is the median; the unlucky wait is the 99th percentile."
         }
-        @for line in absences { p class="soft" { (sentence(line)) } }
+        @for line in exclusions { p class="soft" { (sentence(line)) } }
         @if let Some(compared) = compared {
             h2 { "Changes from the live version" }
             @match compared {
@@ -66,7 +66,7 @@ fn markup(
     }
 }
 
-fn entry(line: &Line, rolls: u32) -> Markup {
+fn entry(line: &EntryStats, rolls: u32) -> Markup {
     let wait = |length: u32| {
         if length >= rolls { format!("{length} or more") } else { length.to_string() }
     };

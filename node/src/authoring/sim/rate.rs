@@ -17,19 +17,19 @@ use super::{Args, request_on};
 use crate::authoring::eval::{CONTEXT_EXAMPLE, object, problem};
 use crate::authoring::version::Version;
 use crate::authoring::{csv, plan};
-use crate::flags::or_rules;
+use crate::flags::suggest_rules;
 use crate::output::{self, Format};
 
-/// Evaluations of each trigger where nobody says how many.
+/// Default number of evaluations per trigger.
 const RUNS: u64 = 100_000;
-/// Most that one trigger happens in an hour.
+/// Maximum hourly rate of a trigger.
 const PER_HOUR_MAX: f64 = 1e9;
 
 /// `boss_kill=12`.
 pub(super) fn parse(text: &str) -> Result<(String, f64), String> {
-    let wanted = "write TRIGGER=PER_HOUR, as in boss_kill=12 or chest=0.5";
-    let (trigger, rate) = text.split_once('=').ok_or(wanted)?;
-    let rate: f64 = rate.parse().map_err(|_| format!("`{rate}` is not a number; {wanted}"))?;
+    let usage = "write TRIGGER=PER_HOUR, as in boss_kill=12 or chest=0.5";
+    let (trigger, rate) = text.split_once('=').ok_or(usage)?;
+    let rate: f64 = rate.parse().map_err(|_| format!("`{rate}` is not a number; {usage}"))?;
     if !(0.0..=PER_HOUR_MAX).contains(&rate) {
         return Err(format!("{rate} is outside 0 to {PER_HOUR_MAX}"));
     }
@@ -37,81 +37,84 @@ pub(super) fn parse(text: &str) -> Result<(String, f64), String> {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct Report {
     ruleset: String,
-    /// By trigger, what happens in an hour.
+    /// Occurrences per hour, by trigger.
     rates: BTreeMap<String, f64>,
-    /// Of each trigger.
+    /// Evaluations per trigger.
     runs: u64,
     seed: u64,
-    /// Of every interval.
+    /// Confidence level of all intervals.
     confidence: f64,
-    judged_at_ms: i64,
-    /// By what falls most.
-    items: Vec<Line>,
+    #[serde(rename = "judged_at_ms")]
+    evaluated_at_ms: i64,
+    /// Sorted by descending drop rate.
+    items: Vec<ItemRate>,
 }
 
 #[derive(Serialize)]
-struct Line {
+struct ItemRate {
     item: String,
     per_hour: f64,
     interval: [f64; 2],
 }
 
-/// What one item adds up to.
+/// The sum and the sum of squares of an item's drop counts.
 #[derive(Clone, Copy, Default)]
 struct Sums {
     items: f64,
     squares: f64,
 }
 
-/// Evaluates and prints.
+/// Runs `cairn sim --rate`.
 ///
 /// # Errors
-/// Exit code 2 for a trigger or a value that does not fit.
+/// Exit code 2 for an unknown trigger or an invalid value.
 pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exit, Failure> {
-    let opened = match &args.rules {
-        Some(path) => Version::at(path)?,
-        None => Version::live(&args.node, &args.channel).await.map_err(or_rules)?,
+    let version = match &args.rules {
+        Some(path) => Version::open(path)?,
+        None => Version::live(&args.node, &args.channel).await.map_err(suggest_rules)?,
     };
-    let live = opened.evaluator(true)?;
-    let judged_at_ms = args.at.map_or_else(|| plan::instant(None), Ok)?;
+    let live = version.evaluator(true)?;
+    let evaluated_at_ms = args.at.map_or_else(|| plan::instant(None), Ok)?;
     let runs = args.runs.unwrap_or(RUNS);
     let context = object("context", args.context.as_deref().unwrap_or("{}"), CONTEXT_EXAMPLE)?;
-    let given: BTreeMap<String, Box<RawValue>> = serde_json::from_str(context.get())
+    let values: BTreeMap<String, Box<RawValue>> = serde_json::from_str(context.get())
         .map_err(|error| Failure::internal(format!("the context changed: {error}")))?;
-    let of = |trigger: &str| opened.fields(trigger).unwrap_or_default();
+    let fields_of = |trigger: &str| version.fields(trigger).unwrap_or_default();
     let known = |name: &String| {
-        args.rate.iter().any(|(trigger, _)| of(trigger).iter().any(|field| field.name == *name))
+        args.rate
+            .iter()
+            .any(|(trigger, _)| fields_of(trigger).iter().any(|field| field.name == *name))
     };
-    if let Some(name) = given.keys().find(|name| !known(name)) {
-        let all = args.rate.iter().flat_map(|(trigger, _)| of(trigger));
+    if let Some(name) = values.keys().find(|name| !known(name)) {
+        let all = args.rate.iter().flat_map(|(trigger, _)| fields_of(trigger));
         let all: Vec<&str> = all.map(|field| field.name.as_str()).collect();
         return Err(Failure::usage(format!("no trigger of --rate has a field `{name}`"))
             .hint(suggest::hint(name, all.iter().copied())));
     }
-    // Mean and variance of what an hour gives, by item.
-    let mut hour: BTreeMap<String, (f64, f64)> = BTreeMap::new();
+    // Mean and variance of the hourly drops, by item.
+    let mut hourly: BTreeMap<String, (f64, f64)> = BTreeMap::new();
     for (trigger, rate) in &args.rate {
-        let own = |name: &&String| of(trigger).iter().any(|field| field.name == **name);
+        let own = |name: &&String| fields_of(trigger).iter().any(|field| field.name == **name);
         let own: BTreeMap<&String, &Box<RawValue>> =
-            given.iter().filter(|(name, _)| own(name)).collect();
+            values.iter().filter(|(name, _)| own(name)).collect();
         let context =
             serde_json::value::to_raw_value(&own).map_err(|e| Failure::internal(e.to_string()))?;
-        let request = request_on(args, trigger, &context, Some(judged_at_ms))?;
+        let request = request_on(args, trigger, &context, Some(evaluated_at_ms))?;
         let sums = tokio::task::block_in_place(|| evaluate(args, &live, request, runs))?;
         let runs = runs as f64;
         for (item, Sums { items, squares }) in sums {
             let mean = items / runs;
-            let known = hour.entry(item).or_default();
+            let known = hourly.entry(item).or_default();
             known.0 += rate * mean;
             known.1 += rate * rate * (squares / runs - mean * mean).max(0.0) / runs;
         }
     }
-    let mut items: Vec<Line> = (hour.into_iter())
+    let mut items: Vec<ItemRate> = (hourly.into_iter())
         .map(|(item, (per_hour, variance))| {
             let half = Z_999 * variance.sqrt();
-            Line { item, per_hour, interval: [(per_hour - half).max(0.0), per_hour + half] }
+            ItemRate { item, per_hour, interval: [(per_hour - half).max(0.0), per_hour + half] }
         })
         .collect();
     items.sort_by(|a, b| b.per_hour.total_cmp(&a.per_hour).then_with(|| a.item.cmp(&b.item)));
@@ -119,32 +122,32 @@ pub(super) async fn run(args: &Args, format: Format, is_csv: bool) -> Result<Exi
     for (trigger, rate) in &args.rate {
         *rates.entry(trigger.clone()).or_default() += rate;
     }
-    let answer = Answer {
+    let report = Report {
         ruleset: live.ruleset().to_owned(),
         rates,
         runs,
         seed: args.seed,
         confidence: 0.999,
-        judged_at_ms,
+        evaluated_at_ms,
         items,
     };
     match format {
-        Format::Json => output::json(&answer)?,
+        Format::Json => output::json(&report)?,
         Format::Table if is_csv => {
-            let row = |line: &Line| {
+            let row = |line: &ItemRate| {
                 let numbers = [line.per_hour, line.interval[0], line.interval[1]];
                 let numbers = numbers.map(csv::number);
                 std::iter::once(line.item.clone()).chain(numbers).collect()
             };
-            let rows: Vec<Vec<String>> = answer.items.iter().map(row).collect();
+            let rows: Vec<Vec<String>> = report.items.iter().map(row).collect();
             output::raw(&csv::text(&["Item", "Per hour", "From", "To"], &rows, b',')?);
         }
-        Format::Table => output::line(&show(&answer)),
+        Format::Table => output::line(&show(&report)),
     }
     Ok(Exit::Ok)
 }
 
-/// What falls while something happens so often, by item. Players carry their pity from one to the next.
+/// Evaluates `request` `runs` times and sums the drops by item. Pity carries over between a player's runs.
 fn evaluate(
     args: &Args,
     live: &Live,
@@ -158,15 +161,15 @@ fn evaluate(
             request.pity = PityMap::new();
         }
         request.seed = rng::rule_state(state, run);
-        let answer = live.evaluate(std::slice::from_ref(&request)).pop();
-        let evaluated = answer
+        let result = live.evaluate(std::slice::from_ref(&request)).pop();
+        let evaluated = result
             .ok_or_else(|| Failure::internal("an evaluation gave no result"))?
             .map_err(|error| problem(eval_problem(&error)))?;
-        let mut fallen: BTreeMap<String, f64> = BTreeMap::new();
+        let mut drops: BTreeMap<String, f64> = BTreeMap::new();
         for drop in evaluated.outcomes.into_iter().flat_map(|outcome| outcome.loot) {
-            *fallen.entry(drop.item).or_default() += f64::from(drop.count);
+            *drops.entry(drop.item).or_default() += f64::from(drop.count);
         }
-        for (item, count) in fallen {
+        for (item, count) in drops {
             let known = sums.entry(item).or_default();
             known.items += count;
             known.squares += count * count;
@@ -176,19 +179,19 @@ fn evaluate(
     Ok(sums)
 }
 
-fn show(answer: &Answer) -> String {
-    let rows = answer.items.iter().map(|line| {
+fn show(report: &Report) -> String {
+    let rows = report.items.iter().map(|line| {
         let [low, high] = line.interval;
         vec![line.item.clone(), format!("{:.3}", line.per_hour), format!("{low:.3} to {high:.3}")]
     });
     let rates: Vec<String> =
-        answer.rates.iter().map(|(trigger, rate)| format!("{rate} {trigger}")).collect();
+        report.rates.iter().map(|(trigger, rate)| format!("{rate} {trigger}")).collect();
     format!(
         "{}\n\nin an hour of {}, evaluated at {}; {} evaluations of each, seed {}",
         output::table(&["ITEM", "PER HOUR", "99.9 %"], &rows.collect::<Vec<_>>()),
         rates.join(", "),
-        value::instant_text(answer.judged_at_ms),
-        answer.runs,
-        answer.seed
+        value::instant_text(report.evaluated_at_ms),
+        report.runs,
+        report.seed
     )
 }

@@ -8,34 +8,32 @@ use cairn_ruleset::lang::{Source, Trace};
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
-use super::{Place, words};
+use super::{Location, excerpt};
 
-/// A clause that was not seen both ways.
+/// A clause that the tests have not evaluated to both true and false.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Missing {
-    /// Its rule, or `table.entry`.
+    /// The clause's rule, or `table.entry`.
     pub owner: String,
-    /// Where it stands.
     #[serde(flatten)]
-    pub place: Place,
-    /// As it is written, on one line; an ellipsis stands for what is too much.
+    pub location: Location,
+    /// The source text on one line, possibly truncated.
     pub text: String,
-    /// What it is: `when`, `side` of `&&` or `||`, or `choice`.
+    /// `when`, `side` (an operand of `&&` or `||`), or `choice`.
     pub kind: &'static str,
-    /// Whether a case saw it true.
     pub seen_true: bool,
-    /// Whether a case saw it false.
     pub seen_false: bool,
 }
 
-/// What all cases of a run have exercised together.
+/// The combined clause coverage of a test run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Coverage {
-    /// Ways that were seen.
+    /// Number of covered outcomes.
     pub seen: usize,
-    /// Ways that there are: every clause true, and false.
-    pub ways: usize,
-    /// Clauses that lack one, or both.
+    /// Number of possible outcomes: two per clause.
+    #[serde(rename = "ways")]
+    pub total: usize,
+    /// Clauses with an uncovered outcome.
     pub missing: Vec<Missing>,
 }
 
@@ -43,7 +41,7 @@ impl Coverage {
     /// Evaluates every clause for every case.
     ///
     /// # Errors
-    /// When the rule set is too large for it.
+    /// If the rule set is too large to trace.
     pub fn of(
         program: &Program,
         sources: &[Source],
@@ -58,12 +56,12 @@ impl Coverage {
         for case in cases {
             seen.see(program, case).map_err(|fault| Failure::internal(fault.to_string()))?;
         }
-        let (count, ways) = seen.seen();
+        let (count, total) = seen.seen();
         let missing = seen.clauses.iter().filter(|clause| clause.trues == 0 || clause.falses == 0);
         let missing = missing.map(|clause| Missing {
             owner: clause.owner.clone(),
-            place: Place::of(sources, clause.span),
-            text: words(sources, clause.span),
+            location: Location::of(sources, clause.span),
+            text: excerpt(sources, clause.span),
             kind: match clause.kind {
                 Kind::Whole => "when",
                 Kind::Side => "side",
@@ -72,10 +70,10 @@ impl Coverage {
             seen_true: clause.trues > 0,
             seen_false: clause.falses > 0,
         });
-        Ok(Coverage { seen: count, ways, missing: missing.collect() })
+        Ok(Coverage { seen: count, total, missing: missing.collect() })
     }
 
-    /// For people: what is missing, by rule; a rule that no case reaches is one line.
+    /// Appends the uncovered clauses, grouped by rule. A rule that no case reaches takes one line.
     pub(super) fn show(&self, text: &mut String) {
         let mut rest = &self.missing[..];
         while let Some(first) = rest.first() {
@@ -84,24 +82,24 @@ impl Coverage {
             rest = others;
             let never = |one: &&Missing| !one.seen_true && !one.seen_false;
             if own.iter().all(|one| never(&one)) {
-                let _ = writeln!(text, "{}: no test reaches it  ({})", first.owner, first.place);
+                let _ = writeln!(text, "{}: no test reaches it  ({})", first.owner, first.location);
                 continue;
             }
             let _ = writeln!(text, "{}:", first.owner);
             for one in own {
-                let lacks = match (one.seen_true, one.seen_false) {
+                let gap = match (one.seen_true, one.seen_false) {
                     (true, _) => "never false",
                     (_, true) => "never true",
                     _ => "never seen",
                 };
-                let _ = writeln!(text, "        {}  {lacks}  {}", one.place, one.text);
+                let _ = writeln!(text, "        {}  {gap}  {}", one.location, one.text);
             }
         }
-        let percent = (100 * self.seen).checked_div(self.ways).unwrap_or(100);
+        let percent = (100 * self.seen).checked_div(self.total).unwrap_or(100);
         let _ = writeln!(
             text,
             "\ncoverage: {} of {} clause outcomes, {percent} %; each clause can be true and false",
-            self.seen, self.ways
+            self.seen, self.total
         );
     }
 }

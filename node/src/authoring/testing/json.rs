@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Report;
 
-/// One JSON document with everything that the other reports hold.
+/// Builds the JSON report, a superset of the other formats.
 #[must_use]
 pub fn document(report: &Report<'_>) -> Value {
     let cases: Vec<Value> = (report.results.iter())
@@ -12,11 +12,11 @@ pub fn document(report: &Report<'_>) -> Value {
             let differences: Vec<Value> = (result.differences.iter())
                 .map(|d| {
                     json!({
-                        "what": d.what,
+                        "what": d.subject,
                         "expected": d.expected,
                         "actual": d.actual,
-                        "file": d.place.file,
-                        "line": d.place.line,
+                        "file": d.location.file,
+                        "line": d.location.line,
                     })
                 })
                 .collect();
@@ -28,12 +28,12 @@ pub fn document(report: &Report<'_>) -> Value {
                 "name": result.name,
                 "test": result.test,
                 "row": result.row,
-                "file": result.place.file,
-                "line": result.place.line,
+                "file": result.location.file,
+                "line": result.location.line,
                 "passed": result.differences.is_empty(),
                 "differences": differences,
-                "left_out": pairs(&result.left_out),
-                "unsaid": pairs(&result.unsaid),
+                "left_out": pairs(&result.omitted),
+                "unsaid": pairs(&result.implicit),
             })
         })
         .collect();

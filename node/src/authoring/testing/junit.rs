@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 
 use super::{CaseResult, Report};
 
-/// The whole document, without a line break at the end.
+/// Renders the XML document, without a trailing newline.
 #[must_use]
 pub fn document(report: &Report<'_>) -> String {
     let mut suites: BTreeMap<&str, Vec<&CaseResult>> = BTreeMap::new();
     for result in report.results {
-        suites.entry(&result.place.file).or_default().push(result);
+        suites.entry(&result.location.file).or_default().push(result);
     }
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(
@@ -40,31 +40,34 @@ pub fn document(report: &Report<'_>) -> String {
 }
 
 fn case(result: &CaseResult, xml: &mut String) {
-    let stem = result.place.file.trim_end_matches(".hcl").replace('/', ".");
+    let stem = result.location.file.trim_end_matches(".hcl").replace('/', ".");
     let _ = write!(
         xml,
         "    <testcase name=\"{}\" classname=\"{}\" file=\"{}\" line=\"{}\" time=\"{:.6}\"",
         escape(&result.name),
         escape(&stem),
-        escape(&result.place.file),
-        result.place.line,
+        escape(&result.location.file),
+        result.location.line,
         result.took.as_secs_f64()
     );
     let Some(first) = result.differences.first() else {
         xml.push_str("/>\n");
         return;
     };
-    let message = format!("{}: expected {}, actual {}", first.what, first.expected, first.actual);
+    let message =
+        format!("{}: expected {}, actual {}", first.subject, first.expected, first.actual);
     let _ = write!(xml, ">\n      <failure message=\"{}\" type=\"difference\">", escape(&message));
     for d in &result.differences {
-        let line =
-            format!("{}: {}: expected {}, actual {}\n", d.place, d.what, d.expected, d.actual);
+        let line = format!(
+            "{}: {}: expected {}, actual {}\n",
+            d.location, d.subject, d.expected, d.actual
+        );
         xml.push_str(&escape(&line));
     }
     xml.push_str("</failure>\n    </testcase>\n");
 }
 
-/// Text for an attribute or an element. What XML cannot hold at all becomes U+FFFD.
+/// Escapes text for an attribute or an element. Characters that XML forbids become U+FFFD.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -88,7 +91,7 @@ mod tests {
     use super::escape;
 
     #[test]
-    fn nothing_breaks_out_of_an_attribute() {
+    fn escapes_markup_and_control_characters() {
         assert_eq!(escape("a\"<b>&\u{1}\n'"), "a&quot;&lt;b&gt;&amp;\u{fffd}&#10;'");
     }
 }

@@ -4,11 +4,11 @@
 //! evaluator that games use. A case passes when both results match the expectation.
 
 mod coverage;
+mod excerpt;
 pub mod json;
 pub mod junit;
-mod place;
+mod location;
 pub mod text;
-mod words;
 
 use std::time::{Duration, Instant};
 
@@ -25,64 +25,60 @@ use cairn_types::failure::Failure;
 use crate::authoring::compile;
 
 pub use coverage::{Coverage, Missing};
-pub use place::Place;
-pub use words::words;
+pub use excerpt::excerpt;
+pub use location::Location;
 
-/// What came of one case.
+/// The result of one test case.
 #[derive(Clone, Debug)]
 pub struct CaseResult {
     /// The test's name.
     pub test: String,
-    /// The row's, when the test has a table.
+    /// The row's name, in a table-driven test.
     pub row: Option<String>,
-    /// Both, for people.
+    /// The display name, which combines test and row.
     pub name: String,
-    /// Where it stands.
-    pub place: Place,
-    /// What is not as expected; empty when the case passed.
-    pub differences: Vec<Differs>,
-    /// Fields that the test leaves out, with the value that they had.
-    pub left_out: Vec<(String, String)>,
-    /// Of a test that failed, the time and the timers that rules ask for and it does not say.
-    pub unsaid: Vec<(String, String)>,
-    /// How long both back ends took.
+    pub location: Location,
+    /// Failed expectations; empty if the case passed.
+    pub differences: Vec<Mismatch>,
+    /// Context fields that the test omits, with their default values.
+    pub omitted: Vec<(String, String)>,
+    /// For a failed case, the time and timer states that rules read but the test does not set.
+    pub implicit: Vec<(String, String)>,
+    /// Total time on both backends.
     pub took: Duration,
 }
 
-/// One value that is not as expected.
+/// A failed expectation.
 #[derive(Clone, Debug)]
-pub struct Differs {
-    /// What it is of.
-    pub what: String,
-    /// As the test says.
+pub struct Mismatch {
+    /// The name of the checked value.
+    pub subject: String,
     pub expected: String,
-    /// As it came out.
     pub actual: String,
-    /// Where the test says it.
-    pub place: Place,
+    /// The location of the expectation.
+    pub location: Location,
 }
 
-/// One run.
+/// The results of a test run.
 #[derive(Debug)]
 pub struct Report<'a> {
-    /// The rule set.
     pub ruleset: &'a str,
-    /// Every case, in order of files and places.
+    /// All cases, in source order.
     pub results: &'a [CaseResult],
-    /// What the cases have exercised, when it was asked for.
+    /// Present with `--coverage`.
     pub coverage: Option<Coverage>,
-    /// How long it took, compilation included.
+    /// Total time, including compilation.
     pub took: Duration,
 }
 
 impl Report<'_> {
-    /// Cases that did not pass.
+    /// Returns the number of failed cases.
     #[must_use]
     pub fn failed(&self) -> usize {
         self.results.iter().filter(|result| !result.differences.is_empty()).count()
     }
 
-    /// Cases that passed.
+    /// Returns the number of passed cases.
     #[must_use]
     pub fn passed(&self) -> usize {
         self.results.len() - self.failed()
@@ -92,45 +88,45 @@ impl Report<'_> {
 /// Runs every case on both back ends.
 ///
 /// # Errors
-/// When the rules do not fit into a bundle, or the back ends cannot run.
+/// If the rules exceed a bundle limit, or a backend fails.
 pub fn run_cases(
     program: &Program,
     sources: &[Source],
     cases: &[Case],
 ) -> Result<Vec<CaseResult>, Failure> {
     let compiled = Compiled::new(program)?;
-    cases.iter().map(|case| one(program, sources, case, &compiled)).collect()
+    cases.iter().map(|case| run_case(program, sources, case, &compiled)).collect()
 }
 
-fn one(
+fn run_case(
     program: &Program,
     sources: &[Source],
     case: &Case,
     compiled: &Compiled<'_>,
 ) -> Result<CaseResult, Failure> {
     let began = Instant::now();
-    let place = |span| Place::of(sources, span);
-    let decided = cases::interpret(program, case)
+    let locate = |span| Location::of(sources, span);
+    let reference = cases::interpret(program, case)
         .map_err(|fault| Failure::internal(format!("{}: {fault}", case.name())))?;
-    let mut differences: Vec<Differs> = (cases::judge(program, case, &decided).into_iter())
-        .map(|found| Differs {
-            what: found.what,
+    let mut differences: Vec<Mismatch> = (cases::judge(program, case, &reference).into_iter())
+        .map(|found| Mismatch {
+            subject: found.what,
             expected: found.expected,
             actual: found.actual,
-            place: place(found.span),
+            location: locate(found.span),
         })
         .collect();
-    let shipped = compiled.decide(case)?;
-    if shipped != decided {
-        // A bug in us: no test of a designer is to blame, and none may pass over it.
-        differences.push(Differs {
-            what: "compiled fragments".to_owned(),
-            expected: "decide as the reference interpreter".to_owned(),
-            actual: "decide otherwise; please report this rule set".to_owned(),
-            place: place(case.span),
+    let actual = compiled.decide(case)?;
+    if actual != reference {
+        // A bug in Cairn, not in the test, but the case must not pass.
+        differences.push(Mismatch {
+            subject: "compiled fragments".to_owned(),
+            expected: "the reference interpreter's result".to_owned(),
+            actual: "a different result; please report this rule set".to_owned(),
+            location: locate(case.span),
         });
     }
-    let unsaid = match differences.is_empty() {
+    let implicit = match differences.is_empty() {
         true => Vec::new(),
         false => cases::unsaid(program, case),
     };
@@ -138,10 +134,10 @@ fn one(
         test: case.test.clone(),
         row: case.row.clone(),
         name: case.name(),
-        place: place(case.span),
+        location: locate(case.span),
         differences,
-        left_out: cases::left_out(program, case),
-        unsaid,
+        omitted: cases::left_out(program, case),
+        implicit,
         took: began.elapsed(),
     })
 }
@@ -183,3 +179,7 @@ fn bundle(program: &Program) -> Result<Built, Failure> {
             .hint("split the rules into more files, or into two rule sets")
     })
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{Location as Place, Mismatch as Differs};

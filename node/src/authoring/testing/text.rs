@@ -7,10 +7,10 @@ use cairn_types::text::{padded, plural, width};
 
 use super::{CaseResult, Report};
 
-/// Fields shown of those that a failed test leaves out.
-const LEFT_OUT_SHOWN_MAX: usize = 8;
+/// Maximum number of omitted fields shown for a failed test.
+const OMITTED_SHOWN_MAX: usize = 8;
 
-/// The report as lines, without a line break at the end.
+/// Renders the report, without a trailing newline.
 #[must_use]
 pub fn render(report: &Report<'_>) -> String {
     let mut text = String::new();
@@ -42,28 +42,28 @@ fn case<'r>(result: &'r CaseResult, text: &mut String) {
         let _ = writeln!(text, "ok    {}", result.name);
         return;
     }
-    let _ = writeln!(text, "FAIL  {}  ({})", result.name, result.place);
-    let widest = |of: fn(&super::Differs) -> &str| {
-        result.differences.iter().map(|d| width(of(d))).max().unwrap_or(0)
+    let _ = writeln!(text, "FAIL  {}  ({})", result.name, result.location);
+    let widest = |column: fn(&super::Mismatch) -> &str| {
+        result.differences.iter().map(|d| width(column(d))).max().unwrap_or(0)
     };
-    let (what, expected) = (widest(|d| &d.what), widest(|d| &d.expected));
+    let (subject, expected) = (widest(|d| &d.subject), widest(|d| &d.expected));
     let actual = widest(|d| &d.actual);
     for d in &result.differences {
         let _ = writeln!(
             text,
             "        {}  expected {}  actual {}  {}",
-            padded(&d.what, what),
+            padded(&d.subject, subject),
             padded(&d.expected, expected),
             padded(&d.actual, actual),
-            d.place
+            d.location
         );
     }
-    let count = result.unsaid.len() + result.left_out.len();
+    let count = result.implicit.len() + result.omitted.len();
     if count > 0 {
-        // Neither crowds out the other.
-        let some = |all: &'r [(String, String)]| all.iter().take(LEFT_OUT_SHOWN_MAX);
-        let mut shown: Vec<String> = some(&result.unsaid)
-            .chain(some(&result.left_out))
+        // Limit each list separately, so that both are represented.
+        let first_few = |all: &'r [(String, String)]| all.iter().take(OMITTED_SHOWN_MAX);
+        let mut shown: Vec<String> = first_few(&result.implicit)
+            .chain(first_few(&result.omitted))
             .map(|(name, value)| format!("{name} = {value}"))
             .collect();
         let more = count - shown.len();

@@ -10,7 +10,7 @@ use clap::Parser;
 use crate::operating::{kill, rollback, rollout};
 use crate::output::Format;
 
-/// The subcommands that change what is live.
+/// The subcommands that a form can run.
 #[derive(Parser)]
 #[command(name = "cairn")]
 pub(super) enum Change {
@@ -21,32 +21,29 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// Parses a command line, the program's name first.
+    /// Parses a command line, including the program name.
     ///
     /// # Errors
     /// Exit code 2, with the first line of the usage error.
-    pub(super) fn parse(words: Vec<OsString>) -> Result<Change, Failure> {
-        Change::try_parse_from(words).map_err(|error| {
+    pub(super) fn parse(args: Vec<OsString>) -> Result<Change, Failure> {
+        Change::try_parse_from(args).map_err(|error| {
             let text = error.to_string();
             let first = text.lines().next().unwrap_or_default();
             Failure::usage(first.strip_prefix("error: ").unwrap_or(first))
         })
     }
 
-    /// Makes the subcommand fail unless the channel still matches `seen`.
-    pub(super) fn bind(&mut self, seen: Snapshot) {
+    /// Makes the subcommand fail unless the channel still matches `snapshot`.
+    pub(super) fn bind(&mut self, snapshot: Snapshot) {
         match self {
-            Change::Rollout(args) => args.seen = Some(seen),
-            Change::Rollback(args) => args.seen = Some(seen),
-            Change::Kill(args) => args.seen = Some(seen),
-            Change::Unkill(args) => args.seen = Some(seen),
+            Change::Rollout(args) => args.snapshot = Some(snapshot),
+            Change::Rollback(args) => args.snapshot = Some(snapshot),
+            Change::Kill(args) => args.snapshot = Some(snapshot),
+            Change::Unkill(args) => args.snapshot = Some(snapshot),
         }
     }
 
     /// Runs the subcommand, which prints its result on the terminal.
-    ///
-    /// # Errors
-    /// Those of the subcommand.
     pub(super) async fn run(&self) -> Result<Exit, Failure> {
         match self {
             Change::Rollout(args) => rollout::run(args, Format::Table).await,
@@ -68,7 +65,7 @@ mod tests {
     use super::*;
 
     /// The rollout of 2.0.0 at its first step.
-    fn seen() -> Snapshot {
+    fn snapshot() -> Snapshot {
         let from = json!({ "digest": cairn_merkle::Digest::of(b""), "version": "1.4.1", "envelope_bytes": 1 });
         let rollout = json!({
             "from": from, "steps": ["10%", "100%"], "step": 1, "bake_ms": 0, "paused": false,
@@ -87,17 +84,23 @@ mod tests {
     }
 
     #[test]
-    fn every_form_becomes_a_command_that_the_command_line_takes() {
-        let check = |act: Action, pairs: &[(&str, &str)], expected: &str| {
-            let words = form_args(act, "hunt/prod", &seen(), &fields(pairs)).unwrap();
-            assert_eq!(shell_command(&words), format!("cairn {expected} --channel=hunt/prod"));
-            let all = ["cairn".to_owned()].into_iter().chain(words).map(Into::into).collect();
+    fn every_form_produces_valid_command() {
+        let check = |action: Action, pairs: &[(&str, &str)], expected: &str| {
+            let args = form_args(action, "hunt/prod", &snapshot(), &fields(pairs)).unwrap();
+            assert_eq!(shell_command(&args), format!("cairn {expected} --channel=hunt/prod"));
+            let all = ["cairn".to_owned()].into_iter().chain(args).map(Into::into).collect();
             assert!(Change::parse(all).is_ok(), "{expected}");
         };
-        let why = ("reason", "it's late");
+        let reason = ("reason", "it's late");
         check(
             Action::Release,
-            &[("version", "1.4.2"), ("how", "steps"), ("steps", "10%,100%"), ("bake", "5m"), why],
+            &[
+                ("version", "1.4.2"),
+                ("how", "steps"),
+                ("steps", "10%,100%"),
+                ("bake", "5m"),
+                reason,
+            ],
             r"rollout 1.4.2 --steps=10%,100% --bake=5m --from=2.0.0 --reason='it'\''s late'",
         );
         let at_once = [("version", "1.4.2"), ("how", "once"), ("steps", "10%"), ("reason", "x")];
@@ -114,36 +117,40 @@ mod tests {
             &[("version", "1.4.1"), ("reason", "x")],
             "rollback --to=1.4.1 --from=2.0.0 --reason=x",
         );
-        let past = [("version", "1.4.1"), ("break-glass", "yes"), ("reason", "x")];
-        check(Action::Rollback, &past, "rollback --to=1.4.1 --break-glass --from=2.0.0 --reason=x");
+        let break_glass = [("version", "1.4.1"), ("break-glass", "yes"), ("reason", "x")];
+        check(
+            Action::Rollback,
+            &break_glass,
+            "rollback --to=1.4.1 --break-glass --from=2.0.0 --reason=x",
+        );
         check(
             Action::Kill,
             &[("rule", "a/b"), ("for", "2h"), ("reason", "x")],
             "kill a/b --for=2h --reason=x",
         );
         check(Action::Unkill, &[("rule", "a"), ("reason", "x")], "unkill a --reason=x");
-        for (act, command) in [
+        for (action, command) in [
             (Action::Promote, "promote --from=2.0.0 --step=1"),
             (Action::Pause, "pause --from=2.0.0"),
             (Action::Resume, "resume --from=2.0.0"),
             (Action::Freeze, "freeze"),
             (Action::Unfreeze, "unfreeze"),
         ] {
-            check(act, &[("reason", "--yes")], &format!("rollout {command} --reason=--yes"));
+            check(action, &[("reason", "--yes")], &format!("rollout {command} --reason=--yes"));
         }
     }
 
     #[test]
-    fn a_form_with_less_or_with_an_option_in_place_of_a_name_is_refused() {
-        for (act, pairs) in [
+    fn missing_field_or_flag_like_value_is_rejected() {
+        for (action, pairs) in [
             (Action::Pause, &[("reason", "  ")][..]),
             (Action::Kill, &[("reason", "x")]),
             (Action::Kill, &[("reason", "x"), ("rule", "--help")]),
             (Action::Release, &[("reason", "x"), ("version", "-h")]),
         ] {
             assert!(
-                form_args(act, "hunt/prod", &seen(), &fields(pairs)).is_err(),
-                "{act:?} {pairs:?}"
+                form_args(action, "hunt/prod", &snapshot(), &fields(pairs)).is_err(),
+                "{action:?} {pairs:?}"
             );
         }
     }

@@ -5,39 +5,38 @@ use std::collections::VecDeque;
 use cairn_console::actions::Action;
 use cairn_control::command::guard::{Scope, Snapshot};
 
-/// Most forms that stay valid. The oldest expires first.
+/// Maximum number of valid forms. The oldest expires first.
 const FORMS_MAX: usize = 256;
 
-/// One form.
 #[derive(Clone)]
-pub(super) struct Issued {
-    /// Its hidden field, which cannot be guessed.
+pub(super) struct IssuedForm {
+    /// Unguessable CSRF token, sent as a hidden field.
     pub(super) token: String,
-    pub(super) act: Action,
+    pub(super) action: Action,
     pub(super) channel: String,
-    pub(super) seen: Snapshot,
-    /// The command that it last started. An edited form is a new request.
+    pub(super) snapshot: Snapshot,
+    /// The arguments of the last submission. An edited form counts as a new request.
     pub(super) submitted: Option<Vec<String>>,
 }
 
 /// The valid forms, newest first.
 #[derive(Default)]
-pub(super) struct Forms(VecDeque<Issued>);
+pub(super) struct Forms(VecDeque<IssuedForm>);
 
 impl Forms {
-    pub(super) fn add(&mut self, form: Issued) {
+    pub(super) fn add(&mut self, form: IssuedForm) {
         self.0.push_front(form);
         self.0.truncate(FORMS_MAX);
     }
 
-    pub(super) fn find(&mut self, token: &str) -> Option<&mut Issued> {
+    pub(super) fn find(&mut self, token: &str) -> Option<&mut IssuedForm> {
         self.0.iter_mut().find(|form| form.token == token)
     }
 }
 
 /// The state that an action's form is bound to.
-pub(super) fn scope(act: Action) -> Scope {
-    match act {
+pub(super) fn scope(action: Action) -> Scope {
+    match action {
         Action::Promote => Scope::Step,
         Action::Pause | Action::Resume => Scope::Rollout,
         Action::Rollback => Scope::Rollback,

@@ -30,61 +30,65 @@ use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::super::{history, kill};
-use super::desk::Desk;
-use super::issued::{Issued, scope};
+use super::issued::{IssuedForm, scope};
+use super::session::Session;
 use crate::authoring::plan;
 use crate::authoring::version::Version;
 
-/// The effort for a comparison.
+/// Resource limits for a comparison.
 #[derive(Clone, Copy)]
-struct Effort {
+struct Limits {
     timeout: Duration,
     /// Versions with a larger envelope are not downloaded.
     envelope_bytes_max: u32,
 }
 
-/// A form's preview, which must not delay a rollback.
-const PREVIEW: Effort =
-    Effort { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
-/// A comparison that the user asked for.
-const REQUESTED: Effort = Effort { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
-/// Largest form.
+/// Limits for a form's preview, which must not delay a rollback.
+const PREVIEW: Limits =
+    Limits { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
+/// Limits for an explicitly requested comparison.
+const REQUESTED: Limits = Limits { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
+/// Maximum size of a form body.
 const FORM_BYTES_MAX: usize = 64 * 1_024;
 
 struct Console {
     site: Arc<Site<Client>>,
     client: Client,
-    desk: Arc<Desk>,
+    session: Arc<Session>,
 }
 
-/// Everything that the console answers.
-pub(super) fn routes(client: Client, desk: Arc<Desk>) -> Router {
-    let shown = desk.clone();
+pub(super) fn routes(client: Client, session: Arc<Session>) -> Router {
+    let shared = session.clone();
     let site = Arc::new(Site {
         poller: Poller::new(client.clone()),
         base: "",
-        controls: Some(Box::new(move || shown.shown())),
+        controls: Some(Box::new(move || shared.controls())),
     });
-    let console = Arc::new(Console { site: site.clone(), client, desk: desk.clone() });
+    let console = Arc::new(Console { site: site.clone(), client, session: session.clone() });
     Router::new()
         .route("/open", get(open))
-        .route("/do/{act}", get(ask).post(act))
+        .route("/do/{act}", get(show_form).post(submit_form))
         .route("/changes", get(compare))
         .with_state(console)
         .merge(site::routes(site))
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
-        .layer(from_fn_with_state(desk, admit))
-        // No other site reaches the page, by whatever name.
+        .layer(from_fn_with_state(session, authenticate))
+        // Reject cross-site requests and DNS rebinding.
         .layer(from_fn(host::guard))
         .layer(map_response(security_headers))
 }
 
-/// Other users of this machine reach the port, too: the page is for who has its address.
-async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> Response {
-    let wanted = format!("{}={}", desk.cookie(), desk.session());
+/// Requires the session cookie, because other users of this machine can also reach the port.
+async fn authenticate(
+    State(session): State<Arc<Session>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let expected = format!("{}={}", session.cookie_name(), session.access_key());
     let cookies = request.headers().get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let has = cookies.flat_map(|value| value.split(';')).any(|cookie| cookie.trim() == wanted);
-    if has || ["/open", "/style.css"].contains(&request.uri().path()) {
+    let has_cookie =
+        cookies.flat_map(|value| value.split(';')).any(|cookie| cookie.trim() == expected);
+    if has_cookie || ["/open", "/style.css"].contains(&request.uri().path()) {
         return next.run(request).await;
     }
     let body = html! {
@@ -95,62 +99,64 @@ async fn admit(State(desk): State<Arc<Desk>>, request: Request, next: Next) -> R
 }
 
 #[derive(Deserialize)]
-struct Key {
+struct OpenQuery {
     key: String,
     channel: Option<String>,
 }
 
-/// Remembers that this browser may see the page.
-async fn open(State(console): State<Arc<Console>>, Query(given): Query<Key>) -> Response {
-    let desk = &console.desk;
-    let channel = given.channel.map(|channel| format!("?channel={}", escape(&channel)));
+/// Stores the access key in a cookie and redirects to the main page.
+async fn open(State(console): State<Arc<Console>>, Query(query): Query<OpenQuery>) -> Response {
+    let session = &console.session;
+    let channel = query.channel.map(|channel| format!("?channel={}", escape(&channel)));
     let to = format!("/{}", channel.unwrap_or_default());
-    // A wrong one is told by the page that it leads to.
-    let cookie =
-        format!("{}={}; HttpOnly; SameSite=Strict; Path=/", desk.cookie(), escape(&given.key));
+    // The key is validated when the browser follows the redirect.
+    let cookie = format!(
+        "{}={}; HttpOnly; SameSite=Strict; Path=/",
+        session.cookie_name(),
+        escape(&query.key)
+    );
     (StatusCode::SEE_OTHER, [(SET_COOKIE, cookie), (LOCATION, to)]).into_response()
 }
 
-/// The form of an act.
-async fn ask(
+/// `GET /do/{act}`.
+async fn show_form(
     State(console): State<Arc<Console>>,
     Path(slug): Path<String>,
     Query(fields): Query<Fields>,
 ) -> Response {
-    console.form(&slug, fields, None).await.unwrap_or_else(|failed| error_page(&failed, ""))
+    console.form(&slug, fields, None).await.unwrap_or_else(|failure| error_page(&failure, ""))
 }
 
-/// A form that was sent.
-async fn act(
+/// `POST /do/{act}`.
+async fn submit_form(
     State(console): State<Arc<Console>>,
     Path(slug): Path<String>,
     Query(query): Query<Fields>,
     Sent(mut fields): Sent<Fields>,
 ) -> Response {
     let channel = query.get("channel").cloned().unwrap_or_default();
-    let Some(act) = Action::from_slug(&slug) else { return error_page(&unknown(&slug), "") };
+    let Some(action) = Action::from_slug(&slug) else { return error_page(&unknown(&slug), "") };
     let token = fields.remove("token").unwrap_or_default();
-    let Some(form) = console.desk.issued(&token, act, &channel) else {
-        let failed = Failure::usage(
+    let Some(form) = console.session.issued(&token, action, &channel) else {
+        let failure = Failure::usage(
             "this form has expired, or comes from another page or an earlier run of `cairn console`",
         )
         .hint("nothing was changed; open the page again");
-        return (StatusCode::FORBIDDEN, error_page(&failed, "")).into_response();
+        return (StatusCode::FORBIDDEN, error_page(&failure, "")).into_response();
     };
-    let words = form_args(act, &channel, &form.seen, &fields);
-    if let Err(failed) = console.check_current(&form, words.as_deref().ok()).await {
-        let page = subpage("Out of date – Cairn", "", false, &forms::outdated(&channel, &failed));
+    let args = form_args(action, &channel, &form.snapshot, &fields);
+    if let Err(failure) = console.check_current(&form, args.as_deref().ok()).await {
+        let page = subpage("Out of date – Cairn", "", false, &forms::outdated(&channel, &failure));
         return (StatusCode::CONFLICT, Html(page)).into_response();
     }
-    let begun = words.and_then(|words| console.desk.begin(&form, &words));
-    match begun {
-        Ok(()) => {
-            (StatusCode::SEE_OTHER, [(LOCATION, forms::return_url(&channel, act))]).into_response()
-        }
-        Err(failed) => {
+    let queued = args.and_then(|args| console.session.submit(&form, &args));
+    match queued {
+        Ok(()) => (StatusCode::SEE_OTHER, [(LOCATION, forms::return_url(&channel, action))])
+            .into_response(),
+        Err(failure) => {
             fields.insert("channel".to_owned(), channel);
-            let form = console.form(&slug, fields, Some(failed)).await;
-            form.unwrap_or_else(|failed| error_page(&failed, ""))
+            let form = console.form(&slug, fields, Some(failure)).await;
+            form.unwrap_or_else(|failure| error_page(&failure, ""))
         }
     }
 }
@@ -160,104 +166,109 @@ fn unknown(slug: &str) -> Failure {
 }
 
 impl Console {
-    /// Refuses a repeated or stale form at once. The command checks again, against the record that it changes,
-    /// and reports an agent that does not respond.
-    async fn check_current(&self, form: &Issued, words: Option<&[String]>) -> Result<(), Failure> {
-        if words.is_some() && form.submitted.as_deref() == words {
+    /// Rejects a duplicate or stale form early. The command checks again against the record that it changes,
+    /// and reports an unreachable agent.
+    async fn check_current(
+        &self,
+        form: &IssuedForm,
+        args: Option<&[String]>,
+    ) -> Result<(), Failure> {
+        if args.is_some() && form.submitted.as_deref() == args {
             return Err(Failure::new(Exit::Conflict, "this form was already submitted")
                 .hint("it was not run again; the channel's page shows the result"));
         }
-        let now = channel::read(&self.client.with_timeout(PREVIEW.timeout), &form.channel).await;
-        now.map_or(Ok(()), |now| form.seen.check(&now))
+        let current =
+            channel::read(&self.client.with_timeout(PREVIEW.timeout), &form.channel).await;
+        current.map_or(Ok(()), |current| form.snapshot.check(&current))
     }
 
     async fn form(
         &self,
         slug: &str,
         mut fields: Fields,
-        failed: Option<Failure>,
+        failure: Option<Failure>,
     ) -> Result<Response, Failure> {
         let action = Action::from_slug(slug).ok_or_else(|| unknown(slug))?;
         let name = fields.remove("channel");
-        let seen: Arc<CachedView> = self.site.poller.poll(name.as_deref(), true).await?;
-        let view = &seen.view;
-        let now = channel::read(&self.client, &view.channel).await?;
-        let baseline = now.rollout.as_ref().map(|rollout| &rollout.from);
-        if let (Action::Rollback, Some(before)) = (action, now.previous().or(baseline)) {
+        let cached: Arc<CachedView> = self.site.poller.poll(name.as_deref(), true).await?;
+        let view = &cached.view;
+        let current = channel::read(&self.client, &view.channel).await?;
+        let baseline = current.rollout.as_ref().map(|rollout| &rollout.from);
+        if let (Action::Rollback, Some(before)) = (action, current.previous().or(baseline)) {
             fields.entry("version".to_owned()).or_insert_with(|| before.version.clone());
         }
-        let wanted =
+        let target =
             fields.get("version").filter(|_| matches!(action, Action::Rollback | Action::Release));
-        let body = match (action, wanted) {
+        let body = match (action, target) {
             (Action::Rollback, None) => {
-                return Err(Failure::usage(format!("{} has no earlier version", now.channel)));
+                return Err(Failure::usage(format!("{} has no earlier version", current.channel)));
             }
             (Action::Release, None) => {
                 let path = format!("/v1/versions?channel={}", escape(&view.channel));
                 let known: Versions = self.client.read(&path).await?;
-                forms::versions(view, &known.versions, &now.quarantined)
+                forms::versions(view, &known.versions, &current.quarantined)
             }
             _ => {
-                let live = now.version.as_ref().zip(wanted).filter(|(live, new)| live != new);
+                let live = current.version.as_ref().zip(target).filter(|(live, new)| live != new);
                 let changes =
-                    live.map(|(live, new)| self.compared(&view.channel, live, new, PREVIEW));
+                    live.map(|(live, new)| self.render_changes(&view.channel, live, new, PREVIEW));
                 let released = live.filter(|_| action == Action::Release);
-                let preview = released.map(|(_, new)| self.previewed(&now, new));
-                let warnings = wanted
+                let preview = released.map(|(_, new)| self.render_preview(&current, new));
+                let warnings = target
                     .filter(|_| action == Action::Release)
-                    .map(|new| self.warnings(&now, new));
+                    .map(|new| self.warnings(&current, new));
                 let (changes, preview, warnings) = tokio::join!(
                     OptionFuture::from(changes),
                     OptionFuture::from(preview),
                     OptionFuture::from(warnings)
                 );
-                let mut snapshot = Snapshot::of(&now, scope(action));
+                let mut snapshot = Snapshot::of(&current, scope(action));
                 if action == Action::Unkill {
-                    snapshot =
-                        snapshot.with_kills(&kill::read(&self.client, Some(&now.channel)).await?);
+                    snapshot = snapshot
+                        .with_kills(&kill::read(&self.client, Some(&current.channel)).await?);
                 }
-                let left = now.quarantined.iter().find(|left| Some(&left.version) == wanted);
+                let entry = current.quarantined.iter().find(|entry| Some(&entry.version) == target);
                 let form = Form {
                     action,
                     view,
-                    current: &now,
+                    current: &current,
                     snapshot: &snapshot,
                     warnings: warnings.unwrap_or_default(),
                     fields: &fields,
-                    token: self.desk.issue(action, &view.channel, snapshot.clone()),
-                    quarantined: left,
+                    token: self.session.issue(action, &view.channel, snapshot.clone()),
+                    quarantined: entry,
                     changes,
                     preview,
-                    error: failed.clone(),
+                    error: failure.clone(),
                 };
                 form.markup()
             }
         };
-        let status = if failed.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
+        let status = if failure.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
         let title = format!("{}: {slug} – Cairn", view.channel);
         Ok((status, Html(subpage(&title, "", false, &body))).into_response())
     }
 
-    /// Earlier rollbacks of a version's content. The comparison reports a version that does not exist.
-    async fn warnings(&self, now: &Channel, wanted: &str) -> Vec<String> {
+    /// Returns warnings about earlier rollbacks of a version's content. The diff reports unknown versions.
+    async fn warnings(&self, current: &Channel, target: &str) -> Vec<String> {
         let client = self.client.with_timeout(PREVIEW.timeout);
-        match channel::version(&client, now, wanted).await {
-            Ok(version) => channel::earlier_rollbacks(&client, &now.channel, &version).await,
+        match channel::version(&client, current, target).await {
+            Ok(version) => channel::earlier_rollbacks(&client, &current.channel, &version).await,
             Err(_) => Vec::new(),
         }
     }
 
-    /// What a version would decide on the games' recent inputs, or why that is not shown.
-    async fn previewed(&self, now: &Channel, wanted: &str) -> Markup {
+    /// Renders a version's decisions on recent game inputs, or the error.
+    async fn render_preview(&self, current: &Channel, target: &str) -> Markup {
         let preview = async {
-            let version = channel::version(&self.client, now, wanted).await?;
+            let version = channel::version(&self.client, current, target).await?;
             if version.envelope_bytes > PREVIEW.envelope_bytes_max {
                 let message = format!(
-                    "nodes must download this large version first; run `cairn preview {wanted}`"
+                    "nodes must download this large version first; run `cairn preview {target}`"
                 );
                 return Err(Failure::usage(message));
             }
-            compare::preview(&self.client, &now.channel, &version, PREVIEW.timeout).await
+            compare::preview(&self.client, &current.channel, &version, PREVIEW.timeout).await
         };
         match preview.await {
             Ok(preview) => cairn_console::traffic::preview(&preview),
@@ -267,10 +278,10 @@ impl Console {
         }
     }
 
-    /// What `new` changes of `old`, or why that is not shown.
-    async fn compared(&self, channel: &str, old: &str, new: &str, effort: Effort) -> Markup {
-        let changes = self.changes(channel, old, new, effort.envelope_bytes_max);
-        let reason = match tokio::time::timeout(effort.timeout, changes).await {
+    /// Renders the changes from `old` to `new`, or the error.
+    async fn render_changes(&self, channel: &str, old: &str, new: &str, limits: Limits) -> Markup {
+        let changes = self.changes(channel, old, new, limits.envelope_bytes_max);
+        let reason = match tokio::time::timeout(limits.timeout, changes).await {
             Ok(Ok(Some(changes))) => return changes,
             Ok(Err(failure)) => return html! { p { "Not shown: " (failure.message) } },
             Ok(Ok(None)) => "The versions are too large for a preview: ",
@@ -302,24 +313,27 @@ impl Console {
         if old.envelope_bytes.max(new.envelope_bytes) > envelope_bytes_max {
             return Ok(None);
         }
-        let old = Version::held(&self.client, &old).await?;
-        let new = Version::held(&self.client, &new).await?;
+        let old = Version::download(&self.client, &old).await?;
+        let new = Version::download(&self.client, &new).await?;
         let compared = tokio::task::spawn_blocking(move || plan::markup(&old, &new));
         compared.await.map_err(|error| Failure::internal(error.to_string()))?.map(Some)
     }
 }
 
 #[derive(Deserialize)]
-struct Two {
+struct CompareQuery {
     channel: String,
     old: String,
     new: String,
 }
 
-/// What two versions differ in.
-async fn compare(State(console): State<Arc<Console>>, Query(two): Query<Two>) -> Response {
-    let Two { channel, old, new } = &two;
-    let changes = console.compared(channel, old, new, REQUESTED).await;
+/// `GET /changes`: the diff between two versions.
+async fn compare(
+    State(console): State<Arc<Console>>,
+    Query(query): Query<CompareQuery>,
+) -> Response {
+    let CompareQuery { channel, old, new } = &query;
+    let changes = console.render_changes(channel, old, new, REQUESTED).await;
     let body = html! {
         p { a class="button" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
         h1 { "Changes in " (new) " from " (old) }

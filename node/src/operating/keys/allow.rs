@@ -48,11 +48,11 @@ pub(super) struct AllowArgs {
 }
 
 #[derive(Serialize)]
-struct Allowed<'a> {
+struct Report<'a> {
     key: &'a str,
     channels: &'a [String],
     publishers: &'a [String],
-    /// Through which a new version goes; absent: as the bridge is asked.
+    /// The required rollout steps for new versions. If absent, the bridge follows each object's spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     steps: Option<String>,
     file: String,
@@ -60,20 +60,20 @@ struct Allowed<'a> {
 
 pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
-    let listed = |name: &str, role: Role, what: &str| -> Result<KeyEntry, Failure> {
+    let listed = |name: &str, role: Role, role_name: &str| -> Result<KeyEntry, Failure> {
         let entry = resolve(&keyring, name)?;
         let is_listed = keyring.list().entries.contains(&entry);
         if is_listed && entry.roles.contains(&role) {
             return Ok(entry);
         }
-        let message = format!("the key of {} is not listed as a {what}'s", entry.name);
+        let message = format!("the key of {} is not listed as a {role_name}'s", entry.name);
         Err(Failure::usage(message)
-            .hint(format!("cairn keys add {} NAME --role {what}", args.dir.display())))
+            .hint(format!("cairn keys add {} NAME --role {role_name}", args.dir.display())))
     };
     let bridge = listed(&args.key, Role::Bridge, "bridge")?;
     let publishers = args.publisher.iter().map(|name| listed(name, Role::Publisher, "publisher"));
     let publishers = publishers.collect::<Result<Vec<_>, _>>()?;
-    let strategy = args.steps.pace(false)?;
+    let strategy = args.steps.strategy(false)?;
     let steps = strategy.as_ref().map(cairn_gossip::RolloutStrategy::format_steps);
     let policy = Policy {
         format: POLICY_FORMAT,
@@ -94,7 +94,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
             .hint("choose another file with --out")
     })?;
     match format {
-        Format::Json => output::json(&Allowed {
+        Format::Json => output::json(&Report {
             key: &bridge.name,
             channels: &args.channel,
             publishers: &args.publisher,

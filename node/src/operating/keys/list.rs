@@ -14,7 +14,7 @@ use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, new, word};
+use super::{Exit, Failure, Format, Key, ROLES, RootFiles, allow, new, role_name};
 use crate::executor::runtime;
 use crate::flags::NodeArgs;
 use crate::output;
@@ -81,11 +81,11 @@ pub(super) struct RevokeArgs {
 }
 
 #[derive(Serialize)]
-struct Changed {
+struct Report {
     dir: String,
     serial: u64,
     key: Key,
-    /// What stays valid of a revoked key.
+    /// Digests signed by a revoked key that stay valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     valid: Option<Vec<Digest>>,
 }
@@ -98,7 +98,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
             .hint("add --role operator or --role bridge, or omit --channel"));
     }
     let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
-    // Before a key is made for nothing.
+    // Load the root key first, so that a failure leaves no unused key behind.
     let root = change.root(&args.root.files).map_err(|error| to_failure(&error))?;
     let listed = &change.keyring().list().entries;
     if let Some(entry) = listed.iter().find(|entry| entry.name == args.name) {
@@ -132,7 +132,7 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
         draft.limit(id, args.channel.clone()).map_err(|error| Failure::usage(error.to_string()))?;
     }
     let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
-    done(&args.dir, &keyring, &entry, None, format)?;
+    print_report(&args.dir, &keyring, &entry, None, format)?;
     if let (Format::Table, Some(path)) = (format, &args.out) {
         let file = entry.roles.first().map_or("", |role| directory::key_file(*role));
         output::note(&format!(
@@ -149,15 +149,15 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     let entry = resolve(change.keyring(), &args.key)?;
     let (id, mut keep) = (entry.key.id(), args.keep.clone());
     if args.keep_live {
-        keep.extend(runtime()?.block_on(live(&args.node, &entry.roles))?);
+        keep.extend(runtime()?.block_on(live_digests(&args.node, &entry.roles))?);
     }
     let mut draft = change.keyring().draft();
-    draft.revoke(id, &keep).map_err(|error| refused(&error))?;
+    draft.revoke(id, &keep).map_err(|error| revoke_failure(&error))?;
     let root = change.root(&args.root.files).map_err(|error| to_failure(&error))?;
     let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
     let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key.id() == id);
     let Some(revoked) = revoked else { return Err(Failure::internal("the key is not revoked")) };
-    done(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
+    print_report(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
     if format == Format::Table && revoked.entry.roles == [Role::Controller] {
         output::note(
             "controllers with another valid controller.key re-sign the records of this key",
@@ -171,14 +171,15 @@ pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure>
     Ok(Exit::Ok)
 }
 
-/// What a key with these roles may have signed of all that the cluster's channels name: directives, the
-/// bundles that they make live, and what is switched off.
-async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
+/// Returns the digests in use that a key with these roles may have signed: directives, their bundles, and
+/// kill switches.
+async fn live_digests(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
     let client = node.client()?;
     let mut digests = Vec::new();
     for channel in all_channels(&client).await? {
         if roles.iter().any(|role| *role != Role::Publisher) {
-            // Whoever leads carries on what an operator signed, and a bridge does what one allowed.
+            // The leader's directives depend on an operator-signed plan, and a bridge's on an operator-signed
+            // policy.
             let signed = channel.chain.iter();
             let signed = signed.flat_map(|step| [Some(step.directive), step.plan, step.policy]);
             digests.extend(signed.flatten());
@@ -188,7 +189,7 @@ async fn live(node: &NodeArgs, roles: &[Role]) -> Result<Vec<Digest>, Failure> {
         }
     }
     if roles.iter().any(|role| *role != Role::Publisher) {
-        // What is switched off stays so, also at a node that starts again.
+        // Kill switches must stay valid, also on a node that restarts.
         let known: Kills = client.read("/v1/kills").await?;
         digests.extend(known.kills.into_iter().flat_map(|kill| kill.signed));
     }
@@ -219,20 +220,20 @@ async fn all_channels(client: &Client) -> Result<Vec<Channel>, Failure> {
     Ok(channels)
 }
 
-/// A listed or revoked key by its name or its id.
+/// Looks up an active or revoked key by name or ID.
 pub(super) fn resolve(keyring: &Keyring, key: &str) -> Result<KeyEntry, Failure> {
     let revoked = keyring.revoked().iter().map(|revoked| &revoked.entry);
     let all: Vec<&KeyEntry> = keyring.list().entries.iter().chain(revoked).collect();
-    let is_it = |entry: &&&KeyEntry| entry.name == key || entry.key.id().to_string() == key;
-    // A listed one comes first: a name may have been somebody's whose key was revoked.
-    let found = all.iter().find(is_it).map(|entry| (*entry).clone());
+    let is_match = |entry: &&&KeyEntry| entry.name == key || entry.key.id().to_string() == key;
+    // Active keys take precedence, because the name of a revoked key may be reused.
+    let found = all.iter().find(is_match).map(|entry| (*entry).clone());
     found.ok_or_else(|| {
         let names = all.iter().map(|entry| entry.name.as_str());
         Failure::usage(format!("no key is called `{key}`")).hint(suggest::hint(key, names))
     })
 }
 
-fn done(
+fn print_report(
     dir: &Path,
     keyring: &Keyring,
     entry: &KeyEntry,
@@ -242,9 +243,7 @@ fn done(
     let (serial, key, dir) =
         (keyring.list().serial, Key::listed(entry, keyring), dir.display().to_string());
     match format {
-        Format::Json => {
-            output::json(&Changed { dir, serial, key, valid: valid.map(<[_]>::to_vec) })
-        }
+        Format::Json => output::json(&Report { dir, serial, key, valid: valid.map(<[_]>::to_vec) }),
         Format::Table => {
             output::line(&match valid {
                 None => format!(
@@ -254,7 +253,7 @@ fn done(
                     key.roles.join(" and ")
                 ),
                 Some(valid) => format!(
-                    "key list {serial}: {} ({}) is revoked; {} of what it signed stays valid",
+                    "key list {serial}: {} ({}) is revoked; signatures kept valid: {}",
                     key.name,
                     key.id,
                     valid.len()
@@ -266,7 +265,7 @@ fn done(
     }
 }
 
-fn refused(error: &TrustError) -> Failure {
+fn revoke_failure(error: &TrustError) -> Failure {
     Failure::new(Exit::Findings, error.to_string())
         .hint("keep fewer digests, or create a new cluster")
 }
@@ -283,6 +282,6 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 fn role(text: &str) -> Result<Role, String> {
-    let found = ROLES.into_iter().find(|role| word(*role) == text);
-    found.ok_or_else(|| suggest::hint(text, ROLES.map(word)))
+    let found = ROLES.into_iter().find(|role| role_name(*role) == text);
+    found.ok_or_else(|| suggest::hint(text, ROLES.map(role_name)))
 }

@@ -56,11 +56,10 @@ enum Action {
     Send(send::SendArgs),
 }
 
-/// Does it.
+/// Runs `cairn keys`.
 ///
 /// # Errors
-/// Exit code 2 for a directory or a key that is not there, 3 for one that does not hold, 7 for
-/// what exists already.
+/// Exit code 2 if a directory or key is missing, 3 if it is invalid, 7 if it already exists.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
         Action::New(args) => new::new(args, format),
@@ -84,13 +83,13 @@ struct RootFiles {
     files: Vec<PathBuf>,
 }
 
-/// One key of a list, as it is shown.
+/// A key list entry, for output.
 #[derive(Clone, Debug, Serialize)]
 struct Key {
     name: String,
     id: String,
     roles: Vec<String>,
-    /// The channels to which it is limited.
+    /// The channels to which the key is limited.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     channels: Vec<String>,
 }
@@ -100,12 +99,12 @@ impl Key {
         Key {
             name: entry.name.clone(),
             id: entry.key.id().to_string(),
-            roles: entry.roles.iter().map(|role| word(*role).to_owned()).collect(),
+            roles: entry.roles.iter().map(|role| role_name(*role).to_owned()).collect(),
             channels: Vec::new(),
         }
     }
 
-    /// The key with its scope in `keyring`.
+    /// Like [`Key::of`], but includes the key's channel scope from `keyring`.
     fn listed(entry: &KeyEntry, keyring: &Keyring) -> Key {
         Key {
             channels: keyring.scope(entry.key.id()).unwrap_or_default().to_vec(),
@@ -114,17 +113,17 @@ impl Key {
     }
 
     fn row(&self) -> Vec<String> {
-        let mut may = self.roles.join(", ");
+        let mut grants = self.roles.join(", ");
         if !self.channels.is_empty() {
-            may = format!("{may} on {}", self.channels.join(", "));
+            grants = format!("{grants} on {}", self.channels.join(", "));
         }
-        vec![self.name.clone(), self.id.clone(), may]
+        vec![self.name.clone(), self.id.clone(), grants]
     }
 }
 
 const ROLES: [Role; 4] = [Role::Publisher, Role::Operator, Role::Controller, Role::Bridge];
 
-fn word(role: Role) -> &'static str {
+fn role_name(role: Role) -> &'static str {
     match role {
         Role::Publisher => "publisher",
         Role::Operator => "operator",

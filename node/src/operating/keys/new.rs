@@ -23,18 +23,18 @@ pub(super) struct NewArgs {
 }
 
 #[derive(Serialize)]
-struct Made {
+struct NewReport {
     dir: String,
     root: String,
     keys: Vec<Key>,
 }
 
 pub(super) fn new(args: &NewArgs, format: Format) -> Result<Exit, Failure> {
-    let made = directory::create(&args.dir).map_err(|error| to_failure(&error))?;
-    let keys: Vec<Key> = made.list().entries.iter().map(Key::of).collect();
-    let (root, dir) = (made.root().id().to_string(), args.dir.display());
+    let keyring = directory::create(&args.dir).map_err(|error| to_failure(&error))?;
+    let keys: Vec<Key> = keyring.list().entries.iter().map(Key::of).collect();
+    let (root, dir) = (keyring.root().id().to_string(), args.dir.display());
     match format {
-        Format::Json => output::json(&Made { dir: dir.to_string(), root, keys })?,
+        Format::Json => output::json(&NewReport { dir: dir.to_string(), root, keys })?,
         Format::Table => {
             let mut rows = vec![vec!["root".to_owned(), root, "signs the key list".to_owned()]];
             rows.extend(keys.iter().map(Key::row));
@@ -63,7 +63,7 @@ pub(super) struct MakeArgs {
 }
 
 #[derive(Serialize)]
-struct Own {
+struct MakeReport {
     id: String,
     secret: String,
     public: String,
@@ -83,7 +83,7 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
     let (secret, public) = (args.file.display().to_string(), public.display().to_string());
     let id = key.public().id().to_string();
     match format {
-        Format::Json => output::json(&Own { id, secret, public })?,
+        Format::Json => output::json(&MakeReport { id, secret, public })?,
         Format::Table => {
             let row = vec![id, secret, public.clone()];
             output::line(&output::table(&["ID", "SECRET KEY", "PUBLIC KEY"], &[row]));
@@ -96,11 +96,11 @@ pub(super) fn make(args: &MakeArgs, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// A new secret key in a new file, and the private folder for it.
+/// Generates a secret key in a new file, creating a private parent folder if necessary.
 pub(super) fn create(path: &Path) -> Result<SecretKey, Failure> {
     if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        let made = cairn_platform::create_private_dir(folder);
-        made.map_err(|error| {
+        let created = cairn_platform::create_private_dir(folder);
+        created.map_err(|error| {
             Failure::usage(format!("cannot create {}: {error}", folder.display()))
                 .hint("choose another file")
         })?;

@@ -42,19 +42,19 @@ pub(super) struct RootArgs {
 }
 
 #[derive(Serialize)]
-struct Changed {
+struct Report {
     dir: String,
     serial: u64,
     root: String,
     next_root: String,
-    /// The file with the secret key of the next root, when it was made here.
+    /// The file with the next root's secret key, if this command generated it.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_root_file: Option<String>,
 }
 
 pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
     let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
-    // Both before a key is made for nothing.
+    // Load both signing keys first, so that a failure leaves no unused key behind.
     let announced = change.next_root(&args.root.files).map_err(|error| to_failure(&error))?;
     let (signer, consent) = match (args.replace, announced) {
         (true, None) => {
@@ -86,12 +86,12 @@ pub(super) fn run(args: &RootArgs, format: Format) -> Result<Exit, Failure> {
     let (root, next_root) = (keyring.root().id().to_string(), next.id().to_string());
     match format {
         Format::Json => {
-            output::json(&Changed { dir, serial, root, next_root, next_root_file: file })?;
+            output::json(&Report { dir, serial, root, next_root, next_root_file: file })?;
         }
         Format::Table => {
-            let place = file.as_ref().map_or(String::new(), |file| format!(", {file}"));
+            let location = file.as_ref().map_or(String::new(), |file| format!(", {file}"));
             output::line(&format!(
-                "key list {serial}: the root is {root}, the next one {next_root}{place}"
+                "key list {serial}: the root is {root}, the next one {next_root}{location}"
             ));
             if let Some(file) = file {
                 output::note(&format!("keep {file} offline, apart from the root's key"));

@@ -37,9 +37,9 @@ pub(super) struct SecretArgs {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct Report {
     dir: String,
-    /// Names that tell nothing about the secrets; the first is presented.
+    /// Fingerprints of the secrets. Nodes authenticate with the first.
     secrets: Vec<String>,
     next: String,
 }
@@ -76,7 +76,7 @@ pub(super) fn run(args: &SecretArgs, format: Format) -> Result<Exit, Failure> {
         _ => "a machine needs cluster.key to join; --add starts a rotation".to_owned(),
     };
     match format {
-        Format::Json => output::json(&Shown { dir, secrets, next })?,
+        Format::Json => output::json(&Report { dir, secrets, next })?,
         Format::Table => {
             let state = |at| if at == 0 { "presented and accepted" } else { "accepted" };
             let rows = secrets.into_iter().enumerate();

@@ -24,8 +24,8 @@ use crate::output;
 const EXAMPLES: &str = "Example:
   cairn keys send keys/  send the list to one agent, which gossips it to the others";
 
-/// How long controllers get to sign a record again before it is reported as revoked.
-const COUNTERSIGNED_WITHIN: Duration = Duration::from_secs(3);
+/// Time that controllers get to re-sign a record before it is reported as revoked.
+const COUNTERSIGN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Distribute a new key list to the running agents
 #[derive(Debug, clap::Args)]
@@ -38,7 +38,7 @@ pub(super) struct SendArgs {
 }
 
 #[derive(Serialize)]
-struct Sent {
+struct Report {
     #[serde(flatten)]
     renewed: KeysResponse,
     /// Whether the coordinator has the list; absent if the agent is too old to report that.
@@ -50,18 +50,18 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let serial = keyring.list().serial;
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.client()?;
-    let Sent { renewed, durable } = runtime()?.block_on(async {
+    let Report { renewed, durable } = runtime()?.block_on(async {
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let headers = [("content-type", "application/octet-stream".to_owned())];
         let renewed = client.send(Method::POST, "/v1/keys", &headers, list).await?.decode()?;
         let durable = durable::confirm(&client, Decisions::Keys).await;
         warn_revoked(&client, kills).await;
-        Ok::<_, Failure>(Sent { renewed, durable })
+        Ok::<_, Failure>(Report { renewed, durable })
     })?;
-    let said = match renewed.result {
+    let outcome = match renewed.result {
         KeyListOutcome::Taken => "is in effect and propagating to all agents",
         KeyListOutcome::Known => "was already in effect",
-        // Whoever changes a list from an older one loses what others changed.
+        // A list derived from an outdated list would lose concurrent changes.
         KeyListOutcome::Older => {
             let newer = renewed.serial;
             return Err(Failure::new(
@@ -76,19 +76,19 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         }
     };
     match format {
-        Format::Json => output::json(&Sent { renewed, durable })?,
-        Format::Table => output::line(&format!("key list {serial} {said}")),
+        Format::Json => output::json(&Report { renewed, durable })?,
+        Format::Table => output::line(&format!("key list {serial} {outcome}")),
     }
     Ok(Exit::Ok)
 }
 
-/// Warns about the records and kills that the new list no longer authorises. The list is in force by now, so an
-/// agent that cannot tell is not an error.
+/// Warns about the records and kill switches that the new list no longer authorizes. The list is already in
+/// effect, so query failures are ignored.
 async fn warn_revoked(client: &Client, before: Option<Kills>) {
-    let deadline = Instant::now() + COUNTERSIGNED_WITHIN;
+    let deadline = Instant::now() + COUNTERSIGN_TIMEOUT;
     let channels = loop {
         let channels = client.read::<Channels>("/v1/channels").await.map(|all| all.channels);
-        // Controllers replace the signatures of a revoked controller.key by themselves.
+        // Controllers automatically replace the signatures of a revoked controller.key.
         let may_recover = |channel: &Channel| {
             channel.revoked && channel.chain.iter().any(|step| step.plan.is_some())
         };

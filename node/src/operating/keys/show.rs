@@ -26,7 +26,7 @@ pub(super) struct ShowArgs {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct Report {
     dir: String,
     cluster: Digest,
     serial: u64,
@@ -34,17 +34,16 @@ struct Shown {
     next_root: Option<Root>,
     keys: Vec<Listed>,
     revoked: Vec<Revoked>,
-    /// Names that tell nothing about the secrets; the first is presented.
+    /// Fingerprints of the secrets. Nodes authenticate with the first.
     cluster_secrets: Vec<String>,
-    can: Vec<Job>,
+    #[serde(rename = "can")]
+    capabilities: Vec<Capability>,
     problems: Vec<Problem>,
 }
 
-/// Something that is wrong with a key directory.
+/// A problem with a key directory.
 pub struct Problem {
-    /// What.
     pub cause: String,
-    /// What to do about it.
     pub fix: String,
 }
 
@@ -68,9 +67,9 @@ impl Serialize for Problem {
 
 #[derive(Serialize)]
 struct Root {
-    /// The key's id; of the next root its digest, which every directory knows.
+    /// The key's ID. For the next root this is its digest, which is in every key list.
     id: String,
-    /// The file with the secret key; none when it is kept elsewhere.
+    /// The file with the secret key; `None` if the key is stored elsewhere.
     file: Option<String>,
 }
 
@@ -89,14 +88,14 @@ struct Revoked {
 }
 
 #[derive(Serialize)]
-struct Job {
+struct Capability {
     job: &'static str,
     ready: bool,
-    /// The file that makes it possible, or what is missing.
+    /// The files that enable the operation, or the missing prerequisite.
     with: String,
 }
 
-impl Job {
+impl Capability {
     /// The label in the table. `job` is a JSON value, which cannot change.
     fn label(&self) -> &'static str {
         match self.job {
@@ -108,41 +107,35 @@ impl Job {
     }
 }
 
-/// Shows it.
-///
-/// # Errors
-/// Exit code 3 when something is wrong with a file, after everything was shown.
+/// Runs `cairn keys show`. Returns exit code 3 after the report if the directory has problems.
 pub(super) fn run(args: &ShowArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
-    let shown = examine(&args.dir, &keyring)?;
+    let report = examine(&args.dir, &keyring)?;
     match format {
-        Format::Json => output::json(&shown)?,
-        Format::Table => output::line(&text(&shown)),
+        Format::Json => output::json(&report)?,
+        Format::Table => output::line(&text(&report)),
     }
-    Ok(if shown.problems.is_empty() { Exit::Ok } else { Exit::Findings })
+    Ok(if report.problems.is_empty() { Exit::Ok } else { Exit::Findings })
 }
 
-/// What is wrong with a key directory, beside what keeps it from being read at all.
-///
-/// # Errors
-/// What keeps it from being read.
+/// Returns the problems of a key directory. Fails if the directory cannot be read at all.
 pub fn problems(dir: &Path) -> Result<Vec<Problem>, Failure> {
     let keyring = directory::open_with(dir, None).map_err(|error| to_failure(&error))?;
     Ok(examine(dir, &keyring)?.problems)
 }
 
 /// A secret key in the directory.
-struct Held {
+struct LocalKey {
     file: String,
     key: PublicKey,
 }
 
-fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
+fn examine(dir: &Path, keyring: &Keyring) -> Result<Report, Failure> {
     let mut problems = Vec::new();
-    let mut held = Vec::new();
+    let mut local = Vec::new();
     for path in directory::key_files(dir).map_err(|error| to_failure(&error))? {
         match directory::read_key(&path) {
-            Ok(key) => held.push(Held { file: file_name(&path), key: key.public() }),
+            Ok(key) => local.push(LocalKey { file: file_name(&path), key: key.public() }),
             Err(error) => problems.push(Problem::of(&error)),
         }
     }
@@ -157,15 +150,15 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         let cause = format!("{} {}: others can replace its files", dir.display(), exposed.found);
         problems.push(Problem { cause, fix: exposed.fix });
     }
-    let file_of = |wanted: &dyn Fn(&PublicKey) -> bool| {
-        held.iter().find(|held| wanted(&held.key)).map(|held| held.file.clone())
+    let file_of = |predicate: &dyn Fn(&PublicKey) -> bool| {
+        local.iter().find(|local| predicate(&local.key)).map(|local| local.file.clone())
     };
-    for held in &held {
-        let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key == held.key);
+    for local in &local {
+        let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key == local.key);
         let cause = match revoked {
-            Some(revoked) => format!("{} is revoked, as {}", held.file, revoked.entry.name),
-            None if keyring.is_former_root(&held.key) => {
-                format!("{} is a former root's key", held.file)
+            Some(revoked) => format!("{} is revoked, as {}", local.file, revoked.entry.name),
+            None if keyring.is_former_root(&local.key) => {
+                format!("{} is a former root's key", local.file)
             }
             None => continue,
         };
@@ -174,8 +167,8 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
     let root = keyring.root();
     let root = Root { id: root.id().to_string(), file: file_of(&|key| *key == root) };
     let next_root = keyring.next_root().map(|next| {
-        let here = held.iter().find(|held| digest_of(&held.key) == next);
-        Root { id: next.to_string(), file: here.map(|held| held.file.clone()) }
+        let here = local.iter().find(|local| digest_of(&local.key) == next);
+        Root { id: next.to_string(), file: here.map(|local| local.file.clone()) }
     });
     let listed = keyring.list().entries.iter().map(|entry| Listed {
         key: Key::listed(entry, keyring),
@@ -186,7 +179,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         .iter()
         .map(|revoked| Revoked { key: Key::of(&revoked.entry), valid: revoked.valid.clone() });
     let (keys, revoked) = (listed.collect(), revoked.collect());
-    let mut can = vec![Job {
+    let mut capabilities = vec![Capability {
         job: "run an agent",
         ready: true,
         with: match secrets.len() {
@@ -199,7 +192,7 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         ("publish versions", Role::Publisher),
         ("roll out and back", Role::Operator),
     ] {
-        can.push(signing(job, role, keyring, &held));
+        capabilities.push(signing(job, role, keyring, &local));
     }
     for (job, root) in
         [("list and revoke keys", Some(&root)), ("replace the root", next_root.as_ref())]
@@ -209,9 +202,13 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
             Some(_) => "its key is kept elsewhere: --root FILE".to_owned(),
             None => "announce a next root first: cairn keys root DIR --announce".to_owned(),
         };
-        can.push(Job { job, ready: file.is_some(), with: file.unwrap_or_else(elsewhere) });
+        capabilities.push(Capability {
+            job,
+            ready: file.is_some(),
+            with: file.unwrap_or_else(elsewhere),
+        });
     }
-    Ok(Shown {
+    Ok(Report {
         dir: dir.display().to_string(),
         cluster: keyring.cluster(),
         serial: keyring.list().serial,
@@ -220,19 +217,20 @@ fn examine(dir: &Path, keyring: &Keyring) -> Result<Shown, Failure> {
         keys,
         revoked,
         cluster_secrets: secrets,
-        can,
+        capabilities,
         problems,
     })
 }
 
-/// The verbs look for a role's key under one name: another file would not be found.
-fn signing(job: &'static str, role: Role, keyring: &Keyring, held: &[Held]) -> Job {
+/// Checks whether the directory can sign for `role`. Subcommands look for the key only under its standard
+/// name.
+fn signing(job: &'static str, role: Role, keyring: &Keyring, local: &[LocalKey]) -> Capability {
     let file = directory::key_file(role);
-    let job = |ready, with: String| Job { job, ready, with };
-    let Some(held) = held.iter().find(|held| held.file == file) else {
+    let job = |ready, with: String| Capability { job, ready, with };
+    let Some(local) = local.iter().find(|local| local.file == file) else {
         return job(false, format!("{file} is missing"));
     };
-    let entry = keyring.list().entries.iter().find(|entry| entry.key == held.key);
+    let entry = keyring.list().entries.iter().find(|entry| entry.key == local.key);
     match entry {
         Some(entry) if entry.roles.contains(&role) => job(true, file.to_owned()),
         Some(entry) => job(false, format!("{file} belongs to {}, without the role", entry.name)),
@@ -244,42 +242,45 @@ fn file_name(path: &Path) -> String {
     path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned())
 }
 
-fn text(shown: &Shown) -> String {
-    let place = |file: &Option<String>| file.clone().unwrap_or_else(|| "elsewhere".to_owned());
+fn text(report: &Report) -> String {
+    let location = |file: &Option<String>| file.clone().unwrap_or_else(|| "elsewhere".to_owned());
     let mut rows = vec![vec![
         "root".to_owned(),
-        shown.root.id.clone(),
+        report.root.id.clone(),
         "signs the key list".to_owned(),
-        place(&shown.root.file),
+        location(&report.root.file),
     ]];
-    if let Some(next) = &shown.next_root {
+    if let Some(next) = &report.next_root {
         let id = next.id.chars().take(32).collect();
-        rows.push(vec!["next root".into(), id, "replaces the root".into(), place(&next.file)]);
+        rows.push(vec!["next root".into(), id, "replaces the root".into(), location(&next.file)]);
     }
-    for listed in &shown.keys {
-        rows.push([listed.key.row(), vec![place(&listed.file)]].concat());
+    for listed in &report.keys {
+        rows.push([listed.key.row(), vec![location(&listed.file)]].concat());
     }
-    for revoked in &shown.revoked {
-        let may = format!("revoked; {} signed before stay valid", revoked.valid.len());
-        rows.push(vec![revoked.key.name.clone(), revoked.key.id.clone(), may]);
+    for revoked in &report.revoked {
+        let state = format!("revoked; signatures kept valid: {}", revoked.valid.len());
+        rows.push(vec![revoked.key.name.clone(), revoked.key.id.clone(), state]);
     }
-    let secrets = match shown.cluster_secrets.len() {
+    let secrets = match report.cluster_secrets.len() {
         0 => "no cluster secret".to_owned(),
         1 => "1 cluster secret".to_owned(),
         count => format!("{count} cluster secrets"),
     };
     let mut text = format!(
         "cluster {}, key list {}, {secrets}\n\n{}\n\n",
-        shown.cluster,
-        shown.serial,
+        report.cluster,
+        report.serial,
         output::table(&["KEY", "ID", "ROLES", "SECRET KEY"], &rows)
     );
-    let jobs = shown.can.iter().map(|job| {
+    let capabilities = report.capabilities.iter().map(|job| {
         let ready = if job.ready { "yes" } else { "no" };
         vec![job.label().to_owned(), ready.to_owned(), job.with.clone()]
     });
-    text.push_str(&output::table(&["WITH THIS DIRECTORY", "", ""], &jobs.collect::<Vec<_>>()));
-    for problem in &shown.problems {
+    text.push_str(&output::table(
+        &["WITH THIS DIRECTORY", "", ""],
+        &capabilities.collect::<Vec<_>>(),
+    ));
+    for problem in &report.problems {
         text.push_str("\n\n! ");
         text.push_str(&problem.to_string());
     }

@@ -16,7 +16,7 @@ use crate::authoring::version::Version;
 
 #[derive(Default)]
 pub(super) struct Gaps {
-    /// One phrase for each part that the preview left out.
+    /// Descriptions of the changes that the preview does not cover.
     pub(super) not_examined: Vec<String>,
     /// The items that only the candidate has.
     pub(super) items_added: BTreeSet<String>,
@@ -27,7 +27,7 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
-    /// Downloads and compares the versions. A failure to do so is a gap itself.
+    /// Downloads and compares the versions. A failure is reported as a gap.
     pub(super) async fn find(
         client: &Client,
         [live, candidate]: [&BundleRef; 2],
@@ -35,9 +35,13 @@ impl Gaps {
         odds_max: Option<Factor>,
     ) -> Gaps {
         let rules_only = live.envelope_bytes.max(candidate.envelope_bytes) > SMALL_ENVELOPE_BYTES;
-        let open = async |of: &BundleRef| {
-            let contents = compare::download(client, of, rules_only).await?;
-            Ok::<_, Failure>(Version { label: of.version.clone(), digest: of.digest, contents })
+        let open = async |bundle: &BundleRef| {
+            let contents = compare::download(client, bundle, rules_only).await?;
+            Ok::<_, Failure>(Version {
+                label: bundle.version.clone(),
+                digest: bundle.digest,
+                contents,
+            })
         };
         let both = tokio::try_join!(open(live), open(candidate));
         let gaps = both.and_then(|(old, new)| Gaps::between([&old, &new], totals, odds_max));
@@ -56,7 +60,7 @@ impl Gaps {
         odds_max: Option<Factor>,
     ) -> Result<Gaps, Failure> {
         let comparison = plan::quick(both[0], both[1])?;
-        let [was, is] = both.map(|version| items(&version.contents));
+        let [old_items, new_items] = both.map(|version| items(&version.contents));
         let mut not_examined = odds::outside_rules(&comparison);
         not_examined.extend(unsampled(comparison.plan(), &both[1].contents, totals));
         let mut upcoming = Vec::new();
@@ -66,15 +70,21 @@ impl Gaps {
                     .to_owned(),
             );
         } else if let Some(max) = odds_max {
-            let (rules, mut named) = (odds::of_rules(both, plan::instant(None)?), BTreeSet::new());
+            let (rules, mut reported) =
+                (odds::of_rules(both, plan::instant(None)?), BTreeSet::new());
             let later = rules.changes.iter().filter(|one| one.when.is_some());
             let over = later.filter(|one| {
-                max.is_exceeded_by(one.factor_min()) && named.insert(one.item.clone())
+                max.is_exceeded_by(one.factor_min()) && reported.insert(one.item.clone())
             });
             upcoming.extend(over.map(|one| format!("{}, limit {max}", odds::line(one))));
             not_examined.extend(rules.not_examined);
         }
-        Ok(Gaps { not_examined, items_added: &is - &was, items_removed: &was - &is, upcoming })
+        Ok(Gaps {
+            not_examined,
+            items_added: &new_items - &old_items,
+            items_removed: &old_items - &new_items,
+            upcoming,
+        })
     }
 }
 
@@ -95,7 +105,7 @@ fn unsampled(plan: &Plan, candidate: &Contents, totals: &Totals) -> Vec<String> 
         .then(|| format!("triggers without recent inputs: {}", Vec::from_iter(idle).join(", ")));
     let differing = || totals.triggers.values().filter(|one| one.differing > 0);
     let changes = plan.changes.iter().filter_map(|change| {
-        let what = match change.kind {
+        let gap = match change.kind {
             Kind::LootTable => "direct rolls, pity, and entries that are rare or not yet eligible",
             Kind::Rule if !differing().any(|one| one.rules.contains_key(&change.name)) => {
                 "no recent input shows its change"
@@ -103,7 +113,7 @@ fn unsampled(plan: &Plan, candidate: &Contents, totals: &Totals) -> Vec<String> 
             Kind::Fragment if differing().next().is_none() => "no recent input shows its change",
             _ => return None,
         };
-        Some(format!("{} {}: {what}", change.kind.word(), change.name))
+        Some(format!("{} {}: {gap}", change.kind.word(), change.name))
     });
     idle.into_iter().chain(changes).collect()
 }

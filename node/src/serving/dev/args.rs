@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use cairn_agent::agent::Defects;
 
 use super::Options;
-use crate::authoring::place;
+use crate::authoring::scope_args;
 use crate::output::Format;
 
 const EXAMPLES: &str = "Examples:
@@ -29,7 +29,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=32))]
     nodes: u16,
     /// Zones to assign to the nodes in turn, for parameter overrides (repeatable or comma-separated)
-    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = place::zone)]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = scope_args::zone)]
     zone: Vec<String>,
     /// Loopback address for the first node's API. Default: the last one used with --state, or a free port
     #[arg(long, value_name = "ADDR", value_parser = loopback)]
@@ -56,7 +56,6 @@ fn loopback(text: &str) -> Result<SocketAddr, &'static str> {
 }
 
 impl Args {
-    /// What to run.
     pub(crate) fn options(self, format: Format, defects: Defects) -> Options {
         Options {
             rules: self.rules,

@@ -19,10 +19,10 @@ use cairn_types::failure::Failure;
 use super::Options;
 use super::home::Home;
 use super::report::{Report, Step};
-use crate::serving::agent::refused;
+use crate::serving::agent::node_failure;
 use crate::serving::node::{Node, NodeError};
 
-/// Longest path of a Unix socket that systems take. Under a deeper `TMPDIR` nodes have none.
+/// Maximum portable length of a Unix socket path. With a longer `TMPDIR`, nodes run without a socket.
 const SOCKET_PATH_BYTES_MAX: usize = 100;
 
 /// The running nodes, with their keys and files.
@@ -35,10 +35,10 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    /// The directory and the keys; nothing runs yet.
+    /// Prepares the directory, keys and coordinator without starting any node.
     pub(super) fn new(options: &Options) -> Result<Fleet, Failure> {
         let home = match &options.state {
-            Some(state) => Home::kept(state, &options.rules)?,
+            Some(state) => Home::persistent(state, &options.rules)?,
             None => Home::temporary()?,
         };
         let (keys, coordinator) = (home.keys()?, home.coordinator()?);
@@ -53,7 +53,7 @@ impl Fleet {
         report: &Report,
     ) -> Result<(), Failure> {
         self.channel = format!("{ruleset}/dev");
-        report.say(&Step::Keys { dir: &self.keys, is_kept: options.state.is_some() });
+        report.print(&Step::Keys { dir: &self.keys, persistent: options.state.is_some() });
         let controller = directory::secret(&self.keys, Role::Controller);
         let controller = Arc::new(controller.map_err(|error| keys::to_failure(&error))?);
         let first_api = options.api.or_else(|| self.home.last_api());
@@ -74,7 +74,8 @@ impl Fleet {
                 scope: Scope { zone, shard: None },
                 controller: Some(controller.clone()),
                 seeds: self.nodes.iter().map(|node| Address::from(node.gossip())).collect(),
-                // All share the first node's machine code: games load it from there, and that node prunes it.
+                // Nodes share the first node's code cache: games load machine code from it, and that node
+                // prunes it.
                 code_cache: (!is_first).then(|| self.home.node(1).join("state/code")),
                 defects: options.defects,
                 limits: Limits { drain_timeout: None, ..Limits::default() },
@@ -89,14 +90,14 @@ impl Fleet {
             let api = ApiConfig { listen, https: None, socket, metrics: None };
             let node = Node::start(config, api).await.map_err(|error| match error {
                 // The agent's hint names a variable that `dev` does not read.
-                NodeError::Api(ApiError::Bind { .. }) if listen != any => refused(&error)
+                NodeError::Api(ApiError::Bind { .. }) if listen != any => node_failure(&error)
                     .hint("stop the process that uses the address, or choose another with --api"),
-                _ => refused(&error),
+                _ => node_failure(&error),
             })?;
-            report.say(&Step::Started { place: &node.place(), took: started.elapsed() });
+            report.print(&Step::Started { info: &node.info(), took: started.elapsed() });
             self.nodes.push(node);
         }
-        self.nodes.first().map_or(Ok(()), |first| self.home.save_api(&first.place().api))
+        self.nodes.first().map_or(Ok(()), |first| self.home.save_api(&first.info().api))
     }
 
     /// The coordinator that all nodes share.
@@ -109,7 +110,6 @@ impl Fleet {
         &self.channel
     }
 
-    /// The directory with the keys.
     pub(super) fn keys(&self) -> &Path {
         &self.keys
     }
@@ -119,7 +119,7 @@ impl Fleet {
         &self.nodes
     }
 
-    /// Completes with the reason when a node stops by itself.
+    /// Resolves to the reason when any node stops unexpectedly.
     pub(super) async fn any_stopped(&self) -> String {
         let stops = self.nodes.iter().map(|node| {
             let agent = node.agent().clone();

@@ -25,11 +25,11 @@ const LOCK: &str = "dev.lock";
 const API: &str = "api";
 const CHOOSE_ANOTHER: &str = "pass a new or empty directory to --state";
 
-/// A directory that this process has to itself.
+/// A directory owned exclusively by this process.
 pub(super) enum Home {
     Temporary(TempDir),
     /// The system releases the lock when the process ends, also after a crash.
-    Kept {
+    Persistent {
         path: PathBuf,
         _lock: File,
     },
@@ -45,7 +45,7 @@ impl Home {
     }
 
     /// Creates or reopens `state`, and locks it. A directory that is refused is left unchanged.
-    pub(super) fn kept(state: &Path, rules: &Path) -> Result<Home, Failure> {
+    pub(super) fn persistent(state: &Path, rules: &Path) -> Result<Home, Failure> {
         let failed = |error| unusable(state, &error);
         if is_inside(&std::path::absolute(state).map_err(failed)?, rules) {
             let (state, rules) = (state.display(), rules.display());
@@ -74,19 +74,19 @@ impl Home {
             TryLockError::Error(error) => failed(error),
         })?;
         fs::write(path.join(".gitignore"), "*\n").map_err(failed)?;
-        Ok(Home::Kept { path, _lock: lock })
+        Ok(Home::Persistent { path, _lock: lock })
     }
 
     pub(super) fn path(&self) -> &Path {
         match self {
             Home::Temporary(dir) => dir.path(),
-            Home::Kept { path, .. } => path,
+            Home::Persistent { path, .. } => path,
         }
     }
 
     /// Returns the trust directory, which the first start creates.
     pub(super) fn keys(&self) -> Result<PathBuf, Failure> {
-        let (keys, draft) = (self.path().join("keys"), self.path().join("keys.draft"));
+        let (keys, temp) = (self.path().join("keys"), self.path().join("keys.draft"));
         if keys.exists() {
             return Ok(keys);
         }
@@ -98,18 +98,18 @@ impl Home {
             .hint(format!("restore it, or delete {} to start over", self.path().display())));
         }
         // The rename ensures that an interrupted start leaves all keys or none.
-        if draft.exists() {
-            fs::remove_dir_all(&draft).map_err(|error| unusable(&draft, &error))?;
+        if temp.exists() {
+            fs::remove_dir_all(&temp).map_err(|error| unusable(&temp, &error))?;
         }
-        directory::create(&draft).map_err(|error| keys::to_failure(&error))?;
-        fs::rename(&draft, &keys).map_err(|error| unusable(&keys, &error))?;
+        directory::create(&temp).map_err(|error| keys::to_failure(&error))?;
+        fs::rename(&temp, &keys).map_err(|error| unusable(&keys, &error))?;
         Ok(keys)
     }
 
     pub(super) fn coordinator(&self) -> Result<Arc<Embedded>, Failure> {
         match self {
             Home::Temporary(_) => Ok(Embedded::in_memory()),
-            Home::Kept { path, .. } => Embedded::open(&path.join("coordinator"))
+            Home::Persistent { path, .. } => Embedded::open(&path.join("coordinator"))
                 .map_err(|error| Failure::usage(error.to_string()).hint(error.hint())),
         }
     }
@@ -126,13 +126,13 @@ impl Home {
     }
 
     pub(super) fn save_api(&self, url: &str) -> Result<(), Failure> {
-        let (path, draft) = (self.path().join(API), self.path().join("api.draft"));
-        fs::write(&draft, format!("{url}\n"))
-            .and_then(|()| fs::rename(&draft, &path))
+        let (path, temp) = (self.path().join(API), self.path().join("api.draft"));
+        fs::write(&temp, format!("{url}\n"))
+            .and_then(|()| fs::rename(&temp, &path))
             .map_err(|error| unusable(&path, &error))
     }
 
-    /// Removes a temporary directory, and unlocks a kept one.
+    /// Removes a temporary directory, or unlocks a persistent one.
     pub(super) fn close(self) -> Result<(), Failure> {
         let Home::Temporary(dir) = self else { return Ok(()) };
         let path = dir.path().to_owned();

@@ -23,11 +23,11 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
-use crate::authoring::compile::{self, Judged};
+use crate::authoring::compile::{self, Compilation};
 use crate::authoring::local;
 use crate::authoring::watch::{Edit, Watch};
 use crate::output::Format;
-use crate::serving::node::{self, Node, Place};
+use crate::serving::node::{self, Node, NodeInfo};
 use crate::signal::Stop;
 use fleet::Fleet;
 use release::Releases;
@@ -35,26 +35,23 @@ use report::{Report, Step};
 
 pub use args::Args;
 
-/// What to run.
+/// Configuration of a `dev` fleet.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The folder that is followed.
+    /// The rule directory to watch.
     pub rules: PathBuf,
-    /// How many agents.
     pub node_count: usize,
-    /// Zones that the agents take in turn; none for agents without one.
+    /// Zones assigned to the agents round-robin. May be empty.
     pub zones: Vec<String>,
     /// The first node's API address.
     pub api: Option<SocketAddr>,
-    /// The directory to keep over restarts.
+    /// Directory that persists state across restarts.
     pub state: Option<PathBuf>,
     /// Written once every node is active.
     pub ready_file: Option<PathBuf>,
-    /// Whether to end then.
     pub exit_after_ready: bool,
-    /// How lines are printed.
     pub format: Format,
-    /// Fixed bugs put back; none in the shipped binary.
+    /// Seeded defects for mutation tests. Empty in release binaries.
     pub defects: Defects,
 }
 
@@ -62,77 +59,77 @@ pub struct Options {
 struct Ready {
     channel: String,
     keys: String,
-    nodes: Vec<Place>,
+    nodes: Vec<NodeInfo>,
 }
 
-/// Runs until a signal asks it to end.
+/// Runs the fleet until a termination signal.
 ///
 /// # Errors
-/// When the folder has mistakes at the start, or a node does not start or stops by itself.
+/// Fails if the rules do not compile at startup, or if a node fails to start or stops unexpectedly.
 pub async fn run(options: Options) -> Result<Exit, Failure> {
     let logs = match options.format {
         Format::Table => LogFormat::Text,
         Format::Json => LogFormat::Json,
     };
-    let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
-    let wanted = wanted.as_deref().unwrap_or("warn");
-    let _guard = telemetry::init(logs, wanted).map_err(|e| Failure::usage(e.to_string()))?;
+    let log = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
+    let log = log.as_deref().unwrap_or("warn");
+    let _guard = telemetry::init(logs, log).map_err(|e| Failure::usage(e.to_string()))?;
     let mut stop = Stop::install()?;
     descriptors::raise_limit();
     // Lock first: a second `dev` on the same state must not remove the first one's ready file.
     let mut fleet = Fleet::new(&options)?;
     if let Some(path) = &options.ready_file {
-        // It names a run that was killed. Never written is as good.
+        // Remove the ready file of a killed process, if any.
         let _ = std::fs::remove_file(path);
     }
-    // Whatever ends the work, the fleet is stopped and its temporary files go.
+    // On every exit path, stop the fleet and remove its temporary files.
     let outcome = tokio::select! {
-        outcome = Box::pin(work(&options, &mut fleet)) => outcome,
+        outcome = Box::pin(serve(&options, &mut fleet)) => outcome,
         () = stop.requested() => Ok(()),
     };
     let report = Report::new(options.format);
     let stopping = Instant::now();
-    let kept = options.exit_after_ready && outcome.is_ok();
-    if let Some(path) = options.ready_file.as_ref().filter(|_| !kept) {
-        // It names nodes that are gone. Never written is as good.
+    let keep_file = options.exit_after_ready && outcome.is_ok();
+    if let Some(path) = options.ready_file.as_ref().filter(|_| !keep_file) {
+        // The ready file, if any, is about to become stale.
         let _ = std::fs::remove_file(path);
     }
     let removed = fleet.stop().await;
     outcome?;
     removed?;
-    report.say(&Step::Stopped { took: stopping.elapsed(), state: options.state.as_deref() });
+    report.print(&Step::Stopped { took: stopping.elapsed(), state: options.state.as_deref() });
     Ok(Exit::Ok)
 }
 
-async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
+async fn serve(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     let report = Report::new(options.format);
     let unreadable = |error| local::unreadable(&options.rules, &error);
-    // Watching begins before the first read: no edit falls between the two.
+    // Start watching before the first read, so that no edit is missed.
     let mut watch = Watch::start(&options.rules, cairn_sources::read)?;
     let first = cairn_sources::read(&options.rules).map_err(unreadable)?;
-    watch.seen(&first);
+    watch.set_baseline(&first);
     let started = Instant::now();
-    let judged = judge(options, first, &mut watch);
-    let overlooked = watch.overlooked(&judged.sources).unwrap_or_default();
-    if !overlooked.is_empty() {
-        report.say(&Step::Overlooked { found: &overlooked });
+    let compiled = recompile(options, first, &mut watch);
+    let ignored = watch.ignored(&compiled.sources).unwrap_or_default();
+    if !ignored.is_empty() {
+        report.print(&Step::Ignored { found: &ignored });
     }
-    let Some(program) = &judged.program else {
-        return Err(local::wrong(&options.rules, &judged));
+    let Some(program) = &compiled.program else {
+        return Err(local::invalid_rules(&options.rules, &compiled));
     };
     let took = started.elapsed();
-    report.say(&Step::Compiled { program, files: judged.sources.len(), took });
-    if !judged.diagnostics.is_empty() {
-        report.say(&Step::Warned { judged: &judged });
+    report.print(&Step::Compiled { program, files: compiled.sources.len(), took });
+    if !compiled.diagnostics.is_empty() {
+        report.print(&Step::Warned { compiled: &compiled });
     }
     fleet.start(&program.ruleset, options, &report).await?;
     let mut releases = Releases::new(fleet)?;
-    releases.resume(program, &judged.content, &report).await?;
-    drop(judged);
+    releases.resume(program, &compiled.content, &report).await?;
+    drop(compiled);
     let ready = Ready {
         channel: fleet.channel().to_owned(),
         keys: fleet.keys().display().to_string(),
-        nodes: fleet.nodes().iter().map(Node::place).collect(),
+        nodes: fleet.nodes().iter().map(Node::info).collect(),
     };
     if let Some(path) = &options.ready_file {
         node::write_ready(path, &ready).map_err(|error| {
@@ -140,13 +137,13 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
         })?;
     }
     let first = ready.nodes.first();
-    let (api, games) = first.map_or(("", ""), |place| (place.api.as_str(), place.state.as_str()));
-    report.say(&Step::Ready {
+    let (api, games) = first.map_or(("", ""), |info| (info.api.as_str(), info.state.as_str()));
+    report.print(&Step::Ready {
         rules: &options.rules,
         api,
         keys: &ready.keys,
         games,
-        is_kept: options.state.is_some(),
+        persistent: options.state.is_some(),
     });
     if options.exit_after_ready {
         return Ok(());
@@ -155,14 +152,14 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
         tokio::select! {
             edited = watch.next() => match edited? {
                 Edit::Sources(edited, at) => {
-                    edit(options, edited, at, &mut watch, &mut releases, &report).await?;
+                    apply_edit(options, edited, at, &mut watch, &mut releases, &report).await?;
                 }
-                Edit::Overlooked(found) => report.say(&Step::Overlooked { found: &found }),
+                Edit::Ignored(found) => report.print(&Step::Ignored { found: &found }),
                 Edit::Unreadable(error) => {
-                    report.say(&Step::Unreadable { reason: error.to_string() });
+                    report.print(&Step::Unreadable { reason: error.to_string() });
                 }
             },
-            generation = releases.foreign() => releases.follow(generation, &report).await,
+            generation = releases.external_change() => releases.report_external(generation, &report).await,
             reason = fleet.any_stopped() => {
                 return Err(Failure::internal(format!("a node stopped: {reason}")));
             }
@@ -170,15 +167,15 @@ async fn work(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     }
 }
 
-/// Compiles the sources, and has the watch follow the content that they name.
-fn judge(options: &Options, sources: Vec<Source>, watch: &mut Watch) -> Judged {
-    let judged = compile::judge_at(&options.rules, sources, lang::Options::default());
-    watch.follow_inputs(&judged.inputs);
-    judged
+/// Compiles the sources and starts watching the content files they reference.
+fn recompile(options: &Options, sources: Vec<Source>, watch: &mut Watch) -> Compilation {
+    let compiled = compile::check_at(&options.rules, sources, lang::Options::default());
+    watch.follow_inputs(&compiled.inputs);
+    compiled
 }
 
-/// One edit: shown when it is broken, live when it is not.
-async fn edit(
+/// Deploys an edit, or prints its diagnostics if it does not compile.
+async fn apply_edit(
     options: &Options,
     edited: Vec<Source>,
     at: Instant,
@@ -187,19 +184,19 @@ async fn edit(
     report: &Report,
 ) -> Result<(), Failure> {
     let compiling = Instant::now();
-    let judged = judge(options, edited, watch);
-    let Some(program) = &judged.program else {
+    let compiled = recompile(options, edited, watch);
+    let Some(program) = &compiled.program else {
         let live = releases.live_version();
-        report.say(&Step::Broken { judged: &judged, live });
+        report.print(&Step::Broken { compiled: &compiled, live });
         return Ok(());
     };
-    let (files, took) = (judged.sources.len(), compiling.elapsed());
-    report.say(&Step::Compiled { program, files, took });
-    if !judged.diagnostics.is_empty() {
-        report.say(&Step::Warned { judged: &judged });
+    let (files, took) = (compiled.sources.len(), compiling.elapsed());
+    report.print(&Step::Compiled { program, files, took });
+    if !compiled.diagnostics.is_empty() {
+        report.print(&Step::Warned { compiled: &compiled });
     }
     if program.ruleset != releases.ruleset() {
-        report.say(&Step::Unreadable {
+        report.print(&Step::Unreadable {
             reason: format!(
                 "the rule set is now called `{}`; restart `cairn dev {}` to follow it",
                 program.ruleset,
@@ -208,16 +205,16 @@ async fn edit(
         });
         return Ok(());
     }
-    if releases.stands(program, &judged.content) {
+    if releases.is_live(program, &compiled.content) {
         let version = releases.live_version().unwrap_or_default();
-        report.say(&Step::Unchanged { version: &version });
+        report.print(&Step::Unchanged { version: &version });
         return Ok(());
     }
-    match releases.release(program, &judged.content, at, report).await {
+    match releases.release(program, &compiled.content, at, report).await {
         Ok(()) => Ok(()),
-        // A version that is refused leaves the live one alone; the designer edits on.
+        // Not fatal: the live version keeps serving until the next edit.
         Err(failure) => {
-            report.say(&Step::Refused { failure: &failure });
+            report.print(&Step::Refused { failure: &failure });
             Ok(())
         }
     }

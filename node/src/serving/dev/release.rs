@@ -25,13 +25,13 @@ use super::report::{Activation, Report, Step};
 use crate::authoring::{compile, local};
 use crate::serving::node::Node;
 
-/// How long a node may take to activate before the line says that it did not.
+/// Time after which a node is reported as not activated.
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a proposal is made again because somebody (a rollback from another terminal) was
-/// faster.
+/// Maximum attempts of a proposal that conflicts with concurrent changes, such as a rollback from another
+/// terminal.
 const PROPOSALS_MAX: usize = 8;
 
-/// Makes and follows the generations of the fleet's channel.
+/// Creates and watches generations of the fleet's channel.
 pub(super) struct Releases<'a> {
     fleet: &'a Fleet,
     publisher: SecretKey,
@@ -43,12 +43,11 @@ pub(super) struct Releases<'a> {
     reported: u64,
     /// The last release: its program, the digest of its content, and its version.
     released: Option<(Program, Digest, String)>,
-    /// Compiles what an edit changed.
+    /// Incremental builder, which recompiles only the changed parts.
     builder: emit::Builder,
 }
 
 impl<'a> Releases<'a> {
-    /// Reads the keys.
     pub(super) fn new(fleet: &'a Fleet) -> Result<Releases<'a>, Failure> {
         let key =
             |role| directory::secret(fleet.keys(), role).map_err(|error| keys::to_failure(&error));
@@ -65,7 +64,6 @@ impl<'a> Releases<'a> {
         })
     }
 
-    /// Name of the rule set.
     pub(super) fn ruleset(&self) -> &str {
         self.fleet.channel().split('/').next().unwrap_or_default()
     }
@@ -76,8 +74,8 @@ impl<'a> Releases<'a> {
         Some(live.version().to_owned())
     }
 
-    /// Whether the program and the content are live: only comments or layout were edited.
-    pub(super) fn stands(&self, program: &Program, content: &[u8]) -> bool {
+    /// Returns whether `program` and `content` are already live, as after an edit of only comments or layout.
+    pub(super) fn is_live(&self, program: &Program, content: &[u8]) -> bool {
         let live = self.live_version();
         let same = |(released, digest, version): &(Program, Digest, String)| {
             released == program && *digest == Digest::of(content) && live.as_ref() == Some(version)
@@ -85,14 +83,15 @@ impl<'a> Releases<'a> {
         self.released.as_ref().is_some_and(same)
     }
 
-    /// Makes `program` live at the start. The previous run's version stays if it has the same rules and content.
+    /// Deploys `program` at startup. Reuses the previous run's version if its rules and content are
+    /// unchanged.
     pub(super) async fn resume(
         &mut self,
         program: &Program,
         content: &[u8],
         report: &Report,
     ) -> Result<(), Failure> {
-        let began = Instant::now();
+        let started = Instant::now();
         let failed =
             |error: CoordinatorError| Failure::internal(error.to_string()).hint(error.hint());
         // After a crash the coordinator may be ahead of every node.
@@ -110,24 +109,26 @@ impl<'a> Releases<'a> {
             && self.build(program, content, &last.version)?.1.digest() == last.digest
         {
             self.released = Some((program.clone(), Digest::of(content), last.version.clone()));
-            return self.confirm(&last.version, channel.generation, "restart", began, report).await;
+            return self
+                .confirm(&last.version, channel.generation, "restart", started, report)
+                .await;
         }
         let known = first(self.fleet)?.channel_record(name).await.ok().flatten();
         if Channel::of(name, known.as_ref())
             .is_ok_and(|known| known.generation < channel.generation)
         {
             // A proposal would conflict until the node has caught up.
-            self.activations(channel.generation, began).await;
+            self.activations(channel.generation, started).await;
         }
-        self.release(program, content, began, report).await
+        self.release(program, content, started, report).await
     }
 
-    /// Publishes `program` as the next version and makes it live. Times count from `began`.
+    /// Publishes `program` as the next version and deploys it. Reported times are relative to `started`.
     pub(super) async fn release(
         &mut self,
         program: &Program,
         content: &[u8],
-        began: Instant,
+        started: Instant,
         report: &Report,
     ) -> Result<(), Failure> {
         let agent = first(self.fleet)?;
@@ -137,7 +138,7 @@ impl<'a> Releases<'a> {
             let step = Instant::now();
             let (built, envelope) = self.build(program, content, &version)?;
             let head = identity::seal_head(&envelope, &built.manifest, wall_ms(), &self.publisher);
-            report.say(&Step::Signed {
+            report.print(&Step::Signed {
                 version: &version,
                 digest: envelope.digest(),
                 bytes: built.manifest.total_bytes(),
@@ -148,17 +149,17 @@ impl<'a> Releases<'a> {
             match agent.add_bundle(head.clone(), envelope.encode(), blobs).await {
                 Ok(_) => {
                     let (node, took) = (agent.name(), step.elapsed());
-                    report.say(&Step::Published { version: &version, node, took });
+                    report.print(&Step::Published { version: &version, node, took });
                     break (head, version);
                 }
-                // Somebody published that number from another terminal: take the next.
+                // This number was published from another terminal: try the next.
                 Err(AddBundleError::VersionExists { .. }) => {}
                 Err(error) => return Err(Failure::internal(error.to_string())),
             }
         };
         let generation = self.propose(agent, &head.bundle).await?;
         self.released = Some((program.clone(), Digest::of(content), version.clone()));
-        self.confirm(&version, generation, "edit", began, report).await
+        self.confirm(&version, generation, "edit", started, report).await
     }
 
     fn build(
@@ -169,8 +170,9 @@ impl<'a> Releases<'a> {
     ) -> Result<(emit::Built, Envelope), Failure> {
         let built = self.builder.bundle(program, version, compile::provenance(""));
         let built = built.and_then(|built| compile::with_content(built, content));
-        let built = built
-            .map_err(|error| local::refused(std::path::Path::new("the folder"), &error.into()))?;
+        let built = built.map_err(|error| {
+            local::compile_failure(std::path::Path::new("the folder"), &error.into())
+        })?;
         let envelope = Envelope::seal(&built.manifest, &[&self.publisher])
             .map_err(|error| Failure::new(Exit::Findings, error.to_string()))?;
         Ok((built, envelope))
@@ -181,13 +183,13 @@ impl<'a> Releases<'a> {
         &mut self,
         version: &str,
         generation: u64,
-        why: &str,
-        began: Instant,
+        cause: &str,
+        started: Instant,
         report: &Report,
     ) -> Result<(), Failure> {
         self.reported = generation;
-        let nodes = self.activations(generation, began).await;
-        report.say(&Step::Activated { version, generation, why, nodes: &nodes });
+        let nodes = self.activations(generation, started).await;
+        report.print(&Step::Activated { version, generation, cause, nodes: &nodes });
         if nodes.iter().any(|node| node.after.is_none()) {
             return Err(Failure::new(Exit::Timeout, format!("{version} is not active everywhere"))
                 .hint("`cairn status` shows why; RUST_LOG=info logs more"));
@@ -206,9 +208,9 @@ impl<'a> Releases<'a> {
                 .channel_view(self.fleet.channel())
                 .await
                 .map_err(|error| Failure::internal(error.to_string()))?;
-            let now = known.view().map_err(|problem| Failure::internal(problem.to_string()))?;
-            let signed = self.sign(&now, target)?;
-            match agent.propose(signed, now.generation).await {
+            let current = known.view().map_err(|problem| Failure::internal(problem.to_string()))?;
+            let signed = self.sign(&current, target)?;
+            match agent.propose(signed, current.generation).await {
                 Ok(generation) => return Ok(generation),
                 Err(error @ ProposeError::Conflict { .. }) => last = Some(error),
                 Err(error) => return Err(Failure::internal(error.to_string())),
@@ -220,20 +222,20 @@ impl<'a> Releases<'a> {
 
     fn sign(
         &self,
-        now: &Channel,
+        current: &Channel,
         target: &cairn_gossip::BundleRef,
     ) -> Result<SignedDirective, Failure> {
         let author =
             Author { actor: "dev".to_owned(), reason: "edit".to_owned(), time_ms: wall_ms() };
-        // An edit passes a frozen channel.
-        let change = Change { freeze: Some(now.frozen), ..Change::to(target.clone(), "dev") };
-        let directive = change.directive(now, &author, None)?;
+        // Edits bypass a channel freeze.
+        let change = Change { freeze: Some(current.frozen), ..Change::to(target.clone(), "dev") };
+        let directive = change.directive(current, &author, None)?;
         identity::sign_directive(&directive, &self.operator)
             .map_err(|fault| Failure::internal(fault.to_string()))
     }
 
-    /// Completes with the generation when somebody else moves the channel.
-    pub(super) async fn foreign(&mut self) -> u64 {
+    /// Resolves to the new generation when another process changes the channel.
+    pub(super) async fn external_change(&mut self) -> u64 {
         loop {
             self.changes.mark_unchanged();
             let agent = self.fleet.nodes().first().map(Node::agent);
@@ -247,9 +249,9 @@ impl<'a> Releases<'a> {
         }
     }
 
-    /// Reports a generation that came from elsewhere. Times count from when it was signed, by the
-    /// clock of this machine: whoever signed with these keys sits at it.
-    pub(super) async fn follow(&mut self, generation: u64, report: &Report) {
+    /// Reports a generation created by another process. Times are relative to its signing timestamp, which is
+    /// comparable because the `dev` keys are only used on this machine.
+    pub(super) async fn report_external(&mut self, generation: u64, report: &Report) {
         self.reported = generation;
         let Ok(agent) = first(self.fleet) else { return };
         let record = agent.channel_record(self.fleet.channel()).await.ok().flatten();
@@ -258,19 +260,25 @@ impl<'a> Releases<'a> {
         let step = steps.into_iter().find(|step| step.generation == generation);
         let signed_ms = step.map_or_else(wall_ms, |step| step.time_ms);
         let since = Duration::from_millis(wall_ms().saturating_sub(signed_ms));
-        let began = Instant::now().checked_sub(since).unwrap_or_else(Instant::now);
-        let nodes = self.activations(generation, began).await;
+        let started = Instant::now().checked_sub(since).unwrap_or_else(Instant::now);
+        let nodes = self.activations(generation, started).await;
         let version = self.live_version().unwrap_or_default();
-        let why = step.map_or_else(String::new, |step| format!("{}: {}", step.actor, step.reason));
-        report.say(&Step::Activated { version: &version, generation, why: &why, nodes: &nodes });
+        let cause =
+            step.map_or_else(String::new, |step| format!("{}: {}", step.actor, step.reason));
+        report.print(&Step::Activated {
+            version: &version,
+            generation,
+            cause: &cause,
+            nodes: &nodes,
+        });
     }
 
-    /// Waits until every node answers reads from `generation` or a later one.
-    async fn activations(&self, generation: u64, began: Instant) -> Vec<Activation> {
+    /// Waits until every node serves `generation` or a later one.
+    async fn activations(&self, generation: u64, started: Instant) -> Vec<Activation> {
         let waits = self.fleet.nodes().iter().map(|node| async move {
             let active = active(node.agent(), self.fleet.channel(), generation);
             let active = tokio::time::timeout(ACTIVE_TIMEOUT, active).await;
-            let after = active.ok().map(|()| began.elapsed());
+            let after = active.ok().map(|()| started.elapsed());
             Activation { name: node.agent().name().to_owned(), after }
         });
         futures::future::join_all(waits).await

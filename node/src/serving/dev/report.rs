@@ -12,32 +12,32 @@ use cairn_types::failure::Failure;
 use cairn_types::text::{plural, sanitize};
 use serde_json::{Value, json};
 
-use crate::authoring::compile::Judged;
+use crate::authoring::compile::Compilation;
 use crate::authoring::diagnostics::{self, Tally};
 use crate::output::{self, Format};
-use crate::serving::node::Place;
+use crate::serving::node::NodeInfo;
 
-/// One node and when it was active, counted from the edit.
+/// A node's activation latency, measured from the edit.
 #[derive(Clone, Debug)]
 pub(super) struct Activation {
     pub(super) name: String,
-    /// Absent when it did not happen in time.
+    /// `None` on timeout.
     pub(super) after: Option<Duration>,
 }
 
-/// Something worth a line.
+/// A progress event.
 pub(super) enum Step<'a> {
     Compiled { program: &'a Program, files: usize, took: Duration },
-    Keys { dir: &'a Path, is_kept: bool },
-    Started { place: &'a Place, took: Duration },
+    Keys { dir: &'a Path, persistent: bool },
+    Started { info: &'a NodeInfo, took: Duration },
     Signed { version: &'a str, digest: Digest, bytes: u64, took: Duration },
     Published { version: &'a str, node: &'a str, took: Duration },
-    Activated { version: &'a str, generation: u64, why: &'a str, nodes: &'a [Activation] },
-    Ready { rules: &'a Path, api: &'a str, keys: &'a str, games: &'a str, is_kept: bool },
-    Warned { judged: &'a Judged },
-    Broken { judged: &'a Judged, live: Option<String> },
+    Activated { version: &'a str, generation: u64, cause: &'a str, nodes: &'a [Activation] },
+    Ready { rules: &'a Path, api: &'a str, keys: &'a str, games: &'a str, persistent: bool },
+    Warned { compiled: &'a Compilation },
+    Broken { compiled: &'a Compilation, live: Option<String> },
     Unreadable { reason: String },
-    Overlooked { found: &'a [Overlooked] },
+    Ignored { found: &'a [Overlooked] },
     Unchanged { version: &'a str },
     Refused { failure: &'a Failure },
     Stopped { took: Duration, state: Option<&'a Path> },
@@ -53,11 +53,11 @@ impl Report {
         Report { format }
     }
 
-    /// Prints one. A reader that went away does not end the fleet.
-    pub(super) fn say(&self, step: &Step<'_>) {
+    /// Prints a step. Write errors are ignored, so a closed pipe does not stop the fleet.
+    pub(super) fn print(&self, step: &Step<'_>) {
         match self.format {
-            Format::Table => output::offer(&text(step)),
-            Format::Json => output::offer(&document(step).to_string()),
+            Format::Table => output::log_line(&text(step)),
+            Format::Json => output::log_line(&document(step).to_string()),
         }
     }
 }
@@ -72,15 +72,17 @@ fn text(step: &Step<'_>) -> String {
             plural(program.fragments.len(), "fragment"),
             show(*took)
         ),
-        Step::Keys { dir, is_kept: true } => {
+        Step::Keys { dir, persistent: true } => {
             format!("keys       {} (for development only)", dir.display())
         }
-        Step::Keys { dir, is_kept: false } => format!("keys       {} (throwaway)", dir.display()),
-        Step::Started { place, took } => format!(
+        Step::Keys { dir, persistent: false } => {
+            format!("keys       {} (throwaway)", dir.display())
+        }
+        Step::Started { info, took } => format!(
             "started    {} api {} gossip {} in {}",
-            place.name,
-            place.api,
-            place.gossip,
+            info.name,
+            info.api,
+            info.gossip,
             show(*took)
         ),
         Step::Signed { version, digest, bytes, took } => {
@@ -89,12 +91,12 @@ fn text(step: &Step<'_>) -> String {
         Step::Published { version, node, took } => {
             format!("published  {version} on {node} in {}", show(*took))
         }
-        Step::Activated { version, generation, why, nodes } => {
+        Step::Activated { version, generation, cause, nodes } => {
             let active = nodes.iter().filter(|node| node.after.is_some()).count();
             let last = nodes.iter().filter_map(|node| node.after).max().unwrap_or_default();
-            let why = sanitize(why);
+            let cause = sanitize(cause);
             let mut line = format!(
-                "activated  {version} on {active}/{} nodes in {} (generation {generation}, {why}):",
+                "activated  {version} on {active}/{} nodes in {} (generation {generation}, {cause}):",
                 nodes.len(),
                 show(last)
             );
@@ -104,33 +106,41 @@ fn text(step: &Step<'_>) -> String {
             }
             line
         }
-        Step::Ready { rules, api, keys, games, is_kept } => format!(
+        Step::Ready { rules, api, keys, games, persistent } => format!(
             "ready      export CAIRN_ADDR={api} CAIRN_KEYS={keys} CAIRN_GAMES={games}\n\
              console    {api}/console (read-only; use `cairn console` to make changes)\n\
              watching   {} (edit and save; Ctrl-C stops the fleet and {} its files)",
             rules.display(),
-            if *is_kept { "keeps" } else { "removes" },
+            if *persistent { "keeps" } else { "removes" },
             keys = shell_word(keys),
             games = shell_word(games)
         ),
-        Step::Warned { judged } => {
+        Step::Warned { compiled } => {
             let colour = diagnostics::colour_on_stdout();
-            let shown =
-                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
-            format!("{shown}\nwarned     {}", Tally::of(&judged.diagnostics).show())
+            let rendered = diagnostics::render(
+                &compiled.sources,
+                &compiled.diagnostics,
+                &compiled.problems,
+                colour,
+            );
+            format!("{rendered}\nwarned     {}", Tally::of(&compiled.diagnostics).show())
         }
-        Step::Broken { judged, live } => {
+        Step::Broken { compiled, live } => {
             let colour = diagnostics::colour_on_stdout();
-            let shown =
-                diagnostics::render(&judged.sources, &judged.diagnostics, &judged.problems, colour);
+            let rendered = diagnostics::render(
+                &compiled.sources,
+                &compiled.diagnostics,
+                &compiled.problems,
+                colour,
+            );
             let live = live.as_deref().unwrap_or("nothing");
             format!(
-                "{shown}\nbroken     {}; {live} stays live",
-                Tally::of(&judged.diagnostics).show()
+                "{rendered}\nbroken     {}; {live} stays live",
+                Tally::of(&compiled.diagnostics).show()
             )
         }
         Step::Unreadable { reason } => format!("unreadable {reason}; live versions keep serving"),
-        Step::Overlooked { found } => {
+        Step::Ignored { found } => {
             let lines = found.iter().map(|one| format!("left out   {one}; {}", one.hint()));
             lines.collect::<Vec<_>>().join("\n")
         }
@@ -162,8 +172,8 @@ fn document(step: &Step<'_>) -> Value {
             "step": "compiled", "ruleset": program.ruleset, "files": files, "took_ms": ms(*took),
         }),
         Step::Keys { dir, .. } => json!({"step": "keys", "dir": dir.display().to_string()}),
-        Step::Started { place, took } => {
-            json!({"step": "started", "node": place, "took_ms": ms(*took)})
+        Step::Started { info, took } => {
+            json!({"step": "started", "node": info, "took_ms": ms(*took)})
         }
         Step::Signed { version, digest, bytes, took } => json!({
             "step": "signed", "version": version, "digest": digest, "bytes": bytes,
@@ -172,8 +182,8 @@ fn document(step: &Step<'_>) -> Value {
         Step::Published { version, node, took } => json!({
             "step": "published", "version": version, "node": node, "took_ms": ms(*took),
         }),
-        Step::Activated { version, generation, why, nodes } => json!({
-            "step": "activated", "version": version, "generation": generation, "why": why,
+        Step::Activated { version, generation, cause, nodes } => json!({
+            "step": "activated", "version": version, "generation": generation, "why": cause,
             "nodes": nodes.iter().map(|node| json!({
                 "name": node.name, "after_ms": node.after.map(ms),
             })).collect::<Vec<_>>(),
@@ -182,16 +192,16 @@ fn document(step: &Step<'_>) -> Value {
             "step": "ready", "watching": rules.display().to_string(), "api": api, "keys": keys,
             "games": games,
         }),
-        Step::Warned { judged } => json!({
+        Step::Warned { compiled } => json!({
             "step": "warned",
-            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems),
+            "findings": diagnostics::findings(&compiled.sources, &compiled.diagnostics, &compiled.problems),
         }),
-        Step::Broken { judged, live } => json!({
+        Step::Broken { compiled, live } => json!({
             "step": "broken", "live": live,
-            "findings": diagnostics::findings(&judged.sources, &judged.diagnostics, &judged.problems),
+            "findings": diagnostics::findings(&compiled.sources, &compiled.diagnostics, &compiled.problems),
         }),
         Step::Unreadable { reason } => json!({"step": "unreadable", "reason": reason}),
-        Step::Overlooked { found } => json!({
+        Step::Ignored { found } => json!({
             "step": "overlooked",
             "files": found.iter().map(|one| json!({
                 "file": one.name, "message": one.to_string(), "hint": one.hint(),

@@ -10,7 +10,7 @@ use super::Check;
 
 const CHECK: &str = "files";
 
-pub(super) fn look(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
+pub(super) fn run(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
     let channels = channels.iter().filter(|channel| !channel.is_empty());
     let mut checks: Vec<Check> =
         channels.map(|channel| current(&config.dir.join(channel).join("current"))).collect();
@@ -25,20 +25,20 @@ pub(super) fn look(config: &FilesConfig, channels: &[String]) -> Vec<Check> {
 }
 
 fn current(link: &Path) -> Check {
-    let shown = link.display();
+    let path = link.display();
     match link.read_link().and_then(|target| Ok((target, link.try_exists()?))) {
-        Ok((target, true)) => Check::ok(CHECK, format!("{shown} -> {}", target.display())),
+        Ok((target, true)) => Check::ok(CHECK, format!("{path} -> {}", target.display())),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            Check::skipped(CHECK, format!("{shown} does not exist: no files have been live yet"))
+            Check::skipped(CHECK, format!("{path} does not exist: no files have been live yet"))
         }
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Check::finding(
             CHECK,
-            format!("{shown} cannot be read: {error}"),
+            format!("{path} cannot be read: {error}"),
             "let the program's user enter every directory above it",
         ),
         _ => Check::finding(
             CHECK,
-            format!("{shown} is not a link to a directory"),
+            format!("{path} is not a link to a directory"),
             "restart the agent, which repairs it",
         ),
     }

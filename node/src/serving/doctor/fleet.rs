@@ -10,10 +10,10 @@ use cairn_types::status::{
 
 use super::Check;
 
-/// Clocks that differ by less are fine: their words need some time themselves.
-const CLOCK_MS_MAX: i64 = 2_000;
+/// Tolerated clock skew. The measurement includes message latency.
+const SKEW_MS_MAX: i64 = 2_000;
 
-pub(super) fn look(status: &Status, seeds_count: usize) -> Vec<Check> {
+pub(super) fn run(status: &Status, seeds_count: usize) -> Vec<Check> {
     let mut checks = vec![Check::ok("agent", format!("{} is reachable", status.name))];
     checks.extend(status.channels.iter().map(channel));
     checks.extend(members(status, seeds_count));
@@ -64,13 +64,13 @@ fn channel(channel: &ChannelStatus) -> Check {
             Check::ok(CHECK, format!("{name}: {active} is live, {desired} is pending"))
         }
         None => {
-            let back: Vec<_> =
+            let rollback: Vec<_> =
                 channel.staged.iter().filter(|one| *one != active).cloned().collect();
-            let back = match back.len() {
+            let rollback = match rollback.len() {
                 0 => String::new(),
-                _ => format!("; ready to roll back to {}", back.join(", ")),
+                _ => format!("; ready to roll back to {}", rollback.join(", ")),
             };
-            Check::ok(CHECK, format!("{name}: {active} is live{back}"))
+            Check::ok(CHECK, format!("{name}: {active} is live{rollback}"))
         }
     }
 }
@@ -85,11 +85,13 @@ fn members(status: &Status, seeds_count: usize) -> Vec<Check> {
             "compare `cairn keys show` on the trust directories of two hosts",
         ));
     }
-    checks.extend(status.foreign_peer.iter().map(|why| Check::finding(CHECK, why, identity::FIX)));
-    let (gone, members): (Vec<_>, Vec<_>) =
+    checks.extend(
+        status.foreign_peer.iter().map(|cause| Check::finding(CHECK, cause, identity::FIX)),
+    );
+    let (offline, members): (Vec<_>, Vec<_>) =
         status.members.iter().partition(|member| member.down_ms.is_some());
     let down: Vec<_> =
-        gone.into_iter().filter(|member| member.state != MemberState::Stopped).collect();
+        offline.into_iter().filter(|member| member.state != MemberState::Stopped).collect();
     if !down.is_empty() {
         let names: Vec<_> = down.iter().map(|member| member.label()).collect();
         checks.push(Check::finding(
@@ -119,18 +121,20 @@ fn clock(members: &[MemberStatus]) -> Check {
     const CHECK: &str = "clock";
     let mut ahead: Vec<i64> = members.iter().filter_map(|member| member.clock_ahead_ms).collect();
     ahead.sort_unstable();
-    // The middle one: a single peer with a wrong clock is that peer's finding.
-    let Some(&middle) = ahead.get(ahead.len() / 2) else {
+    // Use the median, so that one peer with a wrong clock causes a finding only on that peer.
+    let Some(&median) = ahead.get(ahead.len() / 2) else {
         return Check::skipped(CHECK, "no peer to compare with");
     };
-    let seconds = middle.unsigned_abs().div_ceil(1_000);
-    if middle.unsigned_abs() <= CLOCK_MS_MAX.unsigned_abs() {
+    let seconds = median.unsigned_abs().div_ceil(1_000);
+    if median.unsigned_abs() <= SKEW_MS_MAX.unsigned_abs() {
         return Check::ok(CHECK, format!("agrees with {} peers", ahead.len()));
     }
-    let way = if middle > 0 { "behind" } else { "ahead of" };
+    let direction = if median > 0 { "behind" } else { "ahead of" };
     Check::finding(
         CHECK,
-        format!("{seconds} s {way} the peers' clocks: schedules, timers and tokens depend on it"),
+        format!(
+            "{seconds} s {direction} the peers' clocks: schedules, timers and tokens depend on it"
+        ),
         "enable NTP: `timedatectl set-ntp true`",
     )
 }
@@ -182,9 +186,9 @@ fn log(status: &Status) -> Check {
 
 fn coordinator(status: &CoordinatorStatus) -> Option<Check> {
     const CHECK: &str = "leader";
-    let why = status.detail.as_deref().unwrap_or(NO_ANSWER_YET);
+    let cause = status.detail.as_deref().unwrap_or(NO_ANSWER_YET);
     Some(match (&status.leader, status.reachable) {
-        (_, false) if why == NO_ANSWER_YET => Check::skipped(CHECK, "the agent has just started"),
+        (_, false) if cause == NO_ANSWER_YET => Check::skipped(CHECK, "the agent has just started"),
         (Some(leader), true) => Check::ok(
             CHECK,
             format!("{} is the leader", leader.chars().take(12).collect::<String>()),
@@ -192,7 +196,7 @@ fn coordinator(status: &CoordinatorStatus) -> Option<Check> {
         (None, true) => return None,
         (_, false) => Check::finding(
             CHECK,
-            format!("the agents cannot reach their coordinator: {why}"),
+            format!("the agents cannot reach their coordinator: {cause}"),
             "live versions keep serving; to roll back in the meantime, use `cairn rollback \
              --break-glass`",
         ),
@@ -227,21 +231,21 @@ mod tests {
         })
     }
 
-    /// Changes one value of a healthy status, and expects one finding with these words.
-    fn check(place: &str, value: Value, name: &str, words: &str) {
+    /// Replaces one value of a healthy status and expects exactly one finding, which contains `expected`.
+    fn check(pointer: &str, value: Value, name: &str, expected: &str) {
         let mut status = healthy();
-        *status.pointer_mut(place).unwrap() = value;
+        *status.pointer_mut(pointer).unwrap() = value;
         let status: Status = serde_json::from_value(status).unwrap();
-        let findings: Vec<_> = look(&status, 1).into_iter().filter(Check::is_finding).collect();
-        let [finding] = findings.as_slice() else { panic!("{place}: {findings:#?}") };
+        let findings: Vec<_> = run(&status, 1).into_iter().filter(Check::is_finding).collect();
+        let [finding] = findings.as_slice() else { panic!("{pointer}: {findings:#?}") };
         assert_eq!(finding.check, name);
-        assert!(format!("{finding:?}").contains(words), "{finding:?}");
+        assert!(format!("{finding:?}").contains(expected), "{finding:?}");
     }
 
     #[test]
     fn a_healthy_agent_has_no_findings_and_each_fault_has_one() {
         let status: Status = serde_json::from_value(healthy()).unwrap();
-        let checks = look(&status, 1);
+        let checks = run(&status, 1);
         assert!(!checks.iter().any(Check::is_finding), "{checks:#?}");
         assert!(format!("{checks:?}").contains("ready to roll back to 1.0.0"), "{checks:#?}");
 
@@ -260,7 +264,7 @@ mod tests {
         check("/foreign_peer", json!("a node is refused"), "members", "its own --etcd-prefix");
         check("/members/0/clock_ahead_ms", json!(-7_500), "clock", "8 s ahead of the peers'");
         check("/log/problem", json!("kept for 7 min only"), "log", "kept for 7 min only");
-        let away = json!({"reachable": false, "detail": "no route", "leader": null});
-        check("/coordinator", away, "leader", "coordinator: no route");
+        let unreachable = json!({"reachable": false, "detail": "no route", "leader": null});
+        check("/coordinator", unreachable, "leader", "coordinator: no route");
     }
 }

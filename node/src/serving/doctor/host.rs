@@ -15,13 +15,15 @@ use crate::serving::config;
 use crate::serving::coordinator::Choice;
 use crate::serving::settings::{FILE, Settings};
 
-/// Free space below which an agent is near its end: one large version and its image, a few times.
+/// Low disk space threshold: a few times the size of a large version and its image.
 const FREE_BYTES_MIN: u64 = 256 << 20;
 
-pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
-    let mut checks = vec![said(args, settings)];
+pub(super) fn run(args: &Args, settings: &Settings) -> Vec<Check> {
+    let mut checks = vec![check_settings(args, settings)];
     checks.extend(match &args.trust {
-        Some(dir) => trusted(dir, !matches!(args.coordinator.choose(settings), Ok(Choice::None))),
+        Some(dir) => {
+            check_keys(dir, !matches!(args.coordinator.choose(settings), Ok(Choice::None)))
+        }
         None => vec![Check::skipped("keys", "no trust directory is configured")],
     });
     match args.state.as_deref().filter(|dir| dir.exists()) {
@@ -30,14 +32,14 @@ pub(super) fn look(args: &Args, settings: &Settings) -> Vec<Check> {
     }
     // Invalid settings have been reported.
     if let Ok(Some(config)) = args.files.config() {
-        checks.extend(files::look(&config, &args.channel));
+        checks.extend(files::run(&config, &args.channel));
     }
     checks
 }
 
-fn said(args: &Args, settings: &Settings) -> Check {
+fn check_settings(args: &Args, settings: &Settings) -> Check {
     const CHECK: &str = "settings";
-    if let Some(error) = config::mistake(args.config.as_deref()) {
+    if let Some(error) = config::file_error(args.config.as_deref()) {
         return Check::finding(CHECK, error.to_string(), error.hint);
     }
     match agent::check(args, settings) {
@@ -50,7 +52,7 @@ fn said(args: &Args, settings: &Settings) -> Check {
     }
 }
 
-fn trusted(dir: &Path, is_controller: bool) -> Vec<Check> {
+fn check_keys(dir: &Path, is_controller: bool) -> Vec<Check> {
     const CHECK: &str = "keys";
     let problems = match keys::problems(dir) {
         Ok(problems) => problems,
@@ -108,14 +110,14 @@ fn disk(dir: &Path) -> Check {
     )
 }
 
-/// Reads the registry, which every agent may read.
-pub(super) async fn ask_coordinator(
+/// Checks etcd connectivity by reading the node registry, which every agent may read.
+pub(super) async fn check_etcd(
     args: &Args,
     settings: &Settings,
     timeout: Duration,
 ) -> Option<Check> {
     const CHECK: &str = "etcd";
-    // Without etcd in the settings there is nothing to ask; what is wrong with them was told.
+    // Skip the check if etcd is not configured. Invalid settings have already been reported.
     let Ok(Choice::Etcd(etcd)) = args.coordinator.choose(settings) else { return None };
     Some(match tokio::time::timeout(timeout, etcd.nodes()).await {
         Ok(Ok(nodes)) => {
@@ -125,10 +127,11 @@ pub(super) async fn ask_coordinator(
         }
         Ok(Err(error)) => Check::finding(CHECK, error.to_string(), error.hint()),
         Err(_) => {
-            let at: Vec<_> = args.coordinator.routes().iter().map(ToString::to_string).collect();
+            let endpoints: Vec<_> =
+                args.coordinator.routes().iter().map(ToString::to_string).collect();
             Check::finding(
                 CHECK,
-                format!("no answer from {} within {timeout:?}", at.join(", ")),
+                format!("no answer from {} within {timeout:?}", endpoints.join(", ")),
                 "check etcd_endpoints and the network path; live versions keep serving in the \
                  meantime",
             )

@@ -38,12 +38,12 @@ pub struct Args {
     /// Bearer token for an https address (create one with `cairn token`)
     #[arg(long, env = "CAIRN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// How long to wait for the agent and for etcd; diagnosing an etcd failure takes up to 6s
+    /// Timeout for the agent and for etcd; diagnosing an etcd failure takes up to 6s
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
     timeout: Duration,
 }
 
-/// What was looked at, and what came of it.
+/// The name and outcome of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Check {
     check: &'static str,
@@ -54,12 +54,18 @@ struct Check {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "result", rename_all = "lowercase")]
 enum Outcome {
-    /// Nothing is wrong with it.
-    Ok { found: String },
-    /// Something is.
-    Finding { cause: String, fix: String },
-    /// It could not be looked at, or does not matter here.
-    Skipped { why: String },
+    Ok {
+        found: String,
+    },
+    /// The check found a problem.
+    Finding {
+        cause: String,
+        fix: String,
+    },
+    /// The check could not run or does not apply.
+    Skipped {
+        why: String,
+    },
 }
 
 impl Check {
@@ -71,7 +77,7 @@ impl Check {
         Check { check, outcome: Outcome::Finding { cause: cause.into(), fix: fix.into() } }
     }
 
-    /// The finding that an error of ours already describes.
+    /// Converts a [`Failure`] into a finding.
     fn failed(check: &'static str, failure: Failure) -> Check {
         let fix = match failure.hint {
             _ if failure.message.contains("Permission denied") => {
@@ -97,15 +103,15 @@ struct Document<'a> {
     checks: &'a [Check],
 }
 
-/// Looks at everything, then tells all of it.
+/// Runs all checks and prints the results. Findings result in exit code 3.
 ///
 /// # Errors
-/// Only when the answer cannot be printed; what is wrong ends with exit code 3.
+/// Fails only if the output cannot be encoded.
 pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
-    let mut checks = host::look(&args.agent, settings);
-    checks.extend(ask_agent(args).await);
-    checks.extend(host::ask_coordinator(&args.agent, settings, args.timeout).await);
-    let checks = without_echoes(checks);
+    let mut checks = host::run(&args.agent, settings);
+    checks.extend(check_agent(args).await);
+    checks.extend(host::check_etcd(&args.agent, settings, args.timeout).await);
+    let checks = dedup_findings(checks);
     let findings = checks.iter().filter(|check| check.is_finding()).count();
     match format {
         Format::Json => output::json(&Document { findings, checks: &checks })?,
@@ -114,22 +120,22 @@ pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exi
     Ok(if findings == 0 { Exit::Ok } else { Exit::Findings })
 }
 
-async fn ask_agent(args: &Args) -> Vec<Check> {
+async fn check_agent(args: &Args) -> Vec<Check> {
     let addr = args.addr.clone().unwrap_or_else(|| address(&args.agent));
     let node = NodeArgs::of(addr, args.timeout, args.token.clone(), args.agent.trust.clone());
-    let asked = async { node.client()?.read("/v1/status").await };
-    match asked.await {
-        Ok(status) => fleet::look(&status, args.agent.seed.len()),
+    let request = async { node.client()?.read("/v1/status").await };
+    match request.await {
+        Ok(status) => fleet::run(&status, args.agent.seed.len()),
         Err(failure) => {
-            let why = "the agent is unreachable";
+            let reason = "the agent is unreachable";
             let rest = ["channels", "members", "clock", "log"];
-            let rest = rest.into_iter().map(|check| Check::skipped(check, why));
+            let rest = rest.into_iter().map(|check| Check::skipped(check, reason));
             std::iter::once(Check::failed("agent", failure)).chain(rest).collect()
         }
     }
 }
 
-/// Where this machine reaches an agent with these settings.
+/// Returns the local address of an agent with these settings.
 fn address(agent: &agent::Args) -> Address {
     if let Some(socket) = agent.socket.as_ref().filter(|socket| socket.exists()) {
         return Address::Unix(socket.clone());
@@ -139,20 +145,21 @@ fn address(agent: &agent::Args) -> Address {
         IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::from(Ipv6Addr::LOCALHOST),
         ip => ip,
     };
-    let at = SocketAddr::new(local, agent.api.port()).to_string();
-    if local.is_loopback() { Address::Http(at) } else { Address::Https(at) }
+    let addr = SocketAddr::new(local, agent.api.port()).to_string();
+    if local.is_loopback() { Address::Http(addr) } else { Address::Https(addr) }
 }
 
-/// One cause that two checks ran into is told once.
-fn without_echoes(checks: Vec<Check>) -> Vec<Check> {
-    let mut told: Vec<Check> = Vec::with_capacity(checks.len());
+/// Removes findings that repeat the cause and fix of an earlier check.
+fn dedup_findings(checks: Vec<Check>) -> Vec<Check> {
+    let mut unique: Vec<Check> = Vec::with_capacity(checks.len());
     for check in checks {
-        let echo = |before: &Check| before.is_finding() && before.outcome == check.outcome;
-        if !told.iter().any(echo) {
-            told.push(check);
+        let is_duplicate =
+            |earlier: &Check| earlier.is_finding() && earlier.outcome == check.outcome;
+        if !unique.iter().any(is_duplicate) {
+            unique.push(check);
         }
     }
-    told
+    unique
 }
 
 fn text(findings: usize, checks: &[Check]) -> String {
@@ -180,10 +187,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn findings_name_cause_and_fix_in_both_formats_and_once() {
+    fn findings_are_deduplicated_and_show_cause_and_fix_in_both_formats() {
         let same = |check| Check::finding(check, "no route", "call the network");
         let checks = vec![Check::ok("agent", "answers"), same("etcd"), same("coordinator")];
-        let checks = without_echoes(checks);
+        let checks = dedup_findings(checks);
         assert_eq!(
             text(1, &checks),
             "1 finding\n\nok  agent     answers\n!   etcd      no route\n              fix: call the network"

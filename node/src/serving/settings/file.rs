@@ -8,18 +8,16 @@ use toml::de::{DeTable, DeValue};
 
 use super::ConfigError;
 
-/// Largest file that is read.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// One key of it.
+/// A key of the settings file, with its line and value.
 pub(super) struct Entry<'a> {
     pub(super) key: String,
     pub(super) line: usize,
     pub(super) value: DeValue<'a>,
 }
 
-/// # Errors
-/// That it cannot be read, is too large, or is no text.
+/// Reads the file. Fails if it is unreadable, too large or not UTF-8.
 pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
     let failed = |reason: String| ConfigError {
         path: path.to_owned(),
@@ -37,10 +35,10 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
     Ok(text)
 }
 
-/// The keys in `text` of the file at `path`, in the order of the lines.
+/// Parses `text` into entries in line order. `path` is only used in errors.
 ///
 /// # Errors
-/// What is no TOML, duplicate keys included.
+/// Fails on invalid TOML, including duplicate keys.
 pub(super) fn entries<'a>(text: &'a str, path: &Path) -> Result<Vec<Entry<'a>>, ConfigError> {
     let line_at = |offset| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
     let table = DeTable::parse(text).map_err(|error| ConfigError {

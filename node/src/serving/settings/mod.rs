@@ -16,38 +16,37 @@ use toml::de::DeValue;
 
 pub use self::resolved::{Origin, Setting, Settings};
 
-/// Read when it exists and nobody names another.
+/// The default settings file, read if it exists.
 pub const FILE: &str = "/etc/cairn/cairn.toml";
 
-/// First words of variables that are settings.
+/// Prefixes of the environment variables that are settings.
 const PREFIXES: [&str; 2] = ["CAIRN_", "RUST_"];
-/// Names the file, so it is no setting in it.
-const NAMES_THE_FILE: &str = "CAIRN_CONFIG";
+/// The variable that selects the settings file, and therefore has no key in it.
+const CONFIG_VARIABLE: &str = "CAIRN_CONFIG";
 
 /// The settings file cannot be used. Nothing was started.
 #[derive(Debug, thiserror::Error)]
 #[error("{}{}: {reason}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
 pub struct ConfigError {
-    /// The file.
     pub path: PathBuf,
-    /// The line, from 1, when one is at fault.
+    /// One-based line of the error, if known.
     pub line: Option<usize>,
-    /// What is wrong with it, never with a secret's value.
+    /// The error message. Never contains a secret's value.
     pub reason: String,
-    /// What to do about it.
+    /// A suggested fix.
     pub hint: String,
 }
 
-/// What a settings file says, each value accepted by the setting that it is for.
+/// The validated values of a settings file.
 #[derive(Debug, Default)]
 pub struct Layer {
     path: Option<PathBuf>,
-    values: Vec<Given>,
+    values: Vec<FileValue>,
 }
 
 /// One setting in the file.
 #[derive(Debug)]
-struct Given {
+struct FileValue {
     /// The argument's id.
     id: String,
     line: usize,
@@ -55,12 +54,12 @@ struct Given {
 }
 
 impl Layer {
-    /// Reads the file that is named, or [`FILE`] when that exists. `agent` defines the settings.
+    /// Reads the file `explicit`, or else [`FILE`] if it exists. `agent` defines the settings.
     ///
     /// # Errors
-    /// The first thing that is wrong, by line.
-    pub fn read(agent: &Command, named: Option<&Path>) -> Result<Layer, ConfigError> {
-        let path = match named {
+    /// Returns the first error in line order.
+    pub fn read(agent: &Command, explicit: Option<&Path>) -> Result<Layer, ConfigError> {
+        let path = match explicit {
             Some(path) => path,
             None if Path::new(FILE).exists() => Path::new(FILE),
             None => return Ok(Layer::default()),
@@ -80,7 +79,7 @@ impl Layer {
                 let hint = suggest::hint(&entry.key, keys.iter().map(String::as_str));
                 return Err(failed(format!("there is no setting `{}`", entry.key), hint));
             };
-            if secret(arg) {
+            if is_secret(arg) {
                 return Err(failed(
                     format!("`{}` is a secret and is not allowed in this file", entry.key),
                     format!(
@@ -89,27 +88,31 @@ impl Layer {
                     ),
                 ));
             }
-            let texts = texts(arg, &entry.value).map_err(|expected| {
+            let texts = arg_values(arg, &entry.value).map_err(|expected| {
                 let found = entry.value.type_str();
                 failed(format!("`{}` is of type {found}", entry.key), format!("write {expected}"))
             })?;
-            accepted(agent, arg, &texts)
+            validate(agent, arg, &texts)
                 .map_err(|(reason, hint)| failed(format!("`{}`: {reason}", entry.key), hint))?;
-            values.push(Given { id: arg.get_id().to_string(), line: entry.line, values: texts });
+            values.push(FileValue {
+                id: arg.get_id().to_string(),
+                line: entry.line,
+                values: texts,
+            });
         }
         Ok(Layer { path: Some(path.to_owned()), values })
     }
 
-    /// `agent` with the file's values as defaults.
+    /// Returns `agent` with the file's values as defaults.
     #[must_use]
-    pub fn beneath(&self, agent: Command) -> Command {
-        self.values.iter().fold(agent, |agent, given| {
-            agent.mut_arg(&given.id, |arg| arg.default_values(given.values.clone()))
+    pub fn apply_defaults(&self, agent: Command) -> Command {
+        self.values.iter().fold(agent, |agent, value| {
+            agent.mut_arg(&value.id, |arg| arg.default_values(value.values.clone()))
         })
     }
 
     fn line_of(&self, id: &str) -> Option<usize> {
-        self.values.iter().find(|given| given.id == id).map(|given| given.line)
+        self.values.iter().find(|value| value.id == id).map(|value| value.line)
     }
 }
 
@@ -120,12 +123,12 @@ pub(crate) fn settings(agent: &Command) -> impl Iterator<Item = &Arg> {
 
 /// The key of a setting in the file; `None` for an argument that is not a setting.
 pub(crate) fn key(arg: &Arg) -> Option<String> {
-    let variable = arg.get_env()?.to_str().filter(|variable| *variable != NAMES_THE_FILE)?;
+    let variable = arg.get_env()?.to_str().filter(|variable| *variable != CONFIG_VARIABLE)?;
     PREFIXES.iter().find_map(|prefix| variable.strip_prefix(prefix)).map(str::to_lowercase)
 }
 
 /// Whether a setting is a secret, which is the case if the help hides its variable's value.
-pub(crate) fn secret(arg: &Arg) -> bool {
+pub(crate) fn is_secret(arg: &Arg) -> bool {
     arg.is_hide_env_values_set()
 }
 
@@ -137,9 +140,9 @@ fn is_switch(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::SetTrue)
 }
 
-/// The value as the command line would say it, or what was expected.
-fn texts(arg: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, &'static str> {
-    let one = |value: &DeValue<'_>| match value {
+/// Converts a TOML value to command-line values. The error describes the expected type.
+fn arg_values(arg: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, &'static str> {
+    let scalar = |value: &DeValue<'_>| match value {
         DeValue::String(text) => Some(text.to_string()),
         DeValue::Integer(number) => Some(number.to_string()),
         _ => None,
@@ -150,21 +153,23 @@ fn texts(arg: &Arg, value: &DeValue<'_>) -> Result<Vec<String>, &'static str> {
     match value {
         DeValue::Array(values) if is_list(arg) => {
             let texts: Option<Vec<String>> =
-                values.iter().map(|value| one(value.get_ref())).collect();
+                values.iter().map(|value| scalar(value.get_ref())).collect();
             texts.ok_or("a list of strings: [\"…\", \"…\"]")
         }
-        value if is_list(arg) => one(value).map(|text| vec![text]).ok_or("a list: [\"…\", \"…\"]"),
-        value => one(value).map(|text| vec![text]).ok_or("a quoted string: \"…\""),
+        value if is_list(arg) => {
+            scalar(value).map(|text| vec![text]).ok_or("a list: [\"…\", \"…\"]")
+        }
+        value => scalar(value).map(|text| vec![text]).ok_or("a quoted string: \"…\""),
     }
 }
 
-/// Whether the flag's own parser takes the values; else why not, and what to do.
-fn accepted(agent: &Command, arg: &Arg, texts: &[String]) -> Result<(), (String, String)> {
+/// Validates the values with the flag's own parser. The error is a reason and a hint.
+fn validate(agent: &Command, arg: &Arg, texts: &[String]) -> Result<(), (String, String)> {
     let Some(flag) = arg.get_long().filter(|_| !is_switch(arg)) else { return Ok(()) };
-    // Alone: a mistake in the environment or another flag is not this line's.
-    let alone = agent.clone().no_binary_name(true).mut_args(|arg| arg.env(None).required(false));
-    let words = texts.iter().map(|text| format!("--{flag}={text}"));
-    let Err(error) = alone.try_get_matches_from(words) else { return Ok(()) };
+    // Parse in isolation, so that an error in the environment or another flag is not blamed on this line.
+    let isolated = agent.clone().no_binary_name(true).mut_args(|arg| arg.env(None).required(false));
+    let args = texts.iter().map(|text| format!("--{flag}={text}"));
+    let Err(error) = isolated.try_get_matches_from(args) else { return Ok(()) };
     let reason = match std::error::Error::source(&error) {
         Some(cause) => format!("{:?}: {cause}", texts.join(", ")),
         None => "this value is not accepted".to_owned(),

@@ -6,36 +6,32 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use serde::Serialize;
 
-use super::{Layer, is_switch, key, secret, settings};
+use super::{Layer, is_secret, is_switch, key, settings};
 
-/// Who said a value; a later one wins over those before it.
+/// The source of a value, in ascending order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Origin {
-    /// Nobody.
     Default,
-    /// The settings file.
     File,
-    /// The environment.
+    /// An environment variable.
     Variable,
-    /// The command line.
     Flag,
 }
 
-/// One setting.
+/// A setting with its effective value and source.
 #[derive(Clone, Debug, Serialize)]
 pub struct Setting {
-    /// Its key in the file.
+    /// Key in the settings file.
     pub key: String,
-    /// Its flag, such as `--state`.
+    /// Command-line flag, such as `--state`.
     pub flag: String,
-    /// Its variable, such as `CAIRN_STATE`.
+    /// Environment variable, such as `CAIRN_STATE`.
     pub variable: String,
-    /// The value that counts, several for a list, none when it has none. Secrets are masked.
+    /// The effective value: several for a list, empty if unset. Secrets are masked.
     pub values: Vec<String>,
-    /// Who said it.
     pub origin: Origin,
-    /// The line of the file, when that said it.
+    /// Line in the settings file, if the value came from there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
 }
@@ -45,16 +41,15 @@ pub struct Setting {
 pub struct Settings {
     /// The file that was read.
     pub file: Option<PathBuf>,
-    /// One after the other.
     pub settings: Vec<Setting>,
 }
 
 const MASK: &str = "********";
 
 impl Settings {
-    /// What `matches` of `agent` came to, with `layer` beneath it.
-    pub fn of(agent: &Command, matches: &ArgMatches, layer: &Layer) -> Settings {
-        let one = |arg: &Arg| {
+    /// Resolves each setting of `agent` from `matches`, which were parsed with `layer` as defaults.
+    pub fn resolve(agent: &Command, matches: &ArgMatches, layer: &Layer) -> Settings {
+        let setting = |arg: &Arg| {
             let id = arg.get_id().as_str();
             let line = layer.line_of(id);
             let origin = match matches.value_source(id) {
@@ -65,8 +60,8 @@ impl Settings {
             };
             let raw = matches.get_raw(id).into_iter().flatten();
             let values = raw.map(|value| match () {
-                () if secret(arg) => MASK.to_owned(),
-                // A variable has many words for yes and no.
+                () if is_secret(arg) => MASK.to_owned(),
+                // Normalize booleans, which have many spellings in environment variables.
                 () if is_switch(arg) => matches.get_flag(id).to_string(),
                 () => value.to_string_lossy().into_owned(),
             });
@@ -79,25 +74,26 @@ impl Settings {
                 line: line.filter(|_| origin == Origin::File),
             }
         };
-        Settings { file: layer.path.clone(), settings: settings(agent).map(one).collect() }
+        Settings { file: layer.path.clone(), settings: settings(agent).map(setting).collect() }
     }
 
-    /// The setting with this key, if somebody gave it a value.
-    pub fn said(&self, key: &str) -> Option<&Setting> {
+    /// Returns the setting if it was explicitly set to a value other than empty or `false`.
+    pub fn explicit(&self, key: &str) -> Option<&Setting> {
         let setting = self.settings.iter().find(|setting| setting.key == key)?;
-        let no = |value: &String| ["", "false"].contains(&value.as_str());
-        (setting.origin > Origin::Default && !setting.values.iter().all(no)).then_some(setting)
+        let is_unset = |value: &String| ["", "false"].contains(&value.as_str());
+        (setting.origin > Origin::Default && !setting.values.iter().all(is_unset))
+            .then_some(setting)
     }
 
-    /// Keys of the settings with another value than in `before`.
+    /// Returns the keys whose values differ from `before`.
     pub fn changed(&self, before: &Settings) -> Vec<&str> {
         let pairs = self.settings.iter().zip(&before.settings);
-        pairs.filter(|(now, then)| now.values != then.values).map(|(now, _)| &*now.key).collect()
+        pairs.filter(|(new, old)| new.values != old.values).map(|(new, _)| &*new.key).collect()
     }
 }
 
 impl Setting {
-    /// Its name where the value was said.
+    /// Returns the flag, variable or key, depending on the value's source.
     pub fn name_at_origin(&self) -> &str {
         match self.origin {
             Origin::Flag | Origin::Default => &self.flag,
@@ -106,8 +102,8 @@ impl Setting {
         }
     }
 
-    /// Who said the value, for people: `--state`, `CAIRN_STATE`, `FILE:LINE` or `default`.
-    pub fn said_by(&self, file: &str) -> String {
+    /// Formats the value's source: `--state`, `CAIRN_STATE`, `FILE:LINE` or `default`.
+    pub fn source(&self, file: &str) -> String {
         match (self.origin, self.line) {
             (Origin::Default, _) => "default".to_owned(),
             (Origin::File, Some(line)) => format!("{file}:{line}"),

@@ -1,5 +1,5 @@
-//! A real `cairn agent` with an embedded coordinator: released to by the command line, killed
-//! without warning, and back at once with what it served.
+//! Tests a `cairn agent` process with an embedded coordinator: release, SIGKILL, and recovery of the live
+//! version.
 
 use std::path::Path;
 
@@ -26,7 +26,7 @@ fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
     let home = home.path();
     let mut agent = start(home);
 
-    // Nothing is live yet, and that is said.
+    // Commands report that no version is live yet.
     let context = r#"{"level":50,"zone":"crypt","party":1}"#;
     let eval = ["eval", "crypt_drop", "--context", context, "--seed", "3", "-o", "json"];
     agent.cli.run(&eval).exits(6).prints(&["no version is live yet"]);
@@ -38,11 +38,11 @@ fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
     assert!(line.starts_with("activated hunt/prod generation=1 version=1.0.0"), "{line}");
     let live = agent.cli.run(&eval).json();
     let local = cairn().args(&eval).run(&["--rules", HUNT]).json();
-    assert_eq!(live["results"], local["results"], "a node and a folder decide alike");
+    assert_eq!(live["results"], local["results"], "live and local results must match");
     let none = agent.cli.run("rollback --reason r").exits(2).text();
     assert!(none.contains("no version before it"), "{none}");
 
-    // Keys of another cluster sign nothing here.
+    // Signatures by another cluster's keys are rejected.
     let other = home.join("other").display().to_string();
     cairn().ok(&["keys", "new", &other]);
     let foreign = agent.cli.run(&["publish", HUNT, "--version", "1.0.1", "--keys", &other]);
@@ -51,7 +51,7 @@ fn a_release_survives_kill_9_and_only_listed_keys_may_sign() {
     let foreign = agent.cli.run(&["rollout", "1.0.1", "--reason", "r", "--keys", &other]);
     foreign.exits(2).prints(&["key"]);
 
-    // kill -9, then back: live before anybody asks, on the same digest.
+    // After SIGKILL and a restart, the same digest is live before the first request.
     agent.process.stop(Signal::KILL);
     let mut agent = start(home);
     let line = agent.process.next_line();

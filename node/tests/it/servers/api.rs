@@ -1,4 +1,4 @@
-//! The sockets of one agent and what clients of each kind meet there, and what it says of its fleet.
+//! Tests of an agent's listeners, event API and fleet status.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream, UnixStream};
 
 use crate::cairn;
 
-/// An agent of the cluster whose keys are in `home`.
+/// Returns the configuration of an agent in the cluster whose keys are in `home`.
 fn config(home: &Path, name: &str, seeds: Vec<Address>) -> AgentConfig {
     let keys = home.join("keys");
     if !keys.exists() {
@@ -39,7 +39,7 @@ fn local() -> ApiConfig {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_socket_answers_those_that_it_is_for() {
+async fn each_listener_serves_only_its_intended_clients() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = config(home.path(), "solo", Vec::new());
@@ -50,53 +50,53 @@ async fn each_socket_answers_those_that_it_is_for() {
     let metrics = Some("127.0.0.1:0".parse().unwrap());
     let api = ApiConfig { https, socket: Some(socket.clone()), metrics, ..local() };
     let node = Node::start(agent, api).await.unwrap();
-    let place = node.place();
+    let info = node.info();
 
-    // Clients of a Unix socket may name any host, or none.
+    // The Unix socket accepts any `Host` header, or none.
     for host in ["host: unix", "host: api.sock", "x-none: 1"] {
         let mut stream = UnixStream::connect(&socket).await.unwrap();
         let request = format!("GET /v1/status HTTP/1.1\r\n{host}\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200"), "{host}: {answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{host}: {response}");
     }
 
-    // Figures and probes for everybody, and nothing else.
-    let figures = place.metrics.unwrap();
-    let figures = figures.trim_end_matches("/metrics");
-    let probe = |line: &str| Request::new(figures, line).header("host", "game-1.example").call();
+    // The metrics listener serves only metrics and probes, without authentication.
+    let base = info.metrics.unwrap();
+    let base = base.trim_end_matches("/metrics");
+    let probe = |line: &str| Request::new(base, line).header("host", "game-1.example").call();
     assert!(probe("GET /metrics").text().contains("cairn_members"));
     assert!(probe("GET /livez").text().ends_with("ok\n"));
     assert!(probe("GET /readyz?verbose").text().ends_with("not ready\n"));
     assert_eq!(probe("GET /v1/status").status, 404);
 
-    // Who forgets the s of https is told so.
-    let plain = place.api.replace("https", "http");
-    let answer = Request::new(&plain, "GET /livez").header("host", "x").returns(400).text();
-    assert!(answer.contains("requires HTTPS"), "{answer}");
+    // Plain HTTP on the HTTPS port gets an explanation.
+    let plain = info.api.replace("https", "http");
+    let response = Request::new(&plain, "GET /livez").header("host", "x").returns(400).text();
+    assert!(response.contains("requires HTTPS"), "{response}");
     cairn().run(&["status", "--addr", &plain]).exits(6).prints(&["requires HTTPS"]);
 
-    // A place that is taken names its setting.
-    let listen = place.api.strip_prefix("https://").unwrap().parse().unwrap();
+    // An address-in-use error names the setting.
+    let listen = info.api.strip_prefix("https://").unwrap().parse().unwrap();
     let taken = [
         (ApiConfig { listen, ..local() }, "--api"),
         (ApiConfig { socket: Some(socket), ..local() }, "--socket"),
     ];
     for (api, setting) in taken {
-        let refused = Node::start(config(home.path(), "second", Vec::new()), api).await;
-        let Err(refused) = refused else { panic!("{setting} was not taken") };
-        assert!(refused.hint().unwrap().contains(setting), "{refused} {:?}", refused.hint());
+        let error = Node::start(config(home.path(), "second", Vec::new()), api).await;
+        let Err(error) = error else { panic!("{setting} should be in use") };
+        assert!(error.hint().unwrap().contains(setting), "{error} {:?}", error.hint());
     }
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_event_is_not_taken_for_a_retry_of_another() {
+async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
-    let api = node.place().api;
+    let api = node.info().api;
     let publish = Request::new(&api, "POST /v1/events").header("idempotency-key", "raid-12");
     let publish = |body: &str, status| publish.clone().body(body).returns(status).json().unwrap();
     let first = publish(r#"{"topic":"raid","payload":{"at":1,"up":true}}"#, 201);
@@ -112,13 +112,13 @@ async fn an_event_is_not_taken_for_a_retry_of_another() {
     node.stop().await;
 }
 
-/// Two tabs of a browser with one consumer name: each reconnects when its stream ends.
+/// Models two browser tabs that share a consumer name, each reconnecting when its stream ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_that_another_one_replaced_does_not_come_back() {
+async fn replaced_event_stream_cannot_reconnect() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let node = Node::start(config(home.path(), "solo", Vec::new()), local()).await.unwrap();
-    let api = node.place().api;
+    let api = node.info().api;
     let open = async |last: &str| {
         let mut stream = TcpStream::connect(api.trim_start_matches("http://")).await.unwrap();
         let head = format!(
@@ -128,12 +128,12 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
         stream.write_all(head.as_bytes()).await.unwrap();
         BufReader::new(stream).lines()
     };
-    let until = async |lines: &mut tokio::io::Lines<BufReader<TcpStream>>, wanted: &str| {
+    let until = async |lines: &mut tokio::io::Lines<BufReader<TcpStream>>, needle: &str| {
         let found = async {
             loop {
                 let line = lines.next_line().await.unwrap();
-                let line = line.unwrap_or_else(|| panic!("no {wanted:?} before the end"));
-                if line.contains(wanted) {
+                let line = line.unwrap_or_else(|| panic!("no {needle:?} before the end"));
+                if line.contains(needle) {
                     return line;
                 }
             }
@@ -147,7 +147,7 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
     until(&mut one, "event: end").await;
     let last = until(&mut one, "id: ").await.replace("id: ", "last-event-id: ");
     assert!(open(&format!("{last}\r\n")).await.next_line().await.unwrap().unwrap().contains("204"));
-    // The other one goes on, and may come back after a restart of the agent.
+    // The second stream continues, and may reconnect after an agent restart.
     let event = r#"{"topic":"raid"}"#;
     Request::new(&api, "POST /v1/events").body(event).returns(201);
     until(&mut two, r#""topic":"raid""#).await;
@@ -158,29 +158,29 @@ async fn a_stream_that_another_one_replaced_does_not_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
+async fn status_reports_fleet_problems_until_they_are_resolved() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
-    let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let seeds = vec![Address::from(nobody)];
+    let dead_seed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let seeds = vec![Address::from(dead_seed)];
     let node = Node::start(config(home.path(), "one", seeds), local()).await.unwrap();
-    // Nothing tells when somebody else's word arrives: ask again, as the command line does.
-    let status_when = async |is_so: &dyn Fn(&Status) -> bool| {
+    // Gossip updates raise no notification, so poll as the CLI does.
+    let status_when = async |predicate: &dyn Fn(&Status) -> bool| {
         let mut last = None;
-        let check = async || is_so(last.insert(node.agent().status().await.unwrap()));
+        let check = async || predicate(last.insert(node.agent().status().await.unwrap()));
         cairn_harness::until(check).await.unwrap();
         last.unwrap()
     };
-    let api = node.place().api;
+    let api = node.info().api;
     let status = status_when(&|status| !status.problems.is_empty()).await;
-    assert!(status.problems[0].contains(&nobody.to_string()), "{status:#?}");
+    assert!(status.problems[0].contains(&dead_seed.to_string()), "{status:#?}");
     cairn()
         .run(&["status", "--check", "--addr", &api])
         .exits(3)
-        .prints(&[&format!("! cannot join the cluster through seed {nobody}")]);
+        .prints(&[&format!("! cannot join the cluster through seed {dead_seed}")]);
     cairn().ok(&["status", "--addr", &api]);
 
-    // Its name is text that somebody wrote.
+    // Node names are untrusted text and must be escaped.
     let name = "two\u{1b}[31m\nall is well";
     let second = config(home.path(), name, vec![Address::from(node.gossip())]);
     let second = Node::start(second, local()).await.unwrap();
@@ -189,7 +189,7 @@ async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
         .run(&["status", "--check", "--addr", &api])
         .ok()
         .prints(&[r"two\u001b[31m\nall is well"]);
-    // Who is stopped is missed by nobody.
+    // A gracefully stopped member is not a problem.
     second.stop().await;
     let stopped = |status: &Status| status.members[0].state == MemberState::Stopped;
     let problems = status_when(&stopped).await.problems;
@@ -197,34 +197,34 @@ async fn status_says_what_is_wrong_with_the_fleet_until_it_is_not() {
     node.stop().await;
 }
 
-/// Its peers begin with what newer keys signed, before it knows those.
+/// Peers may send records signed by newer keys before the host has received those keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_host_with_an_old_key_list_raises_no_alarm() {
     let _serial = deadline::lock();
-    let [home, later] = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [home, new_host] = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let _ = config(home.path(), "one", Vec::new());
     let keys = home.path().join("keys");
-    std::fs::create_dir(later.path().join("keys")).unwrap();
+    std::fs::create_dir(new_host.path().join("keys")).unwrap();
     for file in ["root.pub", "keys.list", "cluster.key"] {
-        std::fs::copy(keys.join(file), later.path().join("keys").join(file)).unwrap();
+        std::fs::copy(keys.join(file), new_host.path().join("keys").join(file)).unwrap();
     }
-    let (dir, made) = (keys.display().to_string(), home.path().join("ci"));
-    std::fs::create_dir(&made).unwrap();
-    let file = made.join("operator.key").display().to_string();
+    let (dir, ci_dir) = (keys.display().to_string(), home.path().join("ci"));
+    std::fs::create_dir(&ci_dir).unwrap();
+    let file = ci_dir.join("operator.key").display().to_string();
     let add = ["keys", "add", &dir, "ci", "--role", "operator", "--out", &file];
     cairn().ok(&add);
 
     let one = Node::start(config(home.path(), "one", Vec::new()), local()).await.unwrap();
-    let (api, made) = (one.place().api, made.display().to_string());
-    let kill = ["kill", "drop", "--unchecked", "--reason", "x", "--addr", &api, "--keys", &made];
+    let (api, ci_dir) = (one.info().api, ci_dir.display().to_string());
+    let kill = ["kill", "drop", "--unchecked", "--reason", "x", "--addr", &api, "--keys", &ci_dir];
     cairn().ok(&kill);
     let seeds = vec![Address::from(one.gossip())];
-    let two = Node::start(config(later.path(), "second", seeds), local()).await.unwrap();
+    let two = Node::start(config(new_host.path(), "second", seeds), local()).await.unwrap();
     cairn_harness::until(async || !two.agent().kills(None).await.unwrap().is_empty())
         .await
         .unwrap();
-    let figures = two.agent().metrics().encode();
-    assert!(figures.contains("cairn_alarms_total 0"), "{figures}");
+    let metrics = two.agent().metrics().encode();
+    assert!(metrics.contains("cairn_alarms_total 0"), "{metrics}");
     two.stop().await;
     one.stop().await;
 }

@@ -1,4 +1,4 @@
-//! The real binary: `plan`, `breaking`, `history`, `rollback --plan` and the console on changed content.
+//! Tests how `plan`, `breaking`, `history`, `rollback --plan` and the console show changed files and tables.
 
 use std::path::Path;
 
@@ -24,7 +24,7 @@ data_table "weapons" {
 }
 "#;
 
-/// The folders of two versions. The new one's text looks like markup and terminal commands.
+/// Creates the directories of two versions. The new one contains markup and terminal escape sequences.
 fn versions(home: &Path) -> [String; 2] {
     let new = "```\n\t<script>\u{1b}[31m\u{202e}\n";
     [("old", "axe,12\nclub,3\n", "```\nhello\n"), ("new", "axe,14\n", new)].map(
@@ -79,7 +79,7 @@ fn plan_and_breaking_count_content_as_a_change() {
     );
     assert_eq!(cairn().ok(&["breaking", new, old]), "nothing breaks\n");
 
-    // Several pieces of output, with characters of several bytes.
+    // The output spans several chunks and contains multibyte characters.
     std::fs::write(Path::new(new).join("config/motd.txt"), "金币\n".repeat(20_000)).unwrap();
     assert!(
         cairn()

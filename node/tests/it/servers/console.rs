@@ -1,4 +1,4 @@
-//! `cairn console` in a real browser, on a fleet of twenty: see `console/drive.mjs`.
+//! Browser tests of `cairn console` on a fleet of 20 nodes, driven by `console/drive.mjs`.
 //!
 //! With `CAIRN_SCREENSHOT` set to the absolute path of `docs/images/console.png`, the test also writes the
 //! README's screenshot.
@@ -16,7 +16,7 @@ use crate::{CAIRN, EXAMPLE};
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-/// More rules, whose names would like to be more than text.
+/// Extra rules whose strings attempt HTML injection.
 const HOSTILE: &str = r#"
 param "hostile" {
   type    = int
@@ -38,7 +38,7 @@ loot_table "hostile_chest" {
 }
 "#;
 
-/// What `cargo xtask tools` fetched.
+/// Returns the path of a tool fetched by `cargo xtask tools`.
 fn tools(name: &str) -> PathBuf {
     Path::new(WORKSPACE).join("target/tools").join(name)
 }
@@ -47,15 +47,15 @@ fn chromium() -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([tools("chromium/bin")]);
     let found = folders.map(|folder| folder.join("chromium")).find(|file| file.is_file());
-    let named = std::env::var_os("CAIRN_CHROMIUM").map(PathBuf::from);
-    named.or(found).expect("there is no chromium: `cargo xtask tools` fetches one")
+    let explicit = std::env::var_os("CAIRN_CHROMIUM").map(PathBuf::from);
+    explicit.or(found).expect("there is no chromium: `cargo xtask tools` fetches one")
 }
 
 fn node() -> OsString {
     std::env::var_os("CAIRN_NODE").unwrap_or_else(|| "node".into())
 }
 
-/// A folder with the script in which Node finds what it imports.
+/// Writes the driver script next to a `node_modules` link and returns its path.
 fn script(home: &Path) -> PathBuf {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
@@ -66,7 +66,7 @@ fn script(home: &Path) -> PathBuf {
 
 #[test]
 #[ignore = "needs chromium and node"]
-fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
+fn release_rollback_and_kill_work_by_keyboard_alone() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let fleet = Server::dev(home.path(), EXAMPLE, "--nodes 20 --zone eu-west,us-east");
@@ -86,7 +86,7 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
     let mut console = fleet.cli.spawn("console --port 0");
     let url = console.line(|line| line.starts_with("http://127.0.0.1:"));
 
-    let given = json!({
+    let config = json!({
         "browser": chromium(),
         "cairn": CAIRN,
         "url": url,
@@ -98,12 +98,12 @@ fn an_operator_releases_goes_back_and_kills_with_the_keyboard_alone() {
         "screenshot": std::env::var("CAIRN_SCREENSHOT").ok(),
     });
     let drive = fleet.cli.program(node()).env("HOME", home.path()).timeout(10 * TIMEOUT);
-    eprintln!("{}", drive.arg(script(home.path())).ok(&[given.to_string()]));
+    eprintln!("{}", drive.arg(script(home.path())).ok(&[config.to_string()]));
 }
 
 #[test]
 #[ignore = "needs node and tsc"]
-fn the_scripts_of_the_page_and_of_its_test_have_types() {
+fn scripts_pass_type_checking() {
     let home = tempfile::tempdir().unwrap();
     let script = script(home.path());
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");

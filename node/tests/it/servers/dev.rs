@@ -1,5 +1,4 @@
-//! A real `cairn dev` with five nodes: every edit is live everywhere, a broken one changes
-//! nothing, a rollback needs no download, and nothing is left behind.
+//! Tests of a five-node `cairn dev` process: live edits, rollback, the API, and cleanup on exit.
 
 mod inputs;
 mod restart;
@@ -19,41 +18,41 @@ use serde_json::Value;
 use super::launch::{self, apis};
 use crate::{HUNT, cairn};
 
-/// `cairn dev` in a directory of its own, which is its `TMPDIR` too, so that leftovers show.
+/// A `cairn dev` process with a private `TMPDIR`, so that leftover files can be detected.
 struct Dev {
     process: Process,
     home: tempfile::TempDir,
 }
 
 impl Dev {
-    fn start(more: &[&str]) -> Dev {
+    fn start(extra: &[&str]) -> Dev {
         let home = tempfile::tempdir().unwrap();
         copy(HUNT, home.path().join("rules"));
-        Dev { process: Dev::spawn(home.path(), more), home }
+        Dev { process: Dev::spawn(home.path(), extra), home }
     }
 
-    fn spawn(home: &Path, more: &[&str]) -> Process {
-        launch::dev(home, home.join("rules")).log(home.join("log")).spawn(more)
+    fn spawn(home: &Path, extra: &[&str]) -> Process {
+        launch::dev(home, home.join("rules")).log(home.join("log")).spawn(extra)
     }
 
     fn rules(&self, name: &str) -> PathBuf {
         self.home.path().join("rules").join(name)
     }
 
-    /// Asks for an end and requires that nothing is left.
+    /// Stops the process with `signal` and asserts that it cleaned up.
     fn stop(mut self, signal: Signal) {
         self.process.signal(signal);
         self.process.until(&["stopped"]);
         self.process.wait().ok();
-        self.nothing_left();
+        self.assert_clean();
         assert!(!self.home.path().join("ready.json").exists());
     }
 
-    fn nothing_left(&self) {
+    fn assert_clean(&self) {
         let tmp = self.home.path().join("tmp");
         let left: Vec<_> = std::fs::read_dir(tmp).unwrap().map(|e| e.unwrap().path()).collect();
         assert_eq!(left, Vec::<PathBuf>::new());
-        // No process either: whatever dev started had its TMPDIR in its environment.
+        // Detect leaked child processes by their inherited `TMPDIR`.
         let mark = self.home.path().join("tmp").display().to_string();
         for process in std::fs::read_dir("/proc").unwrap().flatten() {
             let environ = std::fs::read(process.path().join("environ")).unwrap_or_default();
@@ -98,19 +97,19 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     let schema = format!("export const SCHEMA = {};", first["schema"]);
     assert!(generated.stdout.contains(&schema), "{schema}");
 
-    // The batch, on every node alike.
+    // Every node returns the same results for a batch.
     let batch = r#"{"requests":[{"trigger":"boss_kill","rule":"crypt_drop","seed":7,"context":{"level":50,"zone":"crypt","party":2}}]}"#;
-    let answers: BTreeSet<String> = apis
+    let results: BTreeSet<String> = apis
         .iter()
         .map(|api| {
-            let answer = Request::new(api, "POST /v1/evaluate").body(batch).json();
-            assert_eq!(answer["version"], "0.0.1");
-            answer["results"].to_string()
+            let response = Request::new(api, "POST /v1/evaluate").body(batch).json();
+            assert_eq!(response["version"], "0.0.1");
+            response["results"].to_string()
         })
         .collect();
-    assert_eq!(answers.len(), 1);
+    assert_eq!(results.len(), 1);
 
-    // An edit: the same file with another weight.
+    // Changing a weight deploys a new version.
     let crypt = dev.rules("crypt.rules.hcl");
     let text = std::fs::read_to_string(&crypt).unwrap();
     std::fs::write(&crypt, text.replace("weight = 900", "weight = 800")).unwrap();
@@ -120,24 +119,24 @@ fn edits_go_live_broken_ones_do_not_and_a_rollback_needs_no_download() {
     let second = get(&apis[4], "/v1/ruleset");
     assert_ne!(second["digest"], first["digest"]);
 
-    // Another comment is no other rule.
+    // A comment-only edit creates no version.
     let edited = std::fs::read_to_string(&crypt).unwrap();
     std::fs::write(&crypt, format!("{edited}\n# Nothing new.\n")).unwrap();
     dev.process.until(&["unchanged", "0.0.2"]);
     assert_eq!(versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
 
-    // A broken edit: shown in full, and nothing else happens.
+    // An invalid edit prints diagnostics and changes nothing.
     let edited = std::fs::read_to_string(&crypt).unwrap();
     std::fs::write(&crypt, edited.replace("on   = boss_kill", "on   = ")).unwrap();
     let line = dev.process.until(&["broken", "0.0.2 stays live"]);
     assert!(line.contains("error"), "{line}");
-    let said = dev.process.stdout();
+    let stdout = dev.process.stdout();
     for part in ["crypt.rules.hcl:", "^", "error[C", "cause", "fix"] {
-        assert!(said.contains(part), "no {part:?} in {said}");
+        assert!(stdout.contains(part), "no {part:?} in {stdout}");
     }
     assert_eq!(versions(&apis), BTreeSet::from(["0.0.2".to_owned()]));
 
-    // Back by the command line, from another node than the one that published.
+    // Roll back with the CLI, through a node other than the publisher.
     let report =
         cairn().agent(&apis[2]).keys(&keys).json(&["rollback", "--reason", "drops too high"]);
     assert_eq!(
@@ -168,14 +167,14 @@ fn warnings_of_an_edit_that_goes_live_are_shown() {
     let idle = "param \"idle\" {\n  type    = bool\n  default = true\n}\n";
     std::fs::write(&crypt, format!("{text}\n{idle}")).unwrap();
     dev.process.until(&["warned", "1 warning"]);
-    let said = dev.process.stdout();
-    assert!(said.contains("warning[C1101]") && said.contains("idle"), "{said}");
+    let stdout = dev.process.stdout();
+    assert!(stdout.contains("warning[C1101]") && stdout.contains("idle"), "{stdout}");
     dev.process.until(&["activated", "0.0.2", "5/5"]);
     dev.stop(Signal::INT);
 }
 
 #[test]
-fn an_edit_of_a_carried_file_or_a_table_source_goes_live_unless_it_is_broken() {
+fn valid_edits_of_plain_files_and_table_sources_go_live() {
     let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["ready"]);
@@ -200,7 +199,7 @@ fn an_edit_of_a_carried_file_or_a_table_source_goes_live_unless_it_is_broken() {
 }
 
 #[test]
-fn verbs_and_api_answer_like_their_contract() {
+fn cli_and_api_follow_their_contract() {
     let _serial = deadline::lock();
     let mut dev = Dev::start(&[]);
     dev.process.until(&["ready"]);
@@ -210,24 +209,24 @@ fn verbs_and_api_answer_like_their_contract() {
     let cli = cairn().agent(api).keys(&keys);
     let request = |line: &str| Request::new(api, line);
 
-    // Conditional and held-back reads.
+    // Conditional requests and long polling.
     let tag = request("GET /v1/ruleset").call().header("etag").unwrap().to_owned();
     request("GET /v1/ruleset?wait=50ms").header("if-none-match", &tag).returns(304);
     assert_eq!(get(api, "/v1/params/drop_bonus")["value"].to_string(), "1.25");
 
-    // Errors are problem documents that say what, where, how much and what now.
-    let refused = |request: Request, status: u16, says: &[&str]| {
-        let answer = request.returns(status);
-        assert_eq!(answer.header("content-type"), Some("application/problem+json"));
-        let (document, text) = (answer.json().unwrap(), answer.text());
+    // Errors are problem documents with the cause, location, limit and a hint.
+    let refused = |request: Request, status: u16, expected: &[&str]| {
+        let response = request.returns(status);
+        assert_eq!(response.header("content-type"), Some("application/problem+json"));
+        let (document, text) = (response.json().unwrap(), response.text());
         assert_eq!(document["status"], status);
         assert!(document["type"].as_str().unwrap().starts_with("urn:cairn:problem:"));
-        for part in says {
+        for part in expected {
             assert!(text.contains(part), "no {part:?} in {text}");
         }
     };
-    let problem = |line: &str, body: &str, status: u16, says: &[&str]| {
-        refused(request(line).body(body), status, says);
+    let problem = |line: &str, body: &str, status: u16, expected: &[&str]| {
+        refused(request(line).body(body), status, expected);
     };
     problem("POST /v1/evaluate", "{\"requests\":[\n{oops}]}", 400, &["\"line\":2", "column"]);
     problem("POST /v1/evaluate", r#"{"requests":[{"seed":-1.5}]}"#, 400, &["requests[0].seed"]);
@@ -265,8 +264,8 @@ fn verbs_and_api_answer_like_their_contract() {
     problem("GET /v1/channels/hunt/prdo", "", 404, &["hunt/dev"]);
     problem("GET /v1/ruleset?chanel=hunt/dev", "", 400, &["chanel"]);
     problem("GET /v1/params/%ff", "", 400, &["UTF-8"]);
-    let unread = request("POST /v1/channels/hunt/dev").header("if-match", "\"now\"");
-    refused(unread.body("garbage"), 400, &["now", "If-Match"]);
+    let malformed = request("POST /v1/channels/hunt/dev").header("if-match", "\"now\"");
+    refused(malformed.body("garbage"), 400, &["now", "If-Match"]);
     let nested = format!("{}{}", "[".repeat(200), "]".repeat(200));
     let nested =
         format!(r#"{{"requests":[{{"rule":"crypt_drop","context":{{"level":{nested}}}}}]}}"#);
@@ -296,18 +295,18 @@ fn verbs_and_api_answer_like_their_contract() {
     assert_eq!(id(cli.json(publish)), (first.clone(), true));
     let mut arguments = tail.to_vec();
     arguments.extend(["--cursor", &cursor]);
-    let seen = cairn().agent(&apis[3]).keys(&keys).run(&arguments).ok();
-    let event = seen.json();
+    let tailed = cairn().agent(&apis[3]).keys(&keys).run(&arguments).ok();
+    let event = tailed.json();
     assert_eq!(
         (event["id"].as_str(), event["topic"].as_str()),
         (Some(first.as_str()), Some("dragon.spawn"))
     );
-    assert!(seen.stdout.contains(r#"{"hp":1.50}"#), "exact text");
-    // Acked: the stored cursor is past it.
+    assert!(tailed.stdout.contains(r#"{"hp":1.50}"#), "exact text");
+    // After the ack, the stored cursor is past the event.
     let after = get(&apis[3], "/v1/events?consumer=shop&wait=0s");
     assert_eq!(after["events"], Value::Array(Vec::new()));
 
-    // A stream: where it begins, then the event, with the cursor as its id.
+    // An SSE stream sends `open`, then each event with its cursor as the id.
     let host = apis[1].strip_prefix("http://").unwrap();
     let mut stream = TcpStream::connect(host).unwrap();
     let request = format!(
@@ -335,17 +334,17 @@ fn verbs_and_api_answer_like_their_contract() {
     let refused = cli.run(&["publish", &rules, "--version", "1.0.0"]).exits(7).text();
     assert!(refused.contains("1.0.0") && refused.contains("new version number"), "{refused}");
     cli.run("rollout 1.0.1 --reason r").exits(2).prints(&["1.0.0"]);
-    let said = cli.run("rollout 1.0.0 --reason release --channel hunt/dev").ok().text();
-    assert!(said.contains("5/5 nodes"), "{said}");
+    let output = cli.run("rollout 1.0.0 --reason release --channel hunt/dev").ok().text();
+    assert!(output.contains("5/5 nodes"), "{output}");
     assert_eq!(versions(&apis), BTreeSet::from(["1.0.0".to_owned()]));
     let status = cli.run("status").ok().text();
     assert!(status.contains("hunt/dev") && status.contains("1.0.0"), "{status}");
     cli.run("rollback --reason r --to 9.9.9").exits(2).prints(&["9.9.9"]);
-    let by = ["--reason", "r", "--actor", "ann"];
-    cli.ok(&[&["rollback", "--to", "0.0.1"], &by[..]].concat());
+    let audit = ["--reason", "r", "--actor", "ann"];
+    cli.ok(&[&["rollback", "--to", "0.0.1"], &audit[..]].concat());
     assert_eq!(versions(&apis), BTreeSet::from(["0.0.1".to_owned()]));
 
-    // Who and why stand on record; what is live already costs no generation.
+    // The actor and reason are recorded. Deploying the live version again creates no generation.
     let newest = || get(api, "/v1/channels/hunt/dev")["chain"][0].clone();
     let live = newest();
     assert_eq!((live["actor"].as_str(), live["reason"].as_str()), (Some("ann"), Some("r")));
@@ -354,7 +353,7 @@ fn verbs_and_api_answer_like_their_contract() {
     cli.run("rollout 0.0.1 --reason r").ok().prints(&["already"]);
     assert_eq!(newest(), live);
 
-    // The Unix socket answers, too.
+    // The API is also served on the Unix socket.
     let socket = ready["nodes"][1]["socket"].as_str().unwrap();
     cli.agent(format!("unix:{socket}")).ok("status -o json");
 
@@ -368,5 +367,5 @@ fn exit_after_ready_leaves_the_ready_file_and_nothing_else() {
     dev.process.until(&["\"step\":\"stopped\""]);
     dev.process.wait().ok();
     assert_eq!(apis(&dev.process.ready_file()).len(), 5);
-    dev.nothing_left();
+    dev.assert_clean();
 }

@@ -1,4 +1,4 @@
-//! `cairn doctor` beside a real agent, with the settings that it was started with.
+//! Tests `cairn doctor` against a running agent, using the agent's settings file.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -12,7 +12,7 @@ fn doctor(settings: &Path, more: &[&str]) -> Output {
     cairn().args("doctor --config").arg(settings).run(more)
 }
 
-/// The checks that found something, with cause and fix.
+/// Returns the check name, cause and fix of each finding.
 fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
     let output = doctor(settings, &[&["-o", "json"], more].concat());
     let document = output.json();
@@ -29,24 +29,24 @@ fn findings(settings: &Path, more: &[&str]) -> Vec<(String, String, String)> {
 }
 
 #[test]
-fn a_healthy_host_has_no_findings_and_what_is_wrong_is_named_with_its_fix() {
+fn doctor_passes_a_healthy_host_and_reports_each_fault_with_a_fix() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let [keys, state, socket, settings] =
         ["keys", "state", "socket", "cairn.toml"].map(|name| home.path().join(name));
     cairn().args("keys new").ok(&[&keys]);
-    let said = format!(
+    let toml = format!(
         "state = {state:?}\ntrust = {keys:?}\nsocket = {socket:?}\nchannels = [\"hunt/prod\"]\n\
          embedded = true\napi = \"127.0.0.1:0\"\ngossip = \"127.0.0.1:0\"\nlog = \"error\"\n"
     );
-    std::fs::write(&settings, &said).unwrap();
+    std::fs::write(&settings, &toml).unwrap();
     let agent = cairn().args("agent --config").serve(&[&settings]);
     assert_eq!(findings(&settings, &[]), []);
     let table = doctor(&settings, &[]).stdout;
     assert!(table.starts_with("No problems found."), "{table}");
     assert!(table.contains("hunt/prod: nothing was ever released"), "{table}");
 
-    // Somebody else may read the state and a key.
+    // Make the state directory and a key world-readable.
     for (path, mode) in [(&state, 0o755), (&keys.join("operator.key"), 0o644)] {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
     }
@@ -58,10 +58,10 @@ fn a_healthy_host_has_no_findings_and_what_is_wrong_is_named_with_its_fix() {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
     }
 
-    // No agent, and settings that none would start with: both are said.
+    // A stopped agent and invalid settings are both reported.
     drop(agent);
-    std::fs::write(&settings, said + "chanels = []\n").unwrap();
-    // Its address is no longer in them.
+    std::fs::write(&settings, toml + "chanels = []\n").unwrap();
+    // The address cannot be read from the invalid settings.
     let address = format!("unix:{}", socket.display());
     let found = findings(&settings, &["--addr", &address]);
     assert!(found.iter().any(|(_, _, fix)| fix.contains("did you mean `channels`?")), "{found:#?}");

@@ -1,5 +1,5 @@
-//! What the HTTP batch and `cairn eval` answer is what the reference interpreter says, for random
-//! contexts over every fragment of the example, byte by byte.
+//! Differential test: the HTTP API and `cairn eval` match the reference interpreter byte for byte, on random
+//! contexts for every fragment of the example.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -21,21 +21,21 @@ use serde_json::value::RawValue;
 use super::launch::Server;
 use crate::{EXAMPLE, cairn};
 
-/// Random contexts through each way in.
+/// Number of random contexts per interface.
 const CONTEXTS: usize = 10_000;
-/// Runs of the whole program, one evaluation each.
+/// Number of contexts also evaluated with one `cairn eval` process each.
 const PROCESSES: usize = 64;
-/// What an agent takes at once.
+/// The agent's maximum batch size.
 const BATCH: usize = 1_024;
 
-/// The results in a response, byte for byte.
+/// Returns the raw JSON of each result in a response.
 fn results(response: &str) -> Vec<String> {
     #[derive(Deserialize)]
-    struct Answer {
+    struct Response {
         results: Vec<Box<RawValue>>,
     }
-    let answer: Answer = serde_json::from_str(response).unwrap();
-    answer.results.iter().map(|result| result.get().to_owned()).collect()
+    let parsed: Response = serde_json::from_str(response).unwrap();
+    parsed.results.iter().map(|result| result.get().to_owned()).collect()
 }
 
 fn evaluate(node: &Server, requests: &[String]) -> Vec<String> {
@@ -44,9 +44,9 @@ fn evaluate(node: &Server, requests: &[String]) -> Vec<String> {
     results(&request.body(body).returns(200).text())
 }
 
-struct Stream(u64);
+struct Rng(u64);
 
-impl Stream {
+impl Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(rng::GAMMA);
         rng::mix(self.0)
@@ -56,7 +56,7 @@ impl Stream {
         rng::scale(self.next(), n)
     }
 
-    /// In the range, often at one of its ends.
+    /// Returns a value in the inclusive range, biased toward its bounds.
     fn within(&mut self, min: i64, max: i64) -> i64 {
         match self.below(8) {
             0 => min,
@@ -69,7 +69,7 @@ impl Stream {
     }
 }
 
-/// One request, and the same as a context of the interpreter.
+/// A JSON request and the equivalent interpreter input.
 struct Case {
     on: On,
     request: String,
@@ -79,7 +79,7 @@ struct Case {
     scope: Scope,
 }
 
-/// Table, entry, misses.
+/// Pity miss counts by table and entry.
 type PityMap = BTreeMap<String, BTreeMap<String, u32>>;
 
 fn text(program: &Program, slot: &Slot, raw: i64) -> String {
@@ -95,7 +95,7 @@ fn text(program: &Program, slot: &Slot, raw: i64) -> String {
     }
 }
 
-fn case(program: &Program, on: On, stream: &mut Stream) -> Case {
+fn case(program: &Program, on: On, random: &mut Rng) -> Case {
     let (name, number, fields) = match on {
         On::Trigger(index) => {
             let trigger = &program.triggers[usize::from(index)];
@@ -108,40 +108,40 @@ fn case(program: &Program, on: On, stream: &mut Stream) -> Case {
     let mut slots = Vec::new();
     let mut members = Vec::new();
     for field in fields {
-        let raw = stream.within(field.slot.min, field.slot.max);
+        let raw = random.within(field.slot.min, field.slot.max);
         members.push(format!("{:?}:{}", field.name, text(program, &field.slot, raw)));
         slots.push(raw);
     }
     let mut counters = Vec::new();
     for counter in &program.counters {
-        let count = stream.within(0, counter.max);
+        let count = random.within(0, counter.max);
         counters.push(format!("{:?}:{count}", counter.name));
         slots.push(count);
     }
     let mut active = Vec::new();
     for timer in &program.timers {
-        let on = stream.below(2) as i64;
+        let on = random.below(2) as i64;
         active.push(format!("{:?}:{}", timer.name, on == 1));
         slots.push(on);
     }
-    let (seed, player) = (stream.next(), stream.next());
-    let now_ms = stream.within(0, INSTANT_MAX);
-    // Some of what a player may have missed: nothing, a little, and more than any pity takes.
+    let (seed, player) = (random.next(), random.next());
+    let now_ms = random.within(0, INSTANT_MAX);
+    // Pity counters may be absent, low, or above every threshold.
     let mut pity = PityMap::new();
     for slot in 0..program.tables.as_slice().pity_count() {
         let (table, entry) = program.tables.as_slice().pity_name(slot).unwrap();
-        if stream.below(2) == 1 {
-            let misses = stream.within(0, 700) as u32;
+        if random.below(2) == 1 {
+            let misses = random.within(0, 700) as u32;
             pity.entry(table.to_owned()).or_default().insert(entry.to_owned(), misses);
         }
     }
-    // Where the overrides of the example hold, where none does, and nowhere.
-    let zone = [None, Some("sa-east"), Some("eu-west")][stream.below(3) as usize];
-    let shard = [None, Some("sa-east-1"), Some("7")][stream.below(3) as usize];
-    let place = |word: &str, name: Option<&str>| {
-        name.map_or_else(String::new, |name| format!(",\"{word}\":\"{name}\""))
+    // Scopes may be absent, match an override of the example, or match none.
+    let zone = [None, Some("sa-east"), Some("eu-west")][random.below(3) as usize];
+    let shard = [None, Some("sa-east-1"), Some("7")][random.below(3) as usize];
+    let scope_field = |key: &str, name: Option<&str>| {
+        name.map_or_else(String::new, |name| format!(",\"{key}\":\"{name}\""))
     };
-    let (in_zone, in_shard) = (place("zone", zone), place("shard", shard));
+    let (in_zone, in_shard) = (scope_field("zone", zone), scope_field("shard", shard));
     let scope = Scope::new(zone, shard).unwrap();
     let mut context = Vec::new();
     context::write(&mut context, number, now_ms, seed, player, &slots);
@@ -156,7 +156,7 @@ fn case(program: &Program, on: On, stream: &mut Stream) -> Case {
     Case { on, request, context, seed, pity, scope }
 }
 
-/// What the interpreter decides, written as the API writes it.
+/// Evaluates a case with the interpreter and formats the result as the API does.
 fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
     let params = program.page(&case.scope).values;
     let (mut fired, mut outcomes) = (Vec::new(), Vec::new());
@@ -186,21 +186,21 @@ fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
                     Audience::Caller => "caller",
                     Audience::Cluster => "cluster",
                 };
-                let mut shown = format!(
+                let mut json = format!(
                     "{{\"rule\":{:?},\"name\":{:?},\"audience\":{audience:?}",
                     rule.name, outcome.name
                 );
-                if let Some(asked) = &outcome.loot {
+                if let Some(spec) = &outcome.loot {
                     let masks = |table: u16| {
                         let at = meta.masks.iter().position(|of| *of == table);
                         at.map_or(u64::MAX, |at| slots[shape.mask_slot(at)] as u64)
                     };
                     let roll = Roll {
-                        table: asked.table,
+                        table: spec.table,
                         count: slots[record.slot as usize + 2] as u32,
                         seed: case.seed,
                         rule_hash: rule.hash,
-                        draw_base: asked.draw_base,
+                        draw_base: spec.draw_base,
                         masks: &masks,
                     };
                     let mut drops = Vec::new();
@@ -212,7 +212,7 @@ fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
                         })
                         .collect();
                     if !drops.is_empty() {
-                        write!(shown, ",\"loot\":[{}]", drops.join(",")).unwrap();
+                        write!(json, ",\"loot\":[{}]", drops.join(",")).unwrap();
                     }
                 }
                 let mut payload = BTreeMap::new();
@@ -229,29 +229,29 @@ fn reference(program: &Program, metas: &[FragmentMeta], case: &Case) -> String {
                 }
                 let payload: Vec<String> =
                     payload.iter().map(|(name, value)| format!("{name:?}:{value}")).collect();
-                write!(shown, ",\"payload\":{{{}}}}}", payload.join(",")).unwrap();
-                outcomes.push(shown);
+                write!(json, ",\"payload\":{{{}}}}}", payload.join(",")).unwrap();
+                outcomes.push(json);
             }
         }
     }
-    // What was given, and whatever is not 0.
-    let mut kept = case.pity.clone();
+    // The response lists the request's pity counters and all nonzero ones.
+    let mut pity = case.pity.clone();
     for (table, entry, count) in misses.iter(tables) {
-        let given = kept.get(table).is_some_and(|entries| entries.contains_key(entry));
-        if given || count > 0 {
-            kept.entry(table.to_owned()).or_default().insert(entry.to_owned(), count);
+        let is_input = pity.get(table).is_some_and(|entries| entries.contains_key(entry));
+        if is_input || count > 0 {
+            pity.entry(table.to_owned()).or_default().insert(entry.to_owned(), count);
         }
     }
     let mut text =
         format!("{{\"fired\":[{}],\"outcomes\":[{}]", fired.join(","), outcomes.join(","));
-    if !kept.is_empty() {
-        write!(text, ",\"pity\":{}", serde_json::to_string(&kept).unwrap()).unwrap();
+    if !pity.is_empty() {
+        write!(text, ",\"pity\":{}", serde_json::to_string(&pity).unwrap()).unwrap();
     }
     text + "}"
 }
 
-/// `cairn eval` on a batch of lines, and how it ends: its results without the version in front.
-fn lines(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
+/// Runs `cairn eval --batch`, asserts the exit code, and returns the results without their `version` field.
+fn eval_batch(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), requests.join("\n")).unwrap();
     let text = cairn().args("eval --batch").arg(file.path()).exits(exit, arguments);
@@ -264,63 +264,65 @@ fn lines(arguments: &[&str], requests: &[String], exit: i32) -> Vec<String> {
 }
 
 #[test]
-fn http_and_command_line_answer_like_the_interpreter() {
+fn http_and_cli_match_the_interpreter() {
     let _serial = deadline::lock();
-    let judged = cairn::compile::judge(Path::new(EXAMPLE)).unwrap();
-    let program = judged.program.expect("the example compiles");
+    let compiled = cairn::compile::check(Path::new(EXAMPLE)).unwrap();
+    let program = compiled.program.expect("the example compiles");
     let metas: Vec<_> =
         program.fragments.iter().map(|def| FragmentMeta::of(&program, def)).collect();
-    let mut ons: Vec<On> = program.fragments.iter().map(|def| def.on).collect();
-    ons.sort_by_key(|on| match on {
+    let mut triggers: Vec<On> = program.fragments.iter().map(|def| def.on).collect();
+    triggers.sort_by_key(|on| match on {
         On::Trigger(index) => (0, *index),
         On::Timer(index) => (1, *index),
     });
-    ons.dedup();
-    let mut stream = Stream(20_261_121);
-    let cases: Vec<Case> =
-        (0..CONTEXTS).map(|at| case(&program, ons[at % ons.len()], &mut stream)).collect();
+    triggers.dedup();
+    let mut random = Rng(20_261_121);
+    let cases: Vec<Case> = (0..CONTEXTS)
+        .map(|at| case(&program, triggers[at % triggers.len()], &mut random))
+        .collect();
     let requests: Vec<String> = cases.iter().map(|case| case.request.clone()).collect();
     let expected: Vec<String> =
         cases.iter().map(|case| reference(&program, &metas, case)).collect();
-    // The contexts must tell something: rules that fire, loot that falls.
+    // Guard against a vacuous test: some rules must fire and some loot must drop.
     for part in ["\"loot\":[", "\"caller\"", "\"cluster\"", "\"fired\":[]", "\"pity\":{"] {
         assert!(expected.iter().any(|result| result.contains(part)), "never {part}");
     }
-    let given = |case: &Case| serde_json::to_string(&case.pity).unwrap();
-    let gave = cases.iter().zip(&expected).filter(|(case, after)| !after.contains(&given(case)));
-    assert!(gave.count() > 50, "rolls change the misses");
+    let pity_json = |case: &Case| serde_json::to_string(&case.pity).unwrap();
+    let changed =
+        cases.iter().zip(&expected).filter(|(case, after)| !after.contains(&pity_json(case)));
+    assert!(changed.count() > 50, "rolls must update pity counters");
 
     let home = tempfile::tempdir().unwrap();
     let node = Server::dev(home.path(), EXAMPLE, "--nodes 1");
-    let agree = |way: &str, actual: &[String]| {
-        assert_eq!(actual.len(), expected.len(), "{way}");
+    let agree = |interface: &str, actual: &[String]| {
+        assert_eq!(actual.len(), expected.len(), "{interface}");
         for ((actual, expected), case) in actual.iter().zip(&expected).zip(&cases) {
-            assert_eq!(actual, expected, "{way}: {}", case.request);
+            assert_eq!(actual, expected, "{interface}: {}", case.request);
         }
     };
     let over_http: Vec<String> =
         requests.chunks(BATCH).flat_map(|chunk| evaluate(&node, chunk)).collect();
     agree("HTTP batch", &over_http);
-    agree("cairn eval, agent", &lines(&["--addr", &node.api], &requests, 0));
-    agree("cairn eval, folder", &lines(&["--rules", EXAMPLE], &requests, 0));
+    agree("cairn eval, agent", &eval_batch(&["--addr", &node.api], &requests, 0));
+    agree("cairn eval, folder", &eval_batch(&["--rules", EXAMPLE], &requests, 0));
 
-    // One bad request keeps no other from its answer.
+    // An invalid request does not affect the rest of the batch.
     let mixed = [requests[0].clone(), r#"{"rule":"no_such_rule"}"#.to_owned(), requests[1].clone()];
-    let answered = evaluate(&node, &mixed);
-    assert_eq!([&answered[0], &answered[2]], [&expected[0], &expected[1]]);
-    let refused: serde_json::Value = serde_json::from_str(&answered[1]).unwrap();
+    let responses = evaluate(&node, &mixed);
+    assert_eq!([&responses[0], &responses[2]], [&expected[0], &expected[1]]);
+    let refused: serde_json::Value = serde_json::from_str(&responses[1]).unwrap();
     assert_eq!(refused["error"]["field"], "requests[1].rule", "{refused}");
     assert_eq!(refused["error"]["code"], "unknown-rule", "{refused}");
-    // It does not end as if all were well.
-    assert_eq!(lines(&["--addr", &node.api], &mixed, 2), answered);
+    // The CLI still exits with an error.
+    assert_eq!(eval_batch(&["--addr", &node.api], &mixed, 2), responses);
 
-    // And as people call it, one evaluation a process.
+    // Also check the interactive form, with one evaluation per process.
     for (case, expected) in cases.iter().zip(&expected).take(PROCESSES) {
         assert_eq!(single(&node.api, case), *expected, "{}", case.request);
     }
 }
 
-/// `cairn eval` with the parts of a request as its options.
+/// Runs `cairn eval` with the request's fields as flags.
 fn single(api: &str, case: &Case) -> String {
     #[derive(Deserialize)]
     struct Parts {
@@ -355,32 +357,32 @@ fn single(api: &str, case: &Case) -> String {
 }
 
 #[test]
-fn lines_beside_a_wrong_one_are_answered() {
+fn batch_evaluates_valid_lines_despite_invalid_ones() {
     let good = r#"{"trigger":"timer.ranger_patrol","context":{}}"#;
     let file = tempfile::NamedTempFile::new().unwrap();
-    let wrong = r#"{"trigger":"no_such_trigger"}"#;
-    std::fs::write(file.path(), format!("\u{feff}{good}\n{wrong}\n{good}\n{wrong}\n")).unwrap();
+    let invalid = r#"{"trigger":"no_such_trigger"}"#;
+    std::fs::write(file.path(), format!("\u{feff}{good}\n{invalid}\n{good}\n{invalid}\n")).unwrap();
     let output =
         cairn().args(&["eval", "--rules", EXAMPLE, "--batch"]).run(&[file.path()]).exits(2);
     let errors = output.stderr;
     assert!(errors.contains("line 2, trigger") && errors.contains("1 more"), "{errors}");
     let text = output.stdout;
-    let each: Vec<bool> = text.lines().map(|line| line.contains("\"fired\":")).collect();
-    assert_eq!(each, [true, false, true, false], "{text}");
+    let succeeded: Vec<bool> = text.lines().map(|line| line.contains("\"fired\":")).collect();
+    assert_eq!(succeeded, [true, false, true, false], "{text}");
 }
 
 #[test]
-fn a_wrong_line_of_a_batch_is_named() {
+fn batch_error_names_the_line() {
     let good = r#"{"trigger":"login","context":{}}"#;
     let long = format!("{{\"trigger\":\"{}\"}}", "x".repeat(1 << 20));
-    for (wrong, says) in [
+    for (invalid, expected) in [
         ("{oops", &["line 3 is not JSON"][..]),
         (r#"{"rule":"no_such_rule"}"#, &["line 3, rule", "no_such_rule"]),
         (r#"{"seed":-1.5}"#, &["line 3, seed"]),
         (long.as_str(), &["line 3 is longer than 1048576 bytes"]),
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), format!("\n\n{wrong}\n{good}\n")).unwrap();
-        cairn().args(&["eval", "--rules", EXAMPLE, "--batch"]).fails(2, &[file.path()], says);
+        std::fs::write(file.path(), format!("\n\n{invalid}\n{good}\n")).unwrap();
+        cairn().args(&["eval", "--rules", EXAMPLE, "--batch"]).fails(2, &[file.path()], expected);
     }
 }

@@ -1,4 +1,5 @@
-//! Games beside a real agent: of its own user, of others, and linked with other releases of the SDK.
+//! Tests of games that read from a running agent: as the same user, as other users, and with other SDK
+//! releases.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,7 +14,7 @@ use crate::cairn;
 
 const CHANNEL: &str = "tiny/prod";
 
-/// Coins for a kill of a monster of level 60; `None` when no rule pays.
+/// Returns the coins for a level 60 kill, or `None` if no rule fires.
 fn coins(reader: &mut Reader) -> Option<i64> {
     let version = reader.pin();
     let mut context = Context::for_trigger(&version, "kill").unwrap();
@@ -25,7 +26,7 @@ fn coins(reader: &mut Reader) -> Option<i64> {
 }
 
 #[test]
-fn games_of_any_user_follow_an_agent() {
+fn games_receive_updates_through_the_state_and_games_directories() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, games) = (home.path().join("state"), home.path().join("games"));
@@ -33,9 +34,9 @@ fn games_of_any_user_follow_an_agent() {
     let agent = start();
     agent.publish(1).ok();
     agent.roll_out(1, "60s").ok();
-    // The copies for others follow at once, not before.
+    // The games directory is updated shortly after activation.
     until(|| Reader::open(&games, CHANNEL).is_ok());
-    let mut readers = [&state, &games].map(|place| Reader::open(place, CHANNEL).unwrap());
+    let mut readers = [&state, &games].map(|dir| Reader::open(dir, CHANNEL).unwrap());
     assert_eq!(readers.each_mut().map(coins), [Some(60); 2]);
     let run = |reader: &Reader| match reader.agent() {
         Heard::Running { run, .. } => Some(run),
@@ -60,10 +61,10 @@ fn games_of_any_user_follow_an_agent() {
         until(|| reader.tick().unwrap());
         assert_eq!(coins(reader), None);
     }
-    assert_eq!(fs::read_dir(games.join("images")).unwrap().count(), 1, "what is live, no more");
+    assert_eq!(fs::read_dir(games.join("images")).unwrap().count(), 1, "only the live image");
 
     drop(agent);
-    // Nobody waited for the disk when the copies were written.
+    // The games directory is written without fsync, so simulate torn files.
     for folder in ["images", "live"] {
         let files = fs::read_dir(games.join(folder)).unwrap().map(|file| file.unwrap().path());
         for torn in files.filter(|file| file.is_file()) {
@@ -81,7 +82,7 @@ fn games_of_any_user_follow_an_agent() {
 }
 
 #[test]
-fn games_keep_following_when_the_directory_outlives_the_agents_state() {
+fn games_keep_updating_when_the_agent_loses_its_state() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let games = home.path().join("games");
@@ -110,7 +111,7 @@ fn games_keep_following_when_the_directory_outlives_the_agents_state() {
 }
 
 #[test]
-fn copies_for_games_do_not_go_where_an_agent_keeps_its_state() {
+fn games_directory_cannot_be_a_state_directory() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let state = home.path().join("state");
@@ -119,8 +120,8 @@ fn copies_for_games_do_not_go_where_an_agent_keeps_its_state() {
     second.env("CAIRN_GAMES", &state).fails(2, "--embedded", &["is an agent's state directory"]);
 }
 
-/// A game that says what it pays for a kill, again for each new version. It uses what the first release of the
-/// SDK had.
+/// A game that prints the payout of a kill for each new version. It uses only the API of the initial 0.1.0
+/// SDK.
 const GAME: &str = r#"
 use cairn_sdk::{Code, Context, Engine, Evaluator, Outcome, Reader};
 
@@ -164,12 +165,12 @@ fn build(home: &Path, sdk: &Path, lock: &Path, precise: &str) -> std::path::Path
     home.join("target/debug/game")
 }
 
-/// The first release, from this repository's history.
+/// The commit of the initial 0.1.0 build.
 const FIRST: &str = "1947fc9";
 
 #[test]
 #[ignore = "long: builds two games, one against the SDK of the first release; needs git"]
-fn games_linked_with_other_releases_go_on_over_new_versions() {
+fn games_built_with_other_sdk_releases_load_new_versions() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();

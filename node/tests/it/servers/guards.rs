@@ -1,4 +1,4 @@
-//! Commands and console forms act only on what the operator saw, through a controller without a channel.
+//! Tests that commands and console forms reject stale state, on a controller that serves no channel.
 
 use cairn_harness::blocking::{Cli, Process, until};
 use cairn_harness::deadline;
@@ -89,21 +89,21 @@ impl Console {
         page
     }
 
-    fn form(&self, act: &str) -> String {
-        self.page(&format!("/do/{act}"), "<h1>hunt/prod: ")
+    fn form(&self, action: &str) -> String {
+        self.page(&format!("/do/{action}"), "<h1>hunt/prod: ")
     }
 
     /// Submits a form, and waits for `outcome` in the response or on the page that it redirects to.
     #[track_caller]
     fn submit(&self, form: &str, fields: &str, outcome: &str) {
         let after = |start: &str| form.split_once(start).unwrap().1.split('"').next().unwrap();
-        let answer = self
+        let response = self
             .request(&format!("POST {}", after("action=\"")))
             .header("content-type", "application/x-www-form-urlencoded")
             .body(format!("token={}&reason=test{fields}", after("name=\"token\" value=\"")))
             .call();
-        if answer.status != 303 {
-            return assert!(answer.text().contains(outcome), "{}", answer.text());
+        if response.status != 303 {
+            return assert!(response.text().contains(outcome), "{}", response.text());
         }
         let mut page = String::new();
         until(|| {
@@ -125,7 +125,7 @@ fn a_stale_or_repeated_form_changes_nothing() {
     let (release, kill) = (console.form("release?version=3.0.0"), console.form("kill"));
     assert!(release.find("id=\"changes\"").unwrap() < release.find("<button").unwrap());
     cli.ok(&format!("rollout 2.0.0 {CANARY}"));
-    let stale = ["promote", "resume", "back", "freeze"].map(|act| console.form(act));
+    let stale = ["promote", "resume", "back", "freeze"].map(|action| console.form(action));
     cli.ok("rollout abort --reason crashes");
     cli.ok(&format!("rollout 2.0.0 --override {CANARY}"));
     let generation = fleet.generation();
@@ -136,13 +136,14 @@ fn a_stale_or_repeated_form_changes_nothing() {
     console.submit(&kill, "&rule=cheer", "but 2.0.0 is being rolled out");
     assert_eq!(fleet.generation(), generation);
 
-    let [first, second, back] = ["promote", "promote", "back"].map(|act| console.form(act));
+    let [first, second, rollback] =
+        ["promote", "promote", "back"].map(|action| console.form(action));
     console.submit(&first, "", "✓ done");
     let generation = fleet.generation();
     console.submit(&first, "", "already submitted");
     console.submit(&second, "", "has advanced to step 2 of 3");
     assert_eq!(fleet.generation(), generation);
-    console.submit(&back, "&version=1.0.0", "✓ done");
+    console.submit(&rollback, "&version=1.0.0", "✓ done");
 
     cli.ok("kill cheer --reason first");
     let unkill = console.form("unkill?rule=cheer");
@@ -156,7 +157,7 @@ fn a_stale_or_repeated_form_changes_nothing() {
 }
 
 #[test]
-fn a_pipeline_names_its_channel_and_the_version_that_it_expects() {
+fn explicit_channel_and_from_guard_pipeline_commands() {
     let _serial = deadline::lock();
     let fleet = Fleet::start("hunt/prod,hunt/test");
     let cli = fleet.controller.cli.dir(fleet.home.path());

@@ -1,4 +1,5 @@
-//! What happens to a real agent's program, terminal and disk.
+//! Tests of an agent under host-level faults: a replaced binary, SIGHUP, descriptor limits, a full disk and
+//! DNS failure.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -43,7 +44,7 @@ impl Agent {
         self.server.cli.run(arguments)
     }
 
-    /// Publishes a version with code of its own.
+    /// Publishes a version whose compiled code differs from every other version's.
     pub(super) fn publish(&self, version: u32) -> Output {
         let rules = self.home.join(format!("rules-{version}"));
         fs::create_dir_all(&rules).unwrap();
@@ -57,8 +58,8 @@ impl Agent {
         self.run(&["publish", &rules.display().to_string(), "--version", &number(version)])
     }
 
-    pub(super) fn roll_out(&self, version: u32, patience: &str) -> Output {
-        self.run(&["rollout", &number(version), "--reason", "test", "--timeout", patience])
+    pub(super) fn roll_out(&self, version: u32, timeout: &str) -> Output {
+        self.run(&["rollout", &number(version), "--reason", "test", "--timeout", timeout])
     }
 }
 
@@ -67,7 +68,7 @@ fn number(version: u32) -> String {
 }
 
 #[test]
-fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
+fn agent_survives_its_binary_becoming_non_executable_or_replaced() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let program = home.path().join("cairn");
@@ -77,7 +78,7 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
     let state = home.path().join("state");
     let mut agent = Agent::start(home.path(), &state, Cli::new(&program));
 
-    // Nobody may execute it for a while.
+    // Temporarily remove the execute permission.
     mode(0o644);
     agent.publish(1).ok();
     std::thread::scope(|scope| {
@@ -91,7 +92,7 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
     });
     agent.until("activated tiny/prod generation=1 ");
 
-    // An upgrade puts another program there.
+    // Replace the binary, as an upgrade does.
     fs::remove_file(&program).unwrap();
     fs::write(&program, "#!/bin/false\n").unwrap();
     mode(0o755);
@@ -100,21 +101,21 @@ fn a_program_file_may_be_locked_and_replaced_under_its_agent() {
 }
 
 #[test]
-fn nohup_is_obeyed() {
+fn sighup_stays_ignored_under_nohup() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let nohup = Cli::new("nohup").arg(CAIRN);
     let agent = Agent::start(home.path(), &home.path().join("state"), nohup);
     let status = fs::read_to_string(format!("/proc/{}/status", agent.server.process.id())).unwrap();
-    let first = |name: &str| {
+    let hup_bit = |name: &str| {
         let mask = status.lines().find_map(|line| line.strip_prefix(name)).unwrap().trim();
         u64::from_str_radix(mask, 16).unwrap() & 1
     };
-    assert_eq!((first("SigIgn:"), first("SigCgt:")), (1, 0), "a hang-up does nothing");
+    assert_eq!((hup_bit("SigIgn:"), hup_bit("SigCgt:")), (1, 0), "SIGHUP must be ignored");
 }
 
 #[test]
-fn a_ready_file_is_gone_with_the_run_that_it_names() {
+fn startup_removes_only_a_stale_ready_file() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let (state, ready) = (home.path().join("state"), home.path().join("ready.json"));
@@ -123,14 +124,14 @@ fn a_ready_file_is_gone_with_the_run_that_it_names() {
     let taken = taken.local_addr().unwrap().to_string();
     let second = command(home.path(), &state, &cairn()).arg("--embedded");
     second.run(&["--gossip", &taken]).exits(2);
-    assert!(ready.exists(), "the first one runs");
+    assert!(ready.exists(), "the first agent is still running");
     drop(agent);
     second.run(&["--gossip", &taken]).exits(2);
     assert!(!ready.exists());
 }
 
 #[test]
-fn connections_that_nobody_uses_do_not_use_up_an_agent() {
+fn idle_connections_do_not_exhaust_file_descriptors() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let limited = Cli::new("sh").args(&["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", CAIRN]);
@@ -142,22 +143,22 @@ fn connections_that_nobody_uses_do_not_use_up_an_agent() {
     drop(idle);
 }
 
-/// A small disk that only the agent sees, mounted in a namespace of its own.
+/// Returns a command that runs the binary in a private mount namespace, with a small tmpfs at `disk`.
 fn on_small_disk(disk: &Path) -> Cli {
     fs::create_dir(disk).unwrap();
     let mount = "mount -t tmpfs -o size=48m tmpfs \"$0\" && exec \"$@\"";
     Cli::new("unshare").args(&["--mount", "sh", "-c", mount]).arg(disk).arg(CAIRN)
 }
 
-/// Leaves no byte on it. Returns the file that took them.
+/// Fills the disk and returns the path of the filler file.
 fn fill(disk: &Path, agent: &Agent) -> PathBuf {
-    // The same place as the agent sees it.
-    let seen = format!("/proc/{}/root{}", agent.server.process.id(), disk.display());
-    let other = Path::new(&seen).join("other");
-    let mut file = fs::File::create(&other).unwrap();
+    // Reach the disk through the agent's mount namespace.
+    let mount = format!("/proc/{}/root{}", agent.server.process.id(), disk.display());
+    let filler = Path::new(&mount).join("other");
+    let mut file = fs::File::create(&filler).unwrap();
     let full = std::io::copy(&mut std::io::repeat(1), &mut file).unwrap_err();
     assert_eq!(full.kind(), std::io::ErrorKind::StorageFull);
-    other
+    filler
 }
 
 #[test]
@@ -183,15 +184,15 @@ fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
     let pays = || second.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().text();
     assert!(pays().contains("{\"coins\":18}"), "{}", pays());
 
-    // Each returns once all nodes do so.
+    // Each command returns once all nodes have applied the change.
     first.run("rollback --reason full --timeout 30s").ok();
     assert!(pays().contains("{\"coins\":9}"), "{}", pays());
-    let said = first.run("status --check").exits(3).text();
-    assert!(said.contains("has a FULL DISK"), "{said}");
+    let output = first.run("status --check").exits(3).text();
+    assert!(output.contains("has a FULL DISK"), "{output}");
     first.run("kill pay --reason full --timeout 30s").ok();
     assert!(!pays().contains("coins"), "{}", pays());
 
-    // It is written once there is room.
+    // Writes resume once space is freed.
     fs::remove_file(file).unwrap();
     second.run("events publish spawn 1").ok();
     first.until("activated tiny/prod generation=3 ");
@@ -199,7 +200,7 @@ fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
 
 #[test]
 #[ignore = "needs root, unshare and nsenter"]
-fn reads_go_on_with_a_full_disk_and_after_a_start_on_it() {
+fn reads_continue_on_a_full_disk_and_after_a_restart() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let disk = home.path().join("disk");
@@ -210,17 +211,17 @@ fn reads_go_on_with_a_full_disk_and_after_a_start_on_it() {
     fill(&disk, &agent);
     let event = ["events", "publish", "spawn", "1"];
     for refused in [agent.run(&event), agent.publish(2)] {
-        let said = refused.exits(1).text();
-        assert!(said.contains("bytes left on its disk"), "{said}");
+        let output = refused.exits(1).text();
+        assert!(output.contains("bytes left on its disk"), "{output}");
     }
     agent.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().prints(&["pay"]);
 
-    // A start in the same namespace.
+    // Restart in the same namespace.
     let id = agent.server.process.id().to_string();
     // This process keeps the namespace alive while no agent is in it.
     let keeper = Cli::new("nsenter").spawn(&["--mount", "--target", &id, "sleep", "600"]);
-    let disks = |id: u32| fs::read_link(format!("/proc/{id}/ns/mnt")).unwrap();
-    until(|| disks(keeper.id()) == disks(agent.server.process.id()));
+    let namespace = |id: u32| fs::read_link(format!("/proc/{id}/ns/mnt")).unwrap();
+    until(|| namespace(keeper.id()) == namespace(agent.server.process.id()));
     agent.server.process.stop(Signal::KILL);
     let again = Cli::new("nsenter").args(&["--mount", "--target", &keeper.id().to_string(), CAIRN]);
     let agent = Agent::start(home.path(), &disk.join("state"), again);
@@ -232,7 +233,7 @@ fn reads_go_on_with_a_full_disk_and_after_a_start_on_it() {
 #[test]
 #[ignore = "needs root and ip"]
 fn an_agent_starts_while_the_name_of_etcd_does_not_resolve() {
-    // A network of its own with a default route that leads nowhere, and a resolver that refuses at once.
+    // A private network namespace with a dead default route and a resolver that fails immediately.
     const HOST: &str = r#"set -e
         ip link set lo up
         ip link add eth0 up type veth peer name other
@@ -252,7 +253,7 @@ fn an_agent_starts_while_the_name_of_etcd_does_not_resolve() {
 }
 
 #[test]
-fn a_host_directory_that_is_in_other_use_keeps_its_owner() {
+fn host_directory_with_unrelated_files_is_left_unchanged() {
     let home = tempfile::tempdir().unwrap();
     fs::create_dir(home.path().join("kubelet")).unwrap();
     cairn().args("__host-directory --owner=65532").fails(

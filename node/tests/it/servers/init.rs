@@ -1,5 +1,4 @@
-//! `cairn init`, by a binary that lies far from the sources it was built from: what it writes needs no
-//! correction and runs.
+//! Tests that `cairn init` works outside the source tree and generates a rule set that runs unmodified.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +9,7 @@ use cairn_harness::{Output, deadline};
 use super::host::copy_program;
 use crate::CAIRN;
 
-/// A home with the binary alone in `bin`, and an empty folder `work`.
+/// Creates a home directory with only the binary in `bin`, and an empty `work` directory.
 fn home() -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
     for folder in ["bin", "work", "tmp"] {
@@ -30,7 +29,7 @@ fn shell(home: &Path, line: &str) -> Output {
 }
 
 #[test]
-fn what_the_readme_does_with_a_new_rule_set_works() {
+fn readme_commands_work_on_a_new_rule_set() {
     let _serial = deadline::lock();
     let home = home();
     let readme = fs::read_to_string("../README.md").unwrap();
@@ -42,7 +41,7 @@ fn what_the_readme_does_with_a_new_rule_set_works() {
     assert!(lines.len() > 4, "{lines:?}");
     for line in lines {
         match line.split(' ').nth(1) {
-            // It needs a fleet that goes on running: see the tests of `plan`.
+            // `plan` needs a running fleet and has its own tests.
             Some("plan") => continue,
             Some("dev") => shell(home.path(), &format!("{line} --nodes 2 --exit-after-ready")).ok(),
             _ => shell(home.path(), line).ok(),
@@ -58,7 +57,7 @@ fn the_rule_set_is_named_after_its_folder() {
         ("deep/Dragon Hunt", "dragon_hunt"),
         ("2048", "n_2048"),
         ("игра", "unnamed"),
-        // What the rules declare themselves.
+        // A name that the generated rules also declare.
         ("chest", "chest"),
     ] {
         shell(home, &format!("cairn init '{folder}'")).ok();
@@ -75,8 +74,8 @@ fn only_an_empty_folder_is_written_to() {
     // A new repository counts as empty.
     let quest = home.join("work/quest");
     fs::create_dir_all(quest.join(".git")).unwrap();
-    let said = shell(home, "cd quest && cairn init -o json").ok().stdout;
-    assert!(said.contains(r#""ruleset":"quest""#), "{said}");
+    let stdout = shell(home, "cd quest && cairn init -o json").ok().stdout;
+    assert!(stdout.contains(r#""ruleset":"quest""#), "{stdout}");
 
     fs::write(quest.join("game.rules.hcl"), "mine").unwrap();
     for line in ["cairn init quest", "cd quest && cairn init"] {
@@ -85,7 +84,7 @@ fn only_an_empty_folder_is_written_to() {
         assert!(err.contains("nothing was written"), "{line}\n{err}");
     }
     assert_eq!(fs::read_to_string(quest.join("game.rules.hcl")).unwrap(), "mine");
-    // A variable that was not set, a file.
+    // An empty argument, as from an unset shell variable, and a path to a file.
     for line in ["cairn init ''", "cairn init quest/game.rules.hcl"] {
         shell(home, line).exits(2);
     }

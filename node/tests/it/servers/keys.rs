@@ -1,4 +1,4 @@
-//! `cairn keys` as people use it: a cluster's keys, made, shown, listed, revoked, replaced.
+//! End-to-end tests of `cairn keys`: creating, inspecting, adding, revoking and rotating keys.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::launch::Server;
 use crate::{CAIRN, HUNT, cairn};
 
-/// A directory made by `cairn keys new`, which goes when this is dropped.
+/// A temporary directory created by `cairn keys new`.
 struct Keys {
     home: tempfile::TempDir,
 }
@@ -49,7 +49,7 @@ impl Keys {
         self.cli().arg("keys").json(arguments)
     }
 
-    /// What an agent needs, in a directory of its own.
+    /// Copies the files that an agent needs into `dir`.
     fn copy_for_agent(&self, dir: &str) {
         fs::create_dir(self.path(dir)).unwrap();
         for file in ["root.pub", "keys.list", "cluster.key"] {
@@ -62,30 +62,30 @@ impl Keys {
     }
 }
 
-fn can(shown: &Value) -> Vec<&str> {
-    let jobs = shown["can"].as_array().unwrap().iter();
+fn capabilities(report: &Value) -> Vec<&str> {
+    let jobs = report["can"].as_array().unwrap().iter();
     jobs.filter(|job| job["ready"] == true).map(|job| job["job"].as_str().unwrap()).collect()
 }
 
 #[test]
-fn a_new_directory_can_do_everything_and_a_copy_for_agents_little() {
+fn new_directory_has_all_capabilities_and_an_agent_copy_has_one() {
     let keys = Keys::new();
-    let shown = keys.json("show keys");
-    assert_eq!(can(&shown).len(), 6, "{shown}");
-    assert_eq!(shown["cluster"], digest_of(&keys.keyring().root()).to_string());
+    let report = keys.json("show keys");
+    assert_eq!(capabilities(&report).len(), 6, "{report}");
+    assert_eq!(report["cluster"], digest_of(&keys.keyring().root()).to_string());
     assert_eq!(
-        (&shown["root"]["file"], &shown["next_root"]["file"]),
+        (&report["root"]["file"], &report["next_root"]["file"]),
         (&"root.key".into(), &"root-2.key".into())
     );
-    assert_eq!(shown["cluster_secrets"].as_array().unwrap().len(), 1);
+    assert_eq!(report["cluster_secrets"].as_array().unwrap().len(), 1);
 
     keys.copy_for_agent("agent");
-    assert_eq!(can(&keys.json("show agent")), ["run an agent"]);
-    assert_eq!(keys.json("show agent")["next_root"]["id"], shown["next_root"]["id"]);
+    assert_eq!(capabilities(&keys.json("show agent")), ["run an agent"]);
+    assert_eq!(keys.json("show agent")["next_root"]["id"], report["next_root"]["id"]);
     let text = keys.ok("show agent");
     assert!(text.contains("publisher.key is missing") && text.contains("elsewhere"), "{text}");
 
-    // A secret that others can read is a finding, also for programs.
+    // A world-readable secret is a finding, reflected in the exit code.
     let secret = keys.path("agent/cluster.key");
     fs::set_permissions(&secret, fs::Permissions::from_mode(0o644)).unwrap();
     keys.fails(3, "show agent", &["cluster.key has mode 0644", "chmod 600"]);
@@ -95,7 +95,7 @@ fn a_new_directory_can_do_everything_and_a_copy_for_agents_little() {
 }
 
 #[test]
-fn a_person_is_listed_by_the_public_half_and_signs_nothing_once_revoked() {
+fn user_key_is_added_by_public_key_and_revoked_permanently() {
     let keys = Keys::new();
     keys.ok("make alice/publisher.key");
     keys.fails(7, "make alice/publisher.key", &["exists", "never overwritten"]);
@@ -126,27 +126,27 @@ fn a_person_is_listed_by_the_public_half_and_signs_nothing_once_revoked() {
 }
 
 #[test]
-fn the_announced_root_replaces_the_root_and_the_old_pin_still_opens() {
+fn root_rotation_keeps_the_old_pinned_root_usable() {
     let keys = Keys::new();
-    let (founded, dir) = (keys.keyring(), keys.path("keys"));
+    let (original, dir) = (keys.keyring(), keys.path("keys"));
     fs::create_dir(keys.path("safe")).unwrap();
     for file in ["root.key", "root-2.key"] {
         fs::rename(dir.join(file), keys.path("safe").join(file)).unwrap();
     }
     keys.fails(2, "revoke keys operator", &["does not hold the secret key", "--root"]);
     keys.fails(2, "root keys --replace", &["announced next root", "--root"]);
-    // To announce another one takes both.
+    // Announcing a different next root requires both the current and the announced key.
     let announce = ["root", "keys", "--announce", "--root", "safe/root.key"];
     keys.fails(2, &announce, &["announced next root"]);
-    assert_eq!(fs::read_dir(&dir).unwrap().count(), 6, "no key was made for nothing");
+    assert_eq!(fs::read_dir(&dir).unwrap().count(), 6, "a failure must not create a key");
 
     let replaced = keys.json("root keys --replace --root safe/root-2.key");
     assert_eq!(replaced["next_root_file"], "keys/root-2.key");
     let keyring = keys.keyring();
-    assert_eq!(Some(digest_of(&keyring.root())), founded.next_root());
-    assert_eq!(keyring.cluster(), founded.cluster());
+    assert_eq!(Some(digest_of(&keyring.root())), original.next_root());
+    assert_eq!(keyring.cluster(), original.cluster());
     let list = SignedKeyList::decode(&fs::read(dir.join("keys.list")).unwrap()).unwrap();
-    assert!(Keyring::open(&founded.root(), &list).is_ok(), "an agent with the old root.pub");
+    assert!(Keyring::open(&original.root(), &list).is_ok(), "an agent with the old root.pub");
     let revoke = ["revoke", "keys", "operator", "--root", "safe/root.key"];
     keys.fails(2, &revoke, &["does not hold the secret key"]);
     keys.ok("revoke keys operator --root safe/root-2.key");
@@ -155,10 +155,10 @@ fn the_announced_root_replaces_the_root_and_the_old_pin_still_opens() {
 }
 
 #[test]
-fn a_directory_of_the_first_release_is_shown_and_changed() {
+fn legacy_key_directory_can_be_shown_and_upgraded() {
     let keys = Keys::new();
     let dir = keys.path("keys");
-    // As the first release wrote it: a list of format 1, no next root, no cluster secret.
+    // Recreate the layout of the initial 0.1.0 build: a format 1 key list, no next root, no cluster secret.
     let (root, old) = (trust::read_key(&dir.join("root.key")).unwrap(), keys.keyring());
     let list = SignedKeyList::sign(&root, old.list()).unwrap();
     fs::write(dir.join("keys.list"), list.encode()).unwrap();
@@ -173,7 +173,7 @@ fn a_directory_of_the_first_release_is_shown_and_changed() {
     keys.ok("root keys --announce");
     keys.ok("root keys --replace");
     assert_eq!(keys.keyring().cluster(), old.cluster());
-    // The former root's key has no use left.
+    // The former root key is reported as obsolete.
     keys.fails(3, "show keys", &["root.key is a former root's key"]);
 }
 
@@ -189,20 +189,20 @@ fn a_secret_is_rotated_in_three_steps_and_never_printed() {
         (first[0].as_str(), first.len(), first[1].len()),
         ("cairn cluster secret v1", 2, 64)
     );
-    let mut said = keys.ok("secret keys --add");
+    let mut printed = keys.ok("secret keys --add");
     let both = lines();
-    assert_eq!((both.len(), &both[1]), (3, &first[1]), "the old one is presented still");
+    assert_eq!((both.len(), &both[1]), (3, &first[1]), "the old secret is still presented");
     let added = keys.json("secret keys")["secrets"][1].as_str().unwrap().to_owned();
-    assert!(said.contains("next: copy cluster.key") && said.contains(&added), "{said}");
+    assert!(printed.contains("next: copy cluster.key") && printed.contains(&added), "{printed}");
     keys.fails(2, "secret keys --present new", &["no secret is called `new`", &added]);
-    // Said twice it does not go back to the old one.
-    said += &keys.ok(&["secret", "keys", "--present", &added]);
-    said += &keys.ok(&["secret", "keys", "--present", &added]);
+    // `--present` is idempotent.
+    printed += &keys.ok(&["secret", "keys", "--present", &added]);
+    printed += &keys.ok(&["secret", "keys", "--present", &added]);
     assert_eq!(lines(), [&both[0], &both[2], &both[1]].map(String::clone));
-    said += &keys.ok("secret keys --remove-old");
+    printed += &keys.ok("secret keys --remove-old");
     assert_eq!(lines(), [&both[0], &both[2]].map(String::clone));
-    said += &keys.ok("secret keys");
-    assert!(both[1..].iter().all(|secret| !said.contains(secret.as_str())), "{said}");
+    printed += &keys.ok("secret keys");
+    assert!(both[1..].iter().all(|secret| !printed.contains(secret.as_str())), "{printed}");
     let mode = fs::metadata(&path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
     keys.fails(2, "secret keys --add --remove-old", &["cannot be used with"]);
@@ -219,62 +219,62 @@ fn start(keys: &Keys, trust: &str) -> Server {
 }
 
 #[test]
-fn a_running_agent_takes_new_keys_and_keeps_them_and_what_is_live() {
+fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
     let _serial = deadline::lock();
     let keys = Keys::new();
     keys.copy_for_agent("agent");
     let agent = start(&keys, "agent");
     let addr = agent.api.as_str();
-    let publish = |with, version| {
-        agent.cli.run(&["publish", HUNT, "--version", version, "-o", "json", "--keys", with])
+    let publish = |dir, version| {
+        agent.cli.run(&["publish", HUNT, "--version", version, "-o", "json", "--keys", dir])
     };
     let published = publish("keys", "1.0.0").json();
     let rollout = ["rollout", "1.0.0", "--reason", "first", "--addr", addr, "--keys", "keys"];
     keys.cli().ok(&rollout);
 
-    // What is live is kept without typing a digest.
+    // `--keep-live` keeps the live version valid without naming its digest.
     let revoked = keys.json(&["revoke", "keys", "publisher", "--keep-live", "--addr", addr]);
     assert_eq!(revoked["valid"], serde_json::json!([published["digest"]]), "{revoked}");
     keys.ok("add keys ci --role publisher --out ci/publisher.key");
-    assert_eq!(publish("ci", "1.1.0").code(), Some(3), "the agent does not know it yet");
+    assert_eq!(publish("ci", "1.1.0").code(), Some(3), "the agent does not have the key yet");
     let sent = keys.ok(&["send", "keys", "--addr", addr]);
     assert!(sent.contains("key list 3 is in effect"), "{sent}");
     assert!(keys.ok(&["send", "keys", "--addr", addr]).contains("was already in effect"));
     keys.fails(7, &["send", "agent", "--addr", addr], &["have key list 3", "copy keys.list"]);
-    assert_eq!(publish("keys", "1.2.0").code(), Some(3), "its key was revoked");
+    assert_eq!(publish("keys", "1.2.0").code(), Some(3), "the key was revoked");
     publish("ci", "1.1.0").ok();
 
-    // Another cluster's keys change nothing, and the agent says that somebody trusts them.
+    // Another cluster's key list is rejected, and the status reports the mismatch.
     keys.ok("new other");
     keys.fails(3, &["send", "other", "--addr", addr], &["is for cluster", "this one is"]);
     let text = keys.cli().run(&["status", "--addr", addr]).stdout;
     assert!(text.contains("trust a different root key"), "{text}");
 
-    // Killed, and started with the keys that it was first given.
+    // Kill the agent and restart it with its original trust directory.
     drop(agent);
     let agent = start(&keys, "agent");
     let status = agent.cli.json("status");
     assert_eq!(status["keys"]["serial"], 3, "{status}");
     assert_eq!(status["channels"][0]["active_digest"], published["digest"], "{status}");
 
-    let gone = agent.api.clone();
+    let dead_addr = agent.api.clone();
     drop(agent);
     keys.fails(
         6,
-        &["revoke", "keys", "operator", "--keep-live", "--addr", &gone],
+        &["revoke", "keys", "operator", "--keep-live", "--addr", &dead_addr],
         &["no agent at"],
     );
-    assert_eq!(keys.keyring().list().serial, 3, "nothing is revoked when nobody can say");
+    assert_eq!(keys.keyring().list().serial, 3, "nothing is revoked without an agent");
 }
 
 #[test]
-fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
+fn bridge_releases_within_its_policy_and_rolls_back() {
     let _serial = deadline::lock();
     let keys = Keys::new();
     keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
     let out = ["--out", "bridge/bridge.policy"];
-    let allow = |who: &'static str, rest: &[&'static str]| {
-        [&["allow", "keys", who][..], rest, &out].concat()
+    let allow = |name: &'static str, rest: &[&'static str]| {
+        [&["allow", "keys", name][..], rest, &out].concat()
     };
     keys.fails(2, &allow("publisher", &["--channel", "hunt/prod"]), &["not listed as a bridge's"]);
     keys.fails(2, &allow("bridge", &["--channel", "hunt"]), &["RULESET/NAME"]);
@@ -284,31 +284,31 @@ fn a_bridge_releases_what_its_policy_allows_and_goes_back() {
 
     keys.copy_for_agent("agent");
     let agent = start(&keys, "agent");
-    let as_who = |dir: &str, arguments: &[&str]| {
+    let run_as = |dir: &str, arguments: &[&str]| {
         agent.cli.args(arguments).run(&["--keys", dir, "--reason", "asked for"])
     };
-    let done = |dir, arguments: &[&str]| as_who(dir, arguments).ok().stderr;
-    let refused = |arguments: &[&str], says: &str| {
-        let output = as_who("bridge", arguments);
-        assert!(!output.status.success() && output.stderr.contains(says), "{output}");
+    let ok = |dir, arguments: &[&str]| run_as(dir, arguments).ok().stderr;
+    let refused = |arguments: &[&str], expected: &str| {
+        let output = run_as("bridge", arguments);
+        assert!(!output.status.success() && output.stderr.contains(expected), "{output}");
     };
     for version in ["1.0.0", "1.1.0"] {
         agent.cli.ok(&["publish", HUNT, "--version", version, "--keys", "keys"]);
     }
-    done("bridge", &["rollout", "1.0.0"]);
+    ok("bridge", &["rollout", "1.0.0"]);
     refused(&["rollout", "1.1.0"], "staged rollout with steps 50%,100%");
-    let said = done("bridge", &[&["rollout", "1.1.0"][..], &steps].concat());
-    assert!(said.contains("no live agent has a valid controller.key"), "{said}");
+    let printed = ok("bridge", &[&["rollout", "1.1.0"][..], &steps].concat());
+    assert!(printed.contains("no live agent has a valid controller.key"), "{printed}");
     refused(&["rollout", "promote", "--all"], "staged rollout with steps 50%,100%");
-    done("keys", &["rollout", "promote", "--all"]);
+    ok("keys", &["rollout", "promote", "--all"]);
     refused(&["rollout", "freeze"], "requires an operator key");
 
-    done("bridge", &["rollback"]);
+    ok("bridge", &["rollback"]);
     refused(&["kill", "crypt_drop"], "operator.key");
 }
 
 #[test]
-fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
+fn bridge_releases_repeatedly_as_the_leader_confirms_each_change() {
     let _serial = deadline::lock();
     let keys = Keys::new();
     keys.ok("add keys bridge --role bridge --out bridge/bridge.key");
@@ -317,23 +317,23 @@ fn a_bridge_releases_again_and_again_since_whoever_leads_confirms_it() {
     keys.copy_for_agent("agent");
     fs::copy(keys.path("keys/controller.key"), keys.path("agent/controller.key")).unwrap();
     let agent = start(&keys, "agent");
-    let done = |dir: &str, arguments: &[&str]| {
+    let ok = |dir: &str, arguments: &[&str]| {
         keys.cli().ok(&[arguments, &["--addr", &agent.api, "--keys", dir]].concat());
     };
     let versions = ["1.0.0", "1.1.0"];
     for version in versions {
-        done("keys", &["publish", HUNT, "--version", version]);
+        ok("keys", &["publish", HUNT, "--version", version]);
     }
-    // Whether the newest ones stand on nothing but what bridges signed.
-    let is_due = || {
+    // Whether the newest directives rest only on bridge signatures and await the leader's confirmation.
+    let is_unconfirmed = || {
         let record = agent.request("GET /v1/channels/hunt/prod").json();
         let chain = record["chain"].as_array().unwrap();
         let in_a_row = chain.iter().take_while(|one| one["plan"].is_null()).count();
         in_a_row > 1 || in_a_row == chain.len()
     };
     for turn in 0..6 {
-        done("bridge", &["rollout", versions[turn % 2], "--reason", "asked for"]);
-        until(|| !is_due());
+        ok("bridge", &["rollout", versions[turn % 2], "--reason", "asked for"]);
+        until(|| !is_unconfirmed());
     }
     let history = agent.request("GET /v1/channels/hunt/prod/history").json();
     let generations = history["generations"].as_array().unwrap();
@@ -355,7 +355,7 @@ fn every_command_of_the_manual_works() {
         if command.contains("keys send") {
             agent.get_or_insert_with(|| start(&keys, "trust"));
         }
-        // The name that the command before it told.
+        // Substitute the secret id printed by the previous command.
         let command = command.replace("7c1e09b2f4a8", &added);
         let cli = agent.as_ref().map_or_else(|| keys.cli(), |agent: &Server| agent.cli.clone());
         let text = cli.program("sh").env("PATH", &path).run(&["-c", &command]).ok().text();
@@ -365,10 +365,10 @@ fn every_command_of_the_manual_works() {
 }
 
 #[test]
-fn every_verb_shows_an_example_first() {
+fn every_subcommand_shows_an_example_first() {
     let keys = Keys { home: tempfile::tempdir().unwrap() };
-    for verb in ["new", "show", "make", "add", "allow", "revoke", "root", "secret", "send"] {
-        let text = keys.ok(&[verb, "--help"]);
+    for command in ["new", "show", "make", "add", "allow", "revoke", "root", "secret", "send"] {
+        let text = keys.ok(&[command, "--help"]);
         assert!(text.find("Example").unwrap() < text.find("Usage:").unwrap(), "{text}");
     }
     assert!(!Path::new("keys").exists());

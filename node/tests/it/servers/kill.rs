@@ -44,7 +44,7 @@ rule "cheer" {
 }
 "#;
 
-/// An agent with a coordinator of its own: it leads.
+/// An agent with an embedded coordinator, which makes it the leader.
 struct Agent {
     server: Server,
     home: PathBuf,
@@ -57,12 +57,12 @@ impl Agent {
     }
 
     #[track_caller]
-    fn says(&self, arguments: &(impl Args + ?Sized), exit: i32, parts: &[&str]) -> String {
+    fn exec(&self, arguments: &(impl Args + ?Sized), exit: i32, parts: &[&str]) -> String {
         self.server.cli.env("CAIRN_ACTOR", "alice").run(arguments).exits(exit).prints(parts).text()
     }
 
-    /// `kill -9`, and back on the same directory.
-    fn again(mut self) -> Agent {
+    /// Kills the agent with SIGKILL and restarts it on the same directory.
+    fn restart(mut self) -> Agent {
         self.server.process.stop(Signal::KILL);
         Agent::start(&self.home)
     }
@@ -71,26 +71,27 @@ impl Agent {
         self.home.join("state")
     }
 
-    /// What fires on a boss that is killed, and what is off, through each door in turn.
-    fn doors(&self) -> Vec<(&'static str, Vec<String>, Vec<String>)> {
+    /// Evaluates `boss_kill` through every interface. Returns each one's name, fired rules and disabled
+    /// rules.
+    fn evaluate_all(&self) -> Vec<(&'static str, Vec<String>, Vec<String>)> {
         let texts = |value: &Value| -> Vec<String> {
             let all = value.as_array().map_or(&[][..], Vec::as_slice);
             all.iter().map(|name| name.as_str().unwrap().to_owned()).collect()
         };
         let body = r#"{"requests":[{"trigger":"boss_kill","context":{"level":5}}]}"#;
         let evaluate = |api: &str| Request::new(api, "POST /v1/evaluate").body(body).json();
-        let mut doors = Vec::new();
-        for (door, answer) in [
+        let mut results = Vec::new();
+        for (interface, response) in [
             ("http", evaluate(&self.server.api)),
             ("socket", evaluate(&format!("unix:{}", self.home.join("api.sock").display()))),
             ("eval", self.server.cli.json(r#"eval --trigger boss_kill --context {"level":5}"#)),
         ] {
-            let result = &answer["results"][0];
-            doors.push((door, texts(&result["fired"]), texts(&result["off"])));
+            let result = &response["results"][0];
+            results.push((interface, texts(&result["fired"]), texts(&result["off"])));
         }
         let reader = Reader::open(&self.state(), CHANNEL).unwrap();
-        let (fired, off) = of_game(&self.state(), &reader);
-        doors.push(("sdk", fired, off));
+        let (fired, off) = sdk_eval(&self.state(), &reader);
+        results.push(("sdk", fired, off));
         let stream = UnixStream::connect(self.home.join("api.sock")).unwrap();
         let (mut frames, version) = Frames::open(stream, "");
         let mut context = Vec::new();
@@ -102,7 +103,7 @@ impl Agent {
             };
             rules.into_iter().map(name).collect()
         });
-        doors.push(("frames", fired, off));
+        results.push(("frames", fired, off));
         let context = r#"{"context":{"level":5,"rank":{"of":"somebody else"}}}"#;
         let flags = self.server.request("POST /ofrep/v1/evaluate/flags").body(context).json();
         let named = |field: &str, value: Value| -> Vec<String> {
@@ -118,27 +119,27 @@ impl Agent {
             let flag = request.body(context).returns(200).text();
             assert!(flag.contains(r#""value":false,"reason":"STATIC","variant":"off""#), "{flag}");
         }
-        doors.push(("flags", named("value", true.into()), off));
-        doors
+        results.push(("flags", named("value", true.into()), off));
+        results
     }
 
     #[track_caller]
     fn expect(&self, fired: &[&str], off: &[&str]) {
-        for (door, actually_fired, actually_off) in self.doors() {
+        for (interface, actually_fired, actually_off) in self.evaluate_all() {
             assert_eq!(
                 (&actually_fired[..], &actually_off[..]),
                 (
                     &fired.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()[..],
                     &off.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()[..],
                 ),
-                "{door}"
+                "{interface}"
             );
         }
     }
 }
 
-/// What a game decides that has the reader's version.
-fn of_game(state: &Path, reader: &Reader) -> (Vec<String>, Vec<String>) {
+/// Evaluates `boss_kill` with the SDK on the reader's version. Returns the fired and the disabled rules.
+fn sdk_eval(state: &Path, reader: &Reader) -> (Vec<String>, Vec<String>) {
     let (engine, version) = (Engine::new().unwrap(), reader.pin());
     let code = Code::open(&engine, state, &version).unwrap();
     let mut evaluator = Evaluator::new(&engine, &version, &code).unwrap();
@@ -150,13 +151,13 @@ fn of_game(state: &Path, reader: &Reader) -> (Vec<String>, Vec<String>) {
     (fired, outcome.off(&version).map(str::to_owned).collect())
 }
 
-/// What falls when somebody rolls the chest by itself, through HTTP and in a game.
-fn of_chest(agent: &Agent) -> [Vec<String>; 2] {
+/// Rolls the chest table directly, over HTTP and with the SDK, and returns both sets of drops.
+fn roll_chest(agent: &Agent) -> [Vec<String>; 2] {
     let body =
         r#"{"table":"chest","seed":7,"count":9,"trigger":"boss_kill","context":{"level":5}}"#;
-    let answer = agent.server.request("POST /v1/roll").body(body).json();
-    let fallen = answer["loot"].as_array().unwrap().iter();
-    let over_http = fallen.map(|drop| drop["item"].as_str().unwrap().to_owned()).collect();
+    let response = agent.server.request("POST /v1/roll").body(body).json();
+    let loot = response["loot"].as_array().unwrap().iter();
+    let over_http = loot.map(|drop| drop["item"].as_str().unwrap().to_owned()).collect();
 
     let version = Reader::open(&agent.state(), CHANNEL).unwrap().pin();
     let mut evaluator = Evaluator::interpreted(&version).unwrap();
@@ -168,7 +169,7 @@ fn of_chest(agent: &Agent) -> [Vec<String>; 2] {
     [over_http, drops.iter().map(|drop| drop.item.to_owned()).collect()]
 }
 
-/// Keys, an agent, and 1.0.0 live on it.
+/// Starts an agent and deploys 1.0.0.
 fn released(home: &Path) -> Agent {
     let agent = Agent::start(home);
     release(&agent, "1.0.0", "");
@@ -180,102 +181,102 @@ fn release(agent: &Agent, version: &str, more: &str) {
     std::fs::create_dir_all(&rules).unwrap();
     std::fs::write(rules.join("hunt.rules.hcl"), format!("{RULES}{more}")).unwrap();
     let rules = rules.display().to_string();
-    agent.says(&["publish", &rules, "--version", version], 0, &[]);
-    agent.says(&["rollout", version, "--reason", "test"], 0, &[]);
+    agent.exec(&["publish", &rules, "--version", version], 0, &[]);
+    agent.exec(&["rollout", version, "--reason", "test"], 0, &[]);
 }
 
 #[test]
-fn a_rule_that_is_off_is_off_through_every_door_until_it_is_on_again() {
+fn disabled_rule_is_reported_by_every_interface_until_unkill() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     agent.expect(&["drop", "cheer"], &[]);
-    agent.says("kill", 0, &["no rules are disabled"]);
+    agent.exec("kill", 0, &["no rules are disabled"]);
     let state = agent.state();
     let mut reader = Reader::open(&state, CHANNEL).unwrap();
     let record = std::fs::read(record_path(&state, CHANNEL)).unwrap();
-    let word = || {
+    let counter = || {
         let bytes = std::fs::read(generation_path(&state, CHANNEL)).unwrap();
         u64::from_le_bytes(bytes.try_into().unwrap())
     };
-    assert_eq!(word(), 1);
+    assert_eq!(counter(), 1);
 
-    let said = ["hunt/prod: drop is disabled on 1/1 nodes in "];
-    agent.says(&["kill", "drop", "--reason", "drops twice"], 0, &said);
+    let expected = ["hunt/prod: drop is disabled on 1/1 nodes in "];
+    agent.exec(&["kill", "drop", "--reason", "drops twice"], 0, &expected);
     agent.expect(&["cheer"], &["drop"]);
     let context = "{\"level\":5}";
-    let asked = ["eval", "drop", "--context", context];
-    agent.says(
-        &asked,
+    let args = ["eval", "drop", "--context", context];
+    agent.exec(
+        &args,
         0,
         &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"],
     );
-    agent.says("roll chest", 0, &["gold", "disabled by a kill switch: drop"]);
-    agent.says("kill", 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
-    agent.says("status", 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
-    // A game that runs on hears it in one of its next frames.
+    agent.exec("roll chest", 0, &["gold", "disabled by a kill switch: drop"]);
+    agent.exec("kill", 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
+    agent.exec("status", 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
+    // A running game picks up the kill switch within a few ticks.
     until(|| reader.tick().unwrap());
-    assert_eq!(of_game(&state, &reader), (vec!["cheer".to_owned()], vec!["drop".to_owned()]));
-    // One linked before there were any kills is told to look, and finds the record that it has.
+    assert_eq!(sdk_eval(&state, &reader), (vec!["cheer".to_owned()], vec!["drop".to_owned()]));
+    // An SDK that predates kill switches sees the counter change and rereads an unchanged record.
     assert_eq!(std::fs::read(record_path(&state, CHANNEL)).unwrap(), record);
-    assert!(word() > 1 && word() & ((1 << GENERATION_BITS) - 1) == 1, "{:x}", word());
+    assert!(counter() > 1 && counter() & ((1 << GENERATION_BITS) - 1) == 1, "{:x}", counter());
 
-    // It holds over a new version, a way back and a restart without warning.
+    // The kill switch survives a new version, a rollback and a crash.
     release(&agent, "1.0.1", "rule \"more\" {\n  on = boss_kill\n  emit \"more\" {}\n}\n");
     agent.expect(&["cheer", "more"], &["drop"]);
-    agent.says("rollback --reason test", 0, &[]);
+    agent.exec("rollback --reason test", 0, &[]);
     agent.expect(&["cheer"], &["drop"]);
-    let agent = agent.again();
+    let agent = agent.restart();
     agent.expect(&["cheer"], &["drop"]);
 
-    // The fragment has all of them. Rolls that no rule asks for go on.
-    let fallen = of_chest(&agent);
-    assert!(fallen[0].iter().any(|item| item == "crown") && fallen[0] == fallen[1], "{fallen:?}");
-    agent.says(&["kill", "hunt/boss_kill", "--reason", "crashes raids"], 0, &["1/1"]);
+    // Killing a fragment disables all its rules. Direct rolls are unaffected.
+    let loot = roll_chest(&agent);
+    assert!(loot[0].iter().any(|item| item == "crown") && loot[0] == loot[1], "{loot:?}");
+    agent.exec(&["kill", "hunt/boss_kill", "--reason", "crashes raids"], 0, &["1/1"]);
     agent.expect(&[], &["drop", "cheer"]);
-    assert_eq!(of_chest(&agent), fallen);
-    agent.says("unkill hunt/boss_kill --reason fixed", 0, &["is enabled on 1/1"]);
+    assert_eq!(roll_chest(&agent), loot);
+    agent.exec("unkill hunt/boss_kill --reason fixed", 0, &["is enabled on 1/1"]);
     agent.expect(&["cheer"], &["drop"]);
-    agent.says("unkill drop --reason fixed", 0, &[]);
+    agent.exec("unkill drop --reason fixed", 0, &[]);
     agent.expect(&["drop", "cheer"], &[]);
-    // What happened meanwhile is one change or several.
+    // The reader may see these changes separately or coalesced.
     until(|| reader.tick().unwrap() && reader.pin().kills().is_empty());
 
-    // Who switched it off may leave.
-    agent.says("kill drop --reason again", 0, &[]);
+    // A kill switch survives the revocation of its signer's key.
+    agent.exec("kill drop --reason again", 0, &[]);
     let keys = agent.home.join("keys").display().to_string();
-    agent.says(&["keys", "revoke", &keys, "operator", "--keep-live"], 0, &["is revoked"]);
-    agent.says(&["keys", "send", &keys], 0, &["is in effect"]);
-    agent.again().expect(&["cheer"], &["drop"]);
+    agent.exec(&["keys", "revoke", &keys, "operator", "--keep-live"], 0, &["is revoked"]);
+    agent.exec(&["keys", "send", &keys], 0, &["is in effect"]);
+    agent.restart().expect(&["cheer"], &["drop"]);
 }
 
 #[test]
-fn the_agent_that_leads_ends_what_was_to_last_for_some_time() {
+fn leader_expires_a_temporary_kill_switch() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     let kill = ["kill", "drop", "--reason", "peak hour", "--for", "2s"];
-    agent.says(&kill, 0, &["is disabled on 1/1 nodes in ", ", for 2s"]);
-    let answer = agent.server.request("GET /v1/ruleset").returns(200);
-    let (tag, ruleset) = (answer.header("etag").unwrap(), answer.text());
+    agent.exec(&kill, 0, &["is disabled on 1/1 nodes in ", ", for 2s"]);
+    let response = agent.server.request("GET /v1/ruleset").returns(200);
+    let (tag, ruleset) = (response.header("etag").unwrap(), response.text());
     assert!(ruleset.contains(r#""off":["drop"]"#), "{ruleset}");
-    // The answer is held back until something changes: the version does not.
-    let held = agent.server.request("GET /v1/ruleset?wait=30s").header("if-none-match", tag);
-    let ruleset = held.returns(200).text();
+    // The long poll returns on expiry, although the version is unchanged.
+    let poll = agent.server.request("GET /v1/ruleset?wait=30s").header("if-none-match", tag);
+    let ruleset = poll.returns(200).text();
     assert!(!ruleset.contains("off") && ruleset.contains(r#""generation":1"#), "{ruleset}");
     agent.expect(&["drop", "cheer"], &[]);
-    let ended = agent.says("kill -o json", 0, &["its duration expired", "solo"]);
+    let ended = agent.exec("kill -o json", 0, &["its duration expired", "solo"]);
     let ended: Value = serde_json::from_str(&ended).unwrap();
     assert_eq!(ended["kills"][0]["off"], false);
 }
 
 #[test]
-fn what_is_wrong_switches_nothing_and_says_what_to_do() {
+fn invalid_kill_commands_change_nothing_and_give_a_hint() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
     let kill = |arguments: &[&str], parts: &[&str]| {
-        agent.says(&[&["kill"], arguments].concat(), 2, parts);
+        agent.exec(&[&["kill"], arguments].concat(), 2, parts);
     };
     kill(&["dorp", "--reason", "r"], &["no rule `dorp`", "did you mean `drop`?", "--unchecked"]);
     kill(&["drop"], &["--reason"]);
@@ -291,22 +292,22 @@ fn what_is_wrong_switches_nothing_and_says_what_to_do() {
         &["drop", "--reason", "r", "--keys", &other],
         &["the kill switch was not changed", "operator key"],
     );
-    agent.says(
+    agent.exec(
         "unkill drop --reason r",
         2,
         &["not disabled", "no rules are disabled on this channel"],
     );
     agent.expect(&["drop", "cheer"], &[]);
 
-    // A rule that is to come is off when it comes.
-    agent.says("kill more --reason r --unchecked", 0, &["more is disabled"]);
-    agent.says("unkill mroe --reason r", 2, &["did you mean `more`?"]);
+    // A rule can be disabled before it is deployed.
+    agent.exec("kill more --reason r --unchecked", 0, &["more is disabled"]);
+    agent.exec("unkill mroe --reason r", 2, &["did you mean `more`?"]);
     release(&agent, "1.0.1", "rule \"more\" {\n  on = boss_kill\n  emit \"more\" {}\n}\n");
     agent.expect(&["drop", "cheer"], &["more"]);
 }
 
 #[test]
-fn a_timer_broadcasts_nothing_of_what_is_off() {
+fn disabled_timer_rule_does_not_broadcast() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let agent = released(home.path());
@@ -314,14 +315,14 @@ fn a_timer_broadcasts_nothing_of_what_is_off() {
         rule \"tick\" {\n  on = timer.beat\n  broadcast \"tick\" {}\n}\n\
         rule \"tock\" {\n  on = timer.beat\n  broadcast \"tock\" {}\n}\n";
     release(&agent, "1.0.1", beat);
-    // Topics by instant, until one more instant had its tock: the tick comes before it.
-    let instant = |cursor: &mut String| {
+    // Polls until a `tock` arrives and returns the topics of that firing. A `tick` precedes its `tock`.
+    let next_firing = |cursor: &mut String| {
         let mut topics: Vec<(i64, String)> = Vec::new();
         loop {
             let path = format!("/v1/events?consumer=game&wait=30s&cursor={cursor}");
-            let answer = agent.server.request(&format!("GET {path}")).json();
-            answer["cursor"].as_str().unwrap().clone_into(cursor);
-            for event in answer["events"].as_array().unwrap() {
+            let response = agent.server.request(&format!("GET {path}")).json();
+            response["cursor"].as_str().unwrap().clone_into(cursor);
+            for event in response["events"].as_array().unwrap() {
                 let at = event["payload"]["instant_ms"].as_i64().unwrap();
                 topics.push((at, event["topic"].as_str().unwrap().to_owned()));
             }
@@ -331,12 +332,12 @@ fn a_timer_broadcasts_nothing_of_what_is_off() {
         }
     };
     let mut cursor = String::new();
-    // The consumer may have begun between the first one's two events.
-    instant(&mut cursor);
-    let both: Vec<String> = instant(&mut cursor);
+    // The consumer may have started between the two events of the first firing.
+    next_firing(&mut cursor);
+    let both: Vec<String> = next_firing(&mut cursor);
     assert_eq!(both, ["tick", "tock"]);
-    agent.says(&["kill", "tick", "--reason", "too loud"], 0, &[]);
-    // The first one may have been fired before.
-    instant(&mut cursor);
-    assert_eq!(instant(&mut cursor), ["tock"]);
+    agent.exec(&["kill", "tick", "--reason", "too loud"], 0, &[]);
+    // Skip a firing that may predate the kill switch.
+    next_firing(&mut cursor);
+    assert_eq!(next_firing(&mut cursor), ["tock"]);
 }

@@ -1,5 +1,4 @@
-//! A bundle that is cut or changed anywhere is refused over HTTP, with a reason, and the node goes
-//! on.
+//! A truncated or corrupted bundle upload is rejected with a reason, and the node keeps serving.
 #![allow(clippy::disallowed_types, reason = "shell code runs on the real clock")]
 
 use std::path::Path;
@@ -23,10 +22,10 @@ use crate::HUNT;
 
 /// Returns the status and the whole response. The socket is raw so that the length can be false.
 async fn put(api: &str, body: &[u8]) -> (u16, String) {
-    put_announcing(api, body.len(), body).await
+    put_with_length(api, body.len(), body).await
 }
 
-async fn put_announcing(api: &str, length: usize, body: &[u8]) -> (u16, String) {
+async fn put_with_length(api: &str, length: usize, body: &[u8]) -> (u16, String) {
     let host = api.strip_prefix("http://").unwrap();
     let mut stream = TcpStream::connect(host).await.unwrap();
     let head = format!(
@@ -34,26 +33,26 @@ async fn put_announcing(api: &str, length: usize, body: &[u8]) -> (u16, String) 
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(body).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    (answer.split(' ').nth(1).unwrap().parse().unwrap(), answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
+async fn truncated_or_corrupted_bundle_is_rejected() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys");
     let trusted = trust::create(&keys).unwrap();
     let publisher = trust::secret(&keys, Role::Publisher).unwrap();
-    let program = compile::judge(Path::new(HUNT)).unwrap().program().unwrap();
+    let program = compile::check(Path::new(HUNT)).unwrap().program().unwrap();
     let built = compile::bundle(&program, "1.0.0", "").unwrap();
     let envelope = Envelope::seal(&built.manifest, &[&publisher]).unwrap();
     let head = seal_head(&envelope, &built.manifest, 1, &publisher);
     let (refs, encoded) = (blobs_of(&built.manifest), Bytes::from(envelope.encode()));
     let offer =
         |included| Offer { head: head.clone(), envelope: encoded.clone(), included }.encode();
-    let (manifest_only, beyond) = (offer(Vec::new()), offer(vec![9_999]));
+    let (manifest_only, bad_index) = (offer(Vec::new()), offer(vec![9_999]));
     let mut streamed = offer((0..).take(refs.len()).collect());
     let first_fragment = streamed.len();
     for blob in &refs {
@@ -75,15 +74,15 @@ async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
     let listen = "127.0.0.1:0".parse().unwrap();
     let api = ApiConfig { listen, https: None, socket: None, metrics: None };
     let node = Node::start(config, api).await.unwrap();
-    let api = node.place().api;
+    let api = node.info().api;
 
-    let refused = async |what: String, body: &[u8]| {
-        let (status, answer) = put(&api, body).await;
-        assert_eq!(status, 422, "{what}: {answer}");
-        assert!(answer.contains("application/problem+json"), "{what}: {answer}");
-        assert!(answer.contains("\"detail\":\""), "{what}: {answer}");
+    let refused = async |case: String, body: &[u8]| {
+        let (status, response) = put(&api, body).await;
+        assert_eq!(status, 422, "{case}: {response}");
+        assert!(response.contains("application/problem+json"), "{case}: {response}");
+        assert!(response.contains("\"detail\":\""), "{case}: {response}");
     };
-    // A prime stride meets every part of the package, and each of the eight bits.
+    // A prime stride covers every part of the package and all eight bit positions.
     for (format, body) in [("whole", &package), ("streamed", &streamed)] {
         for at in (0..body.len() * 8).step_by(241) {
             let mut changed = body.clone();
@@ -95,21 +94,21 @@ async fn a_bundle_that_is_cut_or_changed_anywhere_is_refused() {
         }
         refused(format!("{format}, one more byte"), &[body, &[0][..]].concat()).await;
     }
-    refused("a fragment that does not exist".to_owned(), &beyond).await;
-    let endless = [&streamed[..first_fragment], &[0xff; 4]].concat();
-    refused("a fragment of 4 GiB".to_owned(), &endless).await;
-    // Nothing of all that was kept or registered.
-    let (status, answer) = put(&api, &manifest_only).await;
+    refused("a fragment that does not exist".to_owned(), &bad_index).await;
+    let oversized = [&streamed[..first_fragment], &[0xff; 4]].concat();
+    refused("a fragment of 4 GiB".to_owned(), &oversized).await;
+    // None of the rejected uploads was stored or registered.
+    let (status, response) = put(&api, &manifest_only).await;
     let all = format!("{{\"missing\":{:?}}}", Vec::from_iter(0..refs.len())).replace(' ', "");
-    assert!(status == 202 && answer.ends_with(&all), "{answer}");
+    assert!(status == 202 && response.ends_with(&all), "{response}");
     assert_eq!(put(&api, &streamed).await.0, 201);
     assert_eq!(put(&api, &package).await.0, 200);
     assert_eq!(put(&api, &manifest_only).await.0, 200);
 
-    let (status, answer) = put_announcing(&api, 100 << 20, &[]).await;
+    let (status, response) = put_with_length(&api, 100 << 20, &[]).await;
     assert!(
-        status == 413 && answer.contains("limit 69206016") && answer.contains("64 MiB"),
-        "{answer}"
+        status == 413 && response.contains("limit 69206016") && response.contains("64 MiB"),
+        "{response}"
     );
     node.stop().await;
 }

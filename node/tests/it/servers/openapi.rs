@@ -1,4 +1,4 @@
-//! `/openapi.json` is true: every route is in it, and answers have the fields that it names and no others.
+//! Checks `/openapi.json` against the API: it lists every route, and responses have only documented fields.
 
 use cairn_api::{openapi, routes};
 use cairn_harness::deadline;
@@ -7,22 +7,22 @@ use serde_json::{Map, Value, json};
 use super::launch::Server;
 use crate::EXAMPLE;
 
-/// Answers are looked at as clients of today see them, so that nothing comes without a word about it.
-fn close(schema: &mut Value) {
+/// Sets `additionalProperties: false` recursively, so that an undocumented field fails validation.
+fn deny_unknown_fields(schema: &mut Value) {
     match schema {
         Value::Object(map) => {
-            map.values_mut().for_each(close);
+            map.values_mut().for_each(deny_unknown_fields);
             if map.get("type") == Some(&json!("object")) && map.contains_key("properties") {
                 map.entry("additionalProperties").or_insert(json!(false));
             }
         }
-        Value::Array(list) => list.iter_mut().for_each(close),
+        Value::Array(list) => list.iter_mut().for_each(deny_unknown_fields),
         _ => {}
     }
 }
 
 #[test]
-fn every_route_and_every_answer_is_in_the_document() {
+fn every_route_and_response_is_documented() {
     let _serial = deadline::lock();
     let document: Value = serde_json::from_str(openapi::DOCUMENT).unwrap();
     let operations = document["paths"].as_object().unwrap().iter().flat_map(|(path, item)| {
@@ -57,7 +57,7 @@ fn every_route_and_every_answer_is_in_the_document() {
     let hunt = "/v1/channels/treasure_hunt/dev";
     let flags = json!({"context": kill["context"]}).to_string();
     let preview = json!({"digest": digest, "timeout_ms": 10_000}).to_string();
-    let mut tried = Vec::new();
+    let mut covered = Vec::new();
     for (method, route, path, body, status) in [
         ("GET", "/v1/ruleset", "/v1/ruleset", "", 200),
         ("GET", "/v1/ruleset", "/v1/ruleset?channel=no", "", 404),
@@ -115,8 +115,8 @@ fn every_route_and_every_answer_is_in_the_document() {
         ("GET", "/readyz", "/readyz?verbose", "", 200),
         ("GET", "/metrics", "/metrics", "", 200),
     ] {
-        let answer = dev.request(&format!("{method} {path}")).body(body).returns(status);
-        let media = answer.header("content-type").unwrap_or_default().split(';').next().unwrap();
+        let actual = dev.request(&format!("{method} {path}")).body(body).returns(status);
+        let media = actual.header("content-type").unwrap_or_default().split(';').next().unwrap();
         let mut response = &document["paths"][route][method.to_lowercase()]["responses"];
         response = response.get(status.to_string()).unwrap_or(&response["default"]);
         if let Some(shared) = response["$ref"].as_str() {
@@ -125,27 +125,27 @@ fn every_route_and_every_answer_is_in_the_document() {
         let content =
             response["content"].as_object().map_or(&Map::new(), |content| content).clone();
         let described = content.get(media);
-        let described = described.unwrap_or_else(|| panic!("{method} {path} answers {media}"));
-        tried.push((method, route));
+        let described = described.unwrap_or_else(|| panic!("{method} {path} returns {media}"));
+        covered.push((method, route));
         let Some(schema) = described.get("schema") else { continue };
         let mut components = document["components"].clone();
-        // A problem's own fields are spread over two lists.
+        // A problem's fields are split across two schemas, so neither can reject unknown fields.
         if media != "application/problem+json" {
-            close(&mut components["schemas"]);
+            deny_unknown_fields(&mut components["schemas"]);
         }
         let schema = json!({"allOf": [schema], "components": components});
-        let answer = answer.json().unwrap();
+        let actual = actual.json().unwrap();
         let validator = jsonschema::validator_for(&schema).unwrap();
-        let wrong: Vec<String> = validator
-            .iter_errors(&answer)
+        let errors: Vec<String> = validator
+            .iter_errors(&actual)
             .map(|error| format!("{}: {error:.300}", error.instance_path()))
             .collect();
-        assert!(wrong.is_empty(), "{method} {path}: {wrong:#?}");
+        assert!(errors.is_empty(), "{method} {path}: {errors:#?}");
     }
-    // These take what an operator or a publisher signed; the command line's tests send it.
-    let untried = routes.iter().filter(|(verb, path)| {
-        !tried.iter().any(|(method, route)| verb == method && path == route)
+    // These routes need special input, such as a signed body, and are covered by other tests.
+    let uncovered = routes.iter().filter(|(verb, path)| {
+        !covered.iter().any(|(method, route)| verb == method && path == route)
     });
-    let untried: Vec<&str> = untried.map(|(_, path)| path.as_str()).collect();
-    assert_eq!(untried, ["/v1/socket", "/v1/consumers/{name}/ack", "/v1/keys", "/v1/bundles"]);
+    let uncovered: Vec<&str> = uncovered.map(|(_, path)| path.as_str()).collect();
+    assert_eq!(uncovered, ["/v1/socket", "/v1/consumers/{name}/ack", "/v1/keys", "/v1/bundles"]);
 }

@@ -21,16 +21,16 @@ async fn one_trace_runs_from_publish_to_activation_on_every_node() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let seen = Spans::default();
-    let told = seen.clone();
+    let sink = seen.clone();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(collect_grpc(stream, told.clone()));
+            tokio::spawn(collect_grpc(stream, sink.clone()));
         }
     });
     let cli = cairn().env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint);
     cli.ok(&["dev", HUNT, "--nodes", "3", "--exit-after-ready"]);
 
-    // The last of them were sent before the process ended.
+    // The process flushes its spans before exiting.
     let seen = seen.lock().unwrap();
     let names: BTreeSet<&str> = seen.iter().map(|span| span.name.as_str()).collect();
     for name in ["release", "publish", "hop", "stage", "activate"] {
@@ -48,12 +48,12 @@ async fn one_trace_runs_from_publish_to_activation_on_every_node() {
         named.map(|span| span.attribute("node").to_owned()).collect()
     };
     let all = BTreeSet::from(["node-1", "node-2", "node-3"].map(str::to_owned));
-    let whole = traces.values().filter(|trace| {
+    let complete = traces.values().filter(|trace| {
         trace.iter().any(|span| span.name == "release" && span.parent.is_empty())
             && trace.iter().any(|span| span.name == "publish")
             && trace.iter().any(|span| span.name == "hop")
             && nodes(trace, "stage") == all
             && nodes(trace, "activate") == all
     });
-    assert_eq!(whole.count(), 1, "{:#?}", *seen);
+    assert_eq!(complete.count(), 1, "{:#?}", *seen);
 }

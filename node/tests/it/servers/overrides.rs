@@ -1,5 +1,5 @@
-//! Parameters by zone and shard, from the source to a real agent: its own zone, what requests ask
-//! for, tags, an edit that ships no code, a start after a kill, and every verb that shows them.
+//! End-to-end tests of parameter overrides by zone and shard: the agent's default scope, per-request scopes,
+//! ETags, parameter-only edits, restarts and the CLI.
 
 use std::collections::BTreeMap;
 
@@ -94,14 +94,14 @@ test "elsewhere the default is too little" {
 }
 "#;
 
-/// Value and origin of `drop_bonus` for a query.
+/// Returns the value and origin of `drop_bonus` for a query.
 fn bonus(api: &str, query: &str) -> (f64, String) {
     let body = Request::new(api, &format!("GET /v1/params/drop_bonus{query}")).json();
     (body["value"].as_f64().unwrap(), body["origin"].as_str().unwrap().to_owned())
 }
 
 #[test]
-fn an_agent_answers_for_its_zone_and_for_any_other() {
+fn agent_resolves_overrides_for_its_own_and_requested_scopes() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
@@ -119,7 +119,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     agent.cli.ok("rollout 1.0.0 --reason first");
     agent.process.until(&["activated places/prod", "version=1.0.0"]);
 
-    // Its own zone, unless a request says otherwise; "" stands for none.
+    // The agent's zone applies unless the request specifies one. An empty value means no zone.
     for (query, value, origin) in [
         ("", 1.5, "zone"),
         ("?zone=eu-west", 1.5, "zone"),
@@ -132,11 +132,11 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     ] {
         assert_eq!(bonus(&addr, query), (value, origin.to_owned()), "{query}");
     }
-    let one = agent.request("GET /v1/params/drop_bonus?shard=newcomers").json();
-    assert_eq!((&one["zone"], &one["shard"]), (&json!("eu-west"), &json!("newcomers")));
-    assert_eq!(one["default"].as_f64(), Some(1.25));
-    let overrides = one["overrides"].as_array().unwrap();
-    assert_eq!(overrides.len(), 3, "{one}");
+    let param = agent.request("GET /v1/params/drop_bonus?shard=newcomers").json();
+    assert_eq!((&param["zone"], &param["shard"]), (&json!("eu-west"), &json!("newcomers")));
+    assert_eq!(param["default"].as_f64(), Some(1.25));
+    let overrides = param["overrides"].as_array().unwrap();
+    assert_eq!(overrides.len(), 3, "{param}");
     assert_eq!(
         (&overrides[0]["shard"], &overrides[0]["zone"]),
         (&json!("newcomers"), &Value::Null)
@@ -146,9 +146,9 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     assert_eq!(all["params"]["crowns"]["value"], false);
     assert_eq!(all["params"]["crowns"]["origin"], "default");
 
-    // One tag per scope: the own zone named or not is one scope, another zone another.
+    // Each scope has its own ETag. Naming the agent's zone explicitly gives the same scope.
     let params = |query: &str| Request::new(&addr, &format!("GET /v1/params{query}"));
-    let etag = |answer: Answer| answer.header("etag").unwrap().to_owned();
+    let etag = |response: Answer| response.header("etag").unwrap().to_owned();
     let tag = |query: &str| etag(params(query).call());
     let own = tag("");
     assert_eq!(tag("?zone=eu-west"), own);
@@ -165,8 +165,8 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     assert_eq!(etag(conditional("?zone=eu-west").returns(304)), own);
     assert_ne!(etag(conditional("?zone=us-east").returns(200)), own);
 
-    // A batch of many places is answered in order.
-    let places = [
+    // A batch with mixed scopes returns results in order.
+    let scopes = [
         (json!({"zone": "eu-west"}), Some(1.5)),
         (json!({"zone": "us-east"}), None),
         (json!({"shard": "newcomers"}), Some(4.0)),
@@ -175,56 +175,56 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
         (json!({"zone": "us-east", "shard": "newcomers"}), Some(3.0)),
         (json!({"zone": "eu-west"}), Some(1.5)),
     ];
-    let requests: Vec<Value> = (places.iter())
-        .map(|(place, _)| {
+    let requests: Vec<Value> = (scopes.iter())
+        .map(|(scope, _)| {
             let mut request = json!({"rule": "drop", "context": {"level": 50}, "seed": 7});
-            request.as_object_mut().unwrap().extend(place.as_object().unwrap().clone());
+            request.as_object_mut().unwrap().extend(scope.as_object().unwrap().clone());
             request
         })
         .collect();
     let body = json!({"requests": requests}).to_string();
-    let answer = agent.request("POST /v1/evaluate").body(&body).json();
-    for ((place, wanted), result) in places.iter().zip(answer["results"].as_array().unwrap()) {
-        assert_eq!(result["outcomes"][0]["payload"]["bonus"].as_f64(), *wanted, "{place}");
+    let response = agent.request("POST /v1/evaluate").body(&body).json();
+    for ((scope, expected), result) in scopes.iter().zip(response["results"].as_array().unwrap()) {
+        assert_eq!(result["outcomes"][0]["payload"]["bonus"].as_f64(), *expected, "{scope}");
     }
-    let in_eu = &answer["results"][0]["outcomes"][0]["loot"][0]["item"];
+    let in_eu = &response["results"][0]["outcomes"][0]["loot"][0]["item"];
     assert_eq!(in_eu, "crown", "a condition of the table reads the same parameters");
-    let roll = |place: &str| {
+    let roll = |scope: &str| {
         let body =
-            format!(r#"{{"table":"chest","trigger":"kill","context":{{"level":50}}{place}}}"#);
+            format!(r#"{{"table":"chest","trigger":"kill","context":{{"level":50}}{scope}}}"#);
         agent.request("POST /v1/roll").body(&body).json()["loot"][0]["item"].clone()
     };
     assert_eq!((roll(""), roll(r#","zone":"us-east""#)), (json!("crown"), json!("coin")));
 
-    // Names that nobody can have.
+    // Invalid zone and shard names.
     let problem = params("?zone=%07").returns(400).json().unwrap();
     assert_eq!([&problem["code"], &problem["field"]], ["bad-scope", "zone"]);
     let bad = r#"{"requests":[{"rule":"drop","context":{"level":50},"shard":" x"}]}"#;
     let problem = agent.request("POST /v1/evaluate").body(bad).returns(400).json().unwrap();
     assert_eq!(problem["code"], "bad-scope", "{problem}");
     assert_eq!(problem["field"], "requests[0].shard");
-    for (length, wanted) in [(128, 200), (129, 400)] {
-        params(&format!("?zone={}", "z".repeat(length))).returns(wanted);
+    for (length, expected) in [(128, 200), (129, 400)] {
+        params(&format!("?zone={}", "z".repeat(length))).returns(expected);
     }
 
-    // The same from the command line.
+    // The CLI resolves the same values.
     let eval = ["eval", "drop", "--context", r#"{"level":50}"#, "-o", "json"];
-    let shown = |more: &[&str]| {
-        let answer = agent.cli.run(&[&eval[..], more].concat()).ok().json();
-        answer["results"][0]["outcomes"][0]["payload"]["bonus"].as_f64()
+    let cli_bonus = |extra: &[&str]| {
+        let response = agent.cli.run(&[&eval[..], extra].concat()).ok().json();
+        response["results"][0]["outcomes"][0]["payload"]["bonus"].as_f64()
     };
-    assert_eq!(shown(&[]), Some(1.5));
-    assert_eq!(shown(&["--zone", "us-east"]), None);
-    assert_eq!(shown(&["--zone", "us-east", "--shard", "newcomers"]), Some(3.0));
-    assert_eq!(shown(&["--rules", &folder]), None, "a folder is of no zone");
-    assert_eq!(shown(&["--rules", &folder, "--zone", "eu-west"]), Some(1.5));
+    assert_eq!(cli_bonus(&[]), Some(1.5));
+    assert_eq!(cli_bonus(&["--zone", "us-east"]), None);
+    assert_eq!(cli_bonus(&["--zone", "us-east", "--shard", "newcomers"]), Some(3.0));
+    assert_eq!(cli_bonus(&["--rules", &folder]), None, "local rules have no default zone");
+    assert_eq!(cli_bonus(&["--rules", &folder, "--zone", "eu-west"]), Some(1.5));
 
-    // An edit of one override: new parameters, the same code, live at once.
+    // Editing an override changes only the parameters fragment, and goes live immediately.
     let digests = |folder: &str| {
         let report = cairn().json(&["build", folder, "--version", "9.9.9"]);
         let fragments = report["fragments"].as_array().unwrap().clone();
-        let of = |f: &Value| (f["kind"].to_string(), f["name"].to_string());
-        fragments.iter().map(|f| (of(f), f["digest"].to_string())).collect::<BTreeMap<_, _>>()
+        let key = |f: &Value| (f["kind"].to_string(), f["name"].to_string());
+        fragments.iter().map(|f| (key(f), f["digest"].to_string())).collect::<BTreeMap<_, _>>()
     };
     let before = digests(&folder);
     std::fs::write(&file, RULES.replace("value = 1.5", "value = 2.0")).unwrap();
@@ -235,8 +235,8 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     let plan = agent.cli.run(&["plan", &folder]).exits(3).text();
     assert!(plan.contains("in zone eu-west 1.5 → 2 times"), "{plan}");
     assert!(plan.contains("1 changed, 0 added, 0 removed"), "{plan}");
-    let held = conditional("/drop_bonus?wait=30s&zone=eu-west");
-    let waiting = std::thread::spawn(|| held.json());
+    let poll = conditional("/drop_bonus?wait=30s&zone=eu-west");
+    let waiting = std::thread::spawn(|| poll.json());
     agent.cli.ok(&["publish", &folder, "--version", "1.0.1"]);
     agent.cli.ok(&["rollout", "1.0.1", "--reason", "more in the west"]);
     agent.process.until(&["activated places/prod", "version=1.0.1"]);
@@ -246,7 +246,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
     assert_eq!(bonus(&addr, "?zone=us-east"), (1.25, "default".to_owned()));
     assert_ne!(tag(""), own);
 
-    // kill -9, then back on the same state, the zone from the environment this time.
+    // Restart after SIGKILL on the same state, now with the scope from the environment.
     agent.process.stop(Signal::KILL);
     let command = command.env("CAIRN_ZONE", "eu-west").env("CAIRN_SHARD", "newcomers");
     let mut agent = Server::agent(home, &command);
@@ -258,7 +258,7 @@ fn an_agent_answers_for_its_zone_and_for_any_other() {
 }
 
 #[test]
-fn every_verb_knows_them() {
+fn every_subcommand_supports_overrides() {
     let home = tempfile::tempdir().unwrap();
     let (old, new) = (home.path().join("old"), home.path().join("new"));
     for folder in [&old, &new] {
@@ -291,16 +291,16 @@ fn every_verb_knows_them() {
     cairn().ok(&["breaking", &old, &new]);
 
     let explain = ["eval", "drop", "--explain", "--rules", &old, "--context", r#"{"level":50}"#];
-    let nowhere = cairn().run(&explain).ok().text();
+    let unscoped = cairn().run(&explain).ok().text();
     let in_zone = cairn().run(&[&explain[..], &["--zone", "eu-west"]].concat()).ok().text();
-    assert!(nowhere.contains("1.25") && !in_zone.contains("1.25"), "{nowhere}\n{in_zone}");
+    assert!(unscoped.contains("1.25") && !in_zone.contains("1.25"), "{unscoped}\n{in_zone}");
 
     let sim =
         ["sim", "chest", "--rules", &old, "--runs", "1000", "--trigger", "kill", "-o", "json"];
-    let observed = |more: &[&str]| {
+    let observed = |extra: &[&str]| {
         let context = ["--context", r#"{"level":50}"#];
-        let answer = cairn().run(&[&sim[..], &context[..], more].concat()).ok().json();
-        let entries = answer["entries"].as_array().unwrap().clone();
+        let response = cairn().run(&[&sim[..], &context[..], extra].concat()).ok().json();
+        let entries = response["entries"].as_array().unwrap().clone();
         entries.iter().any(|entry| entry["entry"] == "crown" && entry["observed"] != 0.0)
     };
     assert!(observed(&["--zone", "eu-west"]) && !observed(&["--zone", "us-east"]));
@@ -310,10 +310,10 @@ fn every_verb_knows_them() {
     long.exits(2).prints(&["129 bytes, limit 128"]);
 }
 
-/// Two agents of one fleet in two zones: one edit, live on both, another value on each. A timer's
-/// broadcast is the fleet's: whoever leads, it has the default.
+/// Each agent serves its own zone's value. Timer broadcasts are fleet-wide, so they use the default
+/// regardless of the leader's zone.
 #[test]
-fn a_fleet_of_two_zones_follows_an_edit() {
+fn edit_reaches_agents_in_two_zones() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let rules = home.path().join("rules");
@@ -327,9 +327,9 @@ fn a_fleet_of_two_zones_follows_an_edit() {
     assert_eq!(values(), [(1.5, "zone".to_owned()), (1.25, "default".to_owned())]);
     // A new consumer starts from now, so every event that it sees was fired after this.
     let poll = "GET /v1/events?consumer=bells&topics=bell&wait=30s";
-    let heard = Request::new(&apis[1], poll).json();
-    let bells = heard["events"].as_array().unwrap();
-    assert!(!bells.is_empty(), "{heard}");
+    let page = Request::new(&apis[1], poll).json();
+    let bells = page["events"].as_array().unwrap();
+    assert!(!bells.is_empty(), "{page}");
     for bell in bells {
         let payload = bell["payload"].to_string();
         assert!(payload.contains("1.25") && !payload.contains("1.5"), "{bell}");

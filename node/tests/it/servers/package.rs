@@ -1,5 +1,5 @@
-//! What `cargo xtask package` makes, as people use it: installed in a small Debian that boots, and run
-//! as a container. Only root can start either.
+//! Tests the output of `cargo xtask package`, installed in a booted minimal Debian and run as a container.
+//! Both require root.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,8 +18,8 @@ const MANUAL: &str = concat!(
     include_str!("../../../../docs/troubleshooting.md"),
 );
 
-/// Boots the Debian below `$ROOT` in namespaces and a control group of its own. What is written into it
-/// goes to memory, and all of it ends with the first process.
+/// Boots the Debian at `$ROOT` in private namespaces and a private cgroup. Writes go to a tmpfs, and
+/// everything is discarded when PID 1 exits.
 const MACHINE: &str = r#"
 set -eu
 mount -t tmpfs none "$LAYER"
@@ -59,15 +59,15 @@ Type=oneshot
 TimeoutStartSec=5min
 ExecStart=/bin/sh -eux /packages/steps
 WorkingDirectory=/packages
-StandardOutput=file:/packages/said
-StandardError=file:/packages/said
+StandardOutput=file:/packages/log
+StandardError=file:/packages/log
 UNIT
 pivot_root . mnt
 umount --lazy mnt
 exec env -i container=other PATH=/usr/sbin:/usr/bin /lib/systemd/systemd --unit=steps.service
 "#;
 
-/// A life of the package.
+/// The package's life cycle: install, run, upgrade and remove.
 const STEPS: &str = r#"
 trap 'test $? = 0 || journalctl --no-pager --lines=50 --unit=cairn' EXIT
 fails() { if "$@"; then exit 9; fi; }
@@ -91,7 +91,7 @@ systemctl enable --now cairn
 cairn status
 cairn doctor
 
-# Machine code is made and run inside the sandbox.
+# Machine code is compiled and run inside the sandbox.
 cairn publish rules --version 1.0.0 --keys keys
 cairn rollout 1.0.0 --reason first --keys keys
 until systemctl status cairn | grep 'Serving treasure_hunt/prod 1.0.0'; do
@@ -106,7 +106,7 @@ echo 'log = "debug"' >> /etc/cairn/cairn.toml
 systemctl reload cairn
 journalctl --unit cairn
 
-# The settings of a person outlive an upgrade, and the state a removal.
+# Edited settings survive an upgrade, and the state survives removal.
 before=$(systemctl show --property MainPID cairn)
 mkdir /container
 mount --bind /run/cairn/games /container
@@ -140,7 +140,7 @@ systemctl start cairn
 cairn status
 "#;
 
-/// The image in a network of its own, where nobody else has its ports.
+/// Runs the image in a private network namespace, to avoid port conflicts.
 const CONTAINER: &str = r#"
 set -eux
 ip link set lo up
@@ -164,7 +164,7 @@ fn container() -> String {
     CONTAINER.replace("@VERSION@", env!("CARGO_PKG_VERSION"))
 }
 
-/// What `cargo xtask tools` fetched, or what a variable names.
+/// Returns the tool named by `variable`, or else the one fetched by `cargo xtask tools`.
 fn tool(variable: &str, fetched: &str) -> PathBuf {
     let found = std::env::var_os(variable).map(PathBuf::from);
     let found = found.unwrap_or_else(|| Path::new(WORKSPACE).join("target/tools").join(fetched));
@@ -173,63 +173,63 @@ fn tool(variable: &str, fetched: &str) -> PathBuf {
 }
 
 #[track_caller]
-fn works(command: &mut Command) -> Output {
+fn run_ok(command: &mut Command) -> Output {
     let output = command.output().unwrap();
-    let said = [&output.stdout[..], &output.stderr].concat();
-    assert!(output.status.success(), "{}\n{}", output.status, String::from_utf8_lossy(&said));
+    let log = [&output.stdout[..], &output.stderr].concat();
+    assert!(output.status.success(), "{}\n{}", output.status, String::from_utf8_lossy(&log));
     output
 }
 
-/// Packages of the program under test in a directory that ends with the test.
+/// Packages the binary under test into a temporary directory.
 fn packages(kinds: &[&str]) -> tempfile::TempDir {
-    let made = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
     let mut package = Command::new(cargo);
     package.current_dir(WORKSPACE).args(["xtask", "package"]).args(kinds);
-    works(package.args(["--binary", CAIRN, "--into"]).arg(made.path()));
-    made
+    run_ok(package.args(["--binary", CAIRN, "--into"]).arg(dir.path()));
+    dir
 }
 
 #[test]
 #[ignore = "needs root, unshare and mmdebstrap"]
-fn packages_install_run_and_leave() {
+fn packages_install_run_and_uninstall() {
     let _serial = deadline::lock();
-    let made = packages(&["deb", "tar"]);
-    let made = made.path();
-    std::fs::write(made.join("steps"), STEPS).unwrap();
-    copy(EXAMPLE, made.join("rules"));
+    let dir = packages(&["deb", "tar"]);
+    let dir = dir.path();
+    std::fs::write(dir.join("steps"), STEPS).unwrap();
+    copy(EXAMPLE, dir.join("rules"));
     let layer = tempfile::tempdir().unwrap();
     let booted = Command::new("unshare")
         .args(["--mount", "sh", "-c", MACHINE])
         .env("LAYER", layer.path())
         .env("ROOT", tool("CAIRN_DEBIAN", "debian"))
-        .env("PACKAGES", made)
+        .env("PACKAGES", dir)
         .env("BOOT", BOOT)
         .output()
         .unwrap();
-    let said = std::fs::read_to_string(made.join("said")).unwrap_or_default();
-    assert!(booted.status.success(), "{booted:?}\n{said}");
+    let log = std::fs::read_to_string(dir.join("log")).unwrap_or_default();
+    assert!(booted.status.success(), "{booted:?}\n{log}");
 }
 
 #[test]
 #[ignore = "needs root, podman and ip"]
 fn packages_run_as_a_container() {
     let _serial = deadline::lock();
-    let made = packages(&["image"]);
-    cairn().dir(&made).ok("keys new keys");
-    works(
+    let dir = packages(&["image"]);
+    cairn().dir(&dir).ok("keys new keys");
+    run_ok(
         Command::new("unshare")
-            .current_dir(made.path())
+            .current_dir(dir.path())
             .args(["--net", "sh", "-c", &container()])
             .env("PODMAN", tool("CAIRN_PODMAN", "podman/bin/podman")),
     );
 }
 
 #[test]
-fn the_manual_says_what_was_tried() {
-    let tried = [STEPS, &container()].concat();
+fn documented_commands_are_all_tested() {
+    let tested = [STEPS, &container()].concat();
     let blocks = MANUAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     for line in blocks.flat_map(str::lines) {
-        assert!(tried.lines().any(|tried| tried.trim() == line.trim()), "{line}");
+        assert!(tested.lines().any(|tested| tested.trim() == line.trim()), "{line}");
     }
 }

@@ -1,18 +1,17 @@
-//! The real binary: what `plan` and `sim` say of what is live on an agent, and the endpoint that
-//! hands it out.
+//! Tests of `plan` and `sim` against an agent's live version, and of `GET /v1/bundle`.
 
 use cairn_harness::deadline;
 
 use super::launch::Server;
 use crate::cairn;
-use crate::plan::{EDITS, Two};
+use crate::plan::{EDITS, VersionPair};
 
 #[test]
-fn a_folder_is_compared_with_what_is_live() {
+fn directory_is_compared_with_the_live_version() {
     let _serial = deadline::lock();
-    let two = Two::new(&EDITS);
-    let (old, new) = (two.arg("old"), two.arg("new"));
-    let dev = Server::dev(two.dir.path(), &old, "--nodes 1");
+    let versions = VersionPair::new(&EDITS);
+    let (old, new) = (versions.arg("old"), versions.arg("new"));
+    let dev = Server::dev(versions.dir.path(), &old, "--nodes 1");
     let plan = |rules: &str| dev.cli.run(&["plan", rules, "--at", "2026-12-01T00:00:00Z"]);
     let same = plan(&old).ok();
     assert_eq!(same.stdout.trim_end(), "Plan: no change in meaning");
@@ -23,19 +22,19 @@ fn a_folder_is_compared_with_what_is_live() {
     }
     assert!(other.stderr.contains("(live)"));
 
-    // `sim` rolls on what is live as on its sources.
+    // `sim` gives the same results for the live version and its sources.
     let rolled = |more: &[&str]| dev.cli.args("sim crypt_rare --runs 10000").json(more);
     let mut sources = rolled(&["--rules", &old]);
-    // All but the words, which a bundle does not hold.
+    // The exception is the condition's source text, which bundles omit.
     let when = sources["left_out"][0].as_object_mut().unwrap().remove("when");
     assert_eq!(when, Some("trigger.level >= 40".into()));
     assert_eq!(rolled(&[]), sources);
 
-    // The endpoint: whole, with its length and a tag that names its content.
+    // The endpoint returns the complete bundle, with its length and a content-based ETag.
     let bundle = dev.request("GET /v1/bundle").returns(200);
     assert_eq!(bundle.header("content-length").unwrap(), bundle.body.len().to_string());
-    std::fs::write(two.path("live.bundle"), &bundle.body).unwrap();
-    assert_eq!(cairn().ok(&["plan", &old, &two.arg("live.bundle")]).lines().count(), 1);
+    std::fs::write(versions.path("live.bundle"), &bundle.body).unwrap();
+    assert_eq!(cairn().ok(&["plan", &old, &versions.arg("live.bundle")]).lines().count(), 1);
     let tag = bundle.header("etag").unwrap();
     assert!(
         dev.request("GET /v1/bundle").header("if-none-match", tag).returns(304).body.is_empty()

@@ -85,7 +85,7 @@ fn sdk_reads_live_records_and_images() {
 
 #[test]
 #[ignore = "needs tar"]
-fn token_verifies_and_is_still_written() {
+fn golden_token_verifies_and_is_reproduced() {
     let home = unpack();
     let golden = fs::read_to_string(home.path().join("token.jwt")).unwrap();
     let verifier = Verifier::new(directory::open_with(&home.path().join("keys"), None).unwrap());
@@ -117,7 +117,7 @@ fn killed_controller_recovers_peers_dead_letters_and_cursors() {
     let first = |path: &str| Request::new(&api, &format!("GET {path}")).json()["events"][0].take();
     assert_eq!(first("/v1/events/aside")["payload"], "dead-letter");
     let text = read("cursor").trim().to_owned();
-    // Release 0.6 reads the marker of a kept predecessor, and writes it as an extension field.
+    // Release 0.6 reads the marker of a retained previous incarnation and rewrites it as an extension field.
     let decoded = cursor::decode(&text).unwrap();
     let rewritten = cursor::encode(&decoded);
     assert_eq!(cursor::decode(&rewritten).unwrap(), decoded);

@@ -1,4 +1,4 @@
-//! The API as other machines use it: over TLS, with a token, each role as far as it goes.
+//! Tests of remote API access: TLS, bearer tokens and role-based authorization.
 #![allow(clippy::disallowed_methods, reason = "shell code runs on the real clock")]
 
 use std::fs;
@@ -28,20 +28,20 @@ fn write(path: &Path, text: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
 }
 
-/// Keys of a new cluster with this secret.
+/// Creates the keys of a new cluster with the given secret.
 fn keys(dir: &Path, secret: &str) {
     trust::create(dir).unwrap();
     let text = format!("cairn cluster secret v1\n{}\n", secret.repeat(32));
     write(&dir.join("cluster.key"), &text);
 }
 
-fn token(dir: &Path, role: TokenRole, made: SystemTime) -> String {
+fn token(dir: &Path, role: TokenRole, issued: SystemTime) -> String {
     let cluster = trust::open_with(dir, None).unwrap().cluster();
-    token::issue(&trust::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, made)
+    token::issue(&trust::secret(dir, Role::Operator).unwrap(), &cluster, role, HOUR, issued)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_role_reaches_its_routes_and_no_other() {
+async fn each_role_is_authorized_only_for_its_routes() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("keys");
@@ -63,10 +63,10 @@ async fn each_role_reaches_its_routes_and_no_other() {
     let api =
         ApiConfig { listen: "127.0.0.1:0".parse().unwrap(), https, socket: None, metrics: None };
     let node = Node::start(config, api).await.unwrap();
-    let api = node.place().api;
+    let api = node.info().api;
     let host = api.strip_prefix("https://").unwrap();
 
-    let ask = async |method: &str, path: &str, token: Option<&String>| {
+    let send = async |method: &str, path: &str, token: Option<&String>| {
         let stream = TcpStream::connect(host).await.unwrap();
         let stream = client.connect("127.0.0.1", stream).await.unwrap();
         let mut request = Request::new("https://game.example", &format!("{method} {path}"));
@@ -78,7 +78,7 @@ async fn each_role_reaches_its_routes_and_no_other() {
     let now = SystemTime::now();
     let [reader, publisher] =
         [TokenRole::Reader, TokenRole::Publisher].map(|role| token(&dir, role, now));
-    for (method, path, least) in [
+    for (method, path, min_role) in [
         ("GET", "/livez", "anybody"),
         ("HEAD", "/livez", "anybody"),
         ("GET", "/readyz", "anybody"),
@@ -123,15 +123,20 @@ async fn each_role_reaches_its_routes_and_no_other() {
         ("DELETE", "/v1/params", "nobody"),
     ] {
         let ranks = ["anybody", "reader", "publisher", "nobody"];
-        let least = ranks.iter().position(|rank| *rank == least).unwrap();
+        let min_role = ranks.iter().position(|rank| *rank == min_role).unwrap();
         for (rank, token) in [None, Some(&reader), Some(&publisher)].into_iter().enumerate() {
-            let answer = ask(method, path, token).await;
-            let refused = answer.status == if rank == 0 { 401 } else { 403 };
-            assert_eq!(refused, rank < least, "{method} {path} as {}: {answer:?}", ranks[rank]);
+            let response = send(method, path, token).await;
+            let refused = response.status == if rank == 0 { 401 } else { 403 };
+            assert_eq!(
+                refused,
+                rank < min_role,
+                "{method} {path} as {}: {response:?}",
+                ranks[rank]
+            );
         }
     }
-    let figures = ask("GET", "/metrics", Some(&reader)).await.text();
-    assert!(figures.contains("cairn_api_refused_total{reason=\"token-missing\"} 39"), "{figures}");
+    let metrics = send("GET", "/metrics", Some(&reader)).await.text();
+    assert!(metrics.contains("cairn_api_refused_total{reason=\"token-missing\"} 39"), "{metrics}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];
@@ -147,15 +152,15 @@ async fn each_role_reaches_its_routes_and_no_other() {
     node.stop().await;
 }
 
-/// Writes a certificate that signed itself.
+/// Writes a self-signed certificate and its key.
 fn certify(dir: &Path) {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    write(&dir.join("api.crt"), &made.cert.pem());
-    write(&dir.join("api.key"), &made.signing_key.serialize_pem());
+    let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    write(&dir.join("api.crt"), &pair.cert.pem());
+    write(&dir.join("api.key"), &pair.signing_key.serialize_pem());
 }
 
 #[test]
-fn a_release_over_https_with_a_certificate_of_its_own() {
+fn release_over_https_with_a_custom_certificate() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
@@ -172,20 +177,20 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
     cairn().fails(2, &["token", "--keys", &own, "--ttl", "25h"], &["24h"]);
     let reader = cairn().run(&["token", "--keys", &own]).ok().text();
     let reader = reader.trim();
-    let long_ago = token(Path::new(&own), TokenRole::Reader, SystemTime::now() - 2 * HOUR);
+    let expired = token(Path::new(&own), TokenRole::Reader, SystemTime::now() - 2 * HOUR);
     let foreign = token(Path::new(&other), TokenRole::Reader, SystemTime::now());
 
     fs::copy(path("api.crt"), path("ca.crt")).unwrap();
     let ca = path("ca.crt");
-    let run = |verb: &[&str], token: &str| {
+    let run = |command: &[&str], token: &str| {
         let node = ["--addr", api, "--ca", &ca, "--token", token];
-        cairn().run(&[verb, &node].concat())
+        cairn().run(&[command, &node].concat())
     };
-    let refused = |verb: &[&str], token: &str, reason: &str| {
-        run(verb, token).exits(2).prints(&[reason, "cairn token"]);
+    let refused = |command: &[&str], token: &str, reason: &str| {
+        run(command, token).exits(2).prints(&[reason, "cairn token"]);
     };
     refused(&["status"], "nonsense", "not a token created by `cairn token`");
-    refused(&["status"], &long_ago, "it expired");
+    refused(&["status"], &expired, "it expired");
     refused(&["status"], &foreign, "it is for cluster");
     cairn()
         .run(&["status", "--addr", api, "--ca", &ca])
@@ -201,13 +206,13 @@ fn a_release_over_https_with_a_certificate_of_its_own() {
     refused(&publish, reader, "requires the publisher role, but the token has the reader role");
     let publisher = token(Path::new(&own), TokenRole::Publisher, SystemTime::now());
     run(&publish, &publisher).ok();
-    // What is live changes by the operator's own signature, whatever the token.
+    // A rollout is authorized by the operator's signature, regardless of the token's role.
     let rollout = ["rollout", "1.0.0", "--reason", "first", "--keys"];
     let output = run(&[&rollout[..], &[&other]].concat(), &publisher);
     assert!(output.code().unwrap() != 0 && output.text().contains("key"), "{output}");
     run(&[&rollout[..], &[&own]].concat(), reader).ok();
 
-    // A renewed certificate is shown at once.
+    // A renewed certificate is served immediately.
     certify(home);
     run(&["status"], reader).exits(6).prints(&["TLS handshake with"]);
     fs::copy(path("api.crt"), &ca).unwrap();

@@ -1,4 +1,4 @@
-//! A real agent under a supervisor: its messages on the notification socket.
+//! Tests of an agent's `sd_notify` messages.
 
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -29,7 +29,7 @@ struct Agent {
 }
 
 impl Agent {
-    /// One that has its settings from a file alone.
+    /// Starts an agent configured only by a settings file.
     fn start(home: &Path, socket: UnixDatagram, address: &str) -> Agent {
         cairn().dir(home).ok("keys new keys");
         write_settings(home, "log = \"error\"");
@@ -44,29 +44,29 @@ impl Agent {
         Agent { process, socket }
     }
 
-    /// Messages up to the first that holds `wanted`.
-    fn until(&self, wanted: &str) -> Vec<String> {
-        let mut heard = Vec::new();
+    /// Returns the messages up to the first that contains `needle`.
+    fn until(&self, needle: &str) -> Vec<String> {
+        let mut received = Vec::new();
         let mut buffer = [0; 4_096];
         loop {
             // Watchdog messages keep the read timeout from ever expiring.
             assert!(
-                heard.len() < MESSAGES_COUNT_MAX,
-                "no {wanted:?} in {MESSAGES_COUNT_MAX} messages; under nohup the agent ignores SIGHUP"
+                received.len() < MESSAGES_COUNT_MAX,
+                "no {needle:?} in {MESSAGES_COUNT_MAX} messages; under nohup the agent ignores SIGHUP"
             );
             let length = self.socket.recv(&mut buffer).unwrap_or_else(|error| {
-                panic!("{wanted:?} was not said: {error}; heard {heard:?}");
+                panic!("{needle:?} was not sent: {error}; received {received:?}");
             });
-            heard.push(String::from_utf8(buffer[..length].to_vec()).unwrap());
-            if heard.last().is_some_and(|message| message.contains(wanted)) {
-                return heard;
+            received.push(String::from_utf8(buffer[..length].to_vec()).unwrap());
+            if received.last().is_some_and(|message| message.contains(needle)) {
+                return received;
             }
         }
     }
 }
 
 #[test]
-fn a_supervisor_hears_what_the_agent_does() {
+fn agent_notifies_the_supervisor_throughout_its_life_cycle() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
@@ -81,13 +81,13 @@ fn a_supervisor_hears_what_the_agent_does() {
     let ready = std::fs::read(home.join("ready.json")).unwrap();
     let ready: serde_json::Value = serde_json::from_slice(&ready).unwrap();
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
-    assert_eq!(ready["name"], host.trim(), "without a name of its own it has the host's");
+    assert_eq!(ready["name"], host.trim(), "the name defaults to the host name");
     let operator = cairn().agent(ready["api"].as_str().unwrap()).keys(home.join("keys"));
     operator.ok(&["publish", HUNT, "--version", "1.0.0"]);
     operator.ok("rollout 1.0.0 --reason first");
     agent.until("STATUS=Serving hunt/prod 1.0.0");
 
-    // A reload takes over the filter of the log and names what waits for the next start.
+    // A reload applies the log filter and warns about settings that need a restart.
     write_settings(home, "log = \"warn\"\nzone = \"eu\"");
     agent.process.signal(Signal::HUP);
     agent.until("RELOADING=1");
@@ -95,7 +95,7 @@ fn a_supervisor_hears_what_the_agent_does() {
     let log = || std::fs::read_to_string(home.join("log")).unwrap();
     assert!(log().contains("the setting `zone` takes effect after a restart"), "{}", log());
 
-    // A mistake changes nothing, and is said.
+    // An invalid setting is reported and changes nothing.
     write_settings(home, "zonne = \"eu\"");
     agent.process.signal(Signal::HUP);
     agent.until("RELOADING=1");
@@ -109,7 +109,7 @@ fn a_supervisor_hears_what_the_agent_does() {
 }
 
 #[test]
-fn a_socket_may_be_a_name_without_a_file() {
+fn notify_socket_may_be_abstract() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let name = home.path().display().to_string();

@@ -1,4 +1,4 @@
-//! Evaluations in bytes: what `docs/socket.md` lays out, spoken by hand.
+//! Tests the binary evaluation protocol of `docs/socket.md` with a handwritten client.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -12,29 +12,29 @@ use super::launch::Server;
 const EVALUATE: u32 = 1;
 const ROLL: u32 = 2;
 const VERSION: u32 = 16;
-const ANSWERS: u32 = 17;
+const RESULTS: u32 = 17;
 const ROLLED: u32 = 18;
 const REFUSED: u32 = 19;
 
-/// A connection that speaks in frames.
+/// A framed connection.
 pub(super) struct Frames<S>(S);
 
 impl<S: Read + Write> Frames<S> {
-    /// Opens one. The first frame tells the version.
+    /// Upgrades the connection and returns it with the initial version frame.
     pub(super) fn open(mut stream: S, query: &str) -> (Frames<S>, Value) {
         let head = format!(
             "GET /v1/socket{query} HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n\
              upgrade: cairn/1\r\n\r\n"
         );
         stream.write_all(head.as_bytes()).unwrap();
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\r\n\r\n") {
+        let mut response = Vec::new();
+        while !response.ends_with(b"\r\n\r\n") {
             let mut byte = [0];
             stream.read_exact(&mut byte).unwrap();
-            answer.extend(byte);
+            response.extend(byte);
         }
-        let answer = String::from_utf8(answer).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 101"), "{answer}");
+        let response = String::from_utf8(response).unwrap();
+        assert!(response.starts_with("HTTP/1.1 101"), "{response}");
         let mut frames = Frames(stream);
         let (kind, version) = frames.next();
         assert_eq!(kind, VERSION);
@@ -55,11 +55,11 @@ impl<S: Read + Write> Frames<S> {
         (kind, body)
     }
 
-    /// What fires, and what is off, by their places.
+    /// Returns the fired and the disabled rules, as fragment and rule indexes.
     pub(super) fn evaluate(&mut self, context: &[u8]) -> [Vec<(u16, u16)>; 2] {
         self.send(EVALUATE, &item(0, context));
         let (kind, body) = self.next();
-        assert_eq!(kind, ANSWERS);
+        assert_eq!(kind, RESULTS);
         let mut body = Body(&body[8..]);
         assert_eq!(body.u16(), 0, "refused");
         [(); 2].map(|()| body.rules())
@@ -111,10 +111,10 @@ impl Body<'_> {
     }
 }
 
-/// One context as a frame has it, without misses.
-fn item(about: u16, context: &[u8]) -> Vec<u8> {
+/// Encodes a context as a batch item without pity counters.
+fn item(kind: u16, context: &[u8]) -> Vec<u8> {
     let length = u32::try_from(context.len()).unwrap();
-    [&about.to_le_bytes()[..], &[0, 0], &length.to_le_bytes(), context].concat()
+    [&kind.to_le_bytes()[..], &[0, 0], &length.to_le_bytes(), context].concat()
 }
 
 fn level(level: i64, seed: u64) -> Vec<u8> {
@@ -161,7 +161,7 @@ rule "drop" {{
 }
 
 #[test]
-fn a_connection_answers_batches_and_tells_what_is_live() {
+fn socket_evaluates_batches_and_pushes_new_versions() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("rules/hunt.rules.hcl");
@@ -175,49 +175,49 @@ fn a_connection_answers_batches_and_tells_what_is_live() {
     assert_eq!(version["fragments"][0]["rules"][0]["name"], "drop");
     assert_eq!(version["triggers"][0]["fields"][0]["max"], "100");
 
-    // A bad one among others has its reason, and they their answers.
+    // An invalid item gets an error without affecting the rest of the batch.
     let batch = [level(50, 7), level(0, 7), level(1, 7)].map(|context| item(0, &context)).concat();
     frames.send(EVALUATE, &batch);
     let (kind, body) = frames.next();
-    assert_eq!(kind, ANSWERS);
+    assert_eq!(kind, RESULTS);
     let mut body = Body(&body);
     let _staleness_ms = body.u32();
     let _length = body.u32();
     assert_eq!((body.u16(), body.rules(), body.rules()), (0, vec![(0, 0)], vec![]));
     assert_eq!((body.u32(), body.u16(), body.u16(), body.u16()), (1, 0, 0, 0), "one outcome");
-    assert_eq!((body.u32(), i64::from_le_bytes(body.take())), (1, 149), "its value");
+    assert_eq!((body.u32(), i64::from_le_bytes(body.take())), (1, 149), "payload");
     let (loot, misses) = (body.loot(), body.u32());
     assert_eq!(misses, 0);
-    // The same question as a request.
+    // The same evaluation over HTTP gives the same outcome.
     let request = json!({"requests": [
         {"trigger": "boss_kill", "context": {"level": 50}, "seed": 7, "player": 1, "zone": "north"}
     ]});
-    let answer = dev.request("POST /v1/evaluate").body(request.to_string()).json();
-    let outcome = &answer["results"][0]["outcomes"][0];
-    let shown: Vec<Value> =
+    let response = dev.request("POST /v1/evaluate").body(request.to_string()).json();
+    let outcome = &response["results"][0]["outcomes"][0];
+    let expected: Vec<Value> =
         loot.iter().map(|(count, item)| json!({"item": item, "count": count})).collect();
-    assert_eq!((&outcome["loot"], &outcome["payload"]), (&json!(shown), &json!({"coins": 149})));
+    assert_eq!((&outcome["loot"], &outcome["payload"]), (&json!(expected), &json!({"coins": 149})));
     let length = body.u32() as usize;
     let (refused, rest) = body.0.split_at(length);
     assert_eq!(refused[..2], [1, 0]);
     let problem: Value = serde_json::from_slice(&refused[2..]).unwrap();
     assert_eq!([&problem["code"], &problem["field"]], ["out-of-range", "context.level"]);
     body.0 = rest;
-    assert_eq!((body.u32(), body.u16(), body.rules().len()), (18, 0, 0), "it does not fire");
+    assert_eq!((body.u32(), body.u16(), body.rules().len()), (18, 0, 0), "no rule fires");
 
-    // What cannot be read is refused, and the connection goes on.
+    // Malformed frames are rejected without closing the connection.
     frames.refuses(77, &[], "unknown-kind");
     frames.refuses(EVALUATE, &item(0, &level(1, 1))[..20], "bad-frame");
     frames.refuses(EVALUATE, &item(9, &[]), "bad-frame");
     frames.refuses(EVALUATE, &item(0, &[]).repeat(1_025), "too-many");
     frames.refuses(ROLL, &[&[1, 0, 0, 0, 2, 0][..], b"no", &item(2, &[])].concat(), "unknown-name");
-    // Without a trigger nothing is judged: the crown is left out.
+    // Without a trigger no conditions are evaluated, so the crown is excluded.
     frames.send(ROLL, &[&[3, 0, 0, 0, 5, 0][..], b"chest", &item(2, &level(1, 9)[..64])].concat());
     let (kind, body) = frames.next();
-    let fell = Body(&body[4..]).loot();
-    assert!(kind == ROLLED && fell.len() == 3 && fell.iter().all(|(_, item)| item == "gold"));
+    let drops = Body(&body[4..]).loot();
+    assert!(kind == ROLLED && drops.len() == 3 && drops.iter().all(|(_, item)| item == "gold"));
 
-    // What is asked at once may have more answers than are kept.
+    // Pipelined requests may produce more responses than the agent buffers.
     let thousand = [&[0xe8, 3, 0, 0, 5, 0][..], b"chest", &item(2, &level(1, 9)[..64])].concat();
     frames.0.write_all(&frame(ROLL, &thousand).repeat(100)).unwrap();
     for _ in 0..100 {
@@ -225,14 +225,14 @@ fn a_connection_answers_batches_and_tells_what_is_live() {
         assert_eq!((kind, Body(&body[4..]).loot().len()), (ROLLED, 1_000));
     }
 
-    // News come unasked, and before the first answer of theirs.
+    // A new version is pushed before the first response that uses it.
     std::fs::write(&file, rules(7)).unwrap();
     let (kind, version) = frames.next();
     let version: Value = serde_json::from_slice(&version).unwrap();
     assert_eq!((kind, &version["generation"]), (VERSION, &json!(2)), "{version}");
     assert_eq!(frames.evaluate(&level(2, 1)), [vec![(0, 0)], vec![]]);
 
-    // Behind a frame that is too long nothing can be read.
+    // An oversized frame closes the connection.
     frames.0.write_all(&[0xff; 8]).unwrap();
     let (kind, problem) = frames.next();
     assert!(kind == REFUSED && String::from_utf8(problem).unwrap().contains("limit 1048576"));

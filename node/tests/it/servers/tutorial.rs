@@ -23,7 +23,7 @@ fn number(text: &str) -> u32 {
 }
 
 #[test]
-fn the_tutorial_works_word_for_word() {
+fn tutorial_runs_verbatim() {
     let _serial = deadline::lock();
     let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let script: String = blocks.collect();
@@ -35,10 +35,10 @@ fn the_tutorial_works_word_for_word() {
     let shell = shell.dir(&home).env("PATH", path).timeout(5 * TIMEOUT);
     let stdout = shell.ok(&["-c", &format!("{PRELUDE}{script}")]);
 
-    // Each `ask` has its answer in a comment.
-    let asks = script.lines().filter(|line| line.starts_with("ask "));
-    let promised: Vec<u32> = asks.map(|line| number(line.split_once("# ").unwrap().1)).collect();
-    let answered: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(number).collect();
-    assert!(!promised.is_empty(), "the tutorial evaluates no rule");
-    assert_eq!(answered, promised, "{stdout}");
+    // Each call of the tutorial's `ask` function has its expected result in a comment.
+    let calls = script.lines().filter(|line| line.starts_with("ask "));
+    let expected: Vec<u32> = calls.map(|line| number(line.split_once("# ").unwrap().1)).collect();
+    let actual: Vec<u32> = stdout.split(r#"{"monsters":"#).skip(1).map(number).collect();
+    assert!(!expected.is_empty(), "the tutorial evaluates no rule");
+    assert_eq!(actual, expected, "{stdout}");
 }

@@ -28,7 +28,7 @@ impl Dev {
 }
 
 #[test]
-fn a_running_game_follows_dev_over_a_restart_and_a_crash() {
+fn running_game_survives_a_dev_restart_and_crash() {
     let _serial = deadline::lock();
     let mut dev = Dev::start(&["--nodes", "2", "--state", STATE]);
     let exports = dev.process.until(&["ready", "CAIRN_GAMES='/"]);
@@ -70,7 +70,7 @@ fn a_running_game_follows_dev_over_a_restart_and_a_crash() {
 
 #[test]
 #[ignore = "needs tar"]
-fn a_directory_of_release_0_5_opens_whole() {
+fn state_directory_from_0_5_opens_intact() {
     let _serial = deadline::lock();
     let home = tempfile::tempdir().unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/samples/0.5.0/data.tar.gz");
@@ -115,7 +115,7 @@ fn unusable_directories_and_addresses_are_refused() {
     let state = home.join(STATE);
     fs::rename(state.join("keys"), state.join("keys.draft")).unwrap();
     second.fails(2, &["--state", STATE], &["keys is missing"]);
-    // This leaves what a crash during the first start would.
+    // Simulate a crash during the first start.
     for dir in ["node-1", "coordinator"] {
         fs::remove_dir_all(state.join(dir)).unwrap();
     }

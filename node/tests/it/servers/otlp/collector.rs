@@ -37,7 +37,7 @@ impl Span {
 
 pub(super) type Spans = Arc<Mutex<Vec<Span>>>;
 
-/// The fields of a protobuf message: number and bytes of those that have a length.
+/// Returns the number and bytes of each length-delimited field of a protobuf message.
 fn fields(mut bytes: &[u8]) -> Vec<(u64, &[u8])> {
     let mut found = Vec::new();
     while !bytes.is_empty() {
@@ -156,11 +156,11 @@ pub(super) async fn collect_grpc(stream: impl AsyncRead + AsyncWrite + Unpin, se
             assert_eq!(bytes[0], 0);
             seen.lock().unwrap().extend(spans(&bytes[5..]));
             let head = Response::builder().header("content-type", "application/grpc");
-            let mut answer = respond.send_response(head.body(()).unwrap(), false).unwrap();
-            answer.send_data(Bytes::from_static(&[0; 5]), false).unwrap();
+            let mut response = respond.send_response(head.body(()).unwrap(), false).unwrap();
+            response.send_data(Bytes::from_static(&[0; 5]), false).unwrap();
             let mut status = HeaderMap::new();
             status.insert("grpc-status", "0".parse().unwrap());
-            answer.send_trailers(status).unwrap();
+            response.send_trailers(status).unwrap();
         });
     }
 }

@@ -44,8 +44,8 @@ fn start(home: &Path, name: &str, flags: &str, endpoint: &str) -> Server {
 }
 
 #[track_caller]
-fn only(spans: &[Span], is_it: impl Fn(&Span) -> bool) -> &Span {
-    let found: Vec<&Span> = spans.iter().filter(|span| is_it(span)).collect();
+fn only(spans: &[Span], predicate: impl Fn(&Span) -> bool) -> &Span {
+    let found: Vec<&Span> = spans.iter().filter(|span| predicate(span)).collect();
     assert_eq!(found.len(), 1, "{found:#?} in {spans:#?}");
     found[0]
 }

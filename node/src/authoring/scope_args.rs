@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// A zone and a shard.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct PlaceArgs {
+pub struct ScopeArgs {
     /// Zone whose parameter overrides apply [default: the agent's zone]
     #[arg(long, value_name = "NAME", value_parser = zone)]
     zone: Option<String>,
@@ -14,9 +14,9 @@ pub struct PlaceArgs {
     shard: Option<String>,
 }
 
-impl PlaceArgs {
-    /// Adds them to a request of the API.
-    pub fn put(&self, fields: &mut Map<String, Value>) {
+impl ScopeArgs {
+    /// Adds the zone and shard to an API request.
+    pub fn add_to(&self, fields: &mut Map<String, Value>) {
         for (name, value) in [("zone", &self.zone), ("shard", &self.shard)] {
             if let Some(value) = value {
                 fields.insert(name.to_owned(), value.clone().into());
@@ -24,27 +24,31 @@ impl PlaceArgs {
         }
     }
 
-    /// The options by name, and whether each is there.
+    /// Returns each flag's name and whether it is set.
     pub fn options(&self) -> [(&'static str, bool); 2] {
         [("--zone", self.zone.is_some()), ("--shard", self.shard.is_some())]
     }
 
-    /// Where that is, for sources, which are of no agent.
+    /// Returns the scope for local evaluation, where no agent supplies defaults.
     pub fn scope(&self) -> Scope {
         Scope { zone: self.zone.clone(), shard: self.shard.clone() }
     }
 }
 
-/// The name of a zone, from the command line or the environment.
+/// Parses a zone name from the command line or the environment.
 pub fn zone(text: &str) -> Result<String, String> {
     name("zone", text)
 }
 
-/// The name of a shard.
+/// Parses a shard name.
 pub fn shard(text: &str) -> Result<String, String> {
     name("shard", text)
 }
 
-fn name(what: &'static str, text: &str) -> Result<String, String> {
-    scope::check_name(what, text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+fn name(kind: &'static str, text: &str) -> Result<String, String> {
+    scope::check_name(kind, text).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::ScopeArgs as PlaceArgs;

@@ -9,45 +9,45 @@ use cairn_ruleset::reads::Reads;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
 
-use crate::authoring::roll::listed;
+use crate::authoring::roll::join_names;
 
-/// What is explained: its expressions, and what they are evaluated for.
+/// The rule, condition or loot entry to explain, with its expressions for one trigger.
 pub(super) struct Subject<'a> {
     pub(super) on: On,
     pub(super) parts: Vec<(String, &'a Part)>,
-    /// What it does when it holds, and when it does not.
+    /// The phrases for a true and for a false result.
     pub(super) verb: (&'static str, &'static str),
 }
 
 impl Subject<'_> {
-    /// What its expressions with these names read, each part by itself.
-    pub(super) fn reads(&self, of: impl Fn(&str) -> bool) -> Reads {
+    /// Returns the inputs read by every subexpression of the expressions whose name passes `filter`.
+    pub(super) fn reads(&self, filter: impl Fn(&str) -> bool) -> Reads {
         let mut reads = Reads::default();
-        let all = self.parts.iter().filter(|(what, _)| of(what));
-        let mut waiting: Vec<&Part> = all.map(|(_, part)| *part).collect();
-        while let Some(part) = waiting.pop() {
+        let all = self.parts.iter().filter(|(label, _)| filter(label));
+        let mut stack: Vec<&Part> = all.map(|(_, part)| *part).collect();
+        while let Some(part) = stack.pop() {
             reads.add(&part.ir);
-            waiting.extend(&part.parts);
+            stack.extend(&part.parts);
         }
         reads
     }
 }
 
-/// The trigger that something is judged for, among those that it could be judged for.
-pub(super) struct Judged {
+/// The trigger selected for evaluation, and all candidate triggers.
+pub(super) struct TriggerChoice {
     pub(super) trigger: String,
     pub(super) at: usize,
     pub(super) names: Vec<String>,
 }
 
-impl Judged {
+impl TriggerChoice {
     pub(super) fn others(&self) -> impl Iterator<Item = &str> {
         let others = self.names.iter().enumerate().filter(|(at, _)| *at != self.at);
         others.map(|(_, name)| name.as_str())
     }
 
-    /// A mistake in what was given for the trigger, which nobody named.
-    pub(super) fn told(&self, mut failure: Failure) -> Failure {
+    /// Names the selected trigger in an error's hint if there were several candidates.
+    pub(super) fn add_hint(&self, mut failure: Failure) -> Failure {
         if self.names.len() > 1 {
             let hint = failure.hint.take().map_or(String::new(), |hint| format!("{hint}; "));
             failure.hint = Some(format!("{hint}evaluated for {self}"));
@@ -56,23 +56,23 @@ impl Judged {
     }
 }
 
-impl fmt::Display for Judged {
+impl fmt::Display for TriggerChoice {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&self.trigger)?;
         let others: Vec<String> = self.others().map(|name| format!("--trigger {name}")).collect();
         match others.is_empty() {
             true => Ok(()),
-            false => write!(out, "; for another: {}", listed(&others)),
+            false => write!(out, "; for another: {}", join_names(&others)),
         }
     }
 }
 
-/// Whether a name is one of a rule, and neither `condition.NAME` nor `TABLE.ENTRY`.
+/// Returns whether `name` refers to a rule, rather than `condition.NAME` or `TABLE.ENTRY`.
 pub(super) fn is_rule(name: &str) -> bool {
     !name.contains('.')
 }
 
-/// What a trigger supplies.
+/// Returns a trigger's context fields.
 pub(super) fn fields(program: &Program, on: On) -> &[FieldDef] {
     match on {
         On::Trigger(at) => program.triggers.get(usize::from(at)).map_or(&[], |def| &def.fields),
@@ -80,14 +80,14 @@ pub(super) fn fields(program: &Program, on: On) -> &[FieldDef] {
     }
 }
 
-/// All that the name stands for: one for each trigger, at least one.
+/// Resolves `name` to one subject per trigger. The result is never empty.
 pub(super) fn find<'a>(
     program: &Program,
     trace: &'a Trace,
     name: &str,
-    wanted: Option<On>,
+    requested: Option<On>,
 ) -> Result<Vec<Subject<'a>>, Failure> {
-    let fits = |clause: &&Clause| wanted.is_none_or(|on| on == clause.on);
+    let fits = |clause: &&Clause| requested.is_none_or(|on| on == clause.on);
     if let Some(condition) = name.strip_prefix("condition.") {
         let Some((_, span)) = trace.conditions.iter().find(|(known, _)| known == condition) else {
             let known: Vec<&str> = trace.conditions.iter().map(|(name, _)| name.as_str()).collect();
@@ -96,9 +96,9 @@ pub(super) fn find<'a>(
         };
         let clauses = trace.clauses.iter().filter(fits);
         let within = clauses.filter_map(|clause| Some((clause.on, within(&clause.root, *span)?)));
-        let found = each(within, ("holds", "does not hold"));
+        let found = per_trigger(within, ("holds", "does not hold"));
         if found.is_empty() {
-            let at = at(program, wanted);
+            let at = trigger_phrase(program, requested);
             return Err(Failure::usage(format!("no rule {at}uses the condition `{condition}`"))
                 .hint("explain it for a trigger whose rules use it: --trigger NAME"));
         }
@@ -107,12 +107,14 @@ pub(super) fn find<'a>(
     if let Some((table, entry)) = name.split_once('.') {
         let owner = Owner::Entry(table.to_owned(), entry.to_owned());
         let clauses = trace.clauses.iter().filter(fits).filter(|clause| clause.owner == owner);
-        let found =
-            each(clauses.map(|clause| (clause.on, &clause.root)), ("may drop", "cannot drop"));
+        let found = per_trigger(
+            clauses.map(|clause| (clause.on, &clause.root)),
+            ("may drop", "cannot drop"),
+        );
         if found.is_empty() {
             return Err(Failure::usage(format!(
                 "no entry `{entry}` of `{table}` has a `when` that a rule {}reaches",
-                at(program, wanted)
+                trigger_phrase(program, requested)
             ))
             .hint("an entry without `when` is always eligible; is the name TABLE.ENTRY?"));
         }
@@ -121,17 +123,17 @@ pub(super) fn find<'a>(
     let rules = || program.fragments.iter().flat_map(|def| def.rules.iter().map(move |r| (def, r)));
     let Some((fragment, _)) = rules().find(|(_, rule)| rule.name == name) else {
         let known: Vec<&str> = rules().map(|(_, rule)| rule.name.as_str()).collect();
-        let others = others(trace, name);
+        let others = qualified_names(trace, name);
         let hint = match others.is_empty() {
             false => format!("did you mean {}?", others.join(" or ")),
             true => suggest::hint(name, known.iter().copied()),
         };
         return Err(Failure::usage(format!("there is no rule `{name}`")).hint(hint));
     };
-    if wanted.is_some_and(|on| on != fragment.on) {
+    if requested.is_some_and(|on| on != fragment.on) {
         return Err(Failure::usage(format!(
             "the rule `{name}` is on {}",
-            on_text(program, fragment.on)
+            trigger_name(program, fragment.on)
         ))
         .hint("omit --trigger"));
     }
@@ -141,11 +143,11 @@ pub(super) fn find<'a>(
     Ok(vec![Subject { on: fragment.on, parts, verb: ("fires", "does not fire") }])
 }
 
-/// Names of other things than rules that are asked about.
-const OTHERS_SHOWN_MAX: usize = 4;
+/// Maximum number of conditions and entries suggested for an unknown rule.
+const SUGGESTIONS_MAX: usize = 4;
 
-/// The condition and the entries that are called so, as they are to be named.
-fn others(trace: &Trace, name: &str) -> Vec<String> {
+/// Returns the qualified names of the condition and loot entries called `name`.
+fn qualified_names(trace: &Trace, name: &str) -> Vec<String> {
     let known = trace.conditions.iter().any(|(known, _)| known == name);
     let condition = known.then(|| format!("`condition.{name}`"));
     let entries: BTreeSet<String> = (trace.clauses.iter())
@@ -154,11 +156,11 @@ fn others(trace: &Trace, name: &str) -> Vec<String> {
             _ => None,
         })
         .collect();
-    condition.into_iter().chain(entries).take(OTHERS_SHOWN_MAX).collect()
+    condition.into_iter().chain(entries).take(SUGGESTIONS_MAX).collect()
 }
 
-/// The first expression of each trigger.
-fn each<'a>(
+/// Keeps the first expression of each trigger.
+fn per_trigger<'a>(
     all: impl Iterator<Item = (On, &'a Part)>,
     verb: (&'static str, &'static str),
 ) -> Vec<Subject<'a>> {
@@ -171,8 +173,8 @@ fn each<'a>(
     found
 }
 
-fn at(program: &Program, on: Option<On>) -> String {
-    on.map_or_else(String::new, |on| format!("on {} ", on_text(program, on)))
+fn trigger_phrase(program: &Program, on: Option<On>) -> String {
+    on.map_or_else(String::new, |on| format!("on {} ", trigger_name(program, on)))
 }
 
 fn within(part: &Part, span: Span) -> Option<&Part> {
@@ -182,8 +184,8 @@ fn within(part: &Part, span: Span) -> Option<&Part> {
     part.parts.iter().find_map(|inner| within(inner, span))
 }
 
-/// A trigger, or a timer as `timer.NAME`.
-pub(super) fn on_named(program: &Program, name: &str) -> Result<On, Failure> {
+/// Resolves a trigger name, or `timer.NAME`.
+pub(super) fn parse_trigger(program: &Program, name: &str) -> Result<On, Failure> {
     let index = |at: usize| u16::try_from(at).unwrap_or(u16::MAX);
     let found = match name.strip_prefix("timer.") {
         Some(timer) => {
@@ -200,8 +202,8 @@ pub(super) fn on_named(program: &Program, name: &str) -> Result<On, Failure> {
     })
 }
 
-/// As [`on_named`] reads it.
-pub(super) fn on_text(program: &Program, on: On) -> String {
+/// The inverse of [`parse_trigger`].
+pub(super) fn trigger_name(program: &Program, on: On) -> String {
     match on {
         On::Trigger(at) => {
             program.triggers.get(usize::from(at)).map_or("?".into(), |t| t.name.clone())

@@ -59,65 +59,65 @@ rule "luck" {
 }
 "#;
 
-/// What fired, and how many coins each outcome gives.
-type Answer = (Vec<String>, Vec<i64>);
+/// The rules that fired, and the coins of each outcome.
+type Evaluation = (Vec<String>, Vec<i64>);
 
-struct Doors {
+struct Interfaces {
     live: Live,
     version: Arc<Version>,
     evaluator: Evaluator,
 }
 
-impl Doors {
-    fn open() -> Doors {
+impl Interfaces {
+    fn open() -> Interfaces {
         let source = Source { name: "doors.rules.hcl".to_owned(), text: RULES.to_owned() };
-        let judged = cairn::compile::judge_sources(vec![source]);
-        let program = judged.program.unwrap_or_else(|| panic!("{:?}", judged.diagnostics));
+        let compiled = cairn::compile::check_sources(vec![source]);
+        let program = compiled.program.unwrap_or_else(|| panic!("{:?}", compiled.diagnostics));
         let built = cairn::compile::bundle(&program, "1.0.0", "test").unwrap();
         let live = Live::local(&built.manifest, &built.blobs, Digest::of(b"doors"), true).unwrap();
         let image = image::build(&built.manifest, &|digest| built.blobs.get(digest).cloned());
         let version = Arc::new(Version::open(1, image.unwrap()).unwrap());
         let evaluator = Evaluator::interpreted(&version).unwrap();
-        Doors { live, version, evaluator }
+        Interfaces { live, version, evaluator }
     }
 
-    fn by_api(&self, asked: &Asked) -> Answer {
-        let level = cairn::live::InputValue::Number(asked.level.to_string());
+    fn by_api(&self, input: &Input) -> Evaluation {
+        let level = cairn::live::InputValue::Number(input.level.to_string());
         let request = EvalRequest {
             trigger: Some("kill".to_owned()),
             context: [("level".to_owned(), level)].into(),
-            seed: asked.seed,
-            now_ms: Some(asked.now_ms),
-            location: Location { zone: asked.zone.map(str::to_owned), shard: None },
-            active: asked
+            seed: input.seed,
+            now_ms: Some(input.now_ms),
+            location: Location { zone: input.zone.map(str::to_owned), shard: None },
+            active: input
                 .evening
                 .map(|active| ("evening".to_owned(), active))
                 .into_iter()
                 .collect(),
             ..EvalRequest::default()
         };
-        let answer = self.live.evaluate(&[request]).pop().unwrap().unwrap();
-        let coins = answer.outcomes.iter().flat_map(|outcome| &outcome.payload);
+        let response = self.live.evaluate(&[request]).pop().unwrap().unwrap();
+        let coins = response.outcomes.iter().flat_map(|outcome| &outcome.payload);
         let coins = coins.map(|(_, value)| value.to_string().parse().unwrap()).collect();
-        (answer.fired.into_iter().map(str::to_owned).collect(), coins)
+        (response.fired.into_iter().map(str::to_owned).collect(), coins)
     }
 
-    fn by_sdk(&mut self, asked: &Asked, generated: bool) -> Answer {
+    fn by_sdk(&mut self, input: &Input, generated: bool) -> Evaluation {
         let mut context = Context::for_trigger(&self.version, "kill").unwrap();
         if generated {
-            // As the code of an earlier release writes it, which says nothing of timers.
+            // Mimic an earlier release's generated code, which does not set timers.
             let mut bytes = Vec::new();
-            let slots = [asked.level, 0, 0, 0];
-            context::write(&mut bytes, 0, asked.now_ms, asked.seed, 0, &slots);
+            let slots = [input.level, 0, 0, 0];
+            context::write(&mut bytes, 0, input.now_ms, input.seed, 0, &slots);
             context.load(&bytes).unwrap();
         } else {
-            context.set_named("level", asked.level).unwrap();
-            context.seed(asked.seed).now_ms(asked.now_ms).unwrap();
+            context.set_named("level", input.level).unwrap();
+            context.seed(input.seed).now_ms(input.now_ms).unwrap();
         }
-        if let Some(active) = asked.evening {
+        if let Some(active) = input.evening {
             context.active_named("evening", active).unwrap();
         }
-        self.evaluator.relocate(&Scope::new(asked.zone, None).unwrap());
+        self.evaluator.relocate(&Scope::new(input.zone, None).unwrap());
         let mut outcome = Outcome::new();
         self.evaluator.eval(&context, &mut outcome).unwrap();
         let fired = outcome.fired(&self.version).map(str::to_owned).collect();
@@ -127,7 +127,7 @@ impl Doors {
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct Input {
     level: i64,
     seed: u64,
     now_ms: i64,
@@ -135,49 +135,56 @@ struct Asked {
     evening: Option<bool>,
 }
 
-/// Any second from the end of 2026 to that of 2027: clocks and exceptions of both hemispheres change.
-fn asked() -> impl Strategy<Value = Asked> {
+/// Generates inputs from late 2026 to late 2027, which covers clock changes and the end of a timer's
+/// schedule.
+fn inputs() -> impl Strategy<Value = Input> {
     let zones = prop_oneof![Just(None), Just(Some("eu")), Just(Some("us"))];
-    let said = prop_oneof![3 => Just(None), 1 => any::<bool>().prop_map(Some)];
+    let forced = prop_oneof![3 => Just(None), 1 => any::<bool>().prop_map(Some)];
     let when = 1_796_000_000_i64..1_830_000_000;
-    (1_i64..10, any::<u64>(), when, zones, said).prop_map(|(level, seed, second, zone, evening)| {
-        Asked { level, seed, now_ms: second * 1_000, zone, evening }
-    })
+    (1_i64..10, any::<u64>(), when, zones, forced).prop_map(
+        |(level, seed, second, zone, evening)| Input {
+            level,
+            seed,
+            now_ms: second * 1_000,
+            zone,
+            evening,
+        },
+    )
 }
 
 #[test]
-fn every_door_gives_the_same_answer() {
-    let mut doors = Doors::open();
+fn api_sdk_and_generated_code_agree() {
+    let mut fixture = Interfaces::open();
     let mut runner = proptest::test_runner::TestRunner::new(ProptestConfig {
         cases: 2_000,
         failure_persistence: None,
         ..ProptestConfig::default()
     });
-    let doors = std::cell::RefCell::new(&mut doors);
-    let ran = runner.run(&asked(), |asked| {
-        let mut doors = doors.borrow_mut();
-        let by_api = doors.by_api(&asked);
-        prop_assert_eq!(&doors.by_sdk(&asked, false), &by_api);
-        prop_assert_eq!(&doors.by_sdk(&asked, true), &by_api);
-        // And the answer is that of the schedules.
+    let fixture = std::cell::RefCell::new(&mut fixture);
+    let result = runner.run(&inputs(), |input| {
+        let mut fixture = fixture.borrow_mut();
+        let by_api = fixture.by_api(&input);
+        prop_assert_eq!(&fixture.by_sdk(&input, false), &by_api);
+        prop_assert_eq!(&fixture.by_sdk(&input, true), &by_api);
+        // The result also matches the timer schedules.
         let active = |name: &str| {
-            let timer = doors.version.image().timers().find(|timer| timer.name == name).unwrap();
-            active_at("doors", &timer, asked.now_ms)
+            let timer = fixture.version.image().timers().find(|timer| timer.name == name).unwrap();
+            active_at("doors", &timer, input.now_ms)
         };
-        let evening = asked.evening.unwrap_or_else(|| active("evening")) && asked.level >= 5;
+        let evening = input.evening.unwrap_or_else(|| active("evening")) && input.level >= 5;
         let fired = |rule: &str| by_api.0.iter().any(|fired| fired == rule);
         prop_assert_eq!(fired("evening_coins"), evening);
         prop_assert_eq!(fired("fast_coins"), active("fast") && !active("often"));
         Ok(())
     });
-    ran.unwrap();
-    let doors = doors.into_inner();
-    let param = doors.version.image().param(0).unwrap();
+    result.unwrap();
+    let fixture = fixture.into_inner();
+    let param = fixture.version.image().param(0).unwrap();
     assert_eq!((param.name, param.slot.ty), ("coins", Type::Int));
-    assert!(matches!(doors.version.timer("evening"), Ok(On::Timer(0))));
-    // What is switched off is so at each of them.
-    let off = doors.version.fragments()[0].rules[0].name.clone();
-    doors.evaluator.set_kills(&Kills::new([off.clone()]));
-    let asked = Asked { level: 9, seed: 1, now_ms: 0, zone: None, evening: Some(true) };
-    assert!(!doors.by_sdk(&asked, false).0.contains(&off));
+    assert!(matches!(fixture.version.timer("evening"), Ok(On::Timer(0))));
+    // A rule disabled by a kill switch does not fire.
+    let disabled = fixture.version.fragments()[0].rules[0].name.clone();
+    fixture.evaluator.set_kills(&Kills::new([disabled.clone()]));
+    let input = Input { level: 9, seed: 1, now_ms: 0, zone: None, evening: Some(true) };
+    assert!(!fixture.by_sdk(&input, false).0.contains(&disabled));
 }

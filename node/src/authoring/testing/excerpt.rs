@@ -2,12 +2,12 @@
 
 use cairn_ruleset::lang::{Source, Span};
 
-/// Characters that are shown; an ellipsis stands for the rest.
+/// Maximum length of an excerpt. Longer text ends with an ellipsis.
 const TEXT_CHARS_MAX: usize = 90;
 
-/// The words of a span.
+/// Returns a span's source text with whitespace collapsed.
 #[must_use]
-pub fn words(sources: &[Source], span: Span) -> String {
+pub fn excerpt(sources: &[Source], span: Span) -> String {
     let source = sources.get(span.file as usize).map_or("", |source| &source.text);
     let text = source.get(span.start as usize..span.end as usize).unwrap_or("");
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -1,5 +1,4 @@
-//! The inputs of `eval` and `roll` (times, timers, misses, numbers) and their error messages, on the real
-//! binary.
+//! Tests of the inputs of `eval` and `roll` (times, timers, pity counters, numbers) and their error messages.
 
 use cairn_harness::Output;
 use cairn_harness::files::folder;
@@ -66,13 +65,13 @@ impl Folder {
     }
 
     #[track_caller]
-    fn says(&self, arguments: &[&str]) -> (String, String) {
+    fn ok(&self, arguments: &[&str]) -> (String, String) {
         let output = self.run(arguments).ok();
         (output.stdout, output.stderr)
     }
 
     #[track_caller]
-    fn refuses(&self, arguments: &[&str], parts: &[&str]) {
+    fn rejects(&self, arguments: &[&str], parts: &[&str]) {
         let text = self.run(arguments).exits(2).stderr;
         assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} in {text}");
     }
@@ -80,58 +79,59 @@ impl Folder {
 
 const CONTEXT: &str = r#"{"level":1,"joined":"2025-01-01T00:00:00Z","kind":"small"}"#;
 
-/// `roll gift` under the trigger, with more.
-fn gift<'a>(more: &[&'a str]) -> Vec<&'a str> {
-    [&["roll", "gift", "--trigger", "open", "--context", CONTEXT], more].concat()
+/// Returns the arguments of `roll gift` with a trigger and context, followed by `extra`.
+fn gift<'a>(extra: &[&'a str]) -> Vec<&'a str> {
+    [&["roll", "gift", "--trigger", "open", "--context", CONTEXT], extra].concat()
 }
 
 #[test]
-fn a_roll_is_judged_at_a_time_with_timers_counters_and_a_player() {
+fn roll_evaluates_conditions_with_time_timers_counters_and_player() {
     let folder = Folder::new();
     let inside = ["--at", "2026-12-20T18:30:00Z"];
-    let (text, note) = folder.says(&gift(&inside));
+    let (text, note) = folder.ok(&gift(&inside));
     assert!(text.contains("wolf") && note.is_empty(), "{text}{note}");
-    // Each part of the condition can be given, and what fails is told with its time.
-    // The condition holds for half of the players.
+    // Each input of the condition has a flag, and an excluded entry is reported with the evaluation time. The
+    // condition holds for half of the players.
     let coin = |player: &String| {
-        let more = ["--active", "snow=true", "--player", player];
-        folder.says(&gift(&more)).0.contains("coin")
+        let extra = ["--active", "snow=true", "--player", player];
+        folder.ok(&gift(&extra)).0.contains("coin")
     };
     let player = (1..50_u64).map(|player| player.to_string()).find(coin).unwrap();
-    for (more, told) in [
+    for (extra, expected) in [
         (&["--at", "2026-12-20"][..], "at 2026-12-20T00:00:00.000Z"),
         (&["--at", "2026-12-20T18:30:00Z", "--counter", "opened=5"], "at 2026-12-20T18:30:00.000Z"),
         (&["--active", "snow=false"], "at now"),
         (&["--active", "snow=true", "--player", &player], "at now"),
     ] {
-        let (text, note) = folder.says(&gift(more));
-        assert!(text.contains("coin"), "{more:?}: {text}");
+        let (text, note) = folder.ok(&gift(extra));
+        assert!(text.contains("coin"), "{extra:?}: {text}");
         assert!(note.contains("left out: wolf: the condition does not hold"), "{note}");
-        assert!(note.contains(told), "{told} in {note}");
+        assert!(note.contains(expected), "{expected} in {note}");
     }
-    let (text, _) = folder.says(&gift(&["--active", "snow=true"]));
+    let (text, _) = folder.ok(&gift(&["--active", "snow=true"]));
     assert!(text.contains("wolf"), "{text}");
-    // Without a trigger the entry cannot fall: that is said, and what would be ignored is refused.
-    let (_, note) = folder.says(&["roll", "gift", "--count", "40"]);
+    // Without a trigger the entry cannot drop. That is reported, and flags that would have no effect are
+    // rejected.
+    let (_, note) = folder.ok(&["roll", "gift", "--count", "40"]);
     assert!(note.contains("left out: wolf") && note.contains("--trigger"), "{note}");
-    folder.refuses(
+    folder.rejects(
         &["roll", "gift", "--at", "2026-12-20", "--active", "snow=true"],
         &["--at, --active need --trigger", "hint:"],
     );
-    let (json, _) = folder.says(&["roll", "gift", "-o", "json"]);
+    let (json, _) = folder.ok(&["roll", "gift", "-o", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     let left_out = serde_json::json!([{"table": "gift", "entry": "wolf", "judged": false}]);
     assert_eq!(json["left_out"], left_out);
-    let (_, note) = folder.says(&["roll", "chest"]);
+    let (_, note) = folder.ok(&["roll", "chest"]);
     assert_eq!(note, "", "nothing is left out");
 }
 
 #[test]
-fn misses_stand_in_the_table_as_they_do_in_json() {
+fn table_output_shows_pity_counters() {
     let folder = Folder::new();
     let eval = |misses: &str| {
         let pity = format!("{{\"chest\":{{\"crown\":{misses}}}}}");
-        folder.says(&["eval", "chest", "--context", CONTEXT, "--pity", &pity]).0
+        folder.ok(&["eval", "chest", "--context", CONTEXT, "--pity", &pity]).0
     };
     let text = eval("50");
     assert!(text.contains("crown ×1"), "{text}");
@@ -145,7 +145,7 @@ fn misses_stand_in_the_table_as_they_do_in_json() {
 }
 
 #[test]
-fn a_number_in_quotes_is_no_instant_and_a_date_is_a_time() {
+fn instant_rejects_quoted_numbers_and_at_accepts_a_date() {
     let folder = Folder::new();
     let eval = |joined: &str| {
         let context = format!("{{\"level\":1,\"kind\":\"small\",\"joined\":{joined}}}");
@@ -163,46 +163,46 @@ fn a_number_in_quotes_is_no_instant_and_a_date_is_a_time() {
         let text = eval(joined).exits(code).stderr;
         assert!(code == 0 || text.contains("2026-11-20T20:00:00Z"), "{joined}: {text}");
     }
-    folder.refuses(
+    folder.rejects(
         &["eval", "gift", "--context", CONTEXT, "--at", "2026-13-01"],
         &["`2026-13-01` is neither a date"],
     );
 }
 
 #[test]
-fn what_clients_and_windows_write_is_read() {
+fn context_accepts_number_variants_bom_and_utf16() {
     let folder = Folder::new();
     let eval = |context: &str| {
-        let more = ["-o", "json", "--at", "2026-12-20"];
-        folder.says(&[&["eval", "gift", "--context", context][..], &more].concat()).0
+        let extra = ["-o", "json", "--at", "2026-12-20"];
+        folder.ok(&[&["eval", "gift", "--context", context][..], &extra].concat()).0
     };
     let plain = eval(CONTEXT);
     for level in ["1.0", "1e0", "\"1\""] {
         assert_eq!(eval(&CONTEXT.replace("\"level\":1", &format!("\"level\":{level}"))), plain);
     }
     let file = folder.0.path().join("context.json");
-    let wide = |unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
+    let utf16 = |unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
         format!("\u{feff}{CONTEXT}\r\n").encode_utf16().flat_map(unit).collect()
     };
-    let marked = format!("\u{feff}{CONTEXT}\r\n").into_bytes();
-    for bytes in [marked, wide(u16::to_le_bytes), wide(u16::to_be_bytes)] {
+    let with_bom = format!("\u{feff}{CONTEXT}\r\n").into_bytes();
+    for bytes in [with_bom, utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
         std::fs::write(&file, &bytes).unwrap();
         assert_eq!(eval(file.to_str().unwrap()), plain);
     }
     std::fs::write(&file, b"{\"level\": \xe9}").unwrap();
     let context = ["eval", "gift", "--context", file.to_str().unwrap()];
-    folder.refuses(&context, &["neither UTF-8 nor UTF-16"]);
+    folder.rejects(&context, &["neither UTF-8 nor UTF-16"]);
     let half = CONTEXT.replace("\"level\":1", "\"level\":1.5");
-    folder.refuses(&["eval", "gift", "--context", &half], &["`1.5` is not a whole number"]);
+    folder.rejects(&["eval", "gift", "--context", &half], &["`1.5` is not a whole number"]);
     let null = CONTEXT.replace("\"level\":1", "\"level\":null");
-    folder.refuses(&["eval", "gift", "--context", &null], &["null is not a valid value"]);
+    folder.rejects(&["eval", "gift", "--context", &null], &["null is not a valid value"]);
 }
 
 #[test]
-fn mistakes_in_what_is_given_are_told_all_at_once_with_what_fits() {
+fn input_errors_are_reported_together_with_suggestions() {
     let folder = Folder::new();
     let context = r#"{"level":"x","kind":"smal","lvl":1}"#;
-    folder.refuses(
+    folder.rejects(
         &["eval", "gift", "--context", context],
         &[
             "`level` must be a whole number, not a string",
@@ -212,26 +212,26 @@ fn mistakes_in_what_is_given_are_told_all_at_once_with_what_fits() {
             "the field `joined` is missing",
         ],
     );
-    // Eight are told, the rest is counted.
+    // The first eight errors are listed and the rest counted.
     let many: String = (0..9).map(|n| format!(",\"f{n}\":1")).collect();
     let context = format!("{}{many}}}", CONTEXT.trim_end_matches('}'));
-    folder.refuses(&["eval", "gift", "--context", &context], &["`f7`", "and 1 more"]);
+    folder.rejects(&["eval", "gift", "--context", &context], &["`f7`", "and 1 more"]);
     let eval = ["eval", "gift", "--context", CONTEXT];
-    for (more, parts) in [
+    for (extra, parts) in [
         (["--active", "snow=yes"], ["`yes` is not valid", "NAME=true or NAME=false"]),
         (["--active", "snow"], ["write NAME=true or NAME=false", "snow"]),
         (["--counter", "opened=-1"], ["`-1` is not valid", "a whole number of at least 0"]),
         (["--seed", "-1.5"], ["invalid value '-1.5'", "--seed <N>"]),
         (["--player", "bob"], ["invalid value 'bob'", "or a UUID"]),
     ] {
-        folder.refuses(&[&eval[..], &more].concat(), &parts);
+        folder.rejects(&[&eval[..], &extra].concat(), &parts);
     }
-    folder.refuses(&["roll", "gift", "--count", "-1"], &["invalid value '-1'", "--count <N>"]);
-    folder.refuses(&["sim", "gift", "--seed", "-1.5"], &["invalid value '-1.5'", "--seed <N>"]);
+    folder.rejects(&["roll", "gift", "--count", "-1"], &["invalid value '-1'", "--count <N>"]);
+    folder.rejects(&["sim", "gift", "--seed", "-1.5"], &["invalid value '-1.5'", "--seed <N>"]);
 }
 
 #[test]
-fn what_is_out_of_range_is_told_in_the_unit_in_which_it_is_given() {
+fn range_errors_use_the_unit_of_the_field() {
     let folder = Folder::new();
     let context = r#"{"share":2,"took":"2h","born":-1}"#;
     let parts = [
@@ -242,27 +242,27 @@ fn what_is_out_of_range_is_told_in_the_unit_in_which_it_is_given() {
         "use a value from 0.0 to 1.0",
         "use a value from \"0s\" to \"1h\"",
     ];
-    folder.refuses(&["eval", "fought", "--context", context], &parts);
-    // Both ends that the hint names are allowed.
+    folder.rejects(&["eval", "fought", "--context", context], &parts);
+    // Both bounds in the hint are inclusive.
     for (share, took, born) in
         [("0.0", "0s", "1970-01-01T00:00:00.000Z"), ("1.0", "1h", "9999-12-31T23:59:59.999Z")]
     {
         let context = format!(r#"{{"share":{share},"took":"{took}","born":"{born}"}}"#);
-        folder.says(&["eval", "fought", "--context", &context]);
+        folder.ok(&["eval", "fought", "--context", &context]);
     }
 }
 
 #[test]
-fn a_test_states_a_pity_and_a_folder_without_tests_shows_one_that_compiles() {
+fn suggested_test_compiles_and_tests_can_set_pity_counters() {
     let folder = Folder::new();
     let test = cairn().arg("test").arg(folder.0.path());
     let tests = folder.0.path().join("event.test.hcl");
-    // The hint is a test as it is to be written: with names of the folder it runs.
+    // The hint contains an example test, which passes once real names are substituted.
     let error = test.stderr(2, "");
     let from = error.find("test \"what holds\"").unwrap_or_else(|| panic!("{error}"));
     let to = error.rfind('}').unwrap();
-    let shown = error[from..=to].replace("= trigger", "= open").replace("[rule]", "[chest]");
-    std::fs::write(&tests, shown).unwrap();
+    let example = error[from..=to].replace("= trigger", "= open").replace("[rule]", "[chest]");
+    std::fs::write(&tests, example).unwrap();
     test.ok("");
 
     let pity = "test \"the crown\" {\n  on   = open\n  pity = { chest = { crown = 50 } }\n  \

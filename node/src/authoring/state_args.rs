@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 /// Counters and timers.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct GivenArgs {
+pub struct StateArgs {
     /// Set the value of a counter (repeatable)
     #[arg(long, value_name = "NAME=N", value_parser = count)]
     counter: Vec<(String, u64)>,
@@ -13,9 +13,9 @@ pub struct GivenArgs {
     active: Vec<(String, bool)>,
 }
 
-impl GivenArgs {
-    /// Adds them to a request of the API.
-    pub fn put(&self, fields: &mut Map<String, Value>) {
+impl StateArgs {
+    /// Adds the counters and timers to an API request.
+    pub fn add_to(&self, fields: &mut Map<String, Value>) {
         if !self.counter.is_empty() {
             let counters = self.counter.iter().map(|(name, n)| (name.clone(), (*n).into()));
             fields.insert("counters".to_owned(), counters.collect::<Map<_, _>>().into());
@@ -26,24 +26,28 @@ impl GivenArgs {
         }
     }
 
-    /// The options by name, and whether each is there.
+    /// Returns each flag's name and whether it is set.
     pub fn options(&self) -> [(&'static str, bool); 2] {
         [("--counter", !self.counter.is_empty()), ("--active", !self.active.is_empty())]
     }
 }
 
-/// `NAME=N`.
+/// Parses `NAME=N`.
 fn count(text: &str) -> Result<(String, u64), String> {
     pair(text, "NAME=N with a whole number of at least 0")
 }
 
-/// `NAME=true` or `NAME=false`.
+/// Parses `NAME=true` or `NAME=false`.
 fn active(text: &str) -> Result<(String, bool), String> {
     pair(text, "NAME=true or NAME=false")
 }
 
-fn pair<T: std::str::FromStr>(text: &str, wanted: &str) -> Result<(String, T), String> {
-    let (name, value) = text.split_once('=').ok_or_else(|| format!("write {wanted}"))?;
-    let value = value.parse().map_err(|_| format!("`{value}` is not valid; write {wanted}"))?;
+fn pair<T: std::str::FromStr>(text: &str, expected: &str) -> Result<(String, T), String> {
+    let (name, value) = text.split_once('=').ok_or_else(|| format!("write {expected}"))?;
+    let value = value.parse().map_err(|_| format!("`{value}` is not valid; write {expected}"))?;
     Ok((name.to_owned(), value))
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::StateArgs as GivenArgs;
