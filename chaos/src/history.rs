@@ -15,311 +15,246 @@ pub type ConsumerIndex = u32;
 /// A session's number in this history; never used twice.
 pub type SessionIndex = u64;
 
-/// How a consumer keeps its place.
+/// The owner of a consumer's cursor, which determines the delivery guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keeping {
-    /// The node keeps the cursor. Deliveries after the last answered ack come again after a
-    /// broken session; none at or before it does.
+pub enum CursorMode {
+    /// The node stores the cursor. After a broken session, events past the last confirmed ack are
+    /// redelivered; earlier ones never are.
     ByNode,
-    /// The consumer commits the cursor together with its effect and presents it: each event
-    /// exactly once over its whole life, at whichever node.
+    /// The consumer commits the cursor atomically with its side effects and presents it on reconnect:
+    /// exactly-once delivery across all sessions and nodes.
     WithEffect,
 }
 
-/// What a node keeps of something that could grow.
+/// A resource of a node that must stay bounded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quantity {
-    /// Names in vectors and cursors: the more, the more is said on every connection.
-    Names(&'static str),
+    /// Number of entries in version vectors and cursors, which add overhead to every connection.
+    Entries(&'static str),
     /// Bytes in memory, queues and logs.
     Bytes(&'static str),
 }
 
-/// One thing that happened.
+/// An externally observable event. Its `Debug` form appears in simulation traces.
 #[derive(Clone, Debug)]
-pub enum Happened {
-    /// A publisher was told that its event is accepted under `dot`.
+pub enum Observation {
+    /// A node acknowledged a published event.
     Published {
-        /// Where.
         node: NodeIndex,
         /// The publisher's idempotency key: one attempt and all of its retries share it.
         attempt: u128,
         /// The event's position in the log.
         dot: Dot,
-        /// The id that was answered. It differs from `dot` for an event of an ephemeral node.
+        /// The id returned to the publisher. It differs from `dot` for an event of an ephemeral node.
         id: Dot,
-        /// A hash of the payload that was handed over.
+        /// Hash of the submitted payload.
         payload: u64,
-        /// The topic.
         topic: String,
         /// The cluster-wide key, if any.
         key: Option<EventKey>,
-        /// What the publisher had seen: deliveries must respect it.
+        /// The publisher's causal context, which delivery order must respect.
         context: VersionVector,
     },
-    /// A node began to write an event of its own stream, whether or not it answered the publisher.
-    Written {
-        /// Its position.
-        dot: Dot,
-        /// Its topic.
-        topic: String,
-        /// Its key.
-        key: Option<EventKey>,
-    },
+    /// A node began writing an event to its own stream, whether or not it acknowledged the publish.
+    Written { dot: Dot, topic: String, key: Option<EventKey> },
     /// The last disks that had these events were lost.
-    Destroyed {
-        /// The events.
-        events: Vec<DotRange>,
-    },
+    Destroyed { events: Vec<DotRange> },
     /// A session began with a gap.
     Gap {
-        /// The consumer.
         consumer: ConsumerIndex,
-        /// The events by which its cursor advanced, as far as the node had a cause to skip them.
+        /// The events that the cursor skipped, limited to those the node had a valid reason to skip.
         skipped: Vec<Dot>,
         /// Whether the gap had a count, which claims that the consumer missed something.
         is_counted: bool,
     },
     /// A new consumer replaces games that lost their cursors. It must not receive any event that a
     /// consumer has received so far.
-    Succeeds {
-        /// The new consumer.
-        consumer: ConsumerIndex,
-    },
-    /// A timer came due: whoever subscribes by now is owed an event under this key.
-    Due {
-        /// The key.
-        key: EventKey,
-        /// Its topic.
-        topic: String,
-    },
-    /// What was due is not told any more, as its declaration says for one that is late.
-    Skipped {
-        /// The key.
-        key: EventKey,
-    },
+    SuccessorAdded { consumer: ConsumerIndex },
+    /// A timer came due: every current subscriber must receive an event with this key.
+    Due { key: EventKey, topic: String },
+    /// A late timer firing was skipped, as the timer's declaration specifies.
+    Skipped { key: EventKey },
     /// A session started.
     SessionOpened {
-        /// Who.
         consumer: ConsumerIndex,
-        /// Its number.
         session: SessionIndex,
-        /// Where.
         node: NodeIndex,
-        /// How this consumer keeps its place; the same in all of its sessions.
-        keeping: Keeping,
-        /// What was before a new consumer's time: it is owed all the rest. Only in its first
-        /// session.
+        /// The cursor mode, which is the same in all sessions of a consumer.
+        keeping: CursorMode,
+        /// The consumer's join point: it must receive every later event. Only set in its first session.
         from: Option<VersionVector>,
-        /// Topics asked for; empty means all.
+        /// Subscribed topics; empty means all.
         topics: Vec<String>,
     },
     /// An event reached a consumer.
     Delivered {
-        /// Who.
         consumer: ConsumerIndex,
-        /// In which session.
         session: SessionIndex,
-        /// Which event.
         dot: Dot,
-        /// A hash of its payload.
+        /// Hash of the payload.
         payload: u64,
-        /// Its topic.
         topic: String,
-        /// Its cluster-wide key.
+        /// The cluster-wide key, if any.
         key: Option<EventKey>,
     },
     /// A poll ended without an event, a gap or an error.
     EmptyPage {
-        /// Who.
         consumer: ConsumerIndex,
-        /// Whether its node had events that the consumer has not received.
+        /// Whether the node had events that the consumer has not received.
         has_backlog: bool,
     },
     /// A session was refused or ended with an error.
-    SessionFailed {
-        /// Whose.
-        consumer: ConsumerIndex,
-    },
-    /// A node answered an ack: it will never deliver below `cursor` to this consumer again. Only
-    /// of consumers whose place the node keeps.
+    SessionFailed { consumer: ConsumerIndex },
+    /// A node confirmed an ack, and will never again deliver events below `cursor` to this consumer. Only
+    /// recorded for cursors that the node stores.
     Acked {
-        /// Who.
         consumer: ConsumerIndex,
-        /// Where: the promise is this node's.
+        /// The only node bound by this guarantee.
         node: NodeIndex,
-        /// Up to where.
         cursor: VersionVector,
     },
-    /// A node took a directive as the newest of its channel.
+    /// A node accepted a directive as the newest of its channel.
     Accepted {
-        /// Where.
         node: NodeIndex,
-        /// The channel.
         channel: String,
-        /// The directive's place in the channel's history.
         generation: u64,
-        /// Its target.
+        /// Digest of the target bundle.
         target: Digest,
     },
     /// A node made a version live.
     Activated {
-        /// Where.
         node: NodeIndex,
-        /// The channel.
         channel: String,
-        /// The directive's generation.
         generation: u64,
-        /// The bundle.
+        /// Digest of the bundle.
         target: Digest,
-        /// Whether everything that the bundle names was there, intact and stageable, when an
-        /// observer outside the node looked at its durable state at this instant.
+        /// Whether the node's durable state held the complete, uncorrupted and stageable bundle at this
+        /// instant, checked from outside the node.
         intact: bool,
     },
-    /// A candidate failed at a node, for good.
+    /// A node permanently rejected a version.
     Rejected {
-        /// Where.
         node: NodeIndex,
-        /// The channel.
         channel: String,
-        /// The directive's generation.
         generation: u64,
-        /// The bundle.
+        /// Digest of the bundle.
         target: Digest,
-        /// Whether an observer finds nothing wrong with the bundle.
-        sound: bool,
+        /// Whether the bundle is actually valid.
+        is_valid: bool,
     },
-    /// A rule is switched off at a node, or on again: from here on its games go by that.
-    Switched {
-        /// Where.
+    /// A node applied a kill switch record, which its games must observe from now on.
+    KillApplied {
         node: NodeIndex,
-        /// Which rule.
         rule: String,
-        /// The record's place in the rule's history: the highest wins.
+        /// The record's position in the rule's history; the highest wins.
         order: u64,
-        /// Off, or on again.
+        /// Whether the rule is now disabled.
         off: bool,
     },
     /// A game on a node's machine read its rules.
     Read {
-        /// Where.
         node: NodeIndex,
-        /// The channel.
         channel: String,
-        /// The versions that the parts of what it saw are from; none when it got nothing.
+        /// The version that each part of the read came from. Empty if nothing was live.
         parts: Vec<Digest>,
-        /// The rules that were off for it.
+        /// The rules that the game saw as disabled.
         off: Vec<String>,
     },
-    /// Something was tried again that had been done before, or had failed.
+    /// A completed or failed operation was retried.
     Retried {
-        /// Where.
         node: NodeIndex,
-        /// What.
-        what: String,
-        /// Durable writes that this caused.
+        /// Description of the operation.
+        operation: String,
+        /// Number of durable writes caused by the retry.
         writes: u64,
     },
-    /// A node was measured.
-    Kept {
-        /// Which.
+    /// A sample of a node's resource usage.
+    Usage { node: NodeIndex, resource: Quantity, amount: u64, limit: u64 },
+    /// A node failed on its input or became unresponsive.
+    Failed {
         node: NodeIndex,
-        /// What.
-        what: Quantity,
-        /// How much there is.
-        amount: u64,
-        /// How much there may be.
-        limit: u64,
+        /// Description of the symptom.
+        symptom: String,
     },
-    /// A node broke down over what it was given, or answers nobody any more.
-    Broke {
-        /// Which.
-        node: NodeIndex,
-        /// How that showed.
-        how: String,
-    },
-    /// A node lost everything that was not synced.
-    Crashed {
-        /// Which.
-        node: NodeIndex,
-    },
-    /// A host is gone for good, with whatever only it had.
+    /// A node crashed and lost all unsynced writes.
+    Crashed { node: NodeIndex },
+    /// A host was permanently lost, with any data that only it stored.
     Replaced {
-        /// As the origin of events.
+        /// The host's id as an event origin.
         host: NodeId,
     },
-    /// Faults are over; from here on the fleet has a bounded time to agree.
+    /// Fault injection ended. The fleet must now converge within a bounded time.
     FaultsEnded,
-    /// The state of a node at the end.
+    /// The final state of a node.
     Settled {
-        /// Which.
         node: NodeIndex,
-        /// Its content root.
+        /// Merkle root of the node's content.
         root: Digest,
-        /// Its events.
+        /// Version vector of the node's events.
         vector: VersionVector,
-        /// Its live generation and bundle per channel.
+        /// Live generation and bundle per channel.
         live: BTreeMap<String, (u64, Digest)>,
     },
 }
 
-/// The events of a range.
+/// Iterates over the dots of a range.
 pub(crate) fn dots(&DotRange { stream, first, last }: &DotRange) -> impl Iterator<Item = Dot> {
     (first..=last).map(move |seq| Dot { stream, seq })
 }
 
-/// One line of a history.
+/// A timestamped observation.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// When, since the start.
+    /// Time since the start of the run.
     pub at: Time,
-    /// What.
-    pub happened: Happened,
+    pub observation: Observation,
 }
 
-/// Everything that an observer outside the nodes saw, in order.
+/// All observations of a run, in order.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     entries: Vec<Entry>,
 }
 
 impl History {
-    /// An empty history.
     #[must_use]
     pub fn new() -> History {
         History::default()
     }
 
-    /// Adds one line; `at` never goes back.
-    pub fn record(&mut self, at: Time, happened: Happened) {
-        self.entries.push(Entry { at, happened });
+    /// Appends an entry. `at` must not decrease.
+    pub fn record(&mut self, at: Time, observation: Observation) {
+        self.entries.push(Entry { at, observation });
     }
 
-    /// All lines in order.
     #[must_use]
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// The events of which every copy was lost.
+    /// Returns the events of which every copy was lost.
     #[must_use]
     pub fn destroyed(&self) -> BTreeSet<Dot> {
-        let ranges = self.entries.iter().flat_map(|entry| match &entry.happened {
-            Happened::Destroyed { events } => events.as_slice(),
+        let ranges = self.entries.iter().flat_map(|entry| match &entry.observation {
+            Observation::Destroyed { events } => events.as_slice(),
             _ => &[],
         });
         ranges.flat_map(dots).collect()
     }
 
-    /// The last state of each node, as recorded at the end.
+    /// Returns the final state of each node.
     #[must_use]
     pub fn settled(&self) -> BTreeMap<NodeIndex, &Entry> {
         self.entries
             .iter()
-            .filter_map(|entry| match &entry.happened {
-                Happened::Settled { node, .. } => Some((*node, entry)),
+            .filter_map(|entry| match &entry.observation {
+                Observation::Settled { node, .. } => Some((*node, entry)),
                 _ => None,
             })
             .collect()
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{CursorMode as Keeping, Observation as Happened};

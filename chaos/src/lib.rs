@@ -1,7 +1,7 @@
 //! Seeded simulation of the agent cores, the history checker, and a TCP proxy that breaks connections.
 //!
-//! - [`history`] is what an observer outside the nodes saw; [`invariant`] checks it, one property
-//!   per file. Both serve the simulation and real-process tests.
+//! - [`history`] records externally observable events; [`invariant`] checks them, one property per file. Both
+//!   serve the simulation and real-process tests.
 //! - [`timeline`] is the ground truth of a control-plane run, for the invariants C1 to C10.
 //! - [`sim`] runs the shipping cores in virtual time under seeded faults.
 //! - [`proxy`] sits between real processes and breaks their connections.

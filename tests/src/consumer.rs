@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_chaos::history::Happened;
+use cairn_chaos::history::Observation;
 use cairn_gossip::{Cursor, Dot, EventKey, VersionVector};
 use cairn_harness::http::{Connection, Endpoint};
 use serde_json::Value;
@@ -204,7 +204,7 @@ impl Life {
         let after: Arc<str> = cursor.into();
         for event in events {
             let seen = read(event, &mut self.known, Arc::clone(&after))?;
-            self.recorder.record(Happened::Delivered {
+            self.recorder.record(Observation::Delivered {
                 consumer: self.number,
                 session,
                 dot: seen.dot,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_chaos::history::Happened;
+use cairn_chaos::history::Observation;
 use cairn_gossip::Dot;
 use cairn_harness::http::{Connection, Endpoint};
 use serde_json::json;
@@ -146,7 +146,7 @@ impl Lane {
             }
             tokio::time::sleep(TRY_AGAIN).await;
         };
-        self.plan.recorder.record(Happened::Published {
+        self.plan.recorder.record(Observation::Published {
             node: self.plan.node,
             attempt: self.attempt(number),
             dot,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use cairn_chaos::history::{Happened, History, Keeping};
+use cairn_chaos::history::{CursorMode, History, Observation};
 use cairn_gossip::{Dot, Time, VersionVector};
 use cairn_merkle::Digest;
 use serde_json::Value;
@@ -39,7 +39,7 @@ impl Recorder {
     }
 
     /// Adds one line, now.
-    pub fn record(&self, happened: Happened) {
+    pub fn record(&self, happened: Observation) {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         // Read under the lock: lines are in the order of their times.
         let at = self.now();
@@ -67,11 +67,11 @@ impl Recorder {
             written.sessions += 1;
             written.sessions
         };
-        self.record(Happened::SessionOpened {
+        self.record(Observation::SessionOpened {
             consumer,
             session,
             node: consumer,
-            keeping: Keeping::WithEffect,
+            keeping: CursorMode::WithEffect,
             from: Some(VersionVector::new()),
             topics: Vec::new(),
         });
@@ -93,7 +93,7 @@ impl Recorder {
             live.insert(text("channel")?.to_owned(), (generation, digest));
         }
         let root = status["root"].as_str().context("no root in the status")?.parse()?;
-        self.record(Happened::Settled { node, root, vector: vector(status)?, live });
+        self.record(Observation::Settled { node, root, vector: vector(status)?, live });
         Ok(())
     }
 
@@ -111,14 +111,14 @@ impl Recorder {
         let mut history = History::new();
         let destroyed = written.history.destroyed();
         for entry in written.history.entries() {
-            let beyond = match &entry.happened {
-                Happened::Delivered { dot, .. } => {
+            let beyond = match &entry.observation {
+                Observation::Delivered { dot, .. } => {
                     !settled.contains(dot) && !destroyed.contains(dot)
                 }
                 _ => false,
             };
             if !beyond {
-                history.record(entry.at, entry.happened.clone());
+                history.record(entry.at, entry.observation.clone());
             }
         }
         history

@@ -1,7 +1,7 @@
-//! C1: a command exits with 0 only if what it names is in effect on every node that it counted, and it counts
-//! every reachable node of the channel. For a staged rollout without `--watch`, those of its step.
+//! C1: a command exits with 0 only if its change is in effect on every node that it counted, and it counts
+//! every reachable node of the channel. A staged rollout without `--watch` counts only the nodes of its step.
 //!
-//! An acknowledged kill also stays in effect until a record that saw it ends it.
+//! An acknowledged kill switch also stays in effect until a causally later record ends it.
 
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
@@ -12,16 +12,16 @@ use crate::timeline::{
     Claim, Command, DETECTION_LATENCY, NodeState, REPORT_LATENCY, Timeline, before,
 };
 
-/// Adds a violation for every success that is not true.
+/// Adds a violation for every falsely reported success.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     for command in timeline.commands.iter().filter(|command| command.exit == Exit::Ok) {
         let Some(claim) = &command.claim else { continue };
-        let untrue = untrue(timeline, command, claim).map(|problem| (command.ended, problem));
-        let undone = match claim {
-            Claim::Kill { id, rule, off: true } => undone(timeline, command, id, rule),
+        let refuted = false_claim(timeline, command, claim).map(|problem| (command.ended, problem));
+        let reverted = match claim {
+            Claim::Kill { id, rule, off: true } => reverted_kill(timeline, command, id, rule),
             _ => None,
         };
-        found.extend(untrue.into_iter().chain(undone).map(|(at, problem)| Violation {
+        found.extend(refuted.into_iter().chain(reverted).map(|(at, problem)| Violation {
             invariant: "C1",
             at,
             message: format!("{command}, but {problem}"),
@@ -29,8 +29,8 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// Why the claim was not true when the command exited.
-fn untrue(timeline: &Timeline, command: &Command, claim: &Claim) -> Option<String> {
+/// Returns the reason if the claim was false when the command exited.
+fn false_claim(timeline: &Timeline, command: &Command, claim: &Claim) -> Option<String> {
     let Command { channel, agent, ended, .. } = *command;
     let is_in_effect = |node: &NodeState| match claim {
         Claim::Version { digest, .. } => node.serves(channel, digest),
@@ -65,8 +65,8 @@ fn untrue(timeline: &Timeline, command: &Command, claim: &Claim) -> Option<Strin
     Some(format!("it is not in effect on the counted node {miscounted:?}"))
 }
 
-/// When and where an acknowledged kill stopped being in effect without a cause.
-fn undone(
+/// Returns the time and node at which an acknowledged kill switch lapsed without a cause.
+fn reverted_kill(
     timeline: &Timeline,
     command: &Command,
     id: &Digest,

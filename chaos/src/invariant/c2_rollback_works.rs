@@ -25,7 +25,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             });
         let problem = match command.exit {
             _ if !knows_key => continue,
-            // Whether the content reaches an agent that lacks it depends on the faults.
+            // If the agent must fetch the content first, success depends on the injected faults.
             Exit::Usage | Exit::Internal if !command.must_fetch => {
                 "its key is valid and its version is retained"
             }
@@ -37,7 +37,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// Whether the fleet was calm, etcd was writable if needed, and nobody else changed the channel.
+/// Whether the fleet was stable, etcd was writable if needed, and the channel had no concurrent change.
 fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> bool {
     // The agent may not have received a change that is more recent.
     let (from, to) = (before(command.started, REPORT_LATENCY), command.ended);
@@ -56,5 +56,5 @@ fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> 
             && (from..=to).contains(&write.at)
             && (is_earlier || Some(write.directive.target.digest) != target)
     });
-    is_ready && !is_raced && timeline.is_calm(from, to)
+    is_ready && !is_raced && timeline.is_stable(from, to)
 }

@@ -1,6 +1,7 @@
-//! C3: every rollout completes, rolls back, is paused by a person, or is reported as stalled by its deadline.
+//! C3: every rollout completes, rolls back, is paused by an operator, or is reported as stalled by its
+//! deadline.
 //!
-//! A report is not enough where the leader could act: in a calm fleet a step with a healthy canary advances,
+//! A report is not enough if the leader could act: in a stable fleet, a step with a healthy canary advances,
 //! and a percentage step that has lost its canaries gets new ones.
 
 use std::time::Duration;
@@ -12,10 +13,10 @@ use cairn_types::blocker::BlockerKind;
 use super::Violation;
 use crate::timeline::{EtcdHealth, NodeState, Snapshot, StatusCheck, Timeline, before};
 
-/// How late an agent may start to time a step: its idle poll period.
+/// Maximum delay before an agent starts timing a step: its idle poll period.
 const POLL_LATENCY: Duration = Duration::from_secs(1);
-/// How long a leader may take to act, beyond the bake time: its predecessor's lease (5 s), a change of the
-/// watchers (5 s), staging (2 s) and a report (3 s).
+/// Maximum time for a leader to act after the bake time: its predecessor's lease (5 s), a change of watchers
+/// (5 s), staging (2 s) and a report (3 s).
 const LEADER_LATENCY: Duration = Duration::from_secs(15);
 
 /// Adds a violation for every status check that finds a rollout overdue.
@@ -30,8 +31,8 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
                 () if is_unreported(timeline, check, directive, rollout) => {
                     "is past its deadline, and is not reported as stalled"
                 }
-                () if is_neglected(timeline, check.at, directive, rollout) => {
-                    "neither advances nor gets a new canary in a calm fleet"
+                () if is_stuck(timeline, check.at, directive, rollout) => {
+                    "neither advances nor gets a new canary in a stable fleet"
                 }
                 () => continue,
             };
@@ -42,7 +43,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// The rollout in a node's record, unless a person holds it or has revoked it. C8 covers the latter.
+/// Returns the rollout in a node's record, unless it is paused, frozen or revoked. C8 covers revoked records.
 fn running<'a>(node: &'a NodeState, channel: &str) -> Option<(&'a Directive, &'a Rollout)> {
     let state = node.channels.get(channel).filter(|state| !state.is_revoked)?;
     let directive = state.directive.as_deref().filter(|directive| !directive.freeze)?;
@@ -76,7 +77,7 @@ fn is_unreported(
 }
 
 /// Whether a leader could have advanced the step or replaced its canaries, and has written nothing.
-fn is_neglected(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Rollout) -> bool {
+fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Rollout) -> bool {
     let (channel, from) =
         (&directive.channel, before(at, millis(rollout.bake_ms) + LEADER_LATENCY));
     let has_percentage = rollout
@@ -108,6 +109,6 @@ fn is_neglected(timeline: &Timeline, at: Time, directive: &Directive, rollout: &
     };
     // No canary can serve a version that is lost. C6 covers that.
     timeline.during(from, at).iter().all(can_act)
-        && timeline.is_calm(from, at)
-        && !timeline.is_gone(&directive.target.digest, at)
+        && timeline.is_stable(from, at)
+        && !timeline.is_lost(&directive.target.digest, at)
 }

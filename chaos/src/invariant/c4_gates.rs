@@ -16,7 +16,7 @@ use crate::timeline::{
 };
 
 /// A step that a leader has passed.
-pub(super) struct Passed<'a> {
+pub(super) struct PassedStep<'a> {
     timeline: &'a Timeline,
     leader: ProcessId,
     /// The step's last directive, and its rollout.
@@ -29,9 +29,13 @@ pub(super) struct Passed<'a> {
 
 /// Adds a violation for every step that passed too early or despite its failures.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
-    for step in timeline.writes.iter().filter_map(|write| Passed::by(timeline, write)) {
-        let problems =
-            [step.unbaked(), step.unbaked_canary(), step.untried(), step.lost_failures()];
+    for step in timeline.writes.iter().filter_map(|write| PassedStep::from_write(timeline, write)) {
+        let problems = [
+            step.short_bake(),
+            step.short_canary_bake(),
+            step.too_few_evaluations(),
+            step.lost_failures(),
+        ];
         let Directive { channel, target, .. } = step.directive;
         let (number, version) = (step.rollout.step + 1, &target.version);
         found.extend(problems.into_iter().flatten().map(|problem| Violation {
@@ -47,8 +51,8 @@ fn is_same_rollout(one: &Directive, other: &Directive) -> bool {
     (&one.channel, &one.target, salt(one)) == (&other.channel, &other.target, salt(other))
 }
 
-impl<'a> Passed<'a> {
-    pub(super) fn by(timeline: &'a Timeline, write: &'a Write) -> Option<Passed<'a>> {
+impl<'a> PassedStep<'a> {
+    pub(super) fn from_write(timeline: &'a Timeline, write: &'a Write) -> Option<PassedStep<'a>> {
         let Writer::Controller(leader) = write.writer else { return None };
         let (directive, next) = (write.base.as_ref()?, &write.directive);
         let rollout = directive.rollout.as_ref()?;
@@ -61,15 +65,15 @@ impl<'a> Passed<'a> {
         let mut writes = timeline.writes.iter();
         let first = writes
             .find(|one| is_same_rollout(&one.directive, directive) && is_at_step(&one.directive))?;
-        Some(Passed { timeline, leader, directive, rollout, first, at: write.decided })
+        Some(PassedStep { timeline, leader, directive, rollout, first, at: write.decided })
     }
 
     pub(super) fn bake(&self) -> Duration {
         Duration::from_millis(self.rollout.bake_ms.into())
     }
 
-    /// For how long during the step a node that `counts` served the version. Each period in which one did is
-    /// extended by the `latency` at its end.
+    /// Returns the time during the step for which any node matching `counts` served the version. Each such
+    /// period is extended by the `latency` at its end.
     fn served(
         &self,
         counts: impl Fn(&NodeState) -> bool,
@@ -90,7 +94,7 @@ impl<'a> Passed<'a> {
     }
 
     /// Checks that at every moment of the bake time some canary served, as far as a leader can know.
-    fn unbaked(&self) -> Option<String> {
+    fn short_bake(&self) -> Option<String> {
         let latency = |end: Time| match self
             .timeline
             .is_undisturbed(before(end, DETECTION_LATENCY), end.plus(REPORT_LATENCY))
@@ -105,7 +109,7 @@ impl<'a> Passed<'a> {
 
     /// Checks every canary that the leader could reach during the whole step. Report latency only delays the
     /// start of the bake time, so there is no slack.
-    fn unbaked_canary(&self) -> Option<String> {
+    fn short_canary_bake(&self) -> Option<String> {
         let planned = self.first.directive.rollout.as_ref()?;
         self.timeline.at(self.at)?.nodes.iter().find_map(|node| {
             let is_required = node.is_canary(&self.directive.channel, planned)
@@ -118,7 +122,7 @@ impl<'a> Passed<'a> {
     }
 
     /// Checks that the canaries' games evaluated as often during the step as the plan requires.
-    fn untried(&self) -> Option<String> {
+    fn too_few_evaluations(&self) -> Option<String> {
         let required = u64::from(self.rollout.limits.evaluations_min?);
         let nodes =
             self.timeline.during(self.first.at, self.at).iter().flat_map(|fleet| &fleet.nodes);
@@ -136,7 +140,8 @@ impl<'a> Passed<'a> {
         failures.filter(|one| one.at <= self.at && is_same_rollout(&one.directive, self.directive))
     }
 
-    /// The earliest time at which `observer` has surely received what `source` has reported since `since`.
+    /// Returns the earliest time by which `observer` must have received the reports that `source` sent from
+    /// `since` on.
     fn received(&self, observer: ProcessId, source: ProcessId, since: Time) -> Option<Time> {
         let starts = self.timeline.during(since, self.at).iter().map(|fleet| fleet.at.max(since));
         let periods = starts.map(|from| (from, from.plus(REPORT_LATENCY)));
@@ -154,13 +159,13 @@ impl<'a> Passed<'a> {
                 && fleet.nodes.iter().any(|node| node.has_controller_key)
         };
         to <= self.at
-            && self.timeline.is_calm(from, to)
+            && self.timeline.is_stable(from, to)
             && self.timeline.during(from, to).iter().all(can_store)
             && self.timeline.losses.iter().all(|loss| !(from..=self.at).contains(&loss.at))
     }
 
-    /// Checks against the limit the failures that had time to reach the leader: from the canary, through etcd or
-    /// through a node that witnessed them.
+    /// Checks the failure limit, counting the failures that had time to reach the leader: directly, through
+    /// etcd or through another node.
     fn lost_failures(&self) -> Option<String> {
         let was_reported = |failure: &&CanaryFailure| {
             let mut witnesses = self.timeline.at(failure.at).into_iter().flat_map(|at| &at.nodes);

@@ -1,9 +1,10 @@
-//! C5: an acknowledged release, kill or revocation survives the loss of etcd. Once it is reported as durable,
-//! etcd has it, and it survives the loss of every disk; such a kill is in effect again before any version is.
+//! C5: an acknowledged release, kill switch or revocation survives the loss of etcd. Once reported as
+//! durable, it is in etcd and survives the loss of every disk. Durable kill switches are restored before any
+//! version is served.
 //!
-//! A decision may be replaced by a later one, and ends when its signer is revoked. Revoking `controller.key`
-//! ends nothing: controllers sign those directives again. A change made after a restore wins over the lost
-//! history that a returning host brings along.
+//! A decision may be superseded by a later one, and ends when its signer is revoked. The exception is
+//! `controller.key`, whose directives controllers re-sign. A change made after a restore wins over the lost
+//! history on a returning host.
 
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ use crate::timeline::{
     StatusCheck, Stored, Subject, Timeline, Writer, before,
 };
 
-/// How long a connected fleet may take to recover: a leader's lease or a periodic pass (5 s), joining (6 s) and
-/// a report (3 s).
+/// Maximum recovery time of a connected fleet: a leader's lease or a periodic pass (5 s), joining (6 s) and a
+/// report (3 s).
 const RECOVERY_LATENCY: Duration = Duration::from_secs(14);
 
 /// Adds a violation for every decision that is lost, or is reported as durable too early.
@@ -28,33 +29,37 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
         if let Some(at) = decision.durable.filter(|at| !was_stored(timeline, decision, *at)) {
             violate(
                 at,
-                format!("{:?} is reported as durable, but etcd lacks it", decision.subject),
+                format!("{:?} is reported as durable, but is not in etcd", decision.subject),
             );
         }
     }
-    for (place, loss) in timeline.losses.iter().enumerate() {
-        let next = timeline.losses.get(place + 1).map_or(Time(u64::MAX), |next| next.at);
+    for (index, loss) in timeline.losses.iter().enumerate() {
+        let next = timeline.losses.get(index + 1).map_or(Time(u64::MAX), |next| next.at);
         let mut decisions = timeline.decisions.iter();
-        if let Some((at, problem)) = decisions.find_map(|one| unguarded(timeline, one, loss, next))
+        if let Some((at, problem)) =
+            decisions.find_map(|one| served_without_kill(timeline, one, loss, next))
         {
             violate(at, format!("after the loss of every disk, {problem}"));
         }
         let mut decisions = timeline.decisions.iter();
-        if let Some((at, problem)) = decisions.find_map(|one| undone(timeline, one, loss)) {
+        if let Some((at, problem)) = decisions.find_map(|one| reverted_change(timeline, one, loss))
+        {
             violate(at, format!("after a restore, {problem}"));
         }
         let times = timeline.checks.iter().map(|check| check.at);
         let mut times = times.filter(|at| (loss.at.plus(RECOVERY_LATENCY)..next).contains(at));
         // Later decisions hide a lost one, so the earliest moment is the strictest.
         let Some(at) = times.find(|at| has_recovered(timeline, *at)) else { continue };
-        let what = if matches!(loss.lost, Lost::Etcd) { "etcd" } else { "every disk" };
-        let lost = timeline.decisions.iter().filter_map(|one| lost(timeline, one, loss, at));
+        let storage = if matches!(loss.lost, Lost::Etcd) { "etcd" } else { "every disk" };
+        let lost =
+            timeline.decisions.iter().filter_map(|one| lost_decision(timeline, one, loss, at));
         for problem in lost.chain(unserved(timeline, loss, at)) {
-            violate(at, format!("after the loss of {what}, {problem}"));
+            violate(at, format!("after the loss of {storage}, {problem}"));
         }
     }
     for check in &timeline.checks {
-        if let Some(problem) = unsigned(timeline, check.at).or_else(|| unreported(timeline, check))
+        if let Some(problem) =
+            missing_countersignature(timeline, check.at).or_else(|| unreported(timeline, check))
         {
             return violate(check.at, problem);
         }
@@ -71,57 +76,63 @@ fn was_stored(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
 /// Whether a controller has reached etcd and all nodes for long enough.
 fn has_recovered(timeline: &Timeline, at: Time) -> bool {
     let from = before(at, RECOVERY_LATENCY);
-    let is_whole =
+    let is_healthy =
         |fleet: &Snapshot| fleet.partition.is_none() && fleet.etcd == EtcdHealth::Healthy;
-    timeline.during(from, at).iter().all(is_whole)
+    timeline.during(from, at).iter().all(is_healthy)
         && timeline.is_undisturbed(before(at, DETECTION_LATENCY), at)
-        && steady(timeline, at).any(|node| node.is_controller)
+        && stable_nodes(timeline, at).any(|node| node.is_controller)
 }
 
-/// The nodes that have run during the whole recovery that ends `at`.
-fn steady(timeline: &Timeline, at: Time) -> impl Iterator<Item = &NodeState> {
+/// Returns the nodes that ran throughout the recovery period ending at `at`.
+fn stable_nodes(timeline: &Timeline, at: Time) -> impl Iterator<Item = &NodeState> {
     let nodes = timeline.at(at).into_iter().flat_map(|fleet| &fleet.nodes).map(AsRef::as_ref);
     nodes.filter(move |node: &&NodeState| {
         timeline.always(node.process, (before(at, RECOVERY_LATENCY), at), |_, _| true)
     })
 }
 
-/// The nodes that lack a decision that must have survived a loss.
-fn lost(timeline: &Timeline, decision: &Decision, loss: &Loss, at: Time) -> Option<String> {
+/// Reports a node, or etcd, that is missing a decision that should have survived `loss`.
+fn lost_decision(
+    timeline: &Timeline,
+    decision: &Decision,
+    loss: &Loss,
+    at: Time,
+) -> Option<String> {
     let subject = &decision.subject;
     let then = timeline.at(before(loss.at, Duration::from_nanos(1)))?;
     let must_survive = match loss.lost {
         _ if decision.acknowledged >= loss.at => false,
-        Lost::Etcd => steady(timeline, at).any(|survivor| {
+        Lost::Etcd => stable_nodes(timeline, at).any(|survivor| {
             let mut nodes = then.nodes.iter();
-            nodes.any(|node| node.id == survivor.id && has_surely(timeline, node, decision))
+            nodes.any(|node| node.id == survivor.id && has_exactly(timeline, node, decision))
         }),
         Lost::Disks { .. } => is_archived(timeline, decision, loss),
     };
     if !must_survive || has_ended(timeline, decision, at) {
         return None;
     }
-    if let Some(node) = steady(timeline, at).find(|node| !is_in_effect(node, subject)) {
-        return Some(format!("{} lacks {subject:?}", node.name));
+    if let Some(node) = stable_nodes(timeline, at).find(|node| !is_in_effect(node, subject)) {
+        return Some(format!("{} is missing {subject:?}", node.name));
     }
     let is_stored = is_in_etcd(timeline, &timeline.at(at)?.stored, subject);
-    (!is_stored).then(|| format!("etcd lacks {subject:?}"))
+    (!is_stored).then(|| format!("etcd is missing {subject:?}"))
 }
 
-/// Whether etcd has a decision at the time of a loss, or the fleet has said so and etcd has lost nothing since.
+/// Whether a decision was in etcd at the time of `loss`, or was reported as durable with no etcd loss since.
 fn is_archived(timeline: &Timeline, decision: &Decision, loss: &Loss) -> bool {
     let since = decision.made..=loss.at;
     let is_etcd = |other: &Loss| matches!(other.lost, Lost::Etcd) && since.contains(&other.at);
-    let is_promised = decision.durable.is_some_and(|durable| durable < loss.at)
+    let is_reported = decision.durable.is_some_and(|durable| durable < loss.at)
         && !timeline.losses.iter().any(is_etcd);
-    is_promised
+    is_reported
         || timeline
             .at(loss.at)
             .is_some_and(|then| is_in_etcd(timeline, &then.stored, &decision.subject))
 }
 
-/// When and where games read a version without a durable kill, between the loss of every disk and `until`.
-fn unguarded(
+/// Finds a node that served a version without a durable kill switch, between the loss of every disk and
+/// `until`.
+fn served_without_kill(
     timeline: &Timeline,
     decision: &Decision,
     loss: &Loss,
@@ -148,15 +159,19 @@ fn unguarded(
     })
 }
 
-/// When and where a change made after a restore gave way to one made before it.
-fn undone(timeline: &Timeline, decision: &Decision, loss: &Loss) -> Option<(Time, String)> {
+/// Finds a node on which a change made after a restore was overwritten by one made before it.
+fn reverted_change(
+    timeline: &Timeline,
+    decision: &Decision,
+    loss: &Loss,
+) -> Option<(Time, String)> {
     let (Subject::Change { channel, .. }, Lost::Disks { spared: Some(_), .. }) =
         (&decision.subject, &loss.lost)
     else {
         return None;
     };
     (loss.at < decision.made).then_some(())?;
-    // The leader's steps are as old as the command that they carry out.
+    // The leader's steps date from the command that started their rollout.
     let made = |directive: &Directive| {
         let mut ancestry = timeline.ancestry(timeline.write_of(directive)?);
         Some(ancestry.find(|write| matches!(write.writer, Writer::Command(_)))?.at)
@@ -177,8 +192,9 @@ fn undone(timeline: &Timeline, decision: &Decision, loss: &Loss) -> Option<(Time
     })
 }
 
-/// Whether a node has this very decision or a successor. Its rule may be disabled by another kill.
-fn has_surely(timeline: &Timeline, node: &NodeState, decision: &Decision) -> bool {
+/// Whether a node has this exact decision or a successor. Another kill switch on the same rule does not
+/// count.
+fn has_exactly(timeline: &Timeline, node: &NodeState, decision: &Decision) -> bool {
     match &decision.subject {
         Subject::Kill { id, .. } => successors(timeline, id).any(|id| node.kills.contains(id)),
         subject => is_in_effect(node, subject),
@@ -207,9 +223,13 @@ fn is_in_etcd(timeline: &Timeline, stored: &Stored, subject: &Subject) -> bool {
     }
 }
 
-/// A kill record, and those that saw it.
+/// Returns the ids of a kill record and its causal successors.
 fn successors<'a>(timeline: &'a Timeline, id: &'a Digest) -> impl Iterator<Item = &'a Digest> {
-    timeline.kills.iter().filter(|one| one.id == *id || one.saw.contains(id)).map(|one| &one.id)
+    timeline
+        .kills
+        .iter()
+        .filter(|one| one.id == *id || one.predecessors.contains(id))
+        .map(|one| &one.id)
 }
 
 /// Whether an operator has ended a decision by `at`: with an unkill, or by revoking a signer of it or of its
@@ -225,11 +245,12 @@ fn has_ended(timeline: &Timeline, decision: &Decision, at: Time) -> bool {
     }
 }
 
-/// A node that does not serve its desired version, although etcd had the content when the disks were lost.
+/// Finds a node that does not serve its desired version, although etcd had the content when the disks were
+/// lost.
 fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
     let Lost::Disks { archived, .. } = &loss.lost else { return None };
     let then = &timeline.at(loss.at)?.stored;
-    steady(timeline, at).find_map(|node| {
+    stable_nodes(timeline, at).find_map(|node| {
         then.records.iter().find_map(|(channel, record)| {
             let state = node.served(channel).filter(|state| !state.is_revoked)?;
             let directive = state.directive.as_ref().filter(|one| one.rollout.is_none())?;
@@ -245,7 +266,8 @@ fn unserved(timeline: &Timeline, loss: &Loss, at: Time) -> Option<String> {
     })
 }
 
-/// A desired version that has long been only on disks, which `status` does not report.
+/// Finds a desired version that has been missing from etcd for a recovery period without `status` reporting
+/// it.
 fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
     let period = before(check.at, RECOVERY_LATENCY)..=check.at;
     let mut unarchived =
@@ -254,18 +276,18 @@ fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
         let mut recent = timeline.checks.iter().filter(|other| period.contains(&other.at));
         recent.all(|other| other.unarchived.contains(digest))
     })?;
-    let agent = steady(timeline, check.at).find(|node| node.process == check.agent)?;
+    let agent = stable_nodes(timeline, check.at).find(|node| node.process == check.agent)?;
     // A restored etcd keeps an outdated record while the fleet's newer one is revoked.
     let mut directives = agent.channels.values().filter_map(|state| state.directive.as_ref());
     directives.find(|directive| directive.target.digest == *digest)?;
-    timeline.is_calm(*period.start(), check.at).then_some(())?;
+    timeline.is_stable(*period.start(), check.at).then_some(())?;
     has_recovered(timeline, check.at).then(|| {
         format!("{} does not report that the desired version {digest:?} is not in etcd", agent.name)
     })
 }
 
-/// A controller that has a valid key, and keeps a record that only the previous `controller.key` invalidates.
-fn unsigned(timeline: &Timeline, at: Time) -> Option<String> {
+/// Finds a controller that has a valid key but has not re-signed a record of the revoked `controller.key`.
+fn missing_countersignature(timeline: &Timeline, at: Time) -> Option<String> {
     timeline.at(at)?.nodes.iter().find_map(|node| {
         let (channel, _) = node.channels.iter().find(|(channel, state)| {
             state.needs_countersignature

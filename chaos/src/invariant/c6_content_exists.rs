@@ -1,7 +1,7 @@
-//! C6: no change names a version that nobody can supply, and a later loss is reported. A version is where
-//! `publish` says that it is: in etcd, or on the disks of two controllers unless there is only one.
+//! C6: no change targets a version whose content is unavailable, and a later loss is reported. A version is
+//! stored where `publish` reports: in etcd, or on the disks of two controllers unless there is only one.
 //!
-//! A change that keeps the version, and the leader's steps, must work whatever has been lost.
+//! Changes that keep the version, and the leader's steps, must work even if content has been lost.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use cairn_types::blocker::BlockerKind;
 use super::Violation;
 use crate::timeline::{Publication, StatusCheck, Timeline, Write, Writer, before};
 
-/// How long a node may take to report missing content: its sources fail (5 s), its search ends (5 s),
-/// and a poll precedes each.
+/// Maximum time for a node to report missing content: its sources fail (5 s), its search ends (5 s), and a
+/// poll precedes each.
 const SEARCH_LATENCY: Duration = Duration::from_secs(12);
 
-/// Adds a violation for every change without content, untrue `publish` and unreported loss.
+/// Adds a violation for every change without content, false `publish` claim and unreported loss.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     let admitted = timeline.writes.iter().filter_map(|one| Some((one.at, without_content(one)?)));
     let published = timeline.publications.iter();
-    let published = published.filter_map(|one| Some((one.at, untrue(timeline, one)?)));
+    let published = published.filter_map(|one| Some((one.at, false_claim(timeline, one)?)));
     let checks =
         timeline.checks.iter().filter_map(|one| Some((one.at, unreported(timeline, one)?)));
     let problems = admitted.chain(published).chain(checks);
@@ -29,16 +29,17 @@ fn without_content(write: &Write) -> Option<String> {
     let Writer::Command(number) = write.writer else { return None };
     let (channel, version) = (&write.directive.channel, &write.directive.target.version);
     (write.changes_version && !write.has_content)
-        .then(|| format!("command {number} changes {channel} to {version}, which nobody has"))
+        .then(|| format!("command {number} changes {channel} to {version}, which is lost"))
 }
 
-fn untrue(timeline: &Timeline, publication: &Publication) -> Option<String> {
-    let Publication { at, agent, version, claim, is_in_etcd, lacking } = publication;
+fn false_claim(timeline: &Timeline, publication: &Publication) -> Option<String> {
+    let Publication { at, agent, version, claim, is_in_etcd, missing_on } = publication;
     if claim.etcd {
-        return (!is_in_etcd).then(|| format!("publish says that {version} is in etcd; it is not"));
+        return (!is_in_etcd)
+            .then(|| format!("publish claims that {version} is in etcd; it is not"));
     }
-    if let Some(name) = claim.disks.iter().find(|name| lacking.contains(name)) {
-        return Some(format!("publish says that {version} is on the disk of {name}; it is not"));
+    if let Some(name) = claim.disks.iter().find(|name| missing_on.contains(name)) {
+        return Some(format!("publish claims {version} is on the disk of {name}; it is not"));
     }
     let other = timeline.at(*at)?.nodes.iter().find(|node| {
         node.is_controller
@@ -49,7 +50,7 @@ fn untrue(timeline: &Timeline, publication: &Publication) -> Option<String> {
         .then(|| format!("{version} is on one disk only, although {} is a controller", other.name))
 }
 
-/// A desired version that the agent needs, that has long been gone, and that it does not report.
+/// Finds a desired version that the agent needs and has not reported as lost within [`SEARCH_LATENCY`].
 fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
     let from = before(check.at, SEARCH_LATENCY);
     let agent = timeline.at(check.at)?.node(check.agent)?;
@@ -60,7 +61,7 @@ fn unreported(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
                 && blocker.channel.as_deref() == Some(channel)
         });
         let is_due = (agent.is_controller || state.is_served)
-            && timeline.gone.iter().any(|gone| {
+            && timeline.content_losses.iter().any(|gone| {
                 gone.digest == target.digest
                     && gone.from <= from
                     && gone.until.is_none_or(|until| check.at < until)

@@ -12,12 +12,12 @@ use crate::timeline::{
     Timeline, before,
 };
 
-/// How long a watcher may take to notice that etcd has failed: the period of its write probe, or the time
-/// for which it waits out an election in etcd (5 s each), and two polls.
+/// Maximum time for a watcher to detect an etcd failure: the period of its write probe or its grace period
+/// for an etcd election (5 s each), plus two polls.
 const WATCH_LATENCY: Duration = Duration::from_secs(7);
-/// How long an agent tolerates a node that is ahead of its record (10 s), and a poll.
+/// An agent's grace period for a node that is ahead of its record (10 s), plus a poll.
 const AHEAD_LATENCY: Duration = Duration::from_secs(11);
-/// How long the small side of a partition may take to declare all other nodes down. It probes them one by
+/// Maximum time for the minority side of a partition to declare all other nodes down. It probes them one by
 /// one: up to two rounds over seven members (2 s each), then the suspicion timeout (7 s).
 const ISOLATION_LATENCY: Duration = Duration::from_secs(35);
 
@@ -38,7 +38,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// The causes that have lasted long enough for the agent to know them.
+/// Returns the blockers that have lasted long enough for the agent to detect them.
 fn causes(
     timeline: &Timeline,
     check: &StatusCheck,
@@ -53,15 +53,15 @@ fn causes(
             && timeline.is_network_steady(before(at, ISOLATION_LATENCY), at)
     };
     let unreachable = has_lasted(WATCH_LATENCY, &|fleet, agent| {
-        fleet.beside(agent).all(|node| !node.reaches_etcd)
+        fleet.same_side(agent).all(|node| !node.reaches_etcd)
     });
     let read_only = has_lasted(WATCH_LATENCY, &|fleet, agent| {
-        fleet.etcd == EtcdHealth::OutOfSpace && fleet.beside(agent).any(|node| node.reaches_etcd)
+        fleet.etcd == EtcdHealth::OutOfSpace && fleet.same_side(agent).any(|node| node.reaches_etcd)
     });
-    // Without any controller, the cause is that nobody reaches the coordinator.
+    // Without any controller, the blocker is an unreachable coordinator instead.
     let keyless = has_lasted(Duration::ZERO, &|fleet, agent| {
-        fleet.beside(agent).all(|node| !node.has_controller_key)
-            && fleet.beside(agent).any(|node| node.is_controller)
+        fleet.same_side(agent).all(|node| !node.has_controller_key)
+            && fleet.same_side(agent).any(|node| node.is_controller)
     });
     let mut causes = vec![
         (unreachable, BlockerKind::CoordinatorUnreachable, None),
@@ -71,7 +71,8 @@ fn causes(
     for (channel, state) in &agent.channels {
         let is_ahead = has_lasted(AHEAD_LATENCY, &|fleet, agent| {
             let recorded = agent.directive(channel).map_or(0, |directive| directive.generation);
-            let mut serving = fleet.beside(agent).filter_map(|node| node.served(channel)?.serving);
+            let mut serving =
+                fleet.same_side(agent).filter_map(|node| node.served(channel)?.serving);
             serving.any(|(generation, _)| generation > recorded)
         });
         causes.push((state.is_revoked, BlockerKind::RevokedRecord, Some(*channel)));

@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use super::Violation;
-use super::c4_gates::Passed;
-use crate::timeline::{Outage, REPORT_LATENCY, Timeline, Verdict, before};
+use super::c4_gates::PassedStep;
+use crate::timeline::{Outage, REPORT_LATENCY, RolloutResult, Timeline, before};
 
-/// The age below which an outage may have begun after its canary affirmed the step. The leader may wait for
+/// A more recent outage may have begun after its canary reported the step as healthy. The leader may wait for
 /// another canary's games to report, and then for that canary's report.
 const AFFIRMATION_LATENCY: Duration = REPORT_LATENCY.saturating_add(Duration::from_secs(1));
 
 /// Adds a violation for every step that passed without a healthy bake time, and every rollout that ended wrongly.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
-    for step in timeline.writes.iter().filter_map(|write| Passed::by(timeline, write)) {
+    for step in timeline.writes.iter().filter_map(|write| PassedStep::from_write(timeline, write)) {
         let (target, bake) = (&step.directive.target, step.bake());
         let interrupts = |outage: &&Outage| {
             outage.digest == target.digest
@@ -29,7 +29,8 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             found.push(Violation { invariant: "C9", at: step.at, message });
         }
     }
-    if let Some(Verdict { at, version, allowed, ending, description }) = &timeline.verdict
+    if let Some(RolloutResult { at, version, allowed, ending, description }) =
+        &timeline.rollout_result
         && !allowed.contains(ending)
     {
         let message = format!("{} is {ending:?}, not {allowed:?} ({description})", version.version);

@@ -1,15 +1,15 @@
 //! I10: once faults end, every node has the same root, the same vector and the same live version.
 
 use super::Violation;
-use crate::history::{Happened, History};
+use crate::history::{History, Observation};
 
 /// Adds a violation for every node whose final state differs from the first node's.
 ///
-/// A history without final states is not judged: whoever wrote it did not wait for the end.
+/// A history without final states is skipped, because its run did not wait for convergence.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let settled = history.settled();
-    let mut states = settled.values().filter_map(|entry| match &entry.happened {
-        Happened::Settled { node, root, vector, live } => {
+    let mut states = settled.values().filter_map(|entry| match &entry.observation {
+        Observation::Settled { node, root, vector, live } => {
             Some((entry.at, node, root, vector, live))
         }
         _ => None,
@@ -18,12 +18,12 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
         return;
     };
     for (at, node, root, vector, live) in states {
-        let mut differs = |what: &str, here: String, there: String| {
+        let mut differs = |label: &str, actual: String, expected: String| {
             found.push(Violation {
                 invariant: "I10",
                 at,
                 message: format!(
-                    "{what} of node {node} is {here}, of node {first} {there}, long after faults ended"
+                    "{label} of node {node} is {actual}, of node {first} {expected}, long after faults ended"
                 ),
             });
         };

@@ -1,12 +1,13 @@
 //! I12: vectors and cursors do not grow with time, however often publishers start.
 
 use super::Violation;
-use crate::history::{Happened, History, Quantity};
+use crate::history::{History, Observation, Quantity};
 
-/// Adds a violation for every node that named more than it may.
+/// Adds a violation for every node with more entries than its limit.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
-        if let Happened::Kept { node, what: Quantity::Names(what), amount, limit } = &entry.happened
+        if let Observation::Usage { node, resource: Quantity::Entries(what), amount, limit } =
+            &entry.observation
             && amount > limit
         {
             found.push(Violation {

@@ -1,12 +1,13 @@
 //! I13: a node's memory use stays within its limits under any flood.
 
 use super::Violation;
-use crate::history::{Happened, History, Quantity};
+use crate::history::{History, Observation, Quantity};
 
 /// Adds a violation for every measurement above its limit.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
-        if let Happened::Kept { node, what: Quantity::Bytes(what), amount, limit } = &entry.happened
+        if let Observation::Usage { node, resource: Quantity::Bytes(what), amount, limit } =
+            &entry.observation
             && amount > limit
         {
             found.push(Violation {

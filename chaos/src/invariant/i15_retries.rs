@@ -1,18 +1,18 @@
 //! I15: a retry writes nothing durable.
 
 use super::Violation;
-use crate::history::{Happened, History};
+use crate::history::{History, Observation};
 
-/// Adds a violation for every retry that wrote.
+/// Adds a violation for every retry that caused a write.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     for entry in history.entries() {
-        if let Happened::Retried { node, what, writes } = &entry.happened
+        if let Observation::Retried { node, operation, writes } = &entry.observation
             && *writes > 0
         {
             found.push(Violation {
                 invariant: "I15",
                 at: entry.at,
-                message: format!("{what} tried again at node {node} caused {writes} writes"),
+                message: format!("retrying {operation} at node {node} caused {writes} writes"),
             });
         }
     }

@@ -5,26 +5,28 @@ use std::collections::BTreeSet;
 use cairn_merkle::Digest;
 
 use super::Violation;
-use crate::history::{Happened, History, NodeIndex};
+use crate::history::{History, NodeIndex, Observation};
 
-/// Adds a violation for every node that broke, and for every rejection too many.
+/// Adds a violation for every node failure, and every wrong or repeated rejection.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut rejected: BTreeSet<(NodeIndex, &str, u64, &Digest)> = BTreeSet::new();
     for entry in history.entries() {
-        let mut violated = |message| {
+        let mut violate = |message| {
             found.push(Violation { invariant: "I16", at: entry.at, message });
         };
-        match &entry.happened {
-            Happened::Broke { node, how } => violated(format!("node {node} broke: {how}")),
-            // Who starts again finds out again.
-            Happened::Crashed { node } => rejected.retain(|(of, ..)| of != node),
-            Happened::Rejected { node, channel, generation, target, sound } => {
-                let which = format!("bundle {} of generation {generation}", target.short());
-                if *sound {
-                    violated(format!("node {node} rejected {which} of {channel}, which is sound"));
+        match &entry.observation {
+            Observation::Failed { node, symptom } => {
+                violate(format!("node {node} failed: {symptom}"))
+            }
+            // A restarted node may reject the same bundle again.
+            Observation::Crashed { node } => rejected.retain(|(owner, ..)| owner != node),
+            Observation::Rejected { node, channel, generation, target, is_valid } => {
+                let bundle = format!("bundle {} of generation {generation}", target.short());
+                if *is_valid {
+                    violate(format!("node {node} rejected {bundle} of {channel}, which is valid"));
                 }
                 if !rejected.insert((*node, channel, *generation, target)) {
-                    violated(format!("node {node} rejected {which} of {channel} again"));
+                    violate(format!("node {node} rejected {bundle} of {channel} again"));
                 }
             }
             _ => {}

@@ -1,4 +1,4 @@
-//! I17: what the Merkle exchange finds is exactly what comparing every key finds.
+//! I17: the Merkle exchange finds exactly the same differences as a comparison of all keys.
 //!
 //! Checks two tries instead of a history.
 
@@ -9,17 +9,17 @@ use cairn_merkle::{Diff, Digest, Trie};
 
 use super::Violation;
 
-/// Rounds after which an exchange that is not done counts as endless: a trie is 64 levels deep.
+/// Maximum number of rounds in an exchange: a trie is 64 levels deep.
 const ROUNDS_MAX: usize = 64;
 
 /// Walks the diff between two tries and compares it with brute force over all keys.
 pub fn check(local: &Trie, remote: &Trie, at: Time, found: &mut Vec<Violation>) {
-    let mut violated = |message: String| {
+    let mut violate = |message: String| {
         found.push(Violation { invariant: "I17", at, message });
     };
-    let told = match exchange(local, remote) {
-        Ok(told) => told,
-        Err(message) => return violated(message),
+    let actual = match exchange(local, remote) {
+        Ok(actual) => actual,
+        Err(message) => return violate(message),
     };
     let (ours, theirs): (BTreeMap<_, _>, BTreeMap<_, _>) =
         (local.iter().collect(), remote.iter().collect());
@@ -30,10 +30,10 @@ pub fn check(local: &Trie, remote: &Trie, at: Time, found: &mut Vec<Violation>) 
             expected.insert(*key, pair);
         }
     }
-    if told != expected {
-        violated(format!(
+    if actual != expected {
+        violate(format!(
             "the exchange found {} differences, brute force {}",
-            told.len(),
+            actual.len(),
             expected.len()
         ));
     }
@@ -42,20 +42,20 @@ pub fn check(local: &Trie, remote: &Trie, at: Time, found: &mut Vec<Violation>) 
 type Differences = BTreeMap<Digest, (Option<Digest>, Option<Digest>)>;
 
 fn exchange(local: &Trie, remote: &Trie) -> Result<Differences, String> {
-    let mut told = Differences::new();
-    let (mut diff, mut ask) = Diff::start(local, remote.root());
+    let mut actual = Differences::new();
+    let (mut diff, mut prefixes) = Diff::start(local, remote.root());
     for _ in 0..ROUNDS_MAX {
-        if ask.is_empty() {
-            return Ok(told);
+        if prefixes.is_empty() {
+            return Ok(actual);
         }
-        let summaries: Vec<_> = ask.iter().map(|prefix| remote.summary(prefix)).collect();
+        let summaries: Vec<_> = prefixes.iter().map(|prefix| remote.summary(prefix)).collect();
         let step = diff
             .handle(local, &summaries)
             .map_err(|error| format!("the exchange failed: {error}"))?;
         for difference in step.differs {
-            told.insert(difference.key, (difference.local, difference.remote));
+            actual.insert(difference.key, (difference.local, difference.remote));
         }
-        ask = step.ask;
+        prefixes = step.ask;
     }
     Err(format!("the exchange did not end within {ROUNDS_MAX} rounds"))
 }

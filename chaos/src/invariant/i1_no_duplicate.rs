@@ -12,18 +12,18 @@ use cairn_gossip::event::TIMER_SCOPE;
 use cairn_gossip::{Dot, EventKey, NodeId, VersionVector};
 
 use super::Violation;
-use crate::history::{ConsumerIndex, Happened, History, Keeping, NodeIndex, SessionIndex};
+use crate::history::{ConsumerIndex, CursorMode, History, NodeIndex, Observation, SessionIndex};
 
 #[derive(Clone, Default)]
 struct Seen {
     dots: BTreeSet<Dot>,
-    /// Under which event each key came last.
+    /// The most recent event for each key.
     keys: BTreeMap<EventKey, Dot>,
 }
 
 impl Seen {
-    /// What this delivery repeats, if anything.
-    fn repeats(&mut self, dot: Dot, key: Option<&EventKey>, lost: &Lost<'_>) -> Option<String> {
+    /// Records a delivery, and describes it if it is a duplicate.
+    fn record(&mut self, dot: Dot, key: Option<&EventKey>, lost: &Lost<'_>) -> Option<String> {
         if !self.dots.insert(dot) {
             return Some(format!("event {dot}"));
         }
@@ -34,24 +34,27 @@ impl Seen {
     }
 }
 
-/// What went with its host.
+/// Events that were lost with their host.
 struct Lost<'a> {
     replaced: BTreeSet<NodeId>,
     destroyed: BTreeSet<Dot>,
-    /// What each node has at the end.
-    left: Vec<&'a VersionVector>,
+    /// The final version vector of each node.
+    final_vectors: Vec<&'a VersionVector>,
 }
 
 impl Lost<'_> {
     fn of(history: &History) -> Lost<'_> {
-        let mut lost =
-            Lost { replaced: BTreeSet::new(), destroyed: history.destroyed(), left: Vec::new() };
+        let mut lost = Lost {
+            replaced: BTreeSet::new(),
+            destroyed: history.destroyed(),
+            final_vectors: Vec::new(),
+        };
         for entry in history.entries() {
-            match &entry.happened {
-                Happened::Replaced { host } => {
+            match &entry.observation {
+                Observation::Replaced { host } => {
                     lost.replaced.insert(*host);
                 }
-                Happened::Settled { vector, .. } => lost.left.push(vector),
+                Observation::Settled { vector, .. } => lost.final_vectors.push(vector),
                 _ => {}
             }
         }
@@ -59,62 +62,63 @@ impl Lost<'_> {
     }
 
     fn contains(&self, dot: &Dot) -> bool {
-        let is_left = self.left.is_empty() || self.left.iter().any(|vector| vector.contains(dot));
-        self.destroyed.contains(dot) || !is_left && self.replaced.contains(&dot.stream.origin)
+        let survives = self.final_vectors.is_empty()
+            || self.final_vectors.iter().any(|vector| vector.contains(dot));
+        self.destroyed.contains(dot) || !survives && self.replaced.contains(&dot.stream.origin)
     }
 }
 
-/// Adds a violation for every delivery that the consumer must not have seen again.
+/// Adds a violation for every forbidden redelivery.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let lost = Lost::of(history);
-    let mut by_session: BTreeMap<SessionIndex, (Seen, NodeIndex, Keeping)> = BTreeMap::new();
-    let mut by_life: BTreeMap<ConsumerIndex, Seen> = BTreeMap::new();
+    let mut by_session: BTreeMap<SessionIndex, (Seen, NodeIndex, CursorMode)> = BTreeMap::new();
+    let mut by_consumer: BTreeMap<ConsumerIndex, Seen> = BTreeMap::new();
     let mut acked: BTreeMap<(ConsumerIndex, NodeIndex), VersionVector> = BTreeMap::new();
     for entry in history.entries() {
-        let mut violated = |message: String| {
+        let mut violate = |message: String| {
             found.push(Violation { invariant: "I1", at: entry.at, message });
         };
-        match &entry.happened {
-            Happened::SessionOpened { session, node, keeping, .. } => {
-                by_session.insert(*session, (Seen::default(), *node, *keeping));
+        match &entry.observation {
+            Observation::SessionOpened { session, node, keeping: cursor_mode, .. } => {
+                by_session.insert(*session, (Seen::default(), *node, *cursor_mode));
             }
-            Happened::Succeeds { consumer } => {
+            Observation::SuccessorAdded { consumer } => {
                 let mut all = Seen::default();
-                for Seen { dots, keys } in by_life.values().cloned() {
+                for Seen { dots, keys } in by_consumer.values().cloned() {
                     all.dots.extend(dots);
                     all.keys.extend(keys);
                 }
-                by_life.insert(*consumer, all);
+                by_consumer.insert(*consumer, all);
             }
-            Happened::Acked { consumer, node, cursor } => {
+            Observation::Acked { consumer, node, cursor } => {
                 acked.entry((*consumer, *node)).or_default().join(cursor)
             }
-            Happened::Delivered { consumer, session, dot, key, .. } => {
-                let Some((seen, node, keeping)) = by_session.get_mut(session) else {
-                    violated(format!("session {session} was given {dot} before it opened"));
+            Observation::Delivered { consumer, session, dot, key, .. } => {
+                let Some((seen, node, cursor_mode)) = by_session.get_mut(session) else {
+                    violate(format!("session {session} received {dot} before it opened"));
                     continue;
                 };
-                if let Some(what) = seen.repeats(*dot, key.as_ref(), &lost) {
-                    violated(format!(
-                        "consumer {consumer} was given {what} twice in session {session} at node {node}"
+                if let Some(duplicate) = seen.record(*dot, key.as_ref(), &lost) {
+                    violate(format!(
+                        "consumer {consumer} received {duplicate} twice in session {session} at node {node}"
                     ));
                     continue;
                 }
-                match keeping {
-                    Keeping::WithEffect => {
-                        let life = by_life.entry(*consumer).or_default();
-                        if let Some(what) = life.repeats(*dot, key.as_ref(), &lost) {
-                            violated(format!(
-                                "consumer {consumer}, which presents its cursor, was given {what} again in session {session} at node {node}"
+                match cursor_mode {
+                    CursorMode::WithEffect => {
+                        let all_seen = by_consumer.entry(*consumer).or_default();
+                        if let Some(duplicate) = all_seen.record(*dot, key.as_ref(), &lost) {
+                            violate(format!(
+                                "consumer {consumer}, which presents its cursor, received {duplicate} again in session {session} at node {node}"
                             ));
                         }
                     }
-                    Keeping::ByNode => {
+                    CursorMode::ByNode => {
                         if let Some(cursor) = acked.get(&(*consumer, *node))
                             && cursor.contains(dot)
                         {
-                            violated(format!(
-                                "consumer {consumer} was given {dot} in session {session} although node {node} had answered an ack of it"
+                            violate(format!(
+                                "consumer {consumer} received {dot} in session {session} although node {node} had confirmed its ack"
                             ));
                         }
                     }

@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use cairn_gossip::Dot;
 
 use super::Violation;
-use crate::history::{Happened, History};
+use crate::history::{History, Observation};
 
 /// Adds a violation for every id that was seen with a second payload.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut payloads: BTreeMap<Dot, u64> = BTreeMap::new();
     for entry in history.entries() {
-        let (dot, payload) = match &entry.happened {
-            Happened::Published { dot, payload, .. } | Happened::Delivered { dot, payload, .. } => {
-                (*dot, *payload)
-            }
+        let (dot, payload) = match &entry.observation {
+            Observation::Published { dot, payload, .. }
+            | Observation::Delivered { dot, payload, .. } => (*dot, *payload),
             _ => continue,
         };
         let first = *payloads.entry(dot).or_insert(payload);
@@ -22,7 +21,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             found.push(Violation {
                 invariant: "I4",
                 at: entry.at,
-                message: format!("{dot} stood for payload {first:016x}, now for {payload:016x}"),
+                message: format!("{dot} had payload {first:016x}, and now has {payload:016x}"),
             });
         }
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use cairn_gossip::Dot;
 
 use super::Violation;
-use crate::history::{Happened, History, NodeIndex};
+use crate::history::{History, NodeIndex, Observation};
 
 /// Adds a violation for every retry that was answered with another id.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut first: BTreeMap<(NodeIndex, u128), Dot> = BTreeMap::new();
     for entry in history.entries() {
-        let Happened::Published { node, attempt, id, .. } = &entry.happened else {
+        let Observation::Published { node, attempt, id, .. } = &entry.observation else {
             continue;
         };
         let known = *first.entry((*node, *attempt)).or_insert(*id);

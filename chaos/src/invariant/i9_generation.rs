@@ -1,21 +1,21 @@
-//! I9: on a node, a channel's generation never decreases: neither what it accepts nor what is
-//! live, also over crashes.
+//! I9: on a node, neither the accepted nor the live generation of a channel ever decreases, even across
+//! crashes.
 
 use std::collections::BTreeMap;
 
 use super::Violation;
-use crate::history::{Happened, History, NodeIndex};
+use crate::history::{History, NodeIndex, Observation};
 
-/// Adds a violation for every step back.
+/// Adds a violation for every decrease.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut accepted: BTreeMap<(NodeIndex, &str), u64> = BTreeMap::new();
     let mut live: BTreeMap<(NodeIndex, &str), u64> = BTreeMap::new();
     for entry in history.entries() {
-        let (highest, verb, node, channel, generation) = match &entry.happened {
-            Happened::Accepted { node, channel, generation, .. } => {
+        let (highest, verb, node, channel, generation) = match &entry.observation {
+            Observation::Accepted { node, channel, generation, .. } => {
                 (&mut accepted, "accepted", *node, channel, *generation)
             }
-            Happened::Activated { node, channel, generation, .. } => {
+            Observation::Activated { node, channel, generation, .. } => {
                 (&mut live, "activated", *node, channel, *generation)
             }
             _ => continue,

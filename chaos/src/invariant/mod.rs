@@ -4,14 +4,14 @@
 //!
 //! The control-plane invariants (`c*`) are pure functions of a [`Timeline`].
 
-pub mod c10_back_means_back;
+pub mod c10_rollback_direction;
 pub mod c1_honest_success;
 pub mod c2_rollback_works;
 pub mod c3_rollouts_end;
 pub mod c4_gates;
 pub mod c5_decisions_durable;
 pub mod c6_content_exists;
-pub mod c7_fleets_apart;
+pub mod c7_fleet_isolation;
 pub mod c8_blocked_visible;
 pub mod c9_games_healthy;
 pub mod i10_convergence;
@@ -41,14 +41,14 @@ use cairn_gossip::Time;
 use crate::history::History;
 use crate::timeline::Timeline;
 
-/// A broken promise.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise: `I1` to `I19`, or `C1` to `C10`.
+    /// The invariant's id: `I1` to `I19`, or `C1` to `C10`.
     pub invariant: &'static str,
-    /// When it was broken, or when that was noticed.
+    /// Time at which the violation occurred or was detected.
     pub at: Time,
-    /// Who, what, expected and seen.
+    /// Description with the expected and the observed state.
     pub message: String,
 }
 
@@ -66,7 +66,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Judges a whole history by every invariant that reads one.
+/// Checks a history against every history-based invariant.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -99,9 +99,15 @@ pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
     c4_gates::check(timeline, &mut found);
     c5_decisions_durable::check(timeline, &mut found);
     c6_content_exists::check(timeline, &mut found);
-    c7_fleets_apart::check(timeline, &mut found);
+    c7_fleet_isolation::check(timeline, &mut found);
     c8_blocked_visible::check(timeline, &mut found);
     c9_games_healthy::check(timeline, &mut found);
-    c10_back_means_back::check(timeline, &mut found);
+    c10_rollback_direction::check(timeline, &mut found);
     found
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    c7_fleet_isolation as c7_fleets_apart, c10_rollback_direction as c10_back_means_back,
+};

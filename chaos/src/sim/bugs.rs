@@ -3,9 +3,9 @@
 //! Defects of the cores are defined there, as `Defects`. The others are bugs in a shell or a client,
 //! injected into the simulated ones; the cores must not mask them.
 
-/// A bug that can be put back.
+/// A defect that can be enabled in a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the table below says what each one is")]
+#[expect(missing_docs, reason = "`BUGS` describes each one")]
 pub enum Bug {
     DedupePerConnection,
     SeenBeforeFsync,
@@ -20,18 +20,18 @@ pub enum Bug {
     TornImageIsServed,
     SwapInTwoSteps,
     RejectionUnloads,
-    PassingFaultRejects,
+    TransientFaultRejects,
     FailedSyncIsIgnored,
     FullDiskIsIgnored,
     RetryWithoutItsKey,
-    RetryIsWrittenDown,
+    RetryIsPersisted,
     KillsInMemory,
-    FloorNeverRises,
+    HorizonNeverAdvances,
     QueueWithoutLimit,
     FutureIsRefused,
-    CausesAreLeftOut,
-    LiePanics,
-    UnseededChance,
+    ContextIsIgnored,
+    ForgeryPanics,
+    UnseededRng,
     ForwardWithoutKey,
     PollsWaitForever,
     CutLostIncarnations,
@@ -44,199 +44,198 @@ pub enum Bug {
     ForwardUnordered,
 }
 
-/// How the simulation finds a bug.
+/// The check that detects a defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shows {
-    /// In the history of one run.
+pub enum Detection {
+    /// The history of a single run violates an invariant.
     InOneRun,
-    /// When the seed runs again.
+    /// A second run of the seed has a different trace.
     InASecondRun,
-    /// When the seed runs again with clocks that stand.
+    /// A second run without clock jumps has a different trace.
     WithSteadyClocks,
 }
 
-/// A bug, what it breaks, and a seed that catches it.
+/// A defect, the invariants that it violates, and a seed that detects it.
 #[derive(Clone, Copy, Debug)]
-pub struct Planted {
-    /// Which.
+pub struct SeededDefect {
     pub bug: Bug,
-    /// For command lines.
+    /// The name on the command line.
     pub name: &'static str,
-    /// What the code does wrong.
-    pub what: &'static str,
-    /// Promises of which it must break one.
-    pub breaks: &'static [&'static str],
-    /// How it shows.
-    pub shows: Shows,
-    /// Whether it needs [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
+    pub description: &'static str,
+    /// The defect must violate at least one of these invariants.
+    pub violates: &'static [&'static str],
+    pub detection: Detection,
+    /// Whether detection needs [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
     pub needs_disasters: bool,
-    /// The first seed that caught it when this was written. The search begins there: a change of a core
-    /// gives every seed another story.
+    /// The seed at which the search starts. It detected the defect once, but any change to a core alters
+    /// every run.
     pub seed: u64,
 }
 
-const fn planted(
+const fn defect(
     bug: Bug,
     name: &'static str,
-    what: &'static str,
-    breaks: &'static [&'static str],
+    description: &'static str,
+    violates: &'static [&'static str],
     seed: u64,
-) -> Planted {
-    Planted { bug, name, what, breaks, shows: Shows::InOneRun, needs_disasters: false, seed }
-}
-
-impl Planted {
-    const fn in_disasters(self) -> Planted {
-        Planted { needs_disasters: true, ..self }
+) -> SeededDefect {
+    SeededDefect {
+        bug,
+        name,
+        description,
+        violates,
+        detection: Detection::InOneRun,
+        needs_disasters: false,
+        seed,
     }
 }
 
-/// Every bug that can be put back. Those marked as real were in a release or in the tree.
-pub const BUGS: [Planted; 35] = [
-    planted(
+impl SeededDefect {
+    const fn in_disasters(self) -> SeededDefect {
+        SeededDefect { needs_disasters: true, ..self }
+    }
+}
+
+/// All seeded defects. Those marked `real` once existed in a release or on the main branch.
+pub const BUGS: [SeededDefect; 35] = [
+    defect(
         Bug::DedupePerConnection,
         "dedupe_per_connection",
-        "real: what was seen is forgotten with the connection that it came on",
+        "real: deduplication state is lost when its connection closes",
         &["I1"],
         0,
     ),
-    planted(
+    defect(
         Bug::SeenBeforeFsync,
         "seen_before_fsync",
         "events count as seen when their write begins",
         &["I1", "I2", "I4", "I10"],
         4,
     ),
-    planted(
+    defect(
         Bug::AcceptLowerGeneration,
         "accept_lower_generation",
-        "any directive replaces the one in force",
+        "any directive replaces the current one",
         &["I9"],
         0,
     ),
-    planted(
+    defect(
         Bug::AckBeforeFsync,
         "ack_before_fsync",
-        "an ack is answered when the cursor's write begins",
+        "an ack is confirmed when the cursor's write begins",
         &["I1"],
         0,
     ),
-    planted(Bug::CursorInMemory, "cursor_in_memory", "cursors are never written", &["I1", "I2"], 0),
-    planted(
+    defect(Bug::CursorInMemory, "cursor_in_memory", "cursors are never written", &["I1", "I2"], 0),
+    defect(
         Bug::ActivateBeforeVerify,
         "activate_before_verify",
         "a version goes live when its directive arrives",
         &["I7"],
         0,
     ),
-    planted(
+    defect(
         Bug::FullQueueDropsTimer,
         "full_queue_drops_timer",
         "real: a timer's event that a full queue refuses is dropped",
         &["I2"],
         4,
     ),
-    planted(
+    defect(
         Bug::UnreadCountsAsSent,
         "unread_counts_as_sent",
-        "real: events beyond the limit of reads are not read for a peer, and booked as sent",
+        "real: events beyond the read limit are skipped but marked as sent",
         &["I2", "I10"],
         0,
     ),
-    planted(
+    defect(
         Bug::SnapshotReusesIds,
         "snapshot_reuses_ids",
-        "real: a node restored from a snapshot gives out ids that it had given out before",
+        "real: a node restored from a snapshot reuses event ids",
         &["I2", "I4", "I10"],
         157,
     ),
-    planted(
+    defect(
         Bug::DamagedCountsAsHeld,
         "damaged_counts_as_held",
-        "real: a fragment that the disk damaged counts as held and is never fetched again",
+        "real: a corrupt fragment counts as stored and is never fetched again",
         &["I10"],
         381,
     ),
-    planted(
+    defect(
         Bug::TornImageIsServed,
         "torn_image_is_served",
-        "a start maps the image that a power failure tore",
+        "a restarted node maps an image torn by a power failure",
         &["I6"],
         0,
     ),
-    planted(
+    defect(
         Bug::SwapInTwoSteps,
         "swap_in_two_steps",
         "the live record names a version before its image is mapped",
         &["I6"],
         0,
     ),
-    planted(
+    defect(
         Bug::RejectionUnloads,
         "rejection_unloads",
-        "a version that fails takes the live one down",
+        "a rejected version unloads the live one",
         &["I8"],
         1,
     ),
-    planted(
-        Bug::PassingFaultRejects,
+    defect(
+        Bug::TransientFaultRejects,
         "passing_fault_rejects",
-        "a machine without memory rejects the version",
+        "a transient out-of-memory error rejects the version",
         &["I16"],
         1,
     ),
-    planted(
+    defect(
         Bug::FailedSyncIsIgnored,
         "failed_sync_is_ignored",
-        "after a failed fsync everything goes on as if it were written",
+        "a failed fsync is treated as successful",
         &["I1", "I2", "I4", "I9", "I10"],
         0,
     ),
-    planted(
+    defect(
         Bug::FullDiskIsIgnored,
         "full_disk_is_ignored",
-        "what a full disk does not take counts as written",
+        "writes to a full disk are treated as successful",
         &["I1", "I2", "I4", "I9", "I10"],
         0,
     ),
-    planted(
+    defect(
         Bug::RetryWithoutItsKey,
         "retry_without_its_key",
-        "a publish that is tried again has another idempotency key",
+        "a retried publish loses its idempotency key",
         &["I5"],
         0,
     ),
-    planted(
-        Bug::RetryIsWrittenDown,
+    defect(
+        Bug::RetryIsPersisted,
         "retry_is_written_down",
-        "each retry of a publish leaves a durable note",
+        "each retry of a publish causes a durable write",
         &["I15"],
         0,
     ),
-    planted(
-        Bug::KillsInMemory,
-        "kills_in_memory",
-        "a start forgets what is switched off",
-        &["I11"],
-        0,
-    ),
-    planted(
-        Bug::FloorNeverRises,
+    defect(Bug::KillsInMemory, "kills_in_memory", "kill switches are lost on restart", &["I11"], 0),
+    defect(
+        Bug::HorizonNeverAdvances,
         "floor_never_rises",
-        "epochs begin, and none is ever forgotten",
+        "the GC horizon never advances, so epochs never expire",
         &["I12"],
         5,
     ),
-    planted(
+    defect(
         Bug::QueueWithoutLimit,
         "queue_without_limit",
-        "what a slow peer does not read is kept for it without end",
+        "the send queue for a slow peer is unbounded",
         &["I13"],
         4,
     ),
-    Planted {
-        shows: Shows::WithSteadyClocks,
-        ..planted(
+    SeededDefect {
+        detection: Detection::WithSteadyClocks,
+        ..defect(
             Bug::FutureIsRefused,
             "future_is_refused",
             "events whose publisher's clock is ahead are refused",
@@ -244,39 +243,39 @@ pub const BUGS: [Planted; 35] = [
             0,
         )
     },
-    planted(
-        Bug::CausesAreLeftOut,
+    defect(
+        Bug::ContextIsIgnored,
         "causes_are_left_out",
-        "the cursor that a publisher presents is not looked at",
+        "a publisher's causal context is ignored",
         &["I3"],
         3,
     ),
-    planted(
+    defect(
         Bug::ForwardWithoutKey,
         "forward_without_key",
         "an ephemeral node forwards a publish without its key, so a failover stores it twice",
         &["I1", "I5"],
         8,
     ),
-    planted(
+    defect(
         Bug::PollsWaitForever,
         "polls_wait_forever",
         "real: each poll restarts the wait for an event that was lost with its host",
         &["I19"],
         8,
     ),
-    planted(Bug::LiePanics, "lie_panics", "a forged frame ends the process", &["I16"], 4),
-    Planted {
-        shows: Shows::InASecondRun,
-        ..planted(
-            Bug::UnseededChance,
+    defect(Bug::ForgeryPanics, "lie_panics", "a forged frame ends the process", &["I16"], 4),
+    SeededDefect {
+        detection: Detection::InASecondRun,
+        ..defect(
+            Bug::UnseededRng,
             "unseeded_chance",
-            "some order comes from the process, not from the seed",
+            "latencies come from an unseeded random source",
             &["I18"],
             0,
         )
     },
-    planted(
+    defect(
         Bug::CutLostIncarnations,
         "cut_lost_incarnations",
         "real: a lost incarnation is cut from a cursor, with the history that it implies",
@@ -284,7 +283,7 @@ pub const BUGS: [Planted; 35] = [
         0,
     )
     .in_disasters(),
-    planted(
+    defect(
         Bug::TimerCheckpointsOnDisk,
         "timer_checkpoints_on_disk",
         "real: timer checkpoints are not in etcd",
@@ -292,15 +291,15 @@ pub const BUGS: [Planted; 35] = [
         0,
     )
     .in_disasters(),
-    planted(
+    defect(
         Bug::ForgetInstants,
         "forget_instants",
-        "real: an instant that was lost with its leader is delivered again",
+        "real: a timer firing that was lost with its leader is delivered again",
         &["I1"],
         1,
     )
     .in_disasters(),
-    planted(
+    defect(
         Bug::GapWithoutKeys,
         "gap_without_keys",
         "real: a new node never learns the keys of evicted events",
@@ -308,7 +307,7 @@ pub const BUGS: [Planted; 35] = [
         20,
     )
     .in_disasters(),
-    planted(
+    defect(
         Bug::RetryKeysPerNode,
         "retry_keys_per_node",
         "real: a retry through a replaced sidecar is a new event",
@@ -316,9 +315,9 @@ pub const BUGS: [Planted; 35] = [
         2,
     )
     .in_disasters(),
-    planted(Bug::NoFencing, "no_fencing", "real: a hung consumer takes its name back", &["I1"], 0)
+    defect(Bug::NoFencing, "no_fencing", "real: a hung consumer takes its name back", &["I1"], 0)
         .in_disasters(),
-    planted(
+    defect(
         Bug::NoEras,
         "no_eras",
         "real: isolated new nodes later deliver the fleet's history",
@@ -326,7 +325,7 @@ pub const BUGS: [Planted; 35] = [
         1,
     )
     .in_disasters(),
-    planted(
+    defect(
         Bug::ForwardUnordered,
         "forward_unordered",
         "real: a restarted sidecar's events overtake its earlier ones",
@@ -337,7 +336,7 @@ pub const BUGS: [Planted; 35] = [
 ];
 
 impl Bug {
-    /// The same bug in the replica, if it is one of those.
+    /// Returns the defect flags for `cairn-gossip`.
     pub(crate) fn in_gossip(bug: Option<Bug>) -> cairn_gossip::Defects {
         cairn_gossip::Defects {
             dedupe_per_connection: bug == Some(Bug::DedupePerConnection),
@@ -350,13 +349,13 @@ impl Bug {
         }
     }
 
-    /// The same bug in consumers and activation, if it is one of those.
+    /// Returns the defect flags for `cairn-core` (consumers and activation).
     pub(crate) fn in_core(bug: Option<Bug>) -> cairn_core::Defects {
         cairn_core::Defects {
             ack_before_fsync: bug == Some(Bug::AckBeforeFsync),
             cursor_in_memory: bug == Some(Bug::CursorInMemory),
             activate_before_verify: bug == Some(Bug::ActivateBeforeVerify),
-            // Sessions would leave out what their node took twice.
+            // Otherwise sessions would filter the duplicates and mask the defect.
             deliver_again: bug == Some(Bug::DedupePerConnection),
             polls_wait_forever: bug == Some(Bug::PollsWaitForever),
             cut_lost_incarnations: bug == Some(Bug::CutLostIncarnations),

@@ -6,48 +6,47 @@ use std::time::Duration;
 use cairn_core::{ConsumerError, Gap, Input, Instance, SessionId, Subscription};
 use cairn_gossip::{Cursor, VersionVector};
 
-use super::chance::Chance;
-use super::world::{Given, Happening, World};
-use crate::history::{Happened, Keeping, dots};
+use super::rng::Rng;
+use super::world::{InFlightDelivery, SimEvent, World};
+use crate::history::{CursorMode, Observation, dots};
 
-/// One consumer.
 #[derive(Debug)]
 pub(crate) struct Consumer {
     name: String,
-    keeping: Keeping,
+    cursor_mode: CursorMode,
     node: usize,
-    /// Its next session is at `node`.
-    stays: bool,
+    /// Whether the next session must open at `node`.
+    is_pinned: bool,
     instance: Instance,
-    /// The node and the state of an instance that it has replaced.
+    /// The node and subscription of a hung instance that this one replaced.
     hung: Option<(usize, Subscription)>,
     topics: Vec<String>,
     session: Option<SessionId>,
     opened: bool,
-    /// Where it is, as the node said with the last effect; none before its first session.
+    /// The cursor committed with the last effect; `None` before the first session.
     cursor: Option<Cursor>,
-    /// What it has done: the same for the checkers.
-    done: VersionVector,
+    /// The processed events as a version vector, for the checkers.
+    processed: VersionVector,
     ack_planned: bool,
     wake: u32,
-    /// Whether it ends each session after [`POLL`], until the faults are over.
+    /// Whether the consumer long-polls: it ends each session after [`POLL`] until the faults end.
     polls: bool,
     /// Whether this session has had no delivery.
     is_empty: bool,
 }
 
 impl Consumer {
-    /// What it has been given so far: the causal context of what it publishes.
+    /// Returns the events received so far, for use as a causal context.
     pub(crate) fn seen(&self) -> (Cursor, VersionVector) {
-        // Nodes may still be given what the cursor's node has forgotten.
-        let done = self.done.iter().map(|(stream, seq)| (*stream, *seq)).collect();
-        (self.cursor.clone().unwrap_or_default(), done)
+        // Drop the GC horizon: other nodes may still receive events that expired at the cursor's node.
+        let processed = self.processed.iter().map(|(stream, seq)| (*stream, *seq)).collect();
+        (self.cursor.clone().unwrap_or_default(), processed)
     }
 
     fn subscription(&self) -> Subscription {
         Subscription {
             name: self.name.clone(),
-            cursor: self.cursor.clone().filter(|_| self.keeping == Keeping::WithEffect),
+            cursor: self.cursor.clone().filter(|_| self.cursor_mode == CursorMode::WithEffect),
             topics: self.topics.clone(),
             instance: Some(self.instance),
             ..Subscription::default()
@@ -59,81 +58,81 @@ impl Consumer {
     }
 }
 
-/// An ack on its way.
+/// An unconfirmed ack.
 #[derive(Clone, Debug)]
-pub(crate) struct AckSent {
+pub(crate) struct PendingAck {
     consumer: usize,
     cursor: VersionVector,
 }
 
-/// How long a consumer waits for a session before it asks elsewhere.
-const PATIENCE: Duration = Duration::from_secs(12);
-/// The length of a long poll: shorter than any wait of a node.
+/// Timeout for opening a session, after which the consumer retries.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(12);
+/// Duration of a long poll; shorter than any timeout in a node.
 const POLL: Duration = Duration::from_secs(3);
 
 impl World {
     pub(super) fn add_consumers(&mut self) {
         let nodes = self.nodes.len();
-        // A host that is replaced takes along what it was trusted with.
-        let trusting = match (self.faults.loses_disks, self.config.is_elastic) {
+        // A replaced host loses the cursors that it stores.
+        let node_cursors = match (self.faults.loses_disks, self.config.is_elastic) {
             (true, _) => 0,
-            (_, true) => self.faults.steady,
+            (_, true) => self.faults.stable_nodes,
             _ => nodes,
         };
         let has_poller = self.faults.loses_disks && self.config.epoch.is_none();
-        for index in 0..trusting + 2 + usize::from(has_poller) {
-            let wanders = index >= trusting;
-            // One looks only at some topics: the others count as delivered for it.
+        for index in 0..node_cursors + 2 + usize::from(has_poller) {
+            let roams = index >= node_cursors;
+            // One consumer filters by topic. Other topics count as delivered for it.
             let topics = match index {
                 1 => vec!["spawn".to_owned(), "timer".to_owned()],
                 _ => Vec::new(),
             };
-            let keeping = if wanders { Keeping::WithEffect } else { Keeping::ByNode };
-            self.add_consumer(keeping, index % nodes, topics).polls = index == trusting + 2;
+            let cursor_mode = if roams { CursorMode::WithEffect } else { CursorMode::ByNode };
+            self.add_consumer(cursor_mode, index % nodes, topics).polls = index == node_cursors + 2;
         }
         if self.config.has_disasters {
-            self.add_consumer(Keeping::WithEffect, 0, vec!["quiet".to_owned()]);
+            self.add_consumer(CursorMode::WithEffect, 0, vec!["quiet".to_owned()]);
         }
     }
 
     fn add_consumer(
         &mut self,
-        keeping: Keeping,
+        cursor_mode: CursorMode,
         node: usize,
         topics: Vec<String>,
     ) -> &mut Consumer {
         let index = self.consumers.len();
         self.consumers.push(Consumer {
             name: format!("consumer-{index}"),
-            keeping,
+            cursor_mode,
             node,
-            stays: false,
+            is_pinned: false,
             instance: Instance { number: 1, resumes: false },
             hung: None,
             topics,
             session: None,
             opened: false,
             cursor: None,
-            done: VersionVector::new(),
+            processed: VersionVector::new(),
             ack_planned: false,
             wake: 0,
             polls: false,
             is_empty: true,
         });
-        let first = Duration::from_millis(self.chance.between(100, 3_000));
+        let first = Duration::from_millis(self.rng.between(100, 3_000));
         self.wake_consumer_in(index, first);
         &mut self.consumers[index]
     }
 
     /// Adds a game that has lost its cursor.
     pub(super) fn add_successor(&mut self, node: usize) {
-        self.record(Happened::Succeeds { consumer: self.consumers.len() as u32 });
-        self.add_consumer(Keeping::WithEffect, node, Vec::new()).stays = true;
+        self.record(Observation::SuccessorAdded { consumer: self.consumers.len() as u32 });
+        self.add_consumer(CursorMode::WithEffect, node, Vec::new()).is_pinned = true;
     }
 
     /// Moves the first consumer to a node.
     pub(super) fn send_consumer_to(&mut self, node: usize) {
-        (self.consumers[0].node, self.consumers[0].stays) = (node, true);
+        (self.consumers[0].node, self.consumers[0].is_pinned) = (node, true);
         self.lose_session(0);
     }
 
@@ -157,11 +156,11 @@ impl World {
         wakes
     }
 
-    fn wake_consumer_in(&mut self, index: usize, by: Duration) {
+    fn wake_consumer_in(&mut self, index: usize, delay: Duration) {
         let consumer = &mut self.consumers[index];
         consumer.wake += 1;
         let wake = consumer.wake;
-        self.after(by, Happening::Consumer { index, wake });
+        self.after(delay, SimEvent::Consumer { index, wake });
     }
 
     /// Opens a session when there is none.
@@ -173,15 +172,19 @@ impl World {
         if consumer.wake != wake || consumer.is_streaming() {
             return;
         }
-        // At the end it asks the same one again: each node has to find out by itself what is lost for good.
-        if consumer.keeping == Keeping::WithEffect && !self.calm && !consumer.stays {
-            let node = self.chance.below(self.nodes.len());
+        // After the faults end, retry at the same node: each node must detect permanent loss by its own
+        // timeout.
+        if consumer.cursor_mode == CursorMode::WithEffect
+            && !self.faults_ended
+            && !consumer.is_pinned
+        {
+            let node = self.rng.below(self.nodes.len());
             self.consumers[index].node = node;
         }
         let node = self.consumers[index].node;
         if !self.nodes[node].is_up() {
-            let later = self.chance.around(Duration::from_millis(500));
-            self.wake_consumer_in(index, later);
+            let delay = self.rng.around(Duration::from_millis(500));
+            self.wake_consumer_in(index, delay);
             return;
         }
         let session = self.request();
@@ -192,7 +195,7 @@ impl World {
         consumer.opened = false;
         consumer.ack_planned = false;
         consumer.is_empty = true;
-        let patience = if consumer.polls { POLL } else { PATIENCE };
+        let timeout = if consumer.polls { POLL } else { OPEN_TIMEOUT };
         let open = Input::Open {
             session,
             subscription: consumer.subscription(),
@@ -200,37 +203,38 @@ impl World {
         };
         self.sessions.insert(session, index);
         self.trace.fold(self.now, 13, index as u64, session);
-        self.wake_consumer_in(index, patience);
+        self.wake_consumer_in(index, timeout);
         self.handle(node, open);
     }
 
     fn end_poll(&mut self, index: usize) {
         let consumer = &mut self.consumers[index];
-        consumer.polls = !self.calm;
+        consumer.polls = !self.faults_ended;
         let Some(session) = consumer.session.take() else { return };
         let (node, is_empty) = (consumer.node, consumer.is_empty);
         let agent = self.nodes[node].agent.as_ref();
-        let has_backlog = agent.is_some_and(|agent| !consumer.done.dominates(agent.delivered()));
+        let has_backlog =
+            agent.is_some_and(|agent| !consumer.processed.dominates(agent.delivered()));
         if is_empty {
-            self.record(Happened::EmptyPage { consumer: index as u32, has_backlog });
+            self.record(Observation::EmptyPage { consumer: index as u32, has_backlog });
         }
         self.sessions.remove(&session);
         self.handle(node, Input::Close { session });
     }
 
-    /// The polling consumer has received a last event from a host that is lost before it replicates it.
+    /// Simulates the polling consumer receiving a final event from a host that is lost before replicating it.
     pub(super) fn strand_poller(&mut self, host: usize) {
         let Some(index) = self.consumers.iter().position(|consumer| consumer.polls) else { return };
         let Some(agent) = &self.nodes[host].agent else { return };
         let (stream, consumer) = (agent.replica().stream(), &mut self.consumers[index]);
         let seq = agent.delivered().get(&stream);
-        // It must have the host's earlier events, and the host must have begun its stream.
+        // The consumer must have the host's earlier events, and the host must have begun its stream.
         if seq > 0
-            && consumer.done.get(&stream) == seq
-            && agent.delivered().dominates(&consumer.done)
+            && consumer.processed.get(&stream) == seq
+            && agent.delivered().dominates(&consumer.processed)
         {
-            consumer.done.advance(stream, seq + 1);
-            consumer.cursor = Some(agent.replica().incarnations().cursor(&consumer.done));
+            consumer.processed.advance(stream, seq + 1);
+            consumer.cursor = Some(agent.replica().incarnations().cursor(&consumer.processed));
             self.lose_session(index);
         }
     }
@@ -258,31 +262,31 @@ impl World {
         let mut seen = self.nodes[node].seen(&cursor).unwrap_or_default();
         let mut skipped = Vec::new();
         if gap.is_some() {
-            skipped.extend(seen.missing_from(&consumer.done).iter().flat_map(dots));
+            skipped.extend(seen.missing_from(&consumer.processed).iter().flat_map(dots));
             skipped.retain(|dot| self.nodes[node].may_skip(dot, &cursor));
         }
         // A node that is behind cannot resolve the whole cursor.
         for other in self.nodes.iter().filter_map(|other| other.seen(&cursor)) {
             other.iter().for_each(|(stream, seq)| seen.advance(*stream, *seq));
         }
-        if consumer.keeping == Keeping::WithEffect {
-            seen.join(&consumer.done);
+        if consumer.cursor_mode == CursorMode::WithEffect {
+            seen.join(&consumer.processed);
         }
-        (consumer.done, consumer.opened) = (seen, true);
-        (consumer.stays, consumer.instance.resumes) = (false, true);
+        (consumer.processed, consumer.opened) = (seen, true);
+        (consumer.is_pinned, consumer.instance.resumes) = (false, true);
         let is_first = consumer.cursor.replace(cursor).is_none();
-        let happened = Happened::SessionOpened {
+        let observation = Observation::SessionOpened {
             consumer: index as u32,
             session,
             node: self.nodes[node].host,
-            keeping: consumer.keeping,
-            from: is_first.then(|| consumer.done.clone()),
+            keeping: consumer.cursor_mode,
+            from: is_first.then(|| consumer.processed.clone()),
             topics: consumer.topics.clone(),
         };
-        self.record(happened);
-        // Without disasters, no gap excuses a missing event.
+        self.record(observation);
+        // Without disasters, a gap never justifies a missing event.
         if let Some(Gap { events }) = gap.filter(|_| self.config.has_disasters && !is_first) {
-            self.record(Happened::Gap {
+            self.record(Observation::Gap {
                 consumer: index as u32,
                 skipped,
                 is_counted: events.is_some(),
@@ -294,40 +298,40 @@ impl World {
         let Some(index) = self.sessions.remove(&session) else {
             return;
         };
-        self.trace.say(self.now, || format!("session {session} of consumer {index}: {reason}"));
+        self.trace.log(self.now, || format!("session {session} of consumer {index}: {reason}"));
         if self.consumers[index].session == Some(session) {
-            self.record(Happened::SessionFailed { consumer: index as u32 });
+            self.record(Observation::SessionFailed { consumer: index as u32 });
             self.lose_session(index);
         }
     }
 
-    /// The consumer notices that its session is gone and comes back a little later.
+    /// Drops a consumer's session and schedules a reconnect.
     fn lose_session(&mut self, index: usize) {
         let consumer = &mut self.consumers[index];
         if let Some(session) = consumer.session.take() {
             self.sessions.remove(&session);
         }
         self.consumers[index].opened = false;
-        let longest = if self.calm { 200 } else { 2_000 };
-        let pause = Duration::from_millis(self.chance.between(1, longest));
-        self.wake_consumer_in(index, pause);
+        let delay_ms_max = if self.faults_ended { 200 } else { 2_000 };
+        let delay = Duration::from_millis(self.rng.between(1, delay_ms_max));
+        self.wake_consumer_in(index, delay);
     }
 
-    pub(super) fn given(&mut self, index: usize, session: SessionId, given: Given) {
+    pub(super) fn deliver(&mut self, index: usize, session: SessionId, message: InFlightDelivery) {
         let consumer = &mut self.consumers[index];
-        // What arrives after the session broke was never seen: no effect, no cursor.
+        // A delivery that arrives after its session broke has no effect and does not move the cursor.
         if consumer.session != Some(session) {
             return;
         }
-        let Given { delivery, payload, topic, key } = given;
-        consumer.done.advance(delivery.dot.stream, delivery.dot.seq);
+        let InFlightDelivery { delivery, payload, topic, key } = message;
+        consumer.processed.advance(delivery.dot.stream, delivery.dot.seq);
         consumer.cursor = Some(delivery.cursor);
         consumer.is_empty = false;
         let plan = !std::mem::replace(&mut consumer.ack_planned, true);
         self.last_progress = self.now;
         self.counts.delivered += 1;
         self.trace.fold(self.now, 14, index as u64, delivery.dot.seq ^ payload);
-        self.record(Happened::Delivered {
+        self.record(Observation::Delivered {
             consumer: index as u32,
             session,
             dot: delivery.dot,
@@ -336,8 +340,8 @@ impl World {
             key,
         });
         if plan {
-            let pause = Duration::from_millis(self.chance.between(1, 150));
-            self.after(pause, Happening::AckNow { index, session });
+            let delay = Duration::from_millis(self.rng.between(1, 150));
+            self.after(delay, SimEvent::AckNow { index, session });
         }
     }
 
@@ -350,7 +354,7 @@ impl World {
         consumer.ack_planned = false;
         let (node, name) = (consumer.node, consumer.name.clone());
         let cursor = consumer.cursor.clone().unwrap_or_default();
-        let sent = AckSent { consumer: index, cursor: consumer.done.clone() };
+        let sent = PendingAck { consumer: index, cursor: consumer.processed.clone() };
         self.acking.insert(request, sent);
         self.trace.fold(self.now, 15, index as u64, request);
         let ack = Input::Ack {
@@ -362,13 +366,13 @@ impl World {
         self.handle(node, ack);
     }
 
-    pub(super) fn acked(&mut self, node: usize, request: u64, is_kept: bool) {
+    pub(super) fn acked(&mut self, node: usize, request: u64, is_stored: bool) {
         let Some(sent) = self.acking.remove(&request) else {
             return;
         };
-        // Whoever presents its cursor is owed more than this.
-        if is_kept && self.consumers[sent.consumer].keeping == Keeping::ByNode {
-            self.record(Happened::Acked {
+        // A consumer that presents its own cursor has a stronger guarantee than acks provide.
+        if is_stored && self.consumers[sent.consumer].cursor_mode == CursorMode::ByNode {
+            self.record(Observation::Acked {
                 consumer: sent.consumer as u32,
                 node: self.nodes[node].host,
                 cursor: sent.cursor,
@@ -376,24 +380,24 @@ impl World {
         }
     }
 
-    /// The connection of some session breaks. The node may notice late, even after the consumer
-    /// is back.
-    pub(super) fn cut_session(&mut self, dice: &mut Chance) -> bool {
-        let index = dice.below(self.consumers.len());
+    /// Breaks a random session's connection. The node may detect it late, even after the consumer has
+    /// reconnected.
+    pub(super) fn cut_session(&mut self, rng: &mut Rng) -> bool {
+        let index = rng.below(self.consumers.len());
         let consumer = &self.consumers[index];
         let Some(session) = consumer.session else {
             return false;
         };
         let node = consumer.node;
-        let life = self.nodes[node].life;
+        let boot = self.nodes[node].boot;
         self.lose_session(index);
-        let noticed = Duration::from_millis(self.chance.between(0, 3_000));
-        let closed = Happening::CloseSession { node, life, session };
-        self.after(noticed, closed);
+        let delay = Duration::from_millis(self.rng.between(0, 3_000));
+        let closed = SimEvent::CloseSession { node, boot, session };
+        self.after(delay, closed);
         true
     }
 
-    /// A node died: so did the sessions at it.
+    /// Drops the sessions of a crashed node.
     pub(super) fn drop_sessions_of(&mut self, node: usize) {
         for index in 0..self.consumers.len() {
             let consumer = &self.consumers[index];

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use cairn_gossip::{Input, Time, VersionVector};
 
-use super::chance::Chance;
 use super::disk::Disk;
-use super::machine::LOSSES_APART;
+use super::machine::LOSS_INTERVAL;
+use super::rng::Rng;
 use super::trust::{node_key, sign_epoch};
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 
 /// The time between two restarts of a publisher in a zone that is about to fail.
 const RESTART_PERIOD: Duration = Duration::from_secs(4);
 /// Longer than nodes wait for missing events, and than new nodes wait for a silent seed.
 const OUTAGE: Duration = Duration::from_secs(130);
 
-/// The rest of a zone's failure.
+/// The remaining steps of a zone failure.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ZoneFailure {
     /// The zone's nodes have indexes of this parity.
@@ -26,22 +26,22 @@ pub(super) struct ZoneFailure {
 
 impl World {
     fn may_lose_disks(&self) -> bool {
-        !self.network.is_split() && self.now.since(self.last_loss) >= LOSSES_APART
+        !self.network.is_split() && self.now.since(self.last_loss) >= LOSS_INTERVAL
     }
 
     /// Partitions a zone. A publisher there restarts a few times, and then the whole zone fails.
-    pub(super) fn isolate_zone(&mut self, dice: &mut Chance) -> bool {
+    pub(super) fn isolate_zone(&mut self, rng: &mut Rng) -> bool {
         if !self.may_lose_disks() {
             return false;
         }
-        let failure = ZoneFailure { zone: dice.below(2), restarts_left: dice.between(0, 6) };
+        let failure = ZoneFailure { zone: rng.below(2), restarts_left: rng.between(0, 6) };
         for (index, side) in self.network.side.iter_mut().enumerate() {
             *side = u8::from(index % 2 == failure.zone);
         }
-        (self.network.one_way, self.timers.etcd_side) = (false, u8::from(dice.percent(50)));
+        (self.network.one_way, self.timers.etcd_side) = (false, u8::from(rng.percent(50)));
         self.break_links_across();
         self.send_consumer_to(failure.zone + 2);
-        self.after(dice.around(RESTART_PERIOD), Happening::ZoneFails(failure));
+        self.after(rng.around(RESTART_PERIOD), SimEvent::ZoneFails(failure));
         true
     }
 
@@ -49,7 +49,7 @@ impl World {
         &mut self,
         ZoneFailure { zone, restarts_left }: ZoneFailure,
     ) {
-        if self.calm {
+        if self.faults_ended {
             return;
         }
         if let Some(restarts_left) = restarts_left.checked_sub(1) {
@@ -57,17 +57,18 @@ impl World {
             self.start(zone);
             self.wake_publisher_in(zone, Duration::ZERO);
             let rest = ZoneFailure { zone, restarts_left };
-            return self.after(RESTART_PERIOD, Happening::ZoneFails(rest));
+            return self.after(RESTART_PERIOD, SimEvent::ZoneFails(rest));
         }
         let nodes: Vec<usize> = (zone..self.nodes.len()).step_by(2).collect();
         if !self.faults.has_outages {
             self.destroy(&nodes);
             return self.heal();
         }
-        if self.chance.percent(50) {
+        if self.rng.percent(50) {
             // The replacements reach only each other.
             self.destroy(&nodes);
-            // If the faults end first, it would subscribe while recent events are still in transit.
+            // If the faults ended first, the new consumer would subscribe while recent events are still in
+            // transit.
             if self.now.plus(OUTAGE / 2) < Time::ZERO.plus(self.config.duration) {
                 self.add_successor(zone);
             }
@@ -75,36 +76,36 @@ impl World {
             self.timers.etcd_side = 0;
             for node in nodes {
                 self.stop(node);
-                self.after(OUTAGE, Happening::Restart { node });
+                self.after(OUTAGE, SimEvent::Restart { node });
             }
         }
-        self.after(OUTAGE, Happening::Heal);
+        self.after(OUTAGE, SimEvent::Heal);
     }
 
     /// Replaces every node. Only etcd and the games survive.
-    pub(super) fn lose_all_disks(&mut self, dice: &mut Chance) -> bool {
-        let strikes = self.may_lose_disks();
-        if strikes {
+    pub(super) fn lose_all_disks(&mut self, rng: &mut Rng) -> bool {
+        let applies = self.may_lose_disks();
+        if applies {
             self.last_loss = self.now;
             self.destroy(&(0..self.nodes.len()).collect::<Vec<_>>());
-            self.add_successor(dice.below(self.nodes.len()));
+            self.add_successor(rng.below(self.nodes.len()));
         }
-        strikes
+        applies
     }
 
     /// Restarts a sidecar at once, with or without its disk, while its game publishes.
-    pub(super) fn restart_sidecar(&mut self, dice: &mut Chance) -> bool {
-        let node = self.nodes.len() - 1 - dice.below(2);
+    pub(super) fn restart_sidecar(&mut self, rng: &mut Rng) -> bool {
+        let node = self.nodes.len() - 1 - rng.below(2);
         if self.is_ephemeral(node) {
             self.wake_publisher_in(node, Duration::ZERO);
-            let after = dice.duration((Duration::ZERO, self.faults.latency.1 * 4));
-            self.after(after, Happening::SidecarFails { node, loses_disk: dice.percent(50) });
+            let after = rng.duration((Duration::ZERO, self.faults.latency.1 * 4));
+            self.after(after, SimEvent::SidecarFails { node, loses_disk: rng.percent(50) });
         }
         self.is_ephemeral(node)
     }
 
     pub(super) fn fail_sidecar(&mut self, node: usize, loses_disk: bool) {
-        if self.calm {
+        if self.faults_ended {
             return;
         }
         if loses_disk {
@@ -124,26 +125,26 @@ impl World {
 
     /// Gives these nodes empty disks, and records the events that no other disk has.
     fn destroy(&mut self, nodes: &[usize]) {
-        let (mut lost, mut left) = (VersionVector::new(), VersionVector::new());
+        let (mut lost, mut surviving) = (VersionVector::new(), VersionVector::new());
         for &node in nodes {
             self.stop(node);
             lost.join(&self.nodes[node].disk.events());
             self.hosts += 1;
             self.counts.replaced += 1;
-            self.nodes[node].take_disk(Disk::new(node_key(self.seed, self.hosts)), self.hosts);
+            self.nodes[node].replace_disk(Disk::new(node_key(self.seed, self.hosts)), self.hosts);
             self.publishers[node].change_agent();
-            let downtime = self.chance.around(self.faults.down_for);
-            self.after(downtime, Happening::Restart { node });
+            let downtime = self.rng.around(self.faults.down_for);
+            self.after(downtime, SimEvent::Restart { node });
         }
-        self.nodes.iter().for_each(|node| left.join(&node.disk.events()));
-        self.record(Happened::Destroyed { events: lost.missing_from(&left) });
+        self.nodes.iter().for_each(|node| surviving.join(&node.disk.events()));
+        self.record(Observation::Destroyed { events: lost.missing_from(&surviving) });
     }
 
-    /// A controller that has started reads the epoch from etcd.
+    /// Loads the epoch from etcd into a controller that has just started.
     pub(super) fn restore_epoch(&mut self, node: usize) {
         let epoch = self.coordinator.epoch;
         if self.config.has_disasters && !self.is_ephemeral(node) && epoch.number > 0 {
-            self.tell(node, Input::Notice(sign_epoch(epoch)));
+            self.handle_gossip(node, Input::Notice(sign_epoch(epoch)));
         }
     }
 }

@@ -1,8 +1,7 @@
 //! A simulated disk with fsync semantics: unsynced data may be lost in a crash.
 //!
-//! Transactions become durable one after another. A crash keeps a prefix of those in flight; of
-//! the first one lost, files may have been renamed already while the database commit is missing,
-//! and torn temporary files are never seen.
+//! Transactions become durable in order. A crash keeps a prefix of those in flight. The first lost
+//! transaction may leave renamed files without their database commit. Torn temporary files are never visible.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
@@ -17,11 +16,11 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 
 use super::bundle;
-use super::chance::Chance;
+use super::rng::Rng;
 
-/// Who asked for a transaction.
+/// The core that requested a transaction, with its ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum Requester {
     Replica(u64),
     Agent(Ticket),
 }
@@ -33,14 +32,15 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Whether it is a file beside the database.
+    /// Whether this writes a file outside the database.
     pub(crate) fn is_file(&self) -> bool {
         use cairn_gossip::Write;
         matches!(self, Change::Replica(Write::Blob { .. } | Write::Envelope { .. }))
     }
 
-    /// Whether it is in force before it is written, on a full disk: peers tell it again.
-    pub(crate) fn is_told_again(&self) -> bool {
+    /// Whether this change takes effect before it is written when the disk is full, because peers can resend
+    /// it.
+    pub(crate) fn is_recoverable(&self) -> bool {
         use cairn_gossip::Write;
         match self {
             Change::Replica(Write::Notice { kind, .. }) => *kind == Notice::KILL,
@@ -51,31 +51,31 @@ impl Change {
     }
 }
 
-/// What the power failure took.
+/// The data lost in a power failure.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Lost {
-    /// Transactions that are gone.
+pub(crate) struct CrashLoss {
+    /// Number of lost transactions.
     pub(crate) writes: u64,
-    /// Files of one of them are there all the same.
+    /// Whether a lost transaction left files behind.
     pub(crate) is_torn: bool,
 }
 
 /// One node's disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
-    /// Who the node is.
+    /// The node's identity key.
     pub(crate) key: [u8; 32],
-    /// What it was called before it took this key.
-    former: Vec<NodeId>,
-    /// The fleet that it belongs to. Only the control-plane mode has fleets.
+    /// The node's ids under earlier keys.
+    former_ids: Vec<NodeId>,
+    /// Set only in the control-plane mode.
     pub(crate) fleet: Option<FleetId>,
-    /// Writes wait.
+    /// Writes block while this is set.
     pub(crate) is_full: bool,
-    /// A mistake of the shell: nothing is written any more, and nobody notices.
-    pub(crate) takes_nothing: bool,
-    /// How often it was started.
+    /// For seeded defects: writes are silently discarded.
+    pub(crate) drops_writes: bool,
+    /// Number of process starts.
     starts: u32,
-    /// Each with its header: to read them all at every start would be most of a simulated month.
+    /// Headers are cached, because parsing them at every start would dominate a simulated month.
     log: VecDeque<(SignedBatch, BatchHeader)>,
     log_first: u64,
     dropped: BTreeMap<Stream, Dropped>,
@@ -96,79 +96,79 @@ pub(crate) struct Disk {
     idle: BTreeMap<String, Duration>,
     pub(crate) owners: BTreeMap<String, Owner>,
     activations: BTreeMap<String, Vec<ActivationRecord>>,
-    in_flight: VecDeque<(Asked, Vec<Change>)>,
+    in_flight: VecDeque<(Requester, Vec<Change>)>,
 }
 
 impl Disk {
-    /// An empty one with a key.
+    /// Creates an empty disk with a node key.
     pub(crate) fn new(key: [u8; 32]) -> Disk {
         Disk { key, ..Disk::default() }
     }
 
-    /// The directory goes on under another name.
+    /// Changes the node's identity and keeps its data.
     pub(crate) fn retire_key(&mut self, key: [u8; 32]) {
-        self.former.push(NodeId::of_key(&self.key));
+        self.former_ids.push(NodeId::of_key(&self.key));
         self.key = key;
     }
 
-    /// A copy of what is durable.
+    /// Returns a copy of the durable state.
     pub(crate) fn copy(&self) -> Disk {
         let in_flight = VecDeque::new();
-        Disk { in_flight, is_full: false, takes_nothing: false, ..self.clone() }
+        Disk { in_flight, is_full: false, drops_writes: false, ..self.clone() }
     }
 
-    /// Hands a transaction over. It is not durable yet.
-    pub(crate) fn submit(&mut self, asked: Asked, changes: Vec<Change>) {
-        self.in_flight.push_back((asked, changes));
+    /// Queues a transaction, which is not yet durable.
+    pub(crate) fn submit(&mut self, requester: Requester, changes: Vec<Change>) {
+        self.in_flight.push_back((requester, changes));
     }
 
-    /// The oldest transaction in flight is durable now.
-    pub(crate) fn sync_one(&mut self) -> Option<Asked> {
-        let (asked, changes) = self.in_flight.pop_front()?;
-        if !self.takes_nothing {
+    /// Makes the oldest in-flight transaction durable.
+    pub(crate) fn sync_one(&mut self) -> Option<Requester> {
+        let (requester, changes) = self.in_flight.pop_front()?;
+        if !self.drops_writes {
             changes.into_iter().for_each(|change| self.apply(change));
         }
-        Some(asked)
+        Some(requester)
     }
 
-    /// The power fails.
-    pub(crate) fn crash(&mut self, chance: &mut Chance) -> Lost {
-        let synced = if self.is_full { 0 } else { chance.below(self.in_flight.len() + 1) };
+    /// Simulates a power failure.
+    pub(crate) fn crash(&mut self, rng: &mut Rng) -> CrashLoss {
+        let synced = if self.is_full { 0 } else { rng.below(self.in_flight.len() + 1) };
         for _ in 0..synced {
             self.sync_one();
         }
-        let mut lost = Lost { writes: self.in_flight.len() as u64, is_torn: false };
+        let mut lost = CrashLoss { writes: self.in_flight.len() as u64, is_torn: false };
         if let Some((_, changes)) = self.in_flight.pop_front() {
             for change in changes {
-                if change.is_file() && !self.takes_nothing && chance.percent(50) {
+                if change.is_file() && !self.drops_writes && rng.percent(50) {
                     self.apply(change);
                     lost.is_torn = true;
                 }
             }
         }
         self.in_flight.clear();
-        self.takes_nothing = false;
+        self.drops_writes = false;
         lost
     }
 
-    /// What its files are called.
+    /// Returns the digests of all stored files.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Digest> {
         self.envelopes.keys().chain(self.blobs.keys())
     }
 
-    /// Whether a file is there and undamaged.
-    pub(crate) fn is_sound(&self, file: &Digest) -> bool {
+    /// Whether a file exists and matches its digest.
+    pub(crate) fn is_intact(&self, file: &Digest) -> bool {
         let envelope = self.envelopes.get(file).is_some_and(|it| bundle::open(file, it).is_ok());
         envelope || self.blobs.get(file).is_some_and(|bytes| Digest::of(bytes) == *file)
     }
 
     /// Flips a bit of a file.
-    pub(crate) fn rot(&mut self, file: &Digest, chance: &mut Chance) {
+    pub(crate) fn corrupt(&mut self, file: &Digest, rng: &mut Rng) {
         let stored = self.envelopes.get_mut(file).or_else(|| self.blobs.get_mut(file));
         if let Some(bytes) = stored {
             let mut damaged = bytes.to_vec();
-            let at = chance.below(damaged.len());
-            damaged[at] ^= 1 << chance.below(8);
+            let at = rng.below(damaged.len());
+            damaged[at] ^= 1 << rng.below(8);
             *bytes = damaged.into();
         }
     }
@@ -177,10 +177,10 @@ impl Disk {
         use cairn_gossip::Write;
         match change {
             Change::Replica(Write::Batch { position, batch }) => {
-                // The log is addressed by place: a gap would be a bug of the replica.
+                // The log is addressed by offset, so a gap would be a bug in the replica.
                 let next = self.log_first + self.log.len() as u64;
-                debug_assert_eq!(position, next, "log places are contiguous");
-                // Only what was verified is written.
+                debug_assert_eq!(position, next, "log offsets are contiguous");
+                // Only verified batches are written.
                 let header = BatchHeader::read(&batch);
                 debug_assert!(header.is_ok(), "{header:?}");
                 self.log.extend(header.ok().map(|header| (batch, header)));
@@ -204,10 +204,10 @@ impl Disk {
                 }
                 let rows = self.dropped_keys.drain(..);
                 self.dropped_keys =
-                    rows.filter_map(|(place, row)| row.without(place, &displaced)).collect();
+                    rows.filter_map(|(offset, row)| row.without(offset, &displaced)).collect();
                 self.fetched_keys.retain(|row| displaced.keeps(row.kind, row.position));
                 self.lamport = lamport;
-                self.dropped.extend(streams.into_iter().map(|life| (life.stream, life)));
+                self.dropped.extend(streams.into_iter().map(|entry| (entry.stream, entry)));
             }
             Change::Replica(Write::Evicted(stream, summary)) => {
                 drop(self.evicted.insert(stream, summary))
@@ -216,7 +216,7 @@ impl Disk {
             Change::Replica(Write::Forwarded(events)) => self.forwarded = events,
             Change::Replica(Write::LogAges(ages)) => self.log_ages = ages,
             Change::Replica(Write::Replicated { before }) => self.held = Some(before),
-            // Nobody publishes it again here.
+            // The simulation never republishes dead-lettered events.
             Change::Replica(Write::DeadLetter { .. }) => {}
             Change::Replica(Write::Notice { kind, name, notice }) => {
                 self.notices.insert((kind, name), notice);
@@ -270,36 +270,37 @@ impl Disk {
         }
     }
 
-    /// An envelope by its bundle's digest, or a blob by its own.
+    /// Returns an envelope by its bundle's digest, or a blob by its own.
     pub(crate) fn content(&self, digest: &Digest) -> Option<&Bytes> {
         self.envelopes.get(digest).or_else(|| self.blobs.get(digest))
     }
 
-    /// A batch of the log.
+    /// Returns the batch at log offset `local`.
     pub(crate) fn batch(&self, local: u64) -> Option<&SignedBatch> {
-        let place = usize::try_from(local.checked_sub(self.log_first)?).ok()?;
-        self.log.get(place).map(|(batch, _)| batch)
+        let index = usize::try_from(local.checked_sub(self.log_first)?).ok()?;
+        self.log.get(index).map(|(batch, _)| batch)
     }
 
-    /// The events that are in the log, or were evicted from it.
+    /// Returns the events that are in the log, or were evicted from it.
     pub(crate) fn events(&self) -> VersionVector {
         let retained =
             self.log.iter().map(|(_, one)| (one.stream, one.first_seq + u64::from(one.count) - 1));
         retained.chain(self.dropped.values().map(|one| (one.stream, one.seq))).collect()
     }
 
-    /// The first batch of the log.
+    /// Returns the first batch of the log.
     pub(crate) fn oldest(&self) -> Option<&SignedBatch> {
         self.log.front().map(|(batch, _)| batch)
     }
 
-    /// How many batches the log has.
+    /// Returns the number of batches in the log.
     pub(crate) fn log_batches(&self) -> usize {
         self.log.len()
     }
 
-    /// What a start finds. Counts the start durably; `chance` keeps copies of a disk apart.
-    pub(crate) fn recover(&mut self, chance: u32) -> cairn_core::Recovered {
+    /// Returns the state recovered at startup, and durably counts the start. `nonce` distinguishes copies of
+    /// a disk.
+    pub(crate) fn recover(&mut self, nonce: u32) -> cairn_core::Recovered {
         self.starts += 1;
         let bundles = self.envelopes.iter().filter_map(|(digest, envelope)| {
             Some(StoredBundle {
@@ -314,8 +315,8 @@ impl Disk {
         log.extend(self.log.iter().map(|(_, header)| header.clone()));
         let replica = cairn_gossip::Recovered {
             node: NodeId::of_key(&self.key),
-            former: self.former.clone(),
-            boot: id::boot(self.starts, chance),
+            former: self.former_ids.clone(),
+            boot: id::boot(self.starts, nonce),
             epoch_age: self.epoch_age,
             log_first: self.log_first,
             dropped: self.dropped.values().copied().collect(),

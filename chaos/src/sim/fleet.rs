@@ -1,18 +1,18 @@
-//! Links stay within one fleet: the handshake refuses a peer of another one.
+//! Fleet isolation: the handshake rejects peers of another fleet.
 //!
-//! A real node that joins a fleet repeats its hello on every link, ahead of anything of that fleet. Here its
-//! peers learn the id at once, which is the same order.
+//! A real node that joins a fleet resends `Hello` on every link before any of that fleet's data. Here its
+//! peers learn the id immediately, which preserves that order.
 
 use cairn_control::archive::identity::{FleetMismatch, reconcile};
 use cairn_gossip::FleetId;
 
 use super::network::State;
-use super::traffic::SOON;
+use super::traffic::RESET_DELAY;
 use super::world::World;
 
 impl World {
     /// Exchanges the fleet ids of two nodes, and returns whether they accept each other.
-    pub(super) fn shake_hands(&mut self, one: usize, other: usize) -> bool {
+    pub(super) fn handshake(&mut self, one: usize, other: usize) -> bool {
         let fleets = [other, one].map(|node| self.nodes[node].disk.fleet);
         let is_accepted =
             self.join_fleet(one, fleets[0]).is_ok() && self.join_fleet(other, fleets[1]).is_ok();
@@ -20,7 +20,7 @@ impl World {
         is_accepted || self.ignores_fleets
     }
 
-    /// A node adopts a fleet's id unless it has one, and tells its peers.
+    /// Makes a node adopt a fleet id unless it has one, and notifies its peers.
     pub(super) fn join_fleet(
         &mut self,
         node: usize,
@@ -37,9 +37,9 @@ impl World {
             let connection = &self.network.connections[number];
             let side = connection.side_of(node);
             let peer = connection.ends[1 - side];
-            let arrives = !connection.lost[side] && self.nodes[peer.node].lives(peer.life);
+            let arrives = !connection.lost[side] && self.nodes[peer.node].is_running(peer.boot);
             if arrives && self.join_fleet(peer.node, fleet).is_err() {
-                self.break_up(number, [true; 2], SOON);
+                self.disconnect(number, [true; 2], RESET_DELAY);
             }
         }
         Ok(())

@@ -4,58 +4,58 @@ use std::time::Duration;
 
 use cairn_merkle::Digest;
 
-use super::chance::Chance;
 use super::disk::Disk;
+use super::rng::Rng;
 use super::trust::node_key;
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 
-/// After a disk was lost or a partition healed, everybody has time to learn what was accepted before the
-/// next disk goes.
-pub(super) const LOSSES_APART: Duration = Duration::from_secs(20);
+/// Minimum time from a disk loss or a healed partition to the next disk loss, so that accepted events can
+/// replicate.
+pub(super) const LOSS_INTERVAL: Duration = Duration::from_secs(20);
 
-/// What wall clocks show at the start, in milliseconds since the Unix epoch.
-pub(super) const BEGAN_MS: u64 = 1_900_000_000_000;
-/// The most that one is ahead.
-const AHEAD_MS_MAX: u64 = 10 * 3_600_000;
+/// Initial wall-clock time, in milliseconds since the Unix epoch.
+pub(super) const START_MS: u64 = 1_900_000_000_000;
+/// Maximum forward skew of a wall clock.
+const SKEW_MS_MAX: u64 = 10 * 3_600_000;
 
 impl World {
-    /// What a machine's wall clock shows.
+    /// Returns a machine's wall-clock time.
     pub(super) fn wall_ms(&self, index: usize) -> u64 {
         let ahead = if self.config.clocks_jump { self.nodes[index].wall_ahead_ms } else { 0 };
-        BEGAN_MS + self.now.as_millis() + ahead
+        START_MS + self.now.as_millis() + ahead
     }
 
-    pub(super) fn jump_clock(&mut self, index: usize, dice: &mut Chance) -> bool {
-        self.nodes[index].wall_ahead_ms = dice.between(0, AHEAD_MS_MAX);
+    pub(super) fn jump_clock(&mut self, index: usize, rng: &mut Rng) -> bool {
+        self.nodes[index].wall_ahead_ms = rng.between(0, SKEW_MS_MAX);
         true
     }
 
-    /// A disk is gone, and with it what only this host had. False when that must not be now: in the
-    /// month hosts go whenever they like, because nothing else does.
+    /// Destroys a host's disk, with any unreplicated data. Returns false if the host is down, during a
+    /// partition, or too soon after one or after another loss. Month and elastic runs have few other faults
+    /// and ignore the timing.
     fn lose_disk(&mut self, index: usize) -> bool {
-        let is_month = self.config.epoch.is_some() || self.config.is_elastic;
-        let is_bad_moment =
-            self.network.is_split() || self.now.since(self.last_loss) < LOSSES_APART;
-        if !self.nodes[index].is_up() || (is_bad_moment && !is_month) {
+        let has_churn = self.config.epoch.is_some() || self.config.is_elastic;
+        let is_too_soon = self.network.is_split() || self.now.since(self.last_loss) < LOSS_INTERVAL;
+        if !self.nodes[index].is_up() || (is_too_soon && !has_churn) {
             return false;
         }
         self.last_loss = self.now;
         self.strand_poller(index);
         self.crash(index);
         self.end_game(index);
-        self.record(Happened::Replaced { host: self.nodes[index].own.node });
+        self.record(Observation::Replaced { host: self.nodes[index].own.node });
         self.hosts += 1;
         true
     }
 
-    /// A host is gone for good. Another one takes its address, with an empty disk.
+    /// Permanently replaces a host by one with the same address and an empty disk.
     pub(super) fn replace(&mut self, index: usize) -> bool {
         let is_lost = self.lose_disk(index);
         if is_lost {
             self.counts.replaced += 1;
             let disk = Disk::new(node_key(self.seed, self.hosts));
-            self.nodes[index].take_disk(disk, self.hosts);
+            self.nodes[index].replace_disk(disk, self.hosts);
         }
         is_lost
     }
@@ -66,31 +66,31 @@ impl World {
         true
     }
 
-    /// The disk is what it was when it was copied.
+    /// Reverts a disk to its snapshot.
     pub(super) fn rewind(&mut self, index: usize) -> bool {
         let Some(snapshot) = self.nodes[index].snapshot.clone() else {
             return false;
         };
         let is_lost = self.lose_disk(index);
         if is_lost {
-            self.nodes[index].take_disk(*snapshot, self.hosts);
+            self.nodes[index].replace_disk(*snapshot, self.hosts);
         }
         is_lost
     }
 
-    /// Another host's disk was copied, key and all.
+    /// Overwrites a disk with a copy of another host's, including its key.
     pub(super) fn clone_disk(&mut self, from: usize, to: usize) -> bool {
         let is_lost = from != to && self.lose_disk(to);
         if is_lost {
             let disk = self.nodes[from].disk.copy();
-            self.nodes[to].take_disk(disk, self.hosts);
+            self.nodes[to].replace_disk(disk, self.hosts);
         }
         is_lost
     }
 
-    /// A file is damaged of which another node has a sound copy, but none of what is live: that must be
-    /// there when the next power failure takes the image.
-    pub(super) fn rot(&mut self, index: usize, dice: &mut Chance) -> bool {
+    /// Corrupts a file of which another node has an intact copy. Files of the live version are exempt,
+    /// because they are needed to rebuild its image after a power failure.
+    pub(super) fn corrupt_file(&mut self, index: usize, rng: &mut Rng) -> bool {
         let node = &self.nodes[index];
         if !node.is_up() {
             return false;
@@ -101,45 +101,45 @@ impl World {
         };
         let is_elsewhere = |file: &Digest| {
             let mut others = self.nodes.iter().filter(|other| other.index != index);
-            others.any(|other| other.disk.is_sound(file))
+            others.any(|other| other.disk.is_intact(file))
         };
         let files = node.disk.files().filter(|file| !is_live(file) && is_elsewhere(file));
         let files: Vec<Digest> = files.copied().collect();
-        let Some(file) = files.get(dice.below(files.len())) else {
+        let Some(file) = files.get(rng.below(files.len())) else {
             return false;
         };
-        self.nodes[index].disk.rot(file, dice);
+        self.nodes[index].disk.corrupt(file, rng);
         true
     }
 
     pub(super) fn fill_disk(&mut self, index: usize) -> bool {
         self.nodes[index].disk.is_full = true;
-        self.relieve_soon(index)
+        self.schedule_shortage_end(index)
     }
 
-    pub(super) fn starve(&mut self, index: usize) -> bool {
-        self.nodes[index].is_starved = true;
-        self.relieve_soon(index)
+    pub(super) fn exhaust_memory(&mut self, index: usize) -> bool {
+        self.nodes[index].is_out_of_memory = true;
+        self.schedule_shortage_end(index)
     }
 
-    fn relieve_soon(&mut self, index: usize) -> bool {
-        let lasts = self.chance.around(self.faults.short_for);
-        self.after(lasts, Happening::Relieve { node: index });
+    fn schedule_shortage_end(&mut self, index: usize) -> bool {
+        let duration = self.rng.around(self.faults.shortage_for);
+        self.after(duration, SimEvent::EndShortage { node: index });
         true
     }
 
-    /// Somebody made room, on the disk and in memory.
-    pub(super) fn relieve(&mut self, index: usize) {
+    /// Frees disk space and memory, and resumes blocked writes.
+    pub(super) fn end_shortage(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        node.is_starved = false;
+        node.is_out_of_memory = false;
         node.disk.is_full = false;
-        let (waiting, life) = (std::mem::take(&mut node.waiting_syncs), node.life);
+        let (waiting, boot) = (std::mem::take(&mut node.waiting_syncs), node.boot);
         for _ in 0..waiting {
-            let takes = self.chance.duration(self.faults.disk_delay);
+            let delay = self.rng.duration(self.faults.disk_delay);
             let node = &mut self.nodes[index];
-            node.disk_free = node.disk_free.max(self.now).plus(takes);
+            node.disk_free = node.disk_free.max(self.now).plus(delay);
             node.caught_up = node.disk_free;
-            self.queue.add(node.disk_free, Happening::Synced { node: index, life });
+            self.queue.add(node.disk_free, SimEvent::Synced { node: index, boot });
         }
     }
 

@@ -1,10 +1,9 @@
-//! A deterministic simulation of a fleet, in virtual time, on exactly the cores that ship.
+//! A deterministic simulation of a fleet that runs the production cores in virtual time.
 //!
 //! [`run`] drives one [`cairn_core::Agent`] per node through a queue of simulation events. One seed
-//! decides everything: latencies, the faults of machines, disks and the network, what clients publish
-//! and where consumers go. What clients and an outside observer see is written into a [`History`] and
-//! checked by [`crate::invariant`]. Nothing here reads a clock, so a fleet-hour costs milliseconds and
-//! a seed replays in any process.
+//! determines all latencies, faults and client behavior. The observations of clients and of an external
+//! observer are recorded in a [`History`] and checked by [`crate::invariant`]. No real clock is read, so a
+//! fleet-hour costs milliseconds and a seed replays in any process.
 //!
 //! The fault schedule is drawn before the run, so [`shrink()`] can reduce it to the faults that violate
 //! an invariant. [`BUGS`] are seeded defects that prove the checkers work. [`spread()`] benchmarks a
@@ -14,7 +13,6 @@
 
 mod bugs;
 mod bundle;
-mod chance;
 mod config;
 mod consumer;
 pub mod control;
@@ -24,8 +22,8 @@ mod disk;
 mod ephemeral;
 mod fault;
 mod fleet;
+mod forgery;
 mod games;
-mod lying;
 mod machine;
 mod network;
 mod node;
@@ -34,6 +32,7 @@ mod outbox;
 mod publisher;
 mod queue;
 mod regions;
+mod rng;
 mod schedule;
 mod settle;
 mod shell;
@@ -51,9 +50,9 @@ use std::fmt;
 
 use cairn_gossip::Time;
 
-pub use bugs::{BUGS, Bug, Planted, Shows};
+pub use bugs::{BUGS, Bug, Detection, SeededDefect};
 pub use config::SimConfig;
-pub use schedule::{FAULTS, Fault, Strike};
+pub use schedule::{FAULTS, Fault, InjectedFault};
 pub use shrink::{Shrunk, shrink};
 pub use size::Sizes;
 pub use spread::{Spread, Wave, spread};
@@ -61,49 +60,42 @@ pub use spread::{Spread, Wave, spread};
 use crate::history::History;
 use crate::invariant::{self, Violation, i14_clocks, i18_same_trace};
 
-/// What a run showed.
+/// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Which run.
     pub seed: u64,
-    /// How many nodes it had.
     pub nodes: u32,
-    /// Every broken promise; empty is good.
     pub violations: Vec<Violation>,
-    /// Equal for equal runs (I18).
+    /// Identical for runs with the same seed and configuration (I18).
     pub trace_hash: u64,
-    /// How far virtual time went.
+    /// Virtual time at the end of the run.
     pub virtual_time: Time,
-    /// Happenings that were processed.
-    pub happenings: u64,
-    /// What the world did.
-    pub strikes: Vec<Strike>,
-    /// What came of that, and what clients did.
+    /// Number of simulation events processed.
+    pub events: u64,
+    /// The fault schedule.
+    pub injections: Vec<InjectedFault>,
     pub counts: Counts,
-    /// The most that any node kept.
+    /// Peak state sizes over all nodes.
     pub largest: Sizes,
-    /// What was judged.
     pub history: History,
 }
 
-/// How much happened: a run that broke nothing and moved nothing proves nothing.
+/// Coverage counters, which prove that a run exercised faults and traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Strikes that hit something, by [`Fault`].
-    pub struck: [u64; FAULTS],
+    /// Injected faults that took effect, indexed by [`Fault`].
+    pub injected: [u64; FAULTS],
     /// Frames that arrived.
     pub frames: u64,
     /// Connections that broke.
     pub cuts: u64,
-    /// Connections that were closed because nobody needed them.
-    pub unneeded: u64,
-    /// Connections that were given up because the peer read too slowly.
+    /// Connections closed as idle.
+    pub idle_closed: u64,
+    /// Connections dropped because the peer read too slowly.
     pub slow: u64,
-    /// Partitions.
     pub partitions: u64,
-    /// Crashes.
     pub crashes: u64,
-    /// Hosts that were replaced for good.
+    /// Hosts that were permanently replaced.
     pub replaced: u64,
     /// Publishes that were answered, retries included.
     pub published: u64,
@@ -111,44 +103,43 @@ pub struct Counts {
     pub refused: u64,
     /// Deliveries to consumers.
     pub delivered: u64,
-    /// Activations.
     pub activated: u64,
     /// Candidates that failed staging.
     pub rejected: u64,
     /// Frames that arrived with a flipped bit in their content.
     pub corrupted: u64,
-    /// Frames that arrived once more after a reconnect.
+    /// Frames redelivered after a reconnect.
     pub repeated: u64,
-    /// Requests for content that nobody got round to.
+    /// Content requests dropped at the read limit.
     pub unread: u64,
     /// Alarms that replicas raised.
     pub alarms: u64,
     /// Transactions that were handed to a disk.
     pub writes: u64,
-    /// Transactions that a crash took back because they were not synced.
+    /// Unsynced transactions lost in a crash.
     pub lost_writes: u64,
-    /// Crashes that left files of a transaction behind whose commit is missing.
+    /// Crashes that left behind files of an uncommitted transaction.
     pub torn_writes: u64,
-    /// Batches that were refused because everybody has forgotten their epoch.
-    pub forgotten: u64,
+    /// Batches rejected because their epoch had expired.
+    pub expired: u64,
     /// Old records that were proposed again.
     pub stale: u64,
     /// Publishes that were answered with the id of an earlier attempt.
     pub retried: u64,
-    /// Batches that arrived at a node that knew them.
+    /// Batches received by a node that already had them.
     pub duplicates: u64,
-    /// Copies of a key that were delivered and not shown.
+    /// Events hidden from consumers because their key was a duplicate.
     pub suppressed: u64,
 }
 
 impl Counts {
-    /// Strikes of a kind that hit something.
+    /// Returns the number of faults of this kind that took effect.
     #[must_use]
     pub fn of(&self, fault: Fault) -> u64 {
-        self.struck[fault as usize]
+        self.injected[fault as usize]
     }
 
-    /// All but the strikes, with their names.
+    /// Returns all counters except the injected faults, with their labels.
     #[must_use]
     pub fn named(&self) -> Vec<(&'static str, u64)> {
         let mut copy = *self;
@@ -158,10 +149,10 @@ impl Counts {
 
     fn fields(&mut self) -> [(&'static str, &mut u64); 24] {
         let Counts {
-            struck: _,
+            injected: _,
             frames,
             cuts,
-            unneeded,
+            idle_closed,
             slow,
             partitions,
             crashes,
@@ -178,7 +169,7 @@ impl Counts {
             writes,
             lost_writes,
             torn_writes,
-            forgotten,
+            expired,
             stale,
             retried,
             duplicates,
@@ -187,7 +178,7 @@ impl Counts {
         [
             ("frames", frames),
             ("cuts", cuts),
-            ("unneeded connections", unneeded),
+            ("idle connections", idle_closed),
             ("slow peers", slow),
             ("partitions", partitions),
             ("crashes", crashes),
@@ -204,7 +195,7 @@ impl Counts {
             ("writes", writes),
             ("lost writes", lost_writes),
             ("torn writes", torn_writes),
-            ("forgotten", forgotten),
+            ("expired", expired),
             ("stale directives", stale),
             ("retried", retried),
             ("duplicates", duplicates),
@@ -214,7 +205,7 @@ impl Counts {
 
     /// Adds another run's counts.
     pub fn add(&mut self, other: &Counts) {
-        for (sum, more) in self.struck.iter_mut().zip(other.struck) {
+        for (sum, more) in self.injected.iter_mut().zip(other.injected) {
             *sum += more;
         }
         for ((_, sum), (_, more)) in self.fields().into_iter().zip(other.named()) {
@@ -225,14 +216,14 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let happened: Vec<String> =
+        let parts: Vec<String> =
             self.named().iter().map(|(name, count)| format!("{name} {count}")).collect();
-        write!(f, "{}", happened.join(", "))
+        write!(f, "{}", parts.join(", "))
     }
 }
 
 impl Report {
-    /// Virtual hours of all nodes together.
+    /// Returns the virtual hours summed over all nodes.
     #[must_use]
     pub fn node_hours(&self) -> f64 {
         f64::from(self.nodes) * self.virtual_time.0 as f64 / 3.6e12
@@ -253,7 +244,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// Simulates one seed and judges it.
+/// Simulates one seed and checks the invariants.
 #[must_use]
 pub fn run(seed: u64, config: &SimConfig) -> Report {
     let mut report = world::World::new(seed, config).run();
@@ -261,22 +252,26 @@ pub fn run(seed: u64, config: &SimConfig) -> Report {
     report
 }
 
-/// Simulates one seed with a planted bug, and once more if that is how the bug shows.
+/// Simulates one seed with a seeded defect, twice if detecting it requires comparing traces.
 #[must_use]
-pub fn hunt(seed: u64, planted: &Planted, config: &SimConfig) -> Report {
-    let config = if planted.needs_disasters { config.with_disasters() } else { config.clone() };
-    let config = SimConfig { bug: Some(planted.bug), ..config };
+pub fn run_with_defect(seed: u64, defect: &SeededDefect, config: &SimConfig) -> Report {
+    let config = if defect.needs_disasters { config.with_disasters() } else { config.clone() };
+    let config = SimConfig { bug: Some(defect.bug), ..config };
     let mut report = run(seed, &config);
-    let again = |config: &SimConfig| run(seed, config).trace_hash;
+    let rerun = |config: &SimConfig| run(seed, config).trace_hash;
     let (first, at, found) = (report.trace_hash, report.virtual_time, &mut report.violations);
-    match planted.shows {
-        Shows::InOneRun => {}
-        Shows::InASecondRun => i18_same_trace::check(seed, first, again(&config), at, found),
-        Shows::WithSteadyClocks => {
-            let steady = again(&SimConfig { clocks_jump: false, ..config });
+    match defect.detection {
+        Detection::InOneRun => {}
+        Detection::InASecondRun => i18_same_trace::check(seed, first, rerun(&config), at, found),
+        Detection::WithSteadyClocks => {
+            let steady = rerun(&SimConfig { clocks_jump: false, ..config });
             i14_clocks::check(seed, steady, first, at, found);
         }
     }
-    report.violations.retain(|violation| planted.breaks.contains(&violation.invariant));
+    report.violations.retain(|violation| defect.violates.contains(&violation.invariant));
     report
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{Detection as Shows, InjectedFault as Strike, SeededDefect as Planted};

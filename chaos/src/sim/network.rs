@@ -1,10 +1,9 @@
 //! Simulated connections between processes, with loss and duplication.
 //!
-//! A connection is TCP between two processes and carries frames in both directions, whichever side
-//! dialled it. Frames keep their order within one direction, but not across connections.
-//! Loss is a connection that breaks with what was in flight. A shell that cannot know whether its
-//! last frames arrived may send them again on the next connection. A slow reader fills the sender's
-//! outbox.
+//! A connection models TCP and carries frames in both directions, whichever side dialed it. Frames are
+//! ordered within one direction, but not across connections. A broken connection loses its in-flight frames.
+//! A shell that cannot know whether its last frames arrived may resend them on the next connection. A slow
+//! reader fills the sender's outbox.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,11 +13,11 @@ use cairn_gossip::{Frame, Peer, Time};
 
 use super::outbox::{Outbox, Packet};
 
-/// Frames that may be repeated on the next connection.
+/// Maximum number of frames resent on the next connection.
 const RECENT_MAX: usize = 6;
-/// After so long a shell knows that a frame has arrived.
+/// Older frames are known to have arrived, and are never resent.
 const RECENT_FOR: Duration = Duration::from_secs(10);
-/// Bytes that are sent before the other side has read any: more wait in the outbox.
+/// Send window: the limit on unread bytes. Further frames wait in the outbox.
 pub(crate) const WINDOW_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,40 +25,40 @@ pub(crate) enum State {
     #[default]
     Idle,
     Dialling,
-    /// Frames go over this connection, even when it has broken and nobody noticed yet.
+    /// Frames use this connection, even if it has broken undetected.
     Up(usize),
 }
 
-/// What a process knows of a peer.
+/// A process's connection state for one peer.
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     pub(crate) state: State,
-    /// The core wants it to stay while nothing is said on it.
-    pub(crate) kept: bool,
+    /// Whether the core wants the connection kept open while idle.
+    pub(crate) keep_alive: bool,
     pub(crate) outbox: Outbox,
     recent: VecDeque<(Time, Packet)>,
 }
 
 impl Link {
-    /// No connection, nothing waiting.
-    pub(crate) fn idle(&mut self) {
+    /// Drops the connection and all queued frames.
+    pub(crate) fn reset(&mut self) {
         self.state = State::Idle;
         self.outbox.clear();
     }
 
-    /// The last frames of the connection before, which may have arrived.
-    pub(crate) fn again(&mut self, now: Time) -> Vec<Packet> {
+    /// Takes the last frames of the previous connection, which may already have arrived.
+    pub(crate) fn take_recent(&mut self, now: Time) -> Vec<Packet> {
         let recent = self.recent.drain(..).filter(|(at, _)| now.since(*at) < RECENT_FOR);
         recent.map(|(_, packet)| packet).collect()
     }
 
-    /// Some of what was sent.
+    /// Returns the recently sent frames.
     pub(crate) fn sent(&self) -> impl Iterator<Item = &Frame> {
         self.recent.iter().map(|(_, packet)| &packet.frame)
     }
 
-    /// Remembers a frame that a nervous shell may send again.
-    pub(crate) fn remember(&mut self, packet: &Packet, now: Time) {
+    /// Records a frame that may be resent after a reconnect.
+    pub(crate) fn record_sent(&mut self, packet: &Packet, now: Time) {
         if self.recent.len() >= RECENT_MAX {
             self.recent.pop_front();
         }
@@ -71,48 +70,48 @@ impl Link {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
     pub(crate) node: usize,
-    pub(crate) life: u32,
+    pub(crate) boot: u32,
     pub(crate) peer: Peer,
 }
 
-/// One connection. Each direction is named by the end that sends.
+/// A connection. Per-direction arrays are indexed by the sending end.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) ends: [End; 2],
-    /// When the last of what was sent arrives.
+    /// Arrival time of the last frame sent.
     pub(crate) last_arrival: [Time; 2],
     /// Bytes that were sent and are not read yet.
     pub(crate) unread: [usize; 2],
-    /// What is in flight never arrives, nor what is sent until somebody notices.
+    /// Whether the direction is broken: in-flight and later frames are dropped.
     pub(crate) lost: [bool; 2],
-    /// Flips bits in content.
-    pub(crate) bad: bool,
+    /// Whether the connection flips bits in blob content.
+    pub(crate) corrupts: bool,
 }
 
 impl Connection {
-    pub(crate) fn new(ends: [End; 2], bad: bool) -> Connection {
+    pub(crate) fn new(ends: [End; 2], corrupts: bool) -> Connection {
         let last_arrival = [Time::ZERO; 2];
-        Connection { ends, last_arrival, unread: [0; 2], lost: [false; 2], bad }
+        Connection { ends, last_arrival, unread: [0; 2], lost: [false; 2], corrupts }
     }
 
-    /// The end at which a node is.
+    /// Returns the index of `node` in `ends`.
     pub(crate) fn side_of(&self, node: usize) -> usize {
         usize::from(self.ends[0].node != node)
     }
 
-    /// When what `side` sends at `sent` arrives: never before what it sent before.
+    /// Returns the arrival time of a frame that `side` sends at `sent`, preserving FIFO order.
     pub(crate) fn arrival(&mut self, side: usize, sent: Time, latency: Duration) -> Time {
         self.last_arrival[side] = self.last_arrival[side].max(sent.plus(latency));
         self.last_arrival[side]
     }
 }
 
-/// What went over all connections since somebody began to count.
+/// Traffic on all connections since the last reset.
 #[derive(Clone, Debug)]
 pub(crate) struct Traffic {
     /// Frames and bytes by [`KIND_NAMES`].
     pub(crate) kinds: [(u64, u64); KIND_NAMES.len()],
-    /// Frames of at least so many bytes carry the payload that is looked at.
+    /// Frames of at least this size count as carrying the measured payload.
     pub(crate) payload_bytes: usize,
     pub(crate) payloads: u64,
 }
@@ -131,13 +130,13 @@ impl Traffic {
     }
 }
 
-/// All connections that ever stood, and which nodes a partition keeps apart.
+/// All connections ever opened, and the current partition.
 #[derive(Debug)]
 pub(crate) struct Network {
     pub(crate) connections: Vec<Connection>,
-    /// By node: which side of the partition it is on; all zero without one.
+    /// Each node's side of the partition; all zero without a partition.
     pub(crate) side: Vec<u8>,
-    /// With it, only what goes from side 1 to side 0 is blocked.
+    /// If set, only traffic from side 1 to side 0 is blocked.
     pub(crate) one_way: bool,
     pub(crate) traffic: Traffic,
 }
@@ -148,8 +147,7 @@ impl Network {
         Network { connections: Vec::new(), side, one_way: false, traffic }
     }
 
-    /// A frame leaves: over which connection, from which side, when, and for how long it travels.
-    /// Returns when it arrives.
+    /// Accounts for a frame sent from `side` of connection `number`, and returns its arrival time.
     pub(crate) fn carry(
         &mut self,
         (number, side): (usize, usize),
@@ -167,14 +165,14 @@ impl Network {
         self.side.iter().any(|side| *side != 0)
     }
 
-    /// Whether a partition stands between two nodes in this direction.
+    /// Whether a partition blocks traffic from `from` to `to`.
     pub(crate) fn blocked(&self, from: usize, to: usize) -> bool {
         let (from, to) = (self.side[from], self.side[to]);
         from != to && (!self.one_way || from > to)
     }
 
     /// Whether no connection can be opened between two nodes.
-    pub(crate) fn apart(&self, one: usize, other: usize) -> bool {
+    pub(crate) fn is_separated(&self, one: usize, other: usize) -> bool {
         self.blocked(one, other) || self.blocked(other, one)
     }
 }

@@ -1,4 +1,4 @@
-//! One machine and its process: the state at each start, and what a crash loses.
+//! A simulated machine and its process: configuration, startup and crashes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,69 +16,68 @@ use super::bugs::Bug;
 use super::config::Faults;
 use super::disk::Disk;
 use super::network::Link;
-use super::traffic::Letter;
+use super::traffic::Inbound;
 use super::trust::{Signer, Verifier, node_key, read_kill};
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 
-/// Ports count from here, so that an address names a node.
+/// Port of node 0. A port identifies its node.
 const PORT_FIRST: u16 = 7_000;
 
-/// One machine: its disk survives, the rest does not.
+/// A machine. Only its disk survives a crash.
 pub(crate) struct Node {
     pub(crate) index: usize,
-    /// The host's number in the history: another one after it was replaced.
+    /// The host's number in the history, which changes when the host is replaced.
     pub(crate) host: u32,
     pub(crate) agent: Option<Agent>,
-    /// Which process this is, counted from 1.
-    pub(crate) life: u32,
-    /// The same as peers call it.
+    /// Number of the current process, counted from 1.
+    pub(crate) boot: u32,
+    /// The identity of the current process, as peers see it.
     pub(crate) own: Peer,
-    /// What it knows of its peers.
     pub(crate) links: BTreeMap<Peer, Link>,
-    /// What it has not had time for.
-    pub(crate) inbox: VecDeque<Letter>,
+    /// Inputs queued while the process is busy.
+    pub(crate) inbox: VecDeque<Inbound>,
     pub(crate) busy_until: Time,
-    /// When the last byte that it sends will have left.
+    /// Time at which the last outgoing byte will have been transmitted.
     pub(crate) sent_until: Time,
-    /// The most that waited for one peer since somebody looked.
-    pub(crate) most_waiting: usize,
+    /// Peak outbox size in bytes since the last measurement.
+    pub(crate) outbox_peak: usize,
     pub(crate) disk: Disk,
-    /// A copy that somebody took of the disk.
+    /// A saved copy of the disk.
     pub(crate) snapshot: Option<Box<Disk>>,
-    /// When the last transaction in flight will be durable.
+    /// Time at which the last in-flight transaction becomes durable.
     pub(crate) disk_free: Time,
-    /// Transactions that wait for room.
+    /// Number of transactions waiting for free disk space.
     pub(crate) waiting_syncs: u32,
-    /// When the last of them will be durable, once there is room.
+    /// Time at which the last transaction delayed by a full disk becomes durable.
     pub(crate) caught_up: Time,
     pub(crate) next_sync_fails: bool,
-    /// What this process's clock shows at the start of the simulation.
+    /// Offset of the process's monotonic clock from simulation time.
     pub(crate) clock_offset: Duration,
-    /// How far its wall clock is ahead.
+    /// Forward skew of the wall clock.
     pub(crate) wall_ahead_ms: u64,
-    /// Delivered batches in the page cache, by place.
+    /// Delivered batches in the page cache, by log offset.
     pub(crate) batches: BTreeMap<u64, Arc<Batch>>,
-    /// The power fails in the middle of its next write.
-    pub(crate) ambushed: bool,
-    /// With it, the write must be one of files: what is torn there survives the crash.
-    pub(crate) ambushed_files: bool,
-    /// There is no memory to stage anything.
-    pub(crate) is_starved: bool,
-    /// Attempts to stage that failed in a row because of the machine.
+    /// Whether the power fails during the next write.
+    pub(crate) crash_on_write: bool,
+    /// Restricts `crash_on_write` to file writes, whose partial results survive the crash.
+    pub(crate) crash_on_file: bool,
+    /// Whether staging fails for lack of memory.
+    pub(crate) is_out_of_memory: bool,
+    /// Number of consecutive transient staging failures.
     pub(crate) failures: u32,
-    /// Images of versions that were staged here, and whether they are whole.
+    /// The images staged here, and whether each is intact.
     pub(crate) images: BTreeMap<Digest, bool>,
-    /// What the live records say.
+    /// Live generation and bundle, by channel.
     pub(crate) live: BTreeMap<String, (u64, Digest)>,
-    /// What games map.
+    /// The image that games map, by channel.
     pub(crate) mapped: BTreeMap<String, Digest>,
-    /// The last word on every rule that was ever switched off.
+    /// The latest kill record of each rule: its order, and whether the rule is disabled.
     pub(crate) kills: BTreeMap<String, (u64, bool)>,
-    /// Of [`Bug::UnreadCountsAsSent`].
-    pub(crate) booked: BTreeSet<(Peer, u64)>,
-    /// Of [`Bug::LiePanics`].
-    pub(crate) believes_a_lie: bool,
+    /// Batches marked as sent, for [`Bug::UnreadCountsAsSent`].
+    pub(crate) marked_sent: BTreeSet<(Peer, u64)>,
+    /// Triggers the panic of [`Bug::ForgeryPanics`].
+    pub(crate) got_forgery: bool,
 }
 
 pub(crate) fn address(node: usize) -> Address {
@@ -96,13 +95,13 @@ impl Node {
             index,
             host: index as u32,
             agent: None,
-            life: 0,
+            boot: 0,
             own: Peer { node: NodeId::of_key(&key), boot: 0 },
             links: BTreeMap::new(),
             inbox: VecDeque::new(),
             busy_until: Time::ZERO,
             sent_until: Time::ZERO,
-            most_waiting: 0,
+            outbox_peak: 0,
             disk: Disk::new(key),
             snapshot: None,
             disk_free: Time::ZERO,
@@ -112,21 +111,21 @@ impl Node {
             clock_offset: Duration::ZERO,
             wall_ahead_ms: 0,
             batches: BTreeMap::new(),
-            ambushed: false,
-            ambushed_files: false,
-            is_starved: false,
+            crash_on_write: false,
+            crash_on_file: false,
+            is_out_of_memory: false,
             failures: 0,
             images: BTreeMap::new(),
             live: BTreeMap::new(),
             mapped: BTreeMap::new(),
             kills: BTreeMap::new(),
-            booked: BTreeSet::new(),
-            believes_a_lie: false,
+            marked_sent: BTreeSet::new(),
+            got_forgery: false,
         }
     }
 
-    /// Another disk is in this place, and with it another host.
-    pub(crate) fn take_disk(&mut self, disk: Disk, host: u32) {
+    /// Replaces the disk, which makes this a different host.
+    pub(crate) fn replace_disk(&mut self, disk: Disk, host: u32) {
         self.disk = disk;
         self.host = host;
         self.images.clear();
@@ -136,33 +135,34 @@ impl Node {
         self.agent.is_some()
     }
 
-    pub(crate) fn lives(&self, life: u32) -> bool {
-        self.life == life && self.agent.is_some()
+    pub(crate) fn is_running(&self, boot: u32) -> bool {
+        self.boot == boot && self.agent.is_some()
     }
 
-    /// What a full disk did not take is in force all the same. Who loses it then hears of it from the peers,
-    /// which is no promise that a history can be judged by: so nothing else happens to the machine.
-    pub(crate) fn owes_writes(&self, now: Time) -> bool {
+    /// Whether writes delayed by a full disk are pending. Some are already in effect and would be recovered
+    /// from peers after a crash, which the invariants cannot model, so the machine is exempt from crashes
+    /// meanwhile.
+    pub(crate) fn has_blocked_writes(&self, now: Time) -> bool {
         self.disk.is_full || now <= self.caught_up
     }
 
-    /// What its monotonic clock shows.
+    /// Returns the process's monotonic time.
     pub(crate) fn clock(&self, now: Time) -> Time {
         now.plus(self.clock_offset)
     }
 
-    /// The epoch in force here, and how long it has lasted.
+    /// Returns the node's current epoch and its age.
     pub(crate) fn epoch(&self, now: Time) -> Option<(Epoch, Duration)> {
         Some(self.agent.as_ref()?.replica().epoch(self.clock(now)))
     }
 
-    /// The events that a cursor covers, as far as this node can tell.
+    /// Returns the events that a cursor covers, as far as this node can resolve it.
     pub(crate) fn seen(&self, cursor: &Cursor) -> Option<VersionVector> {
         let agent = self.agent.as_ref()?;
         Some(agent.replica().incarnations().seen(cursor, agent.delivered().horizon()))
     }
 
-    /// Whether a gap has a cause to skip an event: it is evicted, or a timer's, or of a publisher whose
+    /// Whether a gap may skip an event: it was evicted, is a timer event, or comes from a publisher whose
     /// incarnation in the cursor is unknown here.
     pub(crate) fn may_skip(&self, dot: &Dot, cursor: &Cursor) -> bool {
         let Some(replica) = self.agent.as_ref().map(Agent::replica) else { return false };
@@ -176,7 +176,7 @@ impl Node {
             .any(|(_, entry)| entry.implies == Implies::publisher(&dot.stream.origin))
     }
 
-    /// The batch at a place in the local order, from memory or from the log.
+    /// Returns the batch at a log offset, from the cache or from disk.
     pub(crate) fn batch(&mut self, local: u64) -> Option<Arc<Batch>> {
         if let Some(batch) = self.batches.get(&local) {
             return Some(Arc::clone(batch));
@@ -186,26 +186,26 @@ impl Node {
         Some(batch)
     }
 
-    /// Everything that lives as long as the process.
+    /// Clears all per-process state.
     fn end(&mut self) {
         self.agent = None;
         self.batches.clear();
         self.inbox.clear();
-        self.ambushed = false;
+        self.crash_on_write = false;
         self.next_sync_fails = false;
-        self.is_starved = false;
+        self.is_out_of_memory = false;
         self.waiting_syncs = 0;
         self.live.clear();
         self.mapped.clear();
         self.kills.clear();
-        self.booked.clear();
+        self.marked_sent.clear();
     }
 }
 
-/// The knobs of an agent's core: as it ships, but for what must be reached in a few minutes.
+/// Returns the core's configuration: production defaults, with limits lowered so that short runs reach them.
 fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cairn_core::Config {
     let mut gossip = cairn_gossip::Config::new(address(index));
-    // Everybody knows two others, as a seed list or a registry would say.
+    // Each node has two seeds, as if from a seed list or a registry.
     let seeds = [index + 1, index + 2].into_iter().map(|seed| seed % count);
     gossip.seeds = seeds.filter(|seed| *seed != index).map(address).collect();
     gossip.active_view_max = faults.view_max;
@@ -216,8 +216,8 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     if faults.regions && faults.ephemeral_from < count {
         gossip.seeds =
             (0..faults.ephemeral_from).filter(|seed| *seed != index).map(address).collect();
-        // These would be most of the work of a simulated day: every new node fetches the retained log, and every
-        // change is gossiped by itself.
+        // The defaults would dominate a simulated day: every new node fetches the retained log, and every
+        // change is gossiped separately.
         gossip.log_events_max = 100;
         gossip.swim_update_delay = Duration::from_secs(2);
         gossip.heartbeat_delay = Duration::from_secs(2);
@@ -228,13 +228,13 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     gossip.probe_rtt *= periods.membership;
     gossip.suspect_timeout *= periods.membership;
     gossip.swim_gossip_period *= periods.membership;
-    gossip.heartbeat_period *= periods.pulse;
+    gossip.heartbeat_period *= periods.heartbeat;
     gossip.redial_max *= periods.redial;
     if faults.regions {
         return cairn_core::Config::new(gossip);
     }
-    // No partition may make an event look lost. Only where disks are lost it may be, and then a run does
-    // not last long enough for the usual patience.
+    // The timeout must outlast any partition, or an event would look lost. Events are only really lost with
+    // disks, and those runs are too short for the default timeout.
     gossip.context_wait_max = match faults.loses_disks {
         true => (faults.partition_for * 2).max(Duration::from_secs(10)),
         false => gossip.context_wait_max,
@@ -252,7 +252,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
 }
 
 impl World {
-    /// A process starts on what its disk holds.
+    /// Starts a process from its on-disk state.
     pub(super) fn start(&mut self, index: usize) {
         if self.nodes[index].is_up() {
             return;
@@ -263,83 +263,83 @@ impl World {
             config.cursor_lost_after = Duration::from_secs(90);
             config.gossip.context_wait_max = config.cursor_lost_after;
         }
-        let clock_offset = Duration::from_millis(self.chance.between(0, 3_600_000));
-        let (seed, mut chance) = (self.chance.next(), self.chance.next() as u32);
+        let clock_offset = Duration::from_millis(self.rng.between(0, 3_600_000));
+        let (seed, mut nonce) = (self.rng.next(), self.rng.next() as u32);
         if self.has(Bug::SnapshotReusesIds) {
-            chance = 0;
+            nonce = 0;
         }
-        let (now, forgets_kills) = (self.now, self.has(Bug::KillsInMemory));
+        let (now, loses_kills) = (self.now, self.has(Bug::KillsInMemory));
         let node = &mut self.nodes[index];
-        node.life += 1;
+        node.boot += 1;
         node.clock_offset = clock_offset;
         node.disk_free = now;
         node.busy_until = now;
         node.sent_until = now;
-        let recovered = node.disk.recover(chance);
-        if !forgets_kills {
+        let recovered = node.disk.recover(nonce);
+        if !loses_kills {
             let notices = recovered.replica.notices.iter();
             node.kills = notices.filter_map(read_kill).collect();
         }
         node.own = Peer { node: recovered.replica.node, boot: recovered.replica.boot };
-        // A crash may come between a write and the moment when the node hears that it is done, maybe under
-        // the name that it had then.
+        // Recover the node's own streams, including those of its former ids: a crash may fall between a write
+        // and its completion.
         let cairn_gossip::Recovered { node: own, former, log, .. } = &recovered.replica;
         let first = |header: &BatchHeader| {
             let origin = header.stream.origin;
             header.first_seq == 1 && (origin == *own || former.contains(&origin))
         };
         for BatchHeader { stream, .. } in log.iter().filter(first) {
-            self.begun.entry(stream.incarnation.epoch).or_default().insert(stream);
+            self.streams.entry(stream.incarnation.epoch).or_default().insert(stream);
         }
         let (verify, sign) = (Box::new(Verifier), Box::new(Signer(node.disk.key)));
         node.agent = Some(Agent::new(config, verify, sign, recovered, seed));
-        let (life, host, kills) = (node.life, node.host, node.kills.clone());
-        self.trace.fold(now, 3, index as u64, u64::from(life));
-        self.trace.say(now, || format!("node {index} starts, life {life}"));
+        let (boot, host, kills) = (node.boot, node.host, node.kills.clone());
+        self.trace.fold(now, 3, index as u64, u64::from(boot));
+        self.trace.log(now, || format!("node {index} starts, boot {boot}"));
         for (rule, (order, off)) in kills {
-            self.record(Happened::Switched { node: host, rule, order, off });
+            self.record(Observation::KillApplied { node: host, rule, order, off });
         }
-        self.tell(index, cairn_gossip::Input::Start);
+        self.handle_gossip(index, cairn_gossip::Input::Start);
         self.restore_epoch(index);
         self.announce_hosts(index);
-        // A life without an event leaves no trace.
-        let soon = self.chance.around(Duration::from_secs(5));
-        self.wake_publisher_in(index, soon);
+        // Publish soon, because an incarnation without events leaves no state to test.
+        let delay = self.rng.around(Duration::from_secs(5));
+        self.wake_publisher_in(index, delay);
     }
 
-    /// The power fails for a while.
+    /// Crashes a node and schedules its restart.
     pub(super) fn crash(&mut self, index: usize) {
         self.fail(index);
-        let down = match self.chance.below(self.faults.away_one_in) {
-            _ if self.calm => Duration::from_millis(100),
-            1 => self.chance.duration((self.faults.down_for, self.faults.away_max)),
-            _ => self.chance.around(self.faults.down_for),
+        let down = match self.rng.below(self.faults.long_outage_one_in) {
+            _ if self.faults_ended => Duration::from_millis(100),
+            1 => self.rng.duration((self.faults.down_for, self.faults.long_outage_max)),
+            _ => self.rng.around(self.faults.down_for),
         };
-        self.after(down, Happening::Restart { node: index });
+        self.after(down, SimEvent::Restart { node: index });
     }
 
-    /// The process, its connections and its unsynced writes are gone.
+    /// Kills the process, and drops its connections and unsynced writes.
     pub(super) fn fail(&mut self, index: usize) {
         self.count_stats(index);
-        let (now, chance) = (self.now, &mut self.chance);
+        let (now, rng) = (self.now, &mut self.rng);
         let node = &mut self.nodes[index];
         node.end();
-        // Images are a cache: nobody syncs them.
-        for is_whole in node.images.values_mut() {
-            *is_whole &= !chance.percent(15);
+        // Images are a cache and are never synced.
+        for is_intact in node.images.values_mut() {
+            *is_intact &= !rng.percent(15);
         }
-        let lost = node.disk.crash(chance);
+        let lost = node.disk.crash(rng);
         self.counts.lost_writes += lost.writes;
         self.counts.torn_writes += u64::from(lost.is_torn);
         self.trace.fold(now, 4, index as u64, 0);
         self.counts.crashes += 1;
-        self.record(Happened::Crashed { node: self.nodes[index].host });
+        self.record(Observation::Crashed { node: self.nodes[index].host });
         self.drop_links_of(index);
         self.drop_sessions_of(index);
     }
 
-    /// The node runs with another one's key: it takes a new one and begins again.
-    pub(super) fn take_new_key(&mut self, index: usize) {
+    /// Restarts a node under a new key, after it detected that its key was copied.
+    pub(super) fn rotate_key(&mut self, index: usize) {
         self.crash(index);
         self.hosts += 1;
         let key = node_key(self.seed, self.hosts);

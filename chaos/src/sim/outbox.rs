@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use cairn_gossip::{Class, Frame};
 
-/// Most bytes that wait for one peer. An eighth of the agent's, so that a small fleet reaches it.
+/// Maximum queued bytes per peer. An eighth of the agent's limit, so that a small fleet reaches it.
 pub(crate) const OUTBOX_BYTES_MAX: usize = 1 << 20;
 
-/// A frame and what it takes on the wire.
+/// A frame and its encoded size.
 #[derive(Clone, Debug)]
 pub(crate) struct Packet {
     pub(crate) frame: Frame,
@@ -24,8 +24,8 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Adds a frame. False when there is no room: then nothing was added. A directive is always taken,
-    /// and what is least urgent goes for it.
+    /// Queues a frame, or returns false if the outbox is full. A directive is always accepted, and evicts the
+    /// lowest-priority frames.
     pub(crate) fn push(&mut self, class: Class, packet: Packet, bytes_max: usize) -> bool {
         if self.bytes + packet.bytes > bytes_max && class != Class::Directive {
             return false;
@@ -40,7 +40,7 @@ impl Outbox {
         true
     }
 
-    /// What is sent next.
+    /// Removes the next frame in priority order.
     pub(crate) fn pop(&mut self) -> Option<Packet> {
         let packet = self.classes.iter_mut().find_map(VecDeque::pop_front)?;
         self.bytes -= packet.bytes;
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_one_refuses_all_but_directives_and_sends_those_first() {
+    fn full_outbox_accepts_only_directives_and_sends_them_first() {
         let mut outbox = Outbox::default();
         assert!(outbox.push(Class::Bulk, packet(4), 10));
         assert!(outbox.push(Class::Event, packet(5), 10));

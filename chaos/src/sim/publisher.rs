@@ -11,40 +11,40 @@ use cairn_gossip::{
 };
 
 use super::bugs::Bug;
-use super::chance::Chance;
-use super::disk::{Asked, Change};
+use super::disk::{Change, Requester};
+use super::rng::Rng;
 use super::trace::hash_bytes;
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 
-/// One event on its way to being accepted.
+/// A pending publish.
 #[derive(Clone, Debug)]
 struct Attempt {
     id: [u8; 16],
     event: Event,
-    /// What the publisher has seen, as it says it and as the checkers know it.
+    /// The causal context, as a cursor for the node and as a version vector for the checkers.
     context: Option<(Cursor, VersionVector)>,
     level: Level,
     /// The previous event of the same ephemeral node.
     after: Option<Dot>,
-    /// It was asked for before.
+    /// Whether the event has been submitted before.
     is_retry: bool,
-    /// The publisher lost the answer once: it asks again although the event is accepted.
-    forgot: bool,
+    /// Whether a response was dropped, so that the publisher retries an accepted event.
+    lost_response: bool,
 }
 
 /// A client of the node with the same index.
 #[derive(Debug, Default)]
 pub(crate) struct Publisher {
     attempt: Option<Attempt>,
-    /// Fired keys that wait for the current attempt to end.
+    /// Keys of fired timers that wait for the current attempt to end.
     keys: Vec<u64>,
     request: u64,
-    /// Its last event at its present ephemeral node.
+    /// The last event published at the current ephemeral node.
     last: Option<Dot>,
-    /// The last answer came at once, because the event was accepted before.
+    /// Whether the last response identified the publish as a retry of an accepted event.
     was_known: bool,
-    /// Voids older alarm clocks.
+    /// Wakeup counter, which invalidates earlier scheduled wakeups.
     wake: u32,
 }
 
@@ -54,7 +54,7 @@ impl Publisher {
         self.attempt.take_if(|attempt| attempt.event.key.is_none());
     }
 
-    /// Its node was replaced. Events are ordered only within one node.
+    /// Resets ordering after the node was replaced. Events are ordered only within one node.
     pub(crate) fn change_agent(&mut self) {
         self.last = None;
         self.attempt.iter_mut().for_each(|attempt| attempt.after = None);
@@ -65,64 +65,64 @@ impl Publisher {
     }
 }
 
-/// How long a publisher waits for an answer before it asks again.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// Time that a publisher waits for a response before it retries.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The topic of fired timers.
 const TIMER: &str = "timer";
 
-/// Events that come at once in a flood: more than may wait for a write.
+/// Number of events in a flood; more than the publish queue holds.
 const FLOOD: usize = 140;
 
-/// What a timer's event is known by, wherever it is published.
-fn timer(n: u64) -> EventKey {
+/// Returns the cluster-wide key of a timer firing.
+fn timer_key(n: u64) -> EventKey {
     EventKey { scope: "night_hunt".to_owned(), n }
 }
 
 impl World {
-    pub(super) fn wake_publisher_in(&mut self, index: usize, by: Duration) {
+    pub(super) fn wake_publisher_in(&mut self, index: usize, delay: Duration) {
         let publisher = &mut self.publishers[index];
         publisher.wake += 1;
         let wake = publisher.wake;
-        self.after(by, Happening::Publisher { index, wake });
+        self.after(delay, SimEvent::Publisher { index, wake });
     }
 
-    /// A timer fires: as after a fail-over, two nodes may both believe that it is theirs to tell.
-    pub(super) fn fire(&mut self, dice: &mut Chance) -> bool {
-        let key = timer(self.now.as_millis());
+    /// Fires a timer at one node or, as can happen after a failover, at two.
+    pub(super) fn fire(&mut self, rng: &mut Rng) -> bool {
+        let key = timer_key(self.now.as_millis());
         let (n, topic) = (key.n, TIMER.to_owned());
-        self.record(Happened::Due { key, topic });
+        self.record(Observation::Due { key, topic });
         let count = self.publishers.len();
-        for _ in 0..dice.between(1, 2) {
-            let within = Duration::from_millis(dice.between(0, 50));
-            self.tell_of(dice.below(count), n, within);
+        for _ in 0..rng.between(1, 2) {
+            let delay = Duration::from_millis(rng.between(0, 50));
+            self.enqueue_key(rng.below(count), n, delay);
         }
         true
     }
 
-    /// Publishes the key of the current period, which is longer than a small log lasts.
+    /// Publishes the key of the current period, which outlasts the retention of a small log.
     pub(super) fn reuse_key(&mut self, index: usize) -> bool {
         let now_ms = self.now.as_millis();
-        self.tell_of(index, now_ms - now_ms % 150_000, Duration::ZERO);
+        self.enqueue_key(index, now_ms - now_ms % 150_000, Duration::ZERO);
         true
     }
 
-    /// A publisher has a fired key to tell of.
-    fn tell_of(&mut self, index: usize, n: u64, within: Duration) {
+    /// Queues the key of a fired timer at a publisher.
+    fn enqueue_key(&mut self, index: usize, n: u64, delay: Duration) {
         self.publishers[index].keys.push(n);
         if self.publishers[index].attempt.is_none() {
-            self.wake_publisher_in(index, within);
+            self.wake_publisher_in(index, delay);
         }
     }
 
-    /// More is published at once than the node takes, and then a timer comes due.
+    /// Overflows a node's publish queue, and then fires a timer there.
     pub(super) fn flood(&mut self, index: usize) -> bool {
         if !self.nodes[index].is_up() || self.nodes[index].disk.is_full {
             return false;
         }
         for _ in 0..FLOOD {
             let request = self.request();
-            let payload = Bytes::from(self.chance.bytes(12_000));
+            let payload = Bytes::from(self.rng.bytes(12_000));
             let time_ms = self.wall_ms(index);
             let event = Event {
                 topic: "flood".to_owned(),
@@ -138,15 +138,15 @@ impl World {
                 has_fleet_key: false,
                 context: Some(Cursor::default()),
                 level: Level::Local,
-                timeout: PATIENCE,
+                timeout: RETRY_TIMEOUT,
                 trace: None,
             };
-            self.tell(index, Input::Publish(publish));
+            self.handle_gossip(index, Input::Publish(publish));
         }
-        let key = timer(self.now.as_millis());
+        let key = timer_key(self.now.as_millis());
         let (n, topic) = (key.n, TIMER.to_owned());
-        self.record(Happened::Due { key, topic });
-        self.tell_of(index, n, Duration::ZERO);
+        self.record(Observation::Due { key, topic });
+        self.enqueue_key(index, n, Duration::ZERO);
         true
     }
 
@@ -154,26 +154,26 @@ impl World {
         if self.publishers[index].wake != wake {
             return;
         }
-        self.leave_late_keys(index);
+        self.skip_late_keys(index);
         if self.publishers[index].attempt.is_none() {
             let is_absent = self.is_ephemeral(index) && !self.nodes[index].is_up();
-            if (self.calm || is_absent) && self.publishers[index].keys.is_empty() {
+            if (self.faults_ended || is_absent) && self.publishers[index].keys.is_empty() {
                 return;
             }
             let attempt = self.new_attempt(index);
             self.publishers[index].attempt = Some(attempt);
         }
         self.try_publish(index);
-        // Whatever becomes of it: ask again when nobody answers.
-        self.wake_publisher_in(index, PATIENCE);
+        // Retry if no response arrives.
+        self.wake_publisher_in(index, RETRY_TIMEOUT);
     }
 
-    /// A client that was away with its host tells of nothing that everybody forgets by now: with the
-    /// epoch of its first copies goes what the key said.
-    fn leave_late_keys(&mut self, index: usize) {
-        let kept = self.faults.epoch_lasts * 3;
+    /// Skips timer keys that became too old while the host was offline. A key is deduplicated only until the
+    /// epoch of its first copies expires.
+    fn skip_late_keys(&mut self, index: usize) {
+        let retention = self.faults.epoch_length * 3;
         let now = self.now;
-        let is_late = |n: u64| now.since(Time::from_millis(n)) > kept;
+        let is_late = |n: u64| now.since(Time::from_millis(n)) > retention;
         let publisher = &mut self.publishers[index];
         let mut late: Vec<u64> = publisher.keys.extract_if(.., |n| is_late(*n)).collect();
         let key = publisher.attempt.as_ref().and_then(|attempt| attempt.event.key.as_ref());
@@ -182,43 +182,42 @@ impl World {
             publisher.attempt = None;
         }
         for n in late {
-            self.record(Happened::Skipped { key: timer(n) });
+            self.record(Observation::Skipped { key: timer_key(n) });
         }
     }
 
     fn new_attempt(&mut self, index: usize) -> Attempt {
-        let id = self.chance.bytes16();
+        let id = self.rng.bytes16();
         let key = self.publishers[index].keys.pop();
         let payload = match key {
             // A timer's payload is a pure function of the timer and the instant.
             Some(n) => n.to_le_bytes().to_vec(),
             None => {
-                let length = if self.chance.percent(3) { 9_000 } else { 24 };
-                let length = self.chance.between(8, length) as usize;
-                self.chance.bytes(length)
+                let length = if self.rng.percent(3) { 9_000 } else { 24 };
+                let length = self.rng.between(8, length) as usize;
+                self.rng.bytes(length)
             }
         };
-        // Some publish because of what they have been given, at whichever node.
-        let because =
-            self.chance.percent(self.faults.because_percent) && !self.consumers.is_empty();
-        let context = because.then(|| {
-            let reader = self.chance.below(self.consumers.len());
+        // Some events causally depend on deliveries to a consumer at any node.
+        let has_context =
+            self.rng.percent(self.faults.causal_percent) && !self.consumers.is_empty();
+        let context = has_context.then(|| {
+            let reader = self.rng.below(self.consumers.len());
             self.consumers[reader].seen()
         });
-        // What must survive its host is wanted on another one too.
-        let level = match self.faults.loses_disks && !self.config.has_disasters
-            || self.chance.percent(20)
-        {
-            true => Level::Replicated { count: 1 },
-            false => Level::Local,
-        };
-        let topic = if key.is_some() { TIMER } else { ["spawn", "loot"][self.chance.below(2)] };
+        // An event that must survive its host needs a second copy.
+        let level =
+            match self.faults.loses_disks && !self.config.has_disasters || self.rng.percent(20) {
+                true => Level::Replicated { count: 1 },
+                false => Level::Local,
+            };
+        let topic = if key.is_some() { TIMER } else { ["spawn", "loot"][self.rng.below(2)] };
         Attempt {
             id,
             event: Event {
                 topic: topic.to_owned(),
                 payload: Bytes::from(payload),
-                key: key.map(timer),
+                key: key.map(timer_key),
                 idempotency: Some(id),
                 time_ms: self.wall_ms(index),
                 routing: Default::default(),
@@ -227,7 +226,7 @@ impl World {
             level,
             after: self.publishers[index].last,
             is_retry: false,
-            forgot: false,
+            lost_response: false,
         }
     }
 
@@ -235,12 +234,12 @@ impl World {
         let request = self.request();
         let time_ms = self.wall_ms(index);
         let loses_key = self.has(Bug::RetryWithoutItsKey);
-        let loses_causes = self.has(Bug::CausesAreLeftOut);
+        let loses_context = self.has(Bug::ContextIsIgnored);
         let publisher = &mut self.publishers[index];
         let Some(attempt) = &mut publisher.attempt else {
             return;
         };
-        // On a full disk callers are refused: they come back.
+        // A node with a full disk rejects publishes. The publisher retries later.
         if !self.nodes[index].is_up() || self.nodes[index].disk.is_full {
             return;
         }
@@ -259,21 +258,22 @@ impl World {
         if std::mem::replace(&mut attempt.is_retry, true) && loses_key {
             publish.event.idempotency = None;
         }
-        if loses_causes {
+        if loses_context {
             publish.context = Some(Cursor::default());
         }
         self.publishing.insert(request, index);
         self.trace.fold(self.now, 12, index as u64, request);
         let writes = self.counts.writes;
         self.publishers[index].was_known = false;
-        self.tell(index, Input::Publish(publish));
+        self.handle_gossip(index, Input::Publish(publish));
         if std::mem::take(&mut self.publishers[index].was_known) {
             let (node, writes) = (self.nodes[index].host, self.counts.writes - writes);
-            self.record(Happened::Retried { node, what: "a publish".to_owned(), writes });
+            self.record(Observation::Retried { node, operation: "a publish".to_owned(), writes });
         }
     }
 
-    /// A node answered. Called while its outputs are performed: only notes and alarm clocks here.
+    /// Handles a publish response. Runs while the node's outputs are performed, so it may only record and
+    /// schedule.
     pub(super) fn published(
         &mut self,
         node: usize,
@@ -284,7 +284,7 @@ impl World {
             return;
         };
         let is_forwarded = self.is_ephemeral(node);
-        self.trace.say(self.now, || format!("publisher {index} at node {node}: {result:?}"));
+        self.trace.log(self.now, || format!("publisher {index} at node {node}: {result:?}"));
         let publisher = &mut self.publishers[index];
         if publisher.request != request {
             return;
@@ -301,7 +301,7 @@ impl World {
                 if is_full && is_timer && self.config.bug == Some(Bug::FullQueueDropsTimer) {
                     publisher.attempt = None;
                 }
-                let retry = self.chance.around(Duration::from_millis(400));
+                let retry = self.rng.around(Duration::from_millis(400));
                 return self.wake_publisher_in(index, retry);
             }
         };
@@ -309,7 +309,7 @@ impl World {
         let mut context = attempt.context.clone().unwrap_or_default().1;
         attempt.after.iter().for_each(|dot| context.advance(dot.stream, dot.seq));
         publisher.last = (is_forwarded && self.config.has_disasters).then_some(published.dot);
-        let happened = Happened::Published {
+        let observation = Observation::Published {
             node: self.nodes[node].host,
             attempt: u128::from_le_bytes(attempt.id),
             dot: published.dot,
@@ -322,35 +322,35 @@ impl World {
         self.last_progress = self.now;
         self.counts.published += 1;
         self.counts.retried += u64::from(published.retry);
-        let forgets = !attempt.forgot && self.chance.percent(15);
-        attempt.forgot |= forgets;
-        if !forgets {
+        let loses_response = !attempt.lost_response && self.rng.percent(15);
+        attempt.lost_response |= loses_response;
+        if !loses_response {
             publisher.attempt = None;
         }
-        let pause = if forgets || !publisher.keys.is_empty() {
+        let delay = if loses_response || !publisher.keys.is_empty() {
             Duration::from_millis(20)
-        } else if self.chance.percent(10) {
+        } else if self.rng.percent(10) {
             // Bursts share a group commit.
-            Duration::from_micros(self.chance.between(0, 500))
+            Duration::from_micros(self.rng.between(0, 500))
         } else {
             let each = self.faults.publish_every * self.publishers.len() as u32;
-            self.chance.around(each)
+            self.rng.around(each)
         };
-        if published.retry && self.has(Bug::RetryIsWrittenDown) {
-            let note = Change::Replica(Write::EpochAge(Duration::ZERO));
-            self.submit(node, Asked::Replica(u64::MAX), vec![note]);
+        if published.retry && self.has(Bug::RetryIsPersisted) {
+            let write = Change::Replica(Write::EpochAge(Duration::ZERO));
+            self.submit(node, Requester::Replica(u64::MAX), vec![write]);
         }
-        self.record(happened);
-        self.wake_publisher_in(index, pause);
+        self.record(observation);
+        self.wake_publisher_in(index, delay);
     }
 
-    /// Adds the clients of the fleet: some publish, some consume.
+    /// Adds the fleet's publishers and consumers.
     pub(super) fn add_clients(&mut self) {
         self.publishers.resize_with(self.nodes.len(), Publisher::default);
         self.add_consumers();
     }
 
-    /// When anything last moved that a client can see.
+    /// Returns the time of the last progress visible to a client.
     pub(super) fn quiet_since(&self) -> Time {
         self.last_progress
     }

@@ -5,10 +5,10 @@ use std::collections::BinaryHeap;
 
 use cairn_gossip::Time;
 
-/// Happenings in order of time; those of one instant in the order in which they were added.
+/// A queue of events ordered by time, and then by insertion.
 ///
-/// The heap holds small fixed-size entries and the happenings stand apart, because moving them
-/// around a heap would cost more than everything else here.
+/// The heap holds small fixed-size entries and the events are stored separately, because moving them within
+/// the heap would dominate the cost.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
     heap: BinaryHeap<Reverse<(Time, u64, u32)>>,
@@ -22,8 +22,8 @@ impl<T> Queue<T> {
         Queue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), added: 0 }
     }
 
-    /// `what` will happen at `at`.
-    pub(crate) fn add(&mut self, at: Time, what: T) {
+    /// Schedules `event` at time `at`.
+    pub(crate) fn add(&mut self, at: Time, event: T) {
         let slot = match self.free.pop() {
             Some(slot) => slot,
             None => {
@@ -31,26 +31,25 @@ impl<T> Queue<T> {
                 (self.slots.len() - 1) as u32
             }
         };
-        self.slots[slot as usize] = Some(what);
+        self.slots[slot as usize] = Some(event);
         self.heap.push(Reverse((at, self.added, slot)));
         self.added += 1;
     }
 
-    /// How much is to come.
     pub(crate) fn len(&self) -> usize {
         self.heap.len()
     }
 
-    /// When anything happens next.
+    /// Returns the time of the next event.
     pub(crate) fn next_at(&self) -> Option<Time> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
-    /// What happens next, and when.
+    /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(Time, T)> {
         let Reverse((at, _, slot)) = self.heap.pop()?;
         self.free.push(slot);
-        let what = self.slots[slot as usize].take()?;
-        Some((at, what))
+        let event = self.slots[slot as usize].take()?;
+        Some((at, event))
     }
 }

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::chance::Chance;
+use super::rng::Rng;
 
-/// One way, in microseconds, between two regions.
-const APART: [[u64; 3]; 3] =
+/// One-way latency between regions, in microseconds.
+const LATENCY_MICROS: [[u64; 3]; 3] =
     [[5_000, 40_000, 65_000], [40_000, 5_000, 90_000], [65_000, 90_000, 5_000]];
 
-/// A node's region: neighbours by number are in different ones.
+/// Returns a node's region. Nodes are assigned round-robin.
 pub(crate) fn region(node: usize) -> usize {
-    node % APART.len()
+    node % LATENCY_MICROS.len()
 }
 
-/// How long something travels from one node to another; up to 5 % more than the distance takes.
-pub(crate) fn latency(from: usize, to: usize, chance: &mut Chance) -> Duration {
-    let apart = APART[region(from)][region(to)];
-    Duration::from_micros(apart + chance.between(0, apart / 20))
+/// Returns the one-way latency between two nodes, with up to 5 % jitter.
+pub(crate) fn latency(from: usize, to: usize, rng: &mut Rng) -> Duration {
+    let base = LATENCY_MICROS[region(from)][region(to)];
+    Duration::from_micros(base + rng.between(0, base / 20))
 }

@@ -5,59 +5,59 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::chance::Chance;
+use super::rng::Rng;
 
-/// What the world does to the fleet and asks of it, over and over.
+/// A recurring fault or workload action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// Some connections break.
     CutLinks,
     /// The fleet is split for a while, maybe in one direction only.
     Partition,
-    /// The power of a machine fails, at the worst moment if one comes; rarely that of all.
+    /// A machine loses power, usually during a write. Rarely, all machines do.
     Crash,
-    /// A host is gone for good, and another one takes its address.
+    /// A host is permanently replaced by a new one at the same address.
     Replace,
-    /// Somebody keeps a copy of a disk.
+    /// A disk snapshot is taken.
     Snapshot,
-    /// A disk is set back to what it was when it was copied.
+    /// A disk reverts to its snapshot.
     Rewind,
     /// A host starts with a copy of another one's disk.
     Clone,
     /// A stored file is damaged.
-    Rot,
+    BitRot,
     /// A disk is full for a while.
     FullDisk,
     /// The next fsync of a machine fails.
     FailedSync,
-    /// A machine lacks the memory to stage anything for a while.
-    Starve,
+    /// A machine temporarily has too little memory to stage a version.
+    OutOfMemory,
     /// A wall clock jumps.
     JumpClock,
     /// A consumer's connection breaks.
     CutSession,
-    /// More is published at a node at once than it takes, just when a timer comes due.
+    /// A node's publish queue overflows just as a timer comes due.
     Flood,
-    /// One node tells another something forged.
-    Lie,
+    /// A node sends a forged frame.
+    Forgery,
     /// A timer comes due.
     Timer,
-    /// A release, or a step back.
+    /// A release or a rollback.
     Release,
     /// Two operators release at the same moment.
-    Clash,
-    /// The coordinator is set back to an older state.
-    Forget,
-    /// Something old comes again.
+    ConcurrentRelease,
+    /// The coordinator reverts to an older state.
+    RestoreBackup,
+    /// An old record and an old batch are replayed.
     Stale,
-    /// A rule is switched off, or on again.
+    /// A rule is disabled or re-enabled.
     Kill,
-    /// Games read.
-    Play,
-    /// An observer measures and compares.
-    Look,
-    /// Whoever leads signs the next epoch, if it is time.
-    Lead,
+    /// Games read their live version.
+    GameRead,
+    /// The observer measures state sizes and compares tries.
+    Inspect,
+    /// A leader signs the next epoch, if it is due.
+    AdvanceEpoch,
     /// A zone is partitioned, and then fails. This and the following need
     /// [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
     LoseZone,
@@ -71,39 +71,41 @@ pub enum Fault {
     Hang,
 }
 
-/// How many faults there are.
+/// Number of [`Fault`] variants.
 pub const FAULTS: usize = Fault::Hang as usize + 1;
 
-/// One of them, at its time.
+/// An entry of the fault schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Strike {
-    /// When.
+pub struct InjectedFault {
     pub at: Time,
-    /// What.
     pub fault: Fault,
-    /// Decides whom it strikes, and how.
-    pub(crate) dice: u64,
+    /// Determines the victims and the parameters.
+    pub(crate) seed: u64,
 }
 
-impl fmt::Display for Strike {
+impl fmt::Display for InjectedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = self.at.as_millis();
         write!(f, "{:>5}.{:03} s {:?}", millis / 1_000, millis % 1_000, self.fault)
     }
 }
 
-/// All that happens to the fleet of a seed, in order of time. Each fault has a sequence of its own.
-pub(crate) fn schedule(seed: u64, every: &[(Fault, Duration)], duration: Duration) -> Vec<Strike> {
+/// Returns the fault schedule of a seed, in time order. Each kind of fault has its own RNG sequence.
+pub(crate) fn schedule(
+    seed: u64,
+    intervals: &[(Fault, Duration)],
+    duration: Duration,
+) -> Vec<InjectedFault> {
     let end = Time::ZERO.plus(duration);
-    let mut strikes = Vec::new();
-    for (fault, mean) in every {
-        let mut chance = Chance::new(seed, 100 + *fault as u64);
-        let mut at = Time::ZERO.plus(chance.around(*mean));
+    let mut injections = Vec::new();
+    for (fault, mean) in intervals {
+        let mut rng = Rng::new(seed, 100 + *fault as u64);
+        let mut at = Time::ZERO.plus(rng.around(*mean));
         while at < end && !mean.is_zero() {
-            strikes.push(Strike { at, fault: *fault, dice: chance.next() });
-            at = at.plus(chance.around(*mean));
+            injections.push(InjectedFault { at, fault: *fault, seed: rng.next() });
+            at = at.plus(rng.around(*mean));
         }
     }
-    strikes.sort_by_key(|strike| strike.at);
-    strikes
+    injections.sort_by_key(|injection| injection.at);
+    injections
 }

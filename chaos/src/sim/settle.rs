@@ -3,47 +3,48 @@
 use std::time::Duration;
 
 use super::coordinator::CHANNEL;
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 use crate::invariant::i2_no_loss;
 
-/// How often the end is looked for.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Nothing may have moved for so long before a run ends early.
+/// Interval between convergence checks.
+const CHECK_PERIOD: Duration = Duration::from_secs(1);
+/// Minimum time without progress before a run ends early.
 const QUIET: Duration = Duration::from_secs(2);
 
 impl World {
     pub(super) fn end_faults(&mut self) {
-        self.calm = true;
-        self.record(Happened::FaultsEnded);
+        self.faults_ended = true;
+        self.record(Observation::FaultsEnded);
         self.network.side.fill(0);
         for node in 0..self.nodes.len() {
             self.nodes[node].next_sync_fails = false;
-            self.nodes[node].ambushed = false;
-            self.relieve(node);
+            self.nodes[node].crash_on_write = false;
+            self.end_shortage(node);
             self.start(node);
         }
-        // One more release that works: a node that was away may have missed every good one. Who
-        // is not told hears of it from the others.
+        // Release one more valid version, because an offline node may have missed all earlier ones. Nodes
+        // that are not notified receive it by gossip.
         self.roll_out(true);
         self.last_progress = self.now;
-        self.after(LOOK_EVERY, Happening::Settle);
+        self.after(CHECK_PERIOD, SimEvent::Settle);
     }
 
-    /// Ends the run when the fleet agrees and nothing moves, or when its time is up.
+    /// Ends the run once the fleet has converged and is idle, or at the deadline.
     pub(super) fn settle(&mut self) {
         let deadline =
             cairn_gossip::Time::ZERO.plus(self.config.duration).plus(self.config.settle_max);
         let is_quiet = self.now.since(self.quiet_since()) >= QUIET;
-        if self.now < deadline && !(is_quiet && self.agrees() && self.owes_nothing()) {
-            self.after(LOOK_EVERY, Happening::Settle);
+        if self.now < deadline && !(is_quiet && self.has_converged() && self.is_all_delivered()) {
+            self.after(CHECK_PERIOD, SimEvent::Settle);
             return;
         }
         let unanswered = self.publishers.iter().filter(|publisher| !publisher.is_idle()).count();
-        let shut_out = self.consumers.iter().filter(|consumer| !consumer.is_streaming()).count();
-        if unanswered + shut_out > 0 {
+        let disconnected =
+            self.consumers.iter().filter(|consumer| !consumer.is_streaming()).count();
+        if unanswered + disconnected > 0 {
             let message = format!(
-                "{unanswered} publishers have no answer and {shut_out} consumers no session, long after faults ended"
+                "{unanswered} publishers have no answer and {disconnected} consumers no session, long after faults ended"
             );
             self.violate("I16", message);
         }
@@ -60,7 +61,7 @@ impl World {
             let Some(agent) = &node.agent else {
                 continue;
             };
-            let settled = Happened::Settled {
+            let settled = Observation::Settled {
                 node: node.host,
                 root: agent.replica().root(),
                 vector: agent.delivered().clone(),
@@ -71,15 +72,15 @@ impl World {
         self.done = true;
     }
 
-    /// Quiet is not enough: who has seen what was lost with its host is given keyed events, and what
-    /// follows them, only once that counts as lost.
-    fn owes_nothing(&self) -> bool {
-        let mut owed = Vec::new();
-        i2_no_loss::check(&self.history, &mut owed);
-        owed.is_empty()
+    /// Whether every consumer has received all its events. Idleness does not imply this: a consumer that saw
+    /// an event lost with its host receives keyed events and their successors only after the loss timeout.
+    fn is_all_delivered(&self) -> bool {
+        let mut missing = Vec::new();
+        i2_no_loss::check(&self.history, &mut missing);
+        missing.is_empty()
     }
 
-    fn agrees(&self) -> bool {
+    fn has_converged(&self) -> bool {
         let states = self.nodes.iter().filter_map(|node| {
             let agent = node.agent.as_ref()?;
             Some((agent.replica().root(), agent.delivered(), &node.live))
@@ -100,26 +101,26 @@ mod tests {
 
     use super::super::config::SimConfig;
     use super::*;
-    use crate::history::Keeping;
+    use crate::history::CursorMode;
 
-    /// Its session is open, all nodes agree and nothing moves: so runs ended, and called it a loss.
+    /// An idle, converged fleet with an open session must not end the run and report a false loss.
     #[test]
-    fn a_run_goes_on_while_a_consumer_is_owed_something() {
+    fn run_continues_while_a_delivery_is_outstanding() {
         let mut world = World::new(1, &SimConfig::default());
         world.history.record(
             Time::ZERO,
-            Happened::SessionOpened {
+            Observation::SessionOpened {
                 consumer: 0,
                 session: 1,
                 node: 0,
-                keeping: Keeping::WithEffect,
+                keeping: CursorMode::WithEffect,
                 from: None,
                 topics: Vec::new(),
             },
         );
-        assert!(world.owes_nothing());
+        assert!(world.is_all_delivered());
         let key = EventKey { scope: "night_hunt".to_owned(), n: 1 };
-        world.history.record(Time::ZERO, Happened::Due { key, topic: "timer".to_owned() });
-        assert!(!world.owes_nothing());
+        world.history.record(Time::ZERO, Observation::Due { key, topic: "timer".to_owned() });
+        assert!(!world.is_all_delivered());
     }
 }

@@ -11,59 +11,59 @@ use cairn_gossip::{Batch, Body, Class, Frame, Notice, Time, chunk_response};
 
 use super::bugs::Bug;
 use super::bundle;
-use super::disk::{Asked, Change};
+use super::disk::{Change, Requester};
 use super::schedule::Fault;
 use super::tap::Tapped;
 use super::trace::hash_bytes;
 use super::trust::read_kill;
-use super::world::{Given, Happening, World, persisted};
-use crate::history::Happened;
+use super::world::{InFlightDelivery, SimEvent, World, persisted};
+use crate::history::Observation;
 
-/// What a node needs for anything new: a signature is checked, and a write handed over.
-const NEWS_TAKES: Duration = Duration::from_micros(60);
+/// CPU time to process new data: a signature check and the submission of a write.
+const PERSIST_COST: Duration = Duration::from_micros(60);
 /// Fixed, so that the messages of one session keep their order.
 const SESSION_LATENCY: Duration = Duration::from_micros(300);
 
 impl World {
-    /// What a replica counted goes with its process.
+    /// Adds a replica's statistics to the run's counters, before they are lost with its process.
     pub(super) fn count_stats(&mut self, index: usize) {
         if let Some(agent) = &self.nodes[index].agent {
             let stats = agent.replica().stats();
             self.counts.duplicates += stats.duplicates;
-            self.counts.forgotten += stats.expired;
+            self.counts.expired += stats.expired;
             self.counts.suppressed += stats.suppressed;
         }
     }
 
-    /// Gives the node's replica something that happened.
-    pub(super) fn tell(&mut self, index: usize, input: cairn_gossip::Input) {
+    /// Passes an input to the node's replica.
+    pub(super) fn handle_gossip(&mut self, index: usize, input: cairn_gossip::Input) {
         self.handle(index, Input::Gossip(input));
     }
 
-    /// Gives the node's agent something that happened, and does what it says.
+    /// Passes an input to the node's core, and performs its outputs.
     pub(super) fn handle(&mut self, index: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
         let node = &mut self.nodes[index];
         let local_now = self.now.plus(node.clock_offset);
-        let believes_a_lie = node.believes_a_lie;
+        let got_forgery = node.got_forgery;
         let handled = node.agent.as_mut().map(|agent| {
             catch_unwind(AssertUnwindSafe(|| {
-                if believes_a_lie {
-                    resume_unwind(Box::new("a forged frame was believed"));
+                if got_forgery {
+                    resume_unwind(Box::new("a forged frame was accepted"));
                 }
                 agent.handle(input, local_now, &mut outputs);
             }))
         });
         if let Some(Err(panic)) = handled {
             outputs.clear();
-            self.broke(index, panic.as_ref());
+            self.record_panic(index, panic.as_ref());
         }
-        let is_news = |output: &Output| {
+        let is_persist = |output: &Output| {
             matches!(output, Output::Gossip(cairn_gossip::Output::Persist { .. }))
         };
-        if outputs.iter().any(is_news) {
+        if outputs.iter().any(is_persist) {
             let node = &mut self.nodes[index];
-            node.busy_until = node.busy_until.max(self.now).plus(NEWS_TAKES);
+            node.busy_until = node.busy_until.max(self.now).plus(PERSIST_COST);
         }
         for output in outputs.drain(..) {
             self.perform(index, output);
@@ -71,39 +71,39 @@ impl World {
         self.outputs = outputs;
     }
 
-    /// A core panicked. What it would do from here on says nothing, so the run ends.
-    fn broke(&mut self, index: usize, panic: &(dyn Any + Send)) {
+    /// Records a core's panic and ends the run, because its state is no longer meaningful.
+    fn record_panic(&mut self, index: usize, panic: &(dyn Any + Send)) {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-        let how = text.unwrap_or_else(|| "it panicked".to_owned());
+        let symptom = text.unwrap_or_else(|| "it panicked".to_owned());
         self.nodes[index].agent = None;
-        self.record(Happened::Broke { node: self.nodes[index].host, how });
+        self.record(Observation::Failed { node: self.nodes[index].host, symptom });
         self.done = true;
     }
 
-    /// When an alarm clock at this node that is set to `at` rings.
-    fn global(&self, index: usize, at: Time) -> Time {
+    /// Converts a deadline on a node's clock to simulation time.
+    fn to_sim_time(&self, index: usize, at: Time) -> Time {
         Time(at.0.saturating_sub(self.nodes[index].clock_offset.as_nanos() as u64)).max(self.now)
     }
 
     fn perform(&mut self, index: usize, output: Output) {
-        if let Some(tap) = self.tap.as_mut().filter(|_| Tapped::takes(&output)) {
+        if let Some(tap) = self.tap.as_mut().filter(|_| Tapped::intercepts(&output)) {
             return tap.push_back((index, Tapped::Output(Box::new(output))));
         }
-        let life = self.nodes[index].life;
+        let boot = self.nodes[index].boot;
         match output {
             Output::Gossip(output) => self.perform_gossip(index, output),
             Output::Arm { at } => {
-                let at = self.global(index, at);
-                self.queue.add(at, Happening::AgentTimer { node: index, life });
+                let at = self.to_sim_time(index, at);
+                self.queue.add(at, SimEvent::AgentTimer { node: index, boot });
             }
             Output::Persist { ticket, writes } => {
                 let changes = writes.into_iter().map(Change::Agent).collect();
-                self.submit(index, Asked::Agent(ticket), changes);
+                self.submit(index, Requester::Agent(ticket), changes);
             }
             Output::Opened { session, cursor, gap } => self.opened(index, session, cursor, gap),
             Output::Closed { session, reason } => {
-                self.after(SESSION_LATENCY, Happening::Closed { session, reason })
+                self.after(SESSION_LATENCY, SimEvent::Closed { session, reason })
             }
             Output::Deliver { session, delivery } => {
                 let Some(consumer) = self.sessions.get(&session).copied() else {
@@ -116,15 +116,15 @@ impl World {
                     self.violate("I2", format!("node {index} cannot read {}", delivery.dot));
                     return;
                 };
-                let given = Given {
+                let message = InFlightDelivery {
                     payload: hash_bytes(&event.payload),
                     topic: event.topic.clone(),
                     key: history_key(event, event.routing.is_forwarded),
                     delivery,
                 };
-                let happening =
-                    Happening::Given { index: consumer, session, delivery: Box::new(given) };
-                self.after(SESSION_LATENCY, happening);
+                let scheduled =
+                    SimEvent::Deliver { index: consumer, session, delivery: Box::new(message) };
+                self.after(SESSION_LATENCY, scheduled);
             }
             Output::Acked { request, result } => self.acked(index, request, result.is_ok()),
             Output::Stage { channel, generation, digest } => {
@@ -132,7 +132,7 @@ impl World {
             }
             Output::Activate { channel, record } => self.activate(index, channel, record),
             Output::Rejected { channel, generation, digest, fault } => {
-                self.trace.say(self.now, || format!("node {index} rejects: {fault}"));
+                self.trace.log(self.now, || format!("node {index} rejects: {fault}"));
                 self.rejected(index, channel, generation, digest);
             }
         }
@@ -140,15 +140,15 @@ impl World {
 
     fn perform_gossip(&mut self, index: usize, output: cairn_gossip::Output) {
         use cairn_gossip::Output;
-        let life = self.nodes[index].life;
+        let boot = self.nodes[index].boot;
         match output {
             Output::Send { to, at, frame, class } => {
                 self.send(index, to, at.as_ref(), class, frame);
             }
             Output::SendEvents { to, batches } => self.send_events(index, to, batches),
             Output::SendBlob { to, digest, offset, length, trace } => {
-                // Beyond the limit of reads a request is dropped: the peer asks again.
-                if !self.calm && self.chance.percent(self.faults.unread_percent) {
+                // Requests beyond the read limit are dropped, and the peer retries.
+                if !self.faults_ended && self.rng.percent(self.faults.unread_percent) {
                     self.counts.unread += 1;
                     return;
                 }
@@ -158,67 +158,69 @@ impl World {
                 self.send(index, to, None, Class::Bulk, Frame { trace, body });
             }
             Output::Connect { peer, addr } => {
-                self.reach(index, peer, &addr);
+                self.ensure_link(index, peer, &addr);
                 if let Some(link) = self.nodes[index].links.get_mut(&peer) {
-                    link.kept = true;
+                    link.keep_alive = true;
                 }
             }
             Output::Find { addr } => self.dial(index, &addr, None),
             Output::Disconnect { peer } => {
                 if let Some(link) = self.nodes[index].links.get_mut(&peer) {
-                    link.kept = false;
+                    link.keep_alive = false;
                 }
             }
             Output::Arm { token, at } => {
-                let at = self.global(index, at);
+                let at = self.to_sim_time(index, at);
                 let node = index;
-                self.queue.add(at, Happening::Timer { node, life, token });
+                self.queue.add(at, SimEvent::Timer { node, boot, token });
             }
             Output::Persist { ticket, writes } => {
                 if self.config.has_disasters {
                     writes.iter().for_each(|write| self.record_own_events(index, write));
                 }
                 let changes = writes.into_iter().map(Change::Replica).collect();
-                self.submit(index, Asked::Replica(ticket), changes);
+                self.submit(index, Requester::Replica(ticket), changes);
             }
             Output::Delivered { position, batch, .. } => self.delivered(index, position, batch),
             Output::Published { request, result } => self.published(index, request, result),
-            Output::ChannelChanged { channel, directive, .. } => self.record(Happened::Accepted {
-                node: self.nodes[index].host,
-                channel,
-                generation: directive.generation,
-                target: directive.target.digest,
-            }),
+            Output::ChannelChanged { channel, directive, .. } => {
+                self.record(Observation::Accepted {
+                    node: self.nodes[index].host,
+                    channel,
+                    generation: directive.generation,
+                    target: directive.target.digest,
+                })
+            }
             Output::OpenEnvelope { digest, bytes } => {
                 let result = bundle::open(&digest, &bytes);
-                // Answered from the queue: a shell checks signatures on another thread.
+                // Respond through the queue, because a real shell verifies signatures on another thread.
                 let input = cairn_gossip::Input::EnvelopeOpened { digest, result };
                 let answer = Box::new(input.into());
                 let node = index;
                 let delay = Duration::from_micros(200);
-                self.after(delay, Happening::Answered { node, life, answer });
+                self.after(delay, SimEvent::Completed { node, boot, input: answer });
             }
             Output::Alarm(alarm) => {
                 self.counts.alarms += 1;
-                self.trace.say(self.now, || format!("node {index} alarms: {alarm}"));
+                self.trace.log(self.now, || format!("node {index} alarms: {alarm}"));
             }
             Output::Truncated { first } => {
                 self.nodes[index].batches.retain(|position, _| *position >= first);
             }
-            Output::NoticeApplied(notice) => self.switched(index, &notice),
+            Output::NoticeApplied(notice) => self.apply_kill(index, &notice),
             Output::NoticeRefused { fault, .. } => {
                 self.violate("I16", format!("node {index} refuses its own notice: {fault}"));
             }
             Output::NewKeyNeeded(copied) => {
-                self.trace.say(self.now, || format!("node {index} needs a new key: {copied}"));
-                let struck = |fault: Fault| self.counts.of(fault) > 0;
-                if !struck(Fault::Clone) && !struck(Fault::Rewind) {
+                self.trace.log(self.now, || format!("node {index} needs a new key: {copied}"));
+                let injected = |fault: Fault| self.counts.of(fault) > 0;
+                if !injected(Fault::Clone) && !injected(Fault::Rewind) {
                     self.violate(
                         "I2",
-                        format!("node {index} believes that it is a copy: {copied}"),
+                        format!("node {index} wrongly detected a cloned disk: {copied}"),
                     );
                 }
-                self.after(Duration::ZERO, Happening::NewKey { node: index, life });
+                self.after(Duration::ZERO, SimEvent::NewKey { node: index, boot });
             }
             Output::Gap { .. }
             | Output::NoticeRevoked(_)
@@ -236,7 +238,7 @@ impl World {
         {
             for (at, event) in batch.events.iter().enumerate() {
                 let key = history_key(event, event.routing.is_forwarded);
-                self.record(Happened::Written {
+                self.record(Observation::Written {
                     dot: batch.dot(at),
                     topic: event.topic.clone(),
                     key,
@@ -249,70 +251,70 @@ impl World {
         let (now, own) = (self.now, self.nodes[index].own);
         let is_own = (batch.stream.origin, batch.stream.incarnation.boot) == (own.node, own.boot);
         if is_own && batch.first_seq == 1 {
-            self.begun.entry(batch.stream.incarnation.epoch).or_default().insert(batch.stream);
+            self.streams.entry(batch.stream.incarnation.epoch).or_default().insert(batch.stream);
         }
-        if let Some(sightings) = &mut self.sightings {
-            for place in 0..batch.events.len() {
-                sightings.entry(batch.dot(place)).or_default().push(now);
+        if let Some(times) = &mut self.delivery_times {
+            for offset in 0..batch.events.len() {
+                times.entry(batch.dot(offset)).or_default().push(now);
             }
         }
         self.nodes[index].batches.insert(local, batch);
     }
 
-    /// A notice is in force at a node.
-    fn switched(&mut self, index: usize, notice: &Notice) {
+    /// Applies a notice at a node, if it is a kill record.
+    fn apply_kill(&mut self, index: usize, notice: &Notice) {
         if let Some((rule, (order, off))) = read_kill(notice) {
             let node = &mut self.nodes[index];
             node.kills.insert(rule.clone(), (order, off));
             let node = node.host;
-            self.record(Happened::Switched { node, rule, order, off });
+            self.record(Observation::KillApplied { node, rule, order, off });
         }
     }
 
-    pub(super) fn submit(&mut self, index: usize, asked: Asked, changes: Vec<Change>) {
+    pub(super) fn submit(&mut self, index: usize, requester: Requester, changes: Vec<Change>) {
         self.counts.writes += 1;
-        let delay = self.chance.duration(self.faults.disk_delay);
-        let ignores_room = self.has(Bug::FullDiskIsIgnored);
+        let delay = self.rng.duration(self.faults.disk_delay);
+        let ignores_full = self.has(Bug::FullDiskIsIgnored);
         let node = &mut self.nodes[index];
-        let is_target = !node.ambushed_files || changes.iter().any(Change::is_file);
-        let is_told_again = changes.iter().all(Change::is_told_again);
-        node.disk.submit(asked, changes);
+        let is_target = !node.crash_on_file || changes.iter().any(Change::is_file);
+        let is_recoverable = changes.iter().all(Change::is_recoverable);
+        node.disk.submit(requester, changes);
         if node.disk.is_full {
-            if !ignores_room {
+            if !ignores_full {
                 node.waiting_syncs += 1;
-                let (node, life, answer) = (index, node.life, Box::new(persisted(asked)));
-                if is_told_again {
-                    self.after(Duration::ZERO, Happening::Answered { node, life, answer });
+                let (node, boot, input) = (index, node.boot, Box::new(persisted(requester)));
+                if is_recoverable {
+                    self.after(Duration::ZERO, SimEvent::Completed { node, boot, input });
                 }
                 return;
             }
-            node.disk.takes_nothing = true;
+            node.disk.drops_writes = true;
         }
         node.disk_free = node.disk_free.max(self.now).plus(delay);
-        let (at, life) = (node.disk_free, node.life);
-        self.queue.add(at, Happening::Synced { node: index, life });
-        if is_target && std::mem::take(&mut self.nodes[index].ambushed) {
+        let (at, boot) = (node.disk_free, node.boot);
+        self.queue.add(at, SimEvent::Synced { node: index, boot });
+        if is_target && std::mem::take(&mut self.nodes[index].crash_on_write) {
             let left = at.since(self.now);
-            let into = self.chance.duration((Duration::ZERO, left));
-            self.after(into, Happening::Crash { node: index, life });
+            let offset = self.rng.duration((Duration::ZERO, left));
+            self.after(offset, SimEvent::Crash { node: index, boot });
         }
     }
 
-    pub(super) fn synced(&mut self, index: usize, life: u32) {
-        if !self.nodes[index].lives(life) {
+    pub(super) fn synced(&mut self, index: usize, boot: u32) {
+        if !self.nodes[index].is_running(boot) {
             return;
         }
         self.trace.fold(self.now, 6, index as u64, 0);
         let node = &mut self.nodes[index];
-        if !node.owes_writes(self.now) && std::mem::take(&mut node.next_sync_fails) {
+        if !node.has_blocked_writes(self.now) && std::mem::take(&mut node.next_sync_fails) {
             if !self.has(Bug::FailedSyncIsIgnored) {
-                // Nothing more may be acknowledged: the next start goes by what is on disk.
+                // Nothing may be acknowledged after a failed fsync. The restart recovers from disk.
                 return self.crash(index);
             }
-            self.nodes[index].disk.takes_nothing = true;
+            self.nodes[index].disk.drops_writes = true;
         }
-        if let Some(asked) = self.nodes[index].disk.sync_one() {
-            self.handle(index, persisted(asked));
+        if let Some(requester) = self.nodes[index].disk.sync_one() {
+            self.handle(index, persisted(requester));
         }
     }
 }

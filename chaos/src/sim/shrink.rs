@@ -3,57 +3,57 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::schedule::Strike;
+use super::schedule::InjectedFault;
 use super::{Report, SimConfig, run};
 use crate::invariant::Violation;
 
-/// Most runs that are spent on one failure.
+/// Maximum number of runs spent on shrinking one failure.
 const RUNS_MAX: usize = 400;
 
-/// A failure and what is left of its schedule.
+/// A failure with its minimized schedule.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// Which run.
     pub seed: u64,
-    /// What breaks with the short schedule, too.
+    /// The violation that the minimized schedule reproduces.
     pub violation: Violation,
-    /// What is left, and its places in the whole schedule.
-    pub strikes: Vec<(usize, Strike)>,
-    /// How long the whole one was.
-    pub strikes_before: usize,
+    /// The remaining faults, with their indexes in the full schedule.
+    pub injections: Vec<(usize, InjectedFault)>,
+    /// Length of the full schedule.
+    pub original_len: usize,
 }
 
-/// Leaves out what the world did as long as the first promise that `report` says is broken still breaks.
-/// `None` when none is. Takes up to some hundred runs.
+/// Removes faults from the schedule as long as the first violated invariant of `report` still fails. Returns
+/// `None` if there is no violation. Takes up to a few hundred runs.
 #[must_use]
 pub fn shrink(report: &Report, config: &SimConfig) -> Option<Shrunk> {
     let mut violation = report.violations.first()?.clone();
     let mut runs = 0;
-    let mut breaks = |places: &[usize]| {
+    let mut reproduces = |indexes: &[usize]| {
         runs += 1;
-        let config = SimConfig { only: Some(Arc::from(places)), verbose: false, ..config.clone() };
+        let config = SimConfig { only: Some(Arc::from(indexes)), verbose: false, ..config.clone() };
         let mut found = run(report.seed, &config).violations.into_iter();
         let same = found.find(|found| found.invariant == violation.invariant);
-        let still_breaks = same.is_some();
+        let still_fails = same.is_some();
         if let Some(same) = same {
             violation = same;
         }
-        (still_breaks, runs)
+        (still_fails, runs)
     };
     let mut kept: Vec<usize> = match &config.only {
         Some(only) => only.to_vec(),
-        None => (0..report.strikes.len()).collect(),
+        None => (0..report.injections.len()).collect(),
     };
-    let all: Vec<(usize, Strike)> = kept.iter().copied().zip(report.strikes.clone()).collect();
+    let all: Vec<(usize, InjectedFault)> =
+        kept.iter().copied().zip(report.injections.clone()).collect();
     let mut part = kept.len().div_ceil(2);
-    // Ever smaller parts, each tried once: ddmin without its complements.
+    // Try removing ever smaller chunks, each once: a simplified ddmin.
     'parts: while part > 0 {
         let mut at = 0;
         while at < kept.len() {
             let end = (at + part).min(kept.len());
             let without = [&kept[..at], &kept[end..]].concat();
-            let (still_breaks, runs) = breaks(&without);
-            match still_breaks {
+            let (still_fails, runs) = reproduces(&without);
+            match still_fails {
                 true => kept = without,
                 false => at = end,
             }
@@ -63,19 +63,19 @@ pub fn shrink(report: &Report, config: &SimConfig) -> Option<Shrunk> {
         }
         part = if part == 1 { 0 } else { part.div_ceil(2) };
     }
-    let strikes = all.iter().filter(|(place, _)| kept.contains(place)).copied().collect();
-    Some(Shrunk { seed: report.seed, violation, strikes, strikes_before: all.len() })
+    let injections = all.iter().filter(|(index, _)| kept.contains(index)).copied().collect();
+    Some(Shrunk { seed: report.seed, violation, injections, original_len: all.len() })
 }
 
 impl fmt::Display for Shrunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shrunk { seed, violation, strikes, strikes_before } = self;
+        let Shrunk { seed, violation, injections, original_len } = self;
         writeln!(f, "seed {seed}: {violation}")?;
-        writeln!(f, "  {} of {strikes_before} strikes are enough:", strikes.len())?;
-        for (_, strike) in strikes {
-            writeln!(f, "  {strike}")?;
+        writeln!(f, "  {} of {original_len} faults reproduce it:", injections.len())?;
+        for (_, injection) in injections {
+            writeln!(f, "  {injection}")?;
         }
-        let places: Vec<String> = strikes.iter().map(|(place, _)| place.to_string()).collect();
-        write!(f, "repeat with: cargo xtask sim --seed {seed} --only {}", places.join(","))
+        let indexes: Vec<String> = injections.iter().map(|(index, _)| index.to_string()).collect();
+        write!(f, "repeat with: cargo xtask sim --seed {seed} --only {}", indexes.join(","))
     }
 }

@@ -2,25 +2,25 @@
 
 use super::node::Node;
 
-/// The most that any node had, of each kind.
+/// Peak sizes over all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sizes {
     /// Streams in the version vector.
     pub vector: usize,
-    /// Streams in the cursor of a consumer that has everything.
+    /// Streams in the cursor of a fully caught-up consumer.
     pub cursor: usize,
-    /// Bytes of that cursor.
+    /// Encoded size of a caught-up consumer's cursor.
     pub cursor_bytes: usize,
     /// Batches in the log.
     pub log_batches: usize,
     /// Bytes in the log.
     pub log_bytes: u64,
-    /// Members, and nodes that were members and are remembered as down.
+    /// Live members plus former members still tracked as down.
     pub members: usize,
 }
 
 impl Sizes {
-    /// Takes what a node has now into account.
+    /// Updates the peaks with a node's current sizes.
     pub(crate) fn measure(&mut self, node: &Node) {
         let Some(replica) = node.agent.as_ref().map(|agent| agent.replica()) else {
             return;
@@ -37,7 +37,7 @@ impl Sizes {
         });
     }
 
-    /// Takes the most of another run into account.
+    /// Merges the peaks of another run.
     pub fn add(&mut self, other: &Sizes) {
         self.vector = self.vector.max(other.vector);
         self.cursor = self.cursor.max(other.cursor);

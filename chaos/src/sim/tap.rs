@@ -3,7 +3,7 @@
 use cairn_core::Output;
 use cairn_gossip::{Body, Input, Peer};
 
-/// Something that happened at a node and concerns its control plane.
+/// A node event that is intercepted for the control plane.
 #[derive(Debug)]
 pub(super) enum Tapped {
     /// An output of the core that the control-plane shell performs.
@@ -11,12 +11,12 @@ pub(super) enum Tapped {
     /// A connection to a peer began or ended.
     Link(Peer),
     /// A peer sent a digest heartbeat, which follows its kill switches.
-    Pulse(Peer),
+    Heartbeat(Peer),
 }
 
 impl Tapped {
     /// Whether the control-plane shell performs this output.
-    pub(super) fn takes(output: &Output) -> bool {
+    pub(super) fn intercepts(output: &Output) -> bool {
         use cairn_gossip::Output::{
             BundleStored, ChannelChanged, NoticeApplied, NoticeRefused, NoticeRevoked,
         };
@@ -35,14 +35,14 @@ impl Tapped {
         )
     }
 
-    /// What the control-plane shell needs to know about an input from the network.
+    /// Returns the control-plane event for a network input, if any.
     pub(super) fn of(input: &Input) -> Option<Tapped> {
         match input {
             Input::Connected { peer, .. } | Input::Disconnected { peer } => {
                 Some(Tapped::Link(*peer))
             }
             Input::Received { from, frame } if matches!(frame.body, Body::Heartbeat { .. }) => {
-                Some(Tapped::Pulse(*from))
+                Some(Tapped::Heartbeat(*from))
             }
             _ => None,
         }

@@ -1,4 +1,4 @@
-//! A timer with `missed = "fire"`, on the shipped scheduler and ledger. Each side of a partition has
+//! A timer with `missed = "fire"`, on the production scheduler and ledger. Each side of a partition has
 //! a leader, and only one of them reaches etcd.
 
 use std::collections::BTreeMap;
@@ -14,9 +14,9 @@ use cairn_merkle::Digest;
 
 use super::bugs::Bug;
 use super::coordinator::CHANNEL;
-use super::machine::BEGAN_MS;
-use super::world::{Happening, World};
-use crate::history::Happened;
+use super::machine::START_MS;
+use super::world::{SimEvent, World};
+use crate::history::Observation;
 
 const NAME: &str = "reward";
 const PERIOD_MS: i64 = 8_000;
@@ -29,9 +29,9 @@ pub(super) struct FleetTimers {
     /// During a partition, the side that reaches etcd.
     pub(super) etcd_side: u8,
     record: Option<Progress>,
-    /// By node and life.
+    /// Keyed by node and boot.
     leaders: BTreeMap<(usize, u32), Leader>,
-    /// The number of instants that have come due.
+    /// Number of firings that have come due.
     due_count: i64,
 }
 
@@ -57,7 +57,7 @@ impl Leader {
             except: Except::default(),
         };
         let (timers, since_ms) =
-            (Timer::new("simulated", &timer).into_iter().collect(), BEGAN_MS as i64 + 1);
+            (Timer::new("simulated", &timer).into_iter().collect(), START_MS as i64 + 1);
         let versions =
             vec![LiveVersion { generation: 1, digest: Digest::default(), since_ms, timers }];
         let mut leader =
@@ -90,7 +90,7 @@ impl Leader {
         replica.contains_key(&key(instant_ms))
     }
 
-    /// Updates etcd, if it is in reach, and returns the event to publish next.
+    /// Updates etcd if it is reachable, and returns the next event to publish.
     fn step(
         &mut self,
         replica: &Replica,
@@ -145,17 +145,17 @@ fn event(topic: &str, channel: String, key: EventKey, may_repeat: bool) -> Event
 }
 
 impl World {
-    /// One pass of every leader's loop. No instant comes due after the faults have ended.
+    /// Runs one iteration of every leader's loop. No firing comes due after the faults have ended.
     pub(super) fn run_timers(&mut self) {
-        self.after(TICK, Happening::Timers);
+        self.after(TICK, SimEvent::Timers);
         let elapsed_ms = self.now.as_millis().min(self.config.duration.as_millis() as u64) as i64;
         while self.timers.due_count < elapsed_ms / PERIOD_MS {
             self.timers.due_count += 1;
-            let key = key(BEGAN_MS as i64 + self.timers.due_count * PERIOD_MS);
-            self.record(Happened::Due { key, topic: NAME.to_owned() });
+            let key = key(START_MS as i64 + self.timers.due_count * PERIOD_MS);
+            self.record(Observation::Due { key, topic: NAME.to_owned() });
         }
-        let now_ms = BEGAN_MS as i64 + elapsed_ms;
-        let late_ms_max = self.faults.epoch_lasts.as_millis() as i64 * 3;
+        let now_ms = START_MS as i64 + elapsed_ms;
+        let late_ms_max = self.faults.epoch_length.as_millis() as i64 * 3;
         let mut earlier = std::mem::take(&mut self.timers.leaders);
         for side in [0, 1] {
             let is_candidate =
@@ -167,7 +167,7 @@ impl World {
             };
             let has_etcd = (!self.network.is_split() || side == self.timers.etcd_side)
                 && !self.has(Bug::TimerCheckpointsOnDisk);
-            let (id, agent) = ((index, self.nodes[index].life), &self.nodes[index].agent);
+            let (id, agent) = ((index, self.nodes[index].boot), &self.nodes[index].agent);
             let Some(replica) = agent.as_ref().map(|agent| agent.replica()) else { continue };
             let mut leader = earlier.remove(&id).unwrap_or_else(|| {
                 let record = self.timers.record.filter(|_| has_etcd);
@@ -187,7 +187,7 @@ impl World {
                     timeout: TICK,
                     trace: None,
                 };
-                self.tell(index, Input::Publish(publish));
+                self.handle_gossip(index, Input::Publish(publish));
             }
         }
     }

@@ -2,9 +2,9 @@
 
 use cairn_gossip::Time;
 
-use super::chance::mix;
+use super::rng::mix;
 
-/// Folds everything that happens into a hash.
+/// A running hash of all simulation events.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
@@ -16,17 +16,17 @@ impl Trace {
         Trace { hash: mix(seed), verbose }
     }
 
-    /// Folds one happening in: what kind, where, and something of its content.
-    pub(crate) fn fold(&mut self, at: Time, kind: u64, place: u64, content: u64) {
-        let word = at.0 ^ kind.rotate_left(56) ^ place.rotate_left(40) ^ content.rotate_left(17);
+    /// Hashes one event: its time, kind, location and a summary of its content.
+    pub(crate) fn fold(&mut self, at: Time, kind: u64, location: u64, content: u64) {
+        let word = at.0 ^ kind.rotate_left(56) ^ location.rotate_left(40) ^ content.rotate_left(17);
         self.hash = mix(self.hash ^ word);
     }
 
-    /// Says something to whoever reads along; costs nothing otherwise.
-    pub(crate) fn say(&self, at: Time, what: impl FnOnce() -> String) {
+    /// Prints a line in verbose mode. Otherwise `message` is not evaluated.
+    pub(crate) fn log(&self, at: Time, message: impl FnOnce() -> String) {
         if self.verbose {
             let micros = at.0 / 1_000;
-            eprintln!("{:>6}.{:06} {}", micros / 1_000_000, micros % 1_000_000, what());
+            eprintln!("{:>6}.{:06} {}", micros / 1_000_000, micros % 1_000_000, message());
         }
     }
 

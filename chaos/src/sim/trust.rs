@@ -10,13 +10,13 @@ use cairn_gossip::{
 use cairn_merkle::Digest;
 use serde::Serialize;
 
-use super::chance::mix;
+use super::rng::mix;
 use super::trace::hash_bytes;
 
 /// The one key that may write directives, heads and epochs.
 pub(crate) const OPERATOR: [u8; 32] = [0x0e; 32];
 
-/// The `count`-th key that a node of this run made for itself.
+/// Derives the `count`-th node key of a run.
 pub(crate) fn node_key(seed: u64, count: u32) -> [u8; 32] {
     Digest::derive("cairn 2026 simulated node", &[&seed.to_le_bytes(), &count.to_le_bytes()]).0
 }
@@ -31,31 +31,30 @@ pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
     Signature(bytes)
 }
 
-/// What whoever leads says about the next epoch.
+/// Signs a leader's notice for the next epoch.
 pub(crate) fn sign_epoch(next: Epoch) -> Notice {
     sign_notice(Notice::EPOCH, &next)
 }
 
-/// An operator switches a rule off, or on again.
+/// Signs a kill record that disables or re-enables a rule.
 pub(crate) fn sign_kill(rule: &str, order: u64, off: bool) -> Notice {
     sign_notice(Notice::KILL, &(rule, order, off))
 }
 
-fn sign_notice(kind: u8, says: &impl Serialize) -> Notice {
-    let body = Bytes::from(postcard::to_stdvec(says).unwrap_or_default());
-    let signature = sign(&OPERATOR, &of_kind(kind, &body));
+fn sign_notice(kind: u8, content: &impl Serialize) -> Notice {
+    let body = Bytes::from(postcard::to_stdvec(content).unwrap_or_default());
+    let signature = sign(&OPERATOR, &signed_bytes(kind, &body));
     let signed = Signed { signature, key: OPERATOR, body };
     let body = Bytes::from(postcard::to_stdvec(&signed).unwrap_or_default());
     Notice { kind, body }
 }
 
-/// What is signed of a notice: each kind has a domain of its own.
-fn of_kind(kind: u8, body: &[u8]) -> Vec<u8> {
+/// Returns the bytes to sign for a notice, domain-separated by kind.
+fn signed_bytes(kind: u8, body: &[u8]) -> Vec<u8> {
     [&[kind], body].concat()
 }
 
-/// What a notice says about a rule, if it is about one: its place in the rule's history, and whether it
-/// is off.
+/// Decodes a kill notice: the rule, the record's order, and whether the rule is disabled.
 pub(crate) fn read_kill(notice: &Notice) -> Option<(String, (u64, bool))> {
     let body = (notice.kind == Notice::KILL).then_some(&notice.body)?;
     let signed: Signed = postcard::from_bytes(body).ok()?;
@@ -76,17 +75,17 @@ impl Sign for Signer {
     }
 }
 
-/// Believes [`sign`] and [`OPERATOR`].
+/// Verifies [`sign`] signatures, and trusts the [`OPERATOR`] key.
 pub(crate) struct Verifier;
 
 impl Verify for Verifier {
     fn directive(&self, signed: &SignedDirective) -> Result<Directive, Fault> {
-        operator("directive", &signed.key, &signed.body, &signed.signature)?;
+        verify_operator("directive", &signed.key, &signed.body, &signed.signature)?;
         Directive::decode(&signed.body)
     }
 
     fn head(&self, head: &BundleHead) -> Result<(), Fault> {
-        operator("head", &head.key, &head.signed_bytes(), &head.signature)
+        verify_operator("head", &head.key, &head.signed_bytes(), &head.signature)
     }
 
     fn batch(&self, signed: &SignedBatch) -> Result<Batch, Fault> {
@@ -103,7 +102,12 @@ impl Verify for Verifier {
     fn notice(&self, notice: &Notice) -> Result<NoticeInfo, Fault> {
         let malformed = |error| Fault::malformed("notice", &error);
         let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
-        operator("notice", &signed.key, &of_kind(notice.kind, &signed.body), &signed.signature)?;
+        verify_operator(
+            "notice",
+            &signed.key,
+            &signed_bytes(notice.kind, &signed.body),
+            &signed.signature,
+        )?;
         if let Some((name, (order, _))) = read_kill(notice) {
             return Ok(NoticeInfo { name, order, epoch: None });
         }
@@ -112,7 +116,7 @@ impl Verify for Verifier {
     }
 }
 
-fn operator(
+fn verify_operator(
     subject: &'static str,
     key: &[u8; 32],
     body: &[u8],

@@ -8,56 +8,56 @@ use cairn_gossip::{Dot, Peer, Stream, Time, Token};
 use cairn_merkle::Digest;
 
 use super::bugs::Bug;
-use super::chance::Chance;
 use super::config::{Faults, SimConfig};
-use super::consumer::{AckSent, Consumer};
+use super::consumer::{Consumer, PendingAck};
 use super::coordinator::Coordinator;
 use super::disaster::ZoneFailure;
-use super::disk::Asked;
+use super::disk::Requester;
 use super::network::{End, Network};
 use super::node::Node;
 use super::outbox::Packet;
 use super::publisher::Publisher;
 use super::queue::Queue;
-use super::schedule::{Strike, schedule};
+use super::rng::Rng;
+use super::schedule::{InjectedFault, schedule};
 use super::size::Sizes;
 use super::tap::Tapped;
 use super::timers::{self, FleetTimers};
 use super::trace::Trace;
 use super::{Counts, Report};
-use crate::history::{Happened, History};
+use crate::history::{History, Observation};
 use crate::invariant::Violation;
 
-/// Something that will happen. `life` voids what belongs to a process that has died since.
+/// A scheduled simulation event. One with a `boot` is ignored if that process has since ended.
 #[derive(Debug)]
-pub(super) enum Happening {
+pub(super) enum SimEvent {
     Timer {
         node: usize,
-        life: u32,
+        boot: u32,
         token: Token,
     },
     AgentTimer {
         node: usize,
-        life: u32,
+        boot: u32,
     },
     Dialled {
         node: usize,
-        life: u32,
+        boot: u32,
         to: usize,
-        wanted: Option<Peer>,
+        expected: Option<Peer>,
     },
     Arrived {
         connection: usize,
         side: usize,
         packet: Box<Packet>,
     },
-    /// The node has time for what waits in its inbox.
+    /// The node is ready to process its inbox.
     Idle {
         node: usize,
-        life: u32,
+        boot: u32,
     },
-    /// Somebody looks whether anybody needs a connection.
-    Needed {
+    /// Closes the connection if it is idle.
+    IdleCheck {
         connection: usize,
     },
     LinkEnded {
@@ -67,29 +67,29 @@ pub(super) enum Happening {
     },
     Synced {
         node: usize,
-        life: u32,
+        boot: u32,
     },
     Staged {
         node: usize,
-        life: u32,
+        boot: u32,
         channel: String,
         generation: u64,
         digest: Digest,
     },
     Mapped {
         node: usize,
-        life: u32,
+        boot: u32,
         channel: String,
         digest: Digest,
     },
-    Answered {
+    Completed {
         node: usize,
-        life: u32,
-        answer: Box<cairn_core::Input>,
+        boot: u32,
+        input: Box<cairn_core::Input>,
     },
     Read {
         node: usize,
-        life: u32,
+        boot: u32,
     },
     Publisher {
         index: usize,
@@ -99,10 +99,10 @@ pub(super) enum Happening {
         index: usize,
         wake: u32,
     },
-    Given {
+    Deliver {
         index: usize,
         session: SessionId,
-        delivery: Box<Given>,
+        delivery: Box<InFlightDelivery>,
     },
     Closed {
         session: SessionId,
@@ -114,23 +114,23 @@ pub(super) enum Happening {
     },
     CloseSession {
         node: usize,
-        life: u32,
+        boot: u32,
         session: SessionId,
     },
     Crash {
         node: usize,
-        life: u32,
+        boot: u32,
     },
     NewKey {
         node: usize,
-        life: u32,
+        boot: u32,
     },
     Restart {
         node: usize,
     },
-    /// A strike of the schedule.
-    Strike {
-        place: usize,
+    /// Injects the fault at this position in the schedule.
+    Inject {
+        position: usize,
     },
     Heal,
     ZoneFails(ZoneFailure),
@@ -140,24 +140,24 @@ pub(super) enum Happening {
     },
     /// Leaders check their timers.
     Timers,
-    /// There is room on the disk again, and memory.
-    Relieve {
+    /// Disk space and memory become available again.
+    EndShortage {
         node: usize,
     },
     EndFaults,
     Settle,
 }
 
-/// Happenings in a virtual second of one node, on average over a run, that no healthy fleet
-/// needs: usual are about ten. A run that has more ends.
-const HAPPENINGS_MAX: u64 = 150;
+/// Maximum mean number of events per node and virtual second; about ten is typical. Exceeding it fails the
+/// run.
+const EVENT_RATE_MAX: u64 = 150;
 
-/// Happenings to come, a node, that no healthy fleet needs. A run that has more ends.
-const AHEAD_MAX: usize = 10_000;
+/// Maximum number of queued events per node. Exceeding it fails the run.
+const PENDING_MAX: usize = 10_000;
 
 /// A delivery on its way to a consumer.
 #[derive(Debug)]
-pub(super) struct Given {
+pub(super) struct InFlightDelivery {
     pub(super) delivery: Delivery,
     pub(super) payload: u64,
     pub(super) topic: String,
@@ -168,10 +168,10 @@ pub(super) struct World {
     pub(super) seed: u64,
     pub(super) config: SimConfig,
     pub(super) faults: Faults,
-    pub(super) strikes: Vec<Strike>,
-    pub(super) chance: Chance,
+    pub(super) injections: Vec<InjectedFault>,
+    pub(super) rng: Rng,
     pub(super) now: Time,
-    pub(super) queue: Queue<Happening>,
+    pub(super) queue: Queue<SimEvent>,
     pub(super) network: Network,
     pub(super) nodes: Vec<Node>,
     /// The number of the newest host.
@@ -180,23 +180,22 @@ pub(super) struct World {
     pub(super) consumers: Vec<Consumer>,
     pub(super) coordinator: Coordinator,
     pub(super) timers: FleetTimers,
-    /// Faults have ended.
-    pub(super) calm: bool,
+    pub(super) faults_ended: bool,
     pub(super) done: bool,
-    /// When anything last reached a consumer or was answered to a publisher.
+    /// Time of the last delivery or successful publish.
     pub(super) last_progress: Time,
-    /// When the last disk was lost, or the last partition healed.
+    /// Time of the last disk loss or healed partition.
     pub(super) last_loss: Time,
     pub(super) requests: u64,
     pub(super) publishing: BTreeMap<u64, usize>,
-    pub(super) acking: BTreeMap<u64, AckSent>,
+    pub(super) acking: BTreeMap<u64, PendingAck>,
     pub(super) sessions: BTreeMap<SessionId, usize>,
     /// The sessions that replaced consumers have requested.
     pub(super) replaced_sessions: BTreeSet<SessionId>,
-    /// Lives of publishers that began, by epoch.
-    pub(super) begun: BTreeMap<u32, BTreeSet<Stream>>,
-    /// When each event was delivered, node by node, for whoever measures.
-    pub(super) sightings: Option<BTreeMap<Dot, Vec<Time>>>,
+    /// The publisher streams started in each epoch.
+    pub(super) streams: BTreeMap<u32, BTreeSet<Stream>>,
+    /// Delivery times of each event at every node. Only recorded for benchmarks.
+    pub(super) delivery_times: Option<BTreeMap<Dot, Vec<Time>>>,
     pub(super) history: History,
     pub(super) trace: Trace,
     pub(super) counts: Counts,
@@ -208,50 +207,51 @@ pub(super) struct World {
     pub(super) tap: Option<VecDeque<(usize, Tapped)>>,
     /// Connections that were refused because their ends belong to different fleets.
     pub(super) refused_handshakes: u64,
-    /// A planted bug of the control-plane mode: such connections are accepted.
+    /// A seeded control-plane defect: connections between different fleets are accepted.
     pub(super) ignores_fleets: bool,
-    happenings: u64,
+    events: u64,
 }
 
 impl World {
     pub(super) fn new(seed: u64, config: &SimConfig) -> World {
-        let mut chance = Chance::new(seed, 1);
+        let mut rng = Rng::new(seed, 1);
         let faults = match config.epoch {
             Some(epoch) => Faults::month(epoch),
             None if config.is_elastic => Faults::elastic(config.nodes),
-            None if config.has_disasters => Faults::disasters(&mut chance),
-            None => Faults::draw(&mut chance),
+            None if config.has_disasters => Faults::disasters(&mut rng),
+            None => Faults::draw(&mut rng),
         };
-        let mut world = World::of(seed, config, faults, chance);
+        let mut world = World::unstarted(seed, config, faults, rng);
         for node in 0..world.nodes.len() {
-            // Some nodes are late: the others must not need them.
+            // Stagger the starts: early nodes must not depend on late ones.
             let is_sidecar = config.is_elastic && world.is_ephemeral(node);
             let after = Duration::from_millis(
-                world.chance.between(0, if is_sidecar { 120_000 } else { 2_000 }),
+                world.rng.between(0, if is_sidecar { 120_000 } else { 2_000 }),
             );
-            world.after(after, Happening::Restart { node });
+            world.after(after, SimEvent::Restart { node });
         }
         world.add_clients();
         if config.has_disasters {
-            world.after(timers::TICK, Happening::Timers);
+            world.after(timers::TICK, SimEvent::Timers);
         }
-        world.after(config.duration, Happening::EndFaults);
+        world.after(config.duration, SimEvent::EndFaults);
         world
     }
 
-    /// A fleet that nobody started yet.
-    pub(super) fn of(seed: u64, config: &SimConfig, faults: Faults, chance: Chance) -> World {
+    /// Creates a fleet whose nodes have not started.
+    pub(super) fn unstarted(seed: u64, config: &SimConfig, faults: Faults, rng: Rng) -> World {
         let nodes = config.nodes.max(1) as usize;
-        let mut strikes = schedule(seed, &faults.every, config.duration);
+        let mut injections = schedule(seed, &faults.intervals, config.duration);
         if let Some(only) = &config.only {
-            strikes = only.iter().filter_map(|place| strikes.get(*place).copied()).collect();
+            injections =
+                only.iter().filter_map(|position| injections.get(*position).copied()).collect();
         }
         let fleet = (0..nodes).map(|index| Node::new(seed, index)).collect();
         let mut world = World {
             seed,
             config: config.clone(),
             faults,
-            strikes,
+            injections,
             now: Time::ZERO,
             queue: Queue::new(),
             network: Network::new(nodes),
@@ -261,7 +261,7 @@ impl World {
             consumers: Vec::new(),
             coordinator: Coordinator::default(),
             timers: FleetTimers::default(),
-            calm: false,
+            faults_ended: false,
             done: false,
             last_progress: Time::ZERO,
             last_loss: Time::ZERO,
@@ -270,8 +270,8 @@ impl World {
             acking: BTreeMap::new(),
             sessions: BTreeMap::new(),
             replaced_sessions: BTreeSet::new(),
-            begun: BTreeMap::new(),
-            sightings: None,
+            streams: BTreeMap::new(),
+            delivery_times: None,
             history: History::new(),
             trace: Trace::new(seed, config.verbose),
             counts: Counts::default(),
@@ -281,32 +281,32 @@ impl World {
             tap: None,
             refused_handshakes: 0,
             ignores_fleets: false,
-            happenings: 0,
-            chance,
+            events: 0,
+            rng,
         };
-        world.trace.say(Time::ZERO, || format!("{:?}", world.faults));
-        world.expect_strike(0);
+        world.trace.log(Time::ZERO, || format!("{:?}", world.faults));
+        world.schedule_injection(0);
         world
     }
 
-    /// The next strike of the schedule will happen at its time.
-    pub(super) fn expect_strike(&mut self, place: usize) {
-        if let Some(strike) = self.strikes.get(place) {
-            self.queue.add(strike.at, Happening::Strike { place });
+    /// Queues the fault at this position in the schedule, if there is one.
+    pub(super) fn schedule_injection(&mut self, position: usize) {
+        if let Some(injection) = self.injections.get(position) {
+            self.queue.add(injection.at, SimEvent::Inject { position });
         }
     }
 
-    /// `what` will happen `by` later.
-    pub(super) fn after(&mut self, by: Duration, what: Happening) {
-        self.queue.add(self.now.plus(by), what);
+    /// Schedules `event` after `delay`.
+    pub(super) fn after(&mut self, delay: Duration, event: SimEvent) {
+        self.queue.add(self.now.plus(delay), event);
     }
 
-    pub(super) fn record(&mut self, happened: Happened) {
-        self.trace.say(self.now, || format!("{happened:?}"));
-        self.history.record(self.now, happened);
+    pub(super) fn record(&mut self, observation: Observation) {
+        self.trace.log(self.now, || format!("{observation:?}"));
+        self.history.record(self.now, observation);
     }
 
-    /// A number that no request had before.
+    /// Returns a new request id.
     pub(super) fn request(&mut self) -> u64 {
         self.requests += 1;
         self.requests
@@ -322,11 +322,11 @@ impl World {
 
     pub(super) fn run(mut self) -> Report {
         let node_seconds = self.config.duration.as_secs().max(1) * self.nodes.len() as u64;
-        let happenings_max = node_seconds * HAPPENINGS_MAX;
+        let events_max = node_seconds * EVENT_RATE_MAX;
         while !self.done && self.step() {
-            let (count, ahead) = (self.happenings, self.queue.len());
-            if count >= happenings_max || ahead >= AHEAD_MAX * self.nodes.len() {
-                let message = format!("traffic explodes: {count} happenings, {ahead} to come");
+            let (count, pending) = (self.events, self.queue.len());
+            if count >= events_max || pending >= PENDING_MAX * self.nodes.len() {
+                let message = format!("runaway traffic: {count} events, {pending} pending");
                 self.violate("I13", message);
                 break;
             }
@@ -337,106 +337,111 @@ impl World {
             violations: self.violations,
             trace_hash: self.trace.hash(),
             virtual_time: self.now,
-            happenings: self.happenings,
-            strikes: self.strikes,
+            events: self.events,
+            injections: self.injections,
             counts: self.counts,
             largest: self.largest,
             history: self.history,
         }
     }
 
-    /// Whatever is next happens. False when nothing ever does.
+    /// Processes the next event. Returns false if the queue is empty.
     pub(super) fn step(&mut self) -> bool {
-        let Some((at, happening)) = self.queue.pop() else {
+        let Some((at, event)) = self.queue.pop() else {
             return false;
         };
         self.now = at;
-        self.happenings += 1;
-        self.happen(happening);
+        self.events += 1;
+        self.dispatch(event);
         true
     }
 
-    fn happen(&mut self, happening: Happening) {
-        match happening {
-            Happening::Timer { node, life, token } => {
-                if self.nodes[node].lives(life) {
+    fn dispatch(&mut self, event: SimEvent) {
+        match event {
+            SimEvent::Timer { node, boot, token } => {
+                if self.nodes[node].is_running(boot) {
                     self.trace.fold(self.now, 1, node as u64, token.0);
-                    self.tell(node, cairn_gossip::Input::Timer(token));
+                    self.handle_gossip(node, cairn_gossip::Input::Timer(token));
                 }
             }
-            Happening::AgentTimer { node, life } => {
-                if self.nodes[node].lives(life) {
+            SimEvent::AgentTimer { node, boot } => {
+                if self.nodes[node].is_running(boot) {
                     self.trace.fold(self.now, 2, node as u64, 0);
                     self.handle(node, cairn_core::Input::Timer);
                 }
             }
-            Happening::Dialled { node, life, to, wanted } => self.dialled(node, life, to, wanted),
-            Happening::Arrived { connection, side, packet } => {
+            SimEvent::Dialled { node, boot, to, expected } => {
+                self.dialled(node, boot, to, expected)
+            }
+            SimEvent::Arrived { connection, side, packet } => {
                 self.arrived(connection, side, *packet)
             }
-            Happening::Idle { node, life } => self.empty_inbox(node, life),
-            Happening::Needed { connection } => self.close_unneeded(connection),
-            Happening::LinkEnded { end, peer, connection } => {
-                self.link_ended(end, peer, connection)
+            SimEvent::Idle { node, boot } => self.drain_inbox(node, boot),
+            SimEvent::IdleCheck { connection } => self.close_if_idle(connection),
+            SimEvent::LinkEnded { end, peer, connection } => self.link_ended(end, peer, connection),
+            SimEvent::Synced { node, boot } => self.synced(node, boot),
+            SimEvent::Staged { node, boot, channel, generation, digest } => {
+                self.staged(node, boot, channel, generation, digest)
             }
-            Happening::Synced { node, life } => self.synced(node, life),
-            Happening::Staged { node, life, channel, generation, digest } => {
-                self.staged(node, life, channel, generation, digest)
-            }
-            Happening::Mapped { node, life, channel, digest } => {
-                if self.nodes[node].lives(life) {
+            SimEvent::Mapped { node, boot, channel, digest } => {
+                if self.nodes[node].is_running(boot) {
                     self.nodes[node].mapped.insert(channel, digest);
                 }
             }
-            Happening::Answered { node, life, answer } => {
-                if self.nodes[node].lives(life) {
+            SimEvent::Completed { node, boot, input } => {
+                if self.nodes[node].is_running(boot) {
                     self.trace.fold(self.now, 11, node as u64, 0);
-                    self.handle(node, *answer);
+                    self.handle(node, *input);
                 }
             }
-            Happening::Read { node, life } => {
-                if self.nodes[node].lives(life) {
+            SimEvent::Read { node, boot } => {
+                if self.nodes[node].is_running(boot) {
                     self.read(node);
                 }
             }
-            Happening::Publisher { index, wake } => self.wake_publisher(index, wake),
-            Happening::Consumer { index, wake } => self.wake_consumer(index, wake),
-            Happening::Given { index, session, delivery } => self.given(index, session, *delivery),
-            Happening::Closed { session, reason } => self.closed(session, &reason),
-            Happening::AckNow { index, session } => self.ack_now(index, session),
-            Happening::CloseSession { node, life, session } => {
-                if self.nodes[node].lives(life) {
+            SimEvent::Publisher { index, wake } => self.wake_publisher(index, wake),
+            SimEvent::Consumer { index, wake } => self.wake_consumer(index, wake),
+            SimEvent::Deliver { index, session, delivery } => {
+                self.deliver(index, session, *delivery)
+            }
+            SimEvent::Closed { session, reason } => self.closed(session, &reason),
+            SimEvent::AckNow { index, session } => self.ack_now(index, session),
+            SimEvent::CloseSession { node, boot, session } => {
+                if self.nodes[node].is_running(boot) {
                     self.handle(node, cairn_core::Input::Close { session });
                 }
             }
-            Happening::Crash { node, life } => {
+            SimEvent::Crash { node, boot } => {
                 let victim = &self.nodes[node];
-                if victim.lives(life) && !victim.owes_writes(self.now) && !self.calm {
+                if victim.is_running(boot)
+                    && !victim.has_blocked_writes(self.now)
+                    && !self.faults_ended
+                {
                     self.crash(node);
                 }
             }
-            Happening::NewKey { node, life } => {
-                if self.nodes[node].lives(life) {
-                    self.take_new_key(node);
+            SimEvent::NewKey { node, boot } => {
+                if self.nodes[node].is_running(boot) {
+                    self.rotate_key(node);
                 }
             }
-            Happening::Restart { node } => self.start(node),
-            Happening::Strike { place } => self.strike(place),
-            Happening::Heal => self.heal(),
-            Happening::ZoneFails(failure) => self.continue_zone_failure(failure),
-            Happening::SidecarFails { node, loses_disk } => self.fail_sidecar(node, loses_disk),
-            Happening::Timers => self.run_timers(),
-            Happening::Relieve { node } => self.relieve(node),
-            Happening::EndFaults => self.end_faults(),
-            Happening::Settle => self.settle(),
+            SimEvent::Restart { node } => self.start(node),
+            SimEvent::Inject { position } => self.inject(position),
+            SimEvent::Heal => self.heal(),
+            SimEvent::ZoneFails(failure) => self.continue_zone_failure(failure),
+            SimEvent::SidecarFails { node, loses_disk } => self.fail_sidecar(node, loses_disk),
+            SimEvent::Timers => self.run_timers(),
+            SimEvent::EndShortage { node } => self.end_shortage(node),
+            SimEvent::EndFaults => self.end_faults(),
+            SimEvent::Settle => self.settle(),
         }
     }
 }
 
-/// What a transaction's end is told to.
-pub(super) fn persisted(asked: Asked) -> cairn_core::Input {
-    match asked {
-        Asked::Replica(ticket) => cairn_gossip::Input::Persisted { ticket }.into(),
-        Asked::Agent(ticket) => cairn_core::Input::Persisted { ticket },
+/// Returns the input that reports a durable transaction to its requester.
+pub(super) fn persisted(requester: Requester) -> cairn_core::Input {
+    match requester {
+        Requester::Replica(ticket) => cairn_gossip::Input::Persisted { ticket }.into(),
+        Requester::Agent(ticket) => cairn_core::Input::Persisted { ticket },
     }
 }

@@ -8,35 +8,33 @@ use cairn_merkle::Digest;
 pub struct Outage {
     /// The process and its fault, for messages.
     pub description: String,
-    /// The version that caused it.
+    /// The version that caused the outage.
     pub digest: Digest,
-    /// Its start.
     pub from: Time,
-    /// Its end, unless it lasts for as long as the version is served.
+    /// `None` if the outage lasts for as long as the version is served.
     pub until: Option<Time>,
 }
 
 /// The state of a rollout at the end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// Its last step passed.
+    /// The last step passed.
     Completed,
-    /// The leader rolled it back.
+    /// The leader rolled the version back.
     RolledBack,
-    /// It is still running.
+    /// The rollout is still running.
     Held,
 }
 
-/// A rollout without operator intervention, of a version whose effect on games is known.
+/// The result of an unattended rollout of a version whose effect on games is known.
 #[derive(Clone, Debug)]
-pub struct Verdict {
+pub struct RolloutResult {
     /// The end of the run.
     pub at: Time,
-    /// The version.
     pub version: BundleRef,
-    /// The correct endings.
+    /// The acceptable outcomes.
     pub allowed: &'static [Ending],
-    /// The actual ending.
+    /// The actual outcome.
     pub ending: Ending,
     /// The scenario and the control plane's explanation, for messages.
     pub description: String,

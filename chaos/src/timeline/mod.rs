@@ -1,8 +1,8 @@
 //! The ground truth of a control-plane run, which the invariants C1 to C10 are checked against.
 //!
-//! The simulated shell records it from what it does itself: which processes run, what their games read, and
-//! what reaches etcd. The control plane's own conclusions appear only as claims to check, in [`Command`],
-//! [`Decision`], [`Publication`] and [`StatusCheck`].
+//! The simulated shell records it from its own actions: process starts and stops, game reads and etcd writes.
+//! The control plane's conclusions appear only as claims to check, in [`Command`], [`Decision`],
+//! [`Publication`] and [`StatusCheck`].
 
 mod games;
 mod line;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
 
-pub use self::games::{Ending, Outage, Verdict};
+pub use self::games::{Ending, Outage, RolloutResult};
 pub use self::line::Line;
 pub use self::records::{
     CanaryFailure, Claim, Command, KillRecord, Purpose, Revision, Rollback, StatusCheck, Write,
@@ -23,17 +23,17 @@ pub use self::records::{
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{
-    Decision, ForeignState, Gone, Loss, Lost, Publication, Stored, StoredRecord, Subject,
+    ContentLoss, Decision, ForeignState, Loss, Lost, Publication, Stored, StoredRecord, Subject,
 };
 
-/// How long a report may take between connected nodes. It usually takes under 0.5 s; when a relay has just
+/// Maximum latency of a report between connected nodes. It usually takes under 0.5 s; when a relay has just
 /// failed, it waits for the next digest heartbeat (2 s) and the repair that follows.
 pub const REPORT_LATENCY: Duration = Duration::from_secs(3);
-/// How long a started node may be unknown to the members that it can reach. It dials its seeds in turn, and
-/// membership then spreads with SWIM's probes (2 s) and gossip (4 s).
+/// Maximum time until a started node is known to the members that it can reach. It dials its seeds in turn,
+/// and membership then spreads with SWIM's probes (2 s) and gossip (4 s).
 pub const JOIN_LATENCY: Duration = Duration::from_secs(6);
-/// How long membership may be wrong after a crash, or after a partition began or ended: a few probe periods
-/// (2 s), the suspicion timeout (7 s), and two rounds of gossip (4 s) to spread or refute the result.
+/// Maximum time that membership is stale after a crash, or after a partition begins or ends: a few probe
+/// periods (2 s), the suspicion timeout (7 s), and two rounds of gossip (4 s) to spread or refute the result.
 /// Calibrated for the default fleet of up to eight nodes.
 pub const DETECTION_LATENCY: Duration = Duration::from_secs(25);
 /// The time that a canary's failure may take to reach etcd: its report (3 s), and a change of the leader (10 s).
@@ -44,7 +44,7 @@ pub const STORAGE_LATENCY: Duration = Duration::from_secs(13);
 pub struct Timeline {
     /// The fleet after every change. The first is at time zero.
     pub snapshots: Vec<Snapshot>,
-    /// When a process ended without announcing it.
+    /// Times at which a process ended without a graceful shutdown.
     pub crashes: Vec<Time>,
     /// Every directive that was admitted.
     pub writes: Vec<Write>,
@@ -55,7 +55,7 @@ pub struct Timeline {
     /// Every crash and hang that a version caused.
     pub outages: Vec<Outage>,
     /// The result of the rollout, in a run with games.
-    pub verdict: Option<Verdict>,
+    pub rollout_result: Option<RolloutResult>,
     /// Every command that exited.
     pub commands: Vec<Command>,
     /// Every change of the Helm release.
@@ -69,37 +69,37 @@ pub struct Timeline {
     /// Every loss of etcd or of all disks.
     pub losses: Vec<Loss>,
     /// Every desired version whose content was lost.
-    pub gone: Vec<Gone>,
+    pub content_losses: Vec<ContentLoss>,
     /// The state that hosts of another fleet brought along.
     pub foreign: ForeignState,
 }
 
-/// The evaluations of a simulated game in a period.
+/// Returns the number of evaluations that a simulated game performs in `period`.
 pub fn evaluations_in(period: Duration) -> u64 {
     period.as_millis() as u64 / 100
 }
 
-/// The wall clock, in milliseconds since the Unix epoch. A run starts on 1 January 2026.
+/// Returns the wall clock, in milliseconds since the Unix epoch. A run starts on 1 January 2026.
 #[must_use]
 pub fn wall_ms(at: Time) -> u64 {
     1_767_225_600_000 + at.as_millis()
 }
 
-/// The time `by` before `at`, or zero.
+/// Returns the time `by` before `at`, or zero.
 #[must_use]
 pub fn before(at: Time, by: Duration) -> Time {
     Time(at.0.saturating_sub(Time::ZERO.plus(by).0))
 }
 
 impl Timeline {
-    /// The snapshots that are current at some moment from `from` to `to`.
+    /// Returns the snapshots that are current at some moment from `from` to `to`.
     #[must_use]
     pub fn during(&self, from: Time, to: Time) -> &[Snapshot] {
         let after = |at| self.snapshots.partition_point(|snapshot| snapshot.at <= at);
         self.snapshots.get(after(from).saturating_sub(1)..after(to)).unwrap_or_default()
     }
 
-    /// The snapshot that is current at a time.
+    /// Returns the snapshot that is current at a time.
     #[must_use]
     pub fn at(&self, at: Time) -> Option<&Snapshot> {
         self.during(at, at).last()
@@ -116,7 +116,7 @@ impl Timeline {
         self.during(from, to).iter().all(holds)
     }
 
-    /// The write of a directive.
+    /// Returns the write of a directive.
     #[must_use]
     pub fn write_of(&self, directive: &Directive) -> Option<&Write> {
         self.writes.iter().rfind(|write| write.directive == *directive)
@@ -128,23 +128,25 @@ impl Timeline {
         self.writes.get(write.parent?)
     }
 
-    /// A write, its parent, and so on.
+    /// Iterates over a write and its ancestors.
     pub fn ancestry<'a>(&'a self, write: &'a Write) -> impl Iterator<Item = &'a Write> {
         std::iter::successors(Some(write), |write| self.parent(write))
     }
 
-    /// When a kill was first ended by an unkill or an expiry that saw it, or by a revocation.
+    /// Returns the earliest time at which a causally later unkill or expiry, or a revocation, ended a kill
+    /// switch.
     #[must_use]
     pub fn kill_ended(&self, id: &Digest) -> Option<Time> {
         // A later kill replaces this one, so revoking that kill's signer ends both.
-        let successors = self.kills.iter().filter(|one| one.id == *id || one.saw.contains(id));
+        let successors =
+            self.kills.iter().filter(|one| one.id == *id || one.predecessors.contains(id));
         successors.filter_map(|one| if one.off { one.revoked } else { Some(one.at) }).min()
     }
 
     /// Whether the content of a desired version is known to be lost at a time.
     #[must_use]
-    pub fn is_gone(&self, digest: &Digest, at: Time) -> bool {
-        let mut periods = self.gone.iter().filter(|gone| gone.digest == *digest);
+    pub fn is_lost(&self, digest: &Digest, at: Time) -> bool {
+        let mut periods = self.content_losses.iter().filter(|gone| gone.digest == *digest);
         periods.any(|gone| gone.from <= at && gone.until.is_none_or(|until| at < until))
     }
 
@@ -162,7 +164,7 @@ impl Timeline {
 
     /// Whether every node can know the true membership of the whole fleet from `from` to `to`.
     #[must_use]
-    pub fn is_calm(&self, from: Time, to: Time) -> bool {
+    pub fn is_stable(&self, from: Time, to: Time) -> bool {
         let processes = |fleet: &Snapshot| fleet.nodes.iter().map(|node| node.process).collect();
         let mut fleets = self.during(before(from, JOIN_LATENCY), to).iter().map(processes);
         let first: Option<Vec<ProcessId>> = fleets.next();
@@ -184,3 +186,7 @@ impl Timeline {
                     && self.is_network_steady(before(from, DETECTION_LATENCY), to)))
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{ContentLoss as Gone, RolloutResult as Verdict};

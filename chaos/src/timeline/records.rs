@@ -1,4 +1,4 @@
-//! What clients, leaders and canaries did during a run.
+//! Records of the actions of clients, leaders and canaries.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +12,7 @@ use cairn_types::exit::Exit;
 
 use super::{Line, ProcessId};
 
-/// Who proposed a directive.
+/// The proposer of a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
     /// The command with this number.
@@ -24,27 +24,25 @@ pub enum Writer {
 /// A directive that etcd stored, or that an agent accepted as break-glass.
 #[derive(Clone, Debug)]
 pub struct Write {
-    /// When it was decided.
+    /// Time of the decision.
     pub decided: Time,
-    /// When it was stored.
+    /// Time of the commit.
     pub at: Time,
-    /// By whom.
     pub writer: Writer,
-    /// The directive that it follows in its chain.
+    /// The preceding directive in the chain.
     pub base: Option<Directive>,
-    /// The directive.
     pub directive: Directive,
-    /// Its digest.
+    /// Digest of the signed directive.
     pub id: Digest,
-    /// The purpose of its command.
+    /// The purpose of the originating command.
     pub purpose: Purpose,
-    /// The index of the write that it replaces, even in a revoked record, or of the break-glass that it reapplies.
+    /// Index of the replaced write, even in a revoked record, or of the reapplied break-glass rollback.
     pub parent: Option<usize>,
     /// The channel's line afterwards.
     pub line: Line,
-    /// Whether the record that it replaces desires another version.
+    /// Whether the replaced record has a different target version.
     pub changes_version: bool,
-    /// Whether etcd or some disk had its version when it was admitted.
+    /// Whether etcd or any disk had the target version at admission.
     pub has_content: bool,
 }
 
@@ -52,17 +50,17 @@ pub struct Write {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
     /// A rollback or an abort that does not name its target.
-    Back {
+    Rollback {
         /// The number of the first command with this actor and reason.
         series: u32,
-        /// Its key.
+        /// The signing key.
         key: [u8; 32],
         /// The version of `--from`.
         from: Option<Digest>,
     },
     /// A bridge applies the object of the Helm release.
     Apply,
-    /// A bridge ends a rollout that the object no longer asks for.
+    /// A bridge ends a rollout that the object no longer requests.
     Withdraw,
     /// Anything else.
     #[default]
@@ -72,48 +70,42 @@ pub enum Purpose {
 /// A change of the Helm release.
 #[derive(Clone, Copy, Debug)]
 pub struct Revision {
-    /// When.
     pub at: Time,
-    /// Its channel.
     pub channel: &'static str,
-    /// The version that its object asks for; `None` after `helm uninstall`.
+    /// The requested version; `None` after `helm uninstall`.
     pub version: Option<Digest>,
 }
 
 /// A kill, an unkill or an expiry.
 #[derive(Clone, Debug)]
 pub struct KillRecord {
-    /// When it was submitted.
+    /// Time of submission.
     pub at: Time,
-    /// The digest of its body.
+    /// Digest of the record's body.
     pub id: Digest,
-    /// Whether it disables its rule.
+    /// Whether the record disables its rule.
     pub off: bool,
-    /// The records that had reached its author's agent, directly or through their successors.
-    pub saw: BTreeSet<Digest>,
-    /// When its signer was revoked without keeping it.
+    /// The records that had reached the author's agent, directly or through their successors.
+    pub predecessors: BTreeSet<Digest>,
+    /// Time at which the signer was revoked, unless the revocation kept this record valid.
     pub revoked: Option<Time>,
 }
 
 /// A canary rejected a version or failed a gate.
 #[derive(Clone, Debug)]
 pub struct CanaryFailure {
-    /// When.
     pub at: Time,
-    /// The canary's run.
     pub process: ProcessId,
-    /// Its id.
     pub node: NodeId,
-    /// The directive that made it a canary.
+    /// The directive that made the node a canary.
     pub directive: Arc<Directive>,
 }
 
-/// What a command asserts by exiting with 0.
+/// The claim that a command makes by exiting with 0.
 #[derive(Clone, Debug)]
 pub enum Claim {
     /// A version is live.
     Version {
-        /// Which.
         digest: Digest,
         /// The step to whose nodes the claim is limited.
         step: Option<Rollout>,
@@ -122,52 +114,46 @@ pub enum Claim {
     Kill {
         /// The [`KillRecord::id`].
         id: Digest,
-        /// Which rule.
         rule: String,
-        /// Whether it is disabled.
+        /// Whether the rule is disabled.
         off: bool,
     },
 }
 
-/// How a rollback reaches the nodes.
+/// The path by which a rollback reaches the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rollback {
     /// Through etcd.
     Ordered,
-    /// Past etcd.
+    /// By gossip, bypassing etcd.
     BreakGlass,
 }
 
 /// A command of an operator, or one request of a bridge.
 #[derive(Clone, Debug)]
 pub struct Command {
-    /// Its number, from 1.
+    /// Sequence number, from 1.
     pub number: u32,
     /// The number of the first command with this actor and reason.
     pub series: u32,
-    /// Its kind.
     pub purpose: Purpose,
-    /// Who ran what.
+    /// The key holder, command line and agent, for messages.
     pub line: String,
-    /// Its channel.
     pub channel: &'static str,
-    /// The agent that it used.
+    /// The agent that served the command.
     pub agent: ProcessId,
-    /// When it started.
     pub started: Time,
-    /// When it exited.
     pub ended: Time,
-    /// Its exit code.
     pub exit: Exit,
-    /// Its error message.
+    /// The error message, if any.
     pub message: String,
-    /// What it names, once that is known.
+    /// `None` until the command has resolved its target.
     pub claim: Option<Claim>,
-    /// The nodes that it reported as done.
+    /// The nodes that the command reported as done.
     pub counted: Vec<NodeId>,
-    /// Set if it rolls back at once to a working, retained version, with a current key within its scope.
+    /// Set for an immediate rollback to a working, retained version, with a current key within its scope.
     pub rollback: Option<Rollback>,
-    /// Whether its version was not on its agent's disk when it started.
+    /// Whether the target version was missing from the agent's disk at the start.
     pub must_fetch: bool,
 }
 
@@ -179,16 +165,15 @@ impl fmt::Display for Command {
     }
 }
 
-/// The answer to `status --check`.
+/// The result of `status --check`.
 #[derive(Clone, Debug)]
 pub struct StatusCheck {
-    /// When.
     pub at: Time,
     /// The agent that answered.
     pub agent: ProcessId,
-    /// The blockers that it also listed as problems, so that the command exits with 3.
+    /// The blockers that are also listed as problems, so that the command exits with 3.
     pub blockers: Vec<Blocker>,
-    /// The decisions that it reports as not durable yet.
+    /// The decisions reported as not yet durable.
     pub pending: Vec<Decisions>,
     /// The desired versions of etcd's valid records whose content is in fact not in etcd.
     pub unarchived: Vec<Digest>,

@@ -1,4 +1,4 @@
-//! Where the fleet's state was stored, and what was lost.
+//! Records of the fleet's stored state and its losses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,37 +11,35 @@ use super::ProcessId;
 /// The contents of etcd, read from its keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// The fleet that its prefix belongs to.
+    /// The fleet that owns the etcd prefix.
     pub fleet: Option<FleetId>,
     /// The record of each channel.
     pub records: BTreeMap<String, StoredRecord>,
-    /// The serial number of its newest key list.
+    /// Serial number of the newest stored key list.
     pub key_serial: u64,
-    /// The ids of its kill records.
+    /// Ids of the stored kill records.
     pub kills: BTreeSet<Digest>,
 }
 
 /// A channel's record in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredRecord {
-    /// Its generation.
     pub generation: u64,
-    /// Its desired version.
+    /// The desired version.
     pub target: Digest,
-    /// Whether it has a signature that the newest key list does not authorise.
+    /// Whether the record has a signature that the newest key list does not authorize.
     pub is_revoked: bool,
 }
 
 /// A decision whose command exited with 0.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// The subject of the decision.
     pub subject: Subject,
-    /// When it was made.
+    /// Time of the decision.
     pub made: Time,
-    /// When its command exited.
+    /// Time at which the command exited.
     pub acknowledged: Time,
-    /// When the command, or later its agent's `status`, reported it as durable.
+    /// Time at which the command, or a later `status` at its agent, reported the decision as durable.
     pub durable: Option<Time>,
 }
 
@@ -49,34 +47,22 @@ pub struct Decision {
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A release, a rollback or another change of a channel.
-    Change {
-        /// Which channel.
-        channel: &'static str,
-        /// The generation of its directive.
-        generation: u64,
-    },
+    Change { channel: &'static str, generation: u64 },
     /// A rule is disabled.
     Kill {
-        /// On which channel.
         channel: &'static str,
-        /// Which rule.
         rule: String,
         /// The [`KillRecord::id`](super::KillRecord::id).
         id: Digest,
     },
     /// A key list that revokes a key.
-    Revocation {
-        /// Its serial number.
-        serial: u64,
-    },
+    Revocation { serial: u64 },
 }
 
 /// A loss of stored state.
 #[derive(Clone, Debug)]
 pub struct Loss {
-    /// When.
     pub at: Time,
-    /// The lost storage.
     pub lost: Lost,
 }
 
@@ -97,38 +83,36 @@ pub enum Lost {
 /// A `publish` that exited with 0.
 #[derive(Clone, Debug)]
 pub struct Publication {
-    /// When.
     pub at: Time,
-    /// The controller that it used.
+    /// The controller that served the command.
     pub agent: ProcessId,
     /// The version's name.
     pub version: String,
-    /// Where the command says that the version is.
+    /// The storage locations that the command reported.
     pub claim: Storage,
-    /// Whether it is complete in etcd.
+    /// Whether the version is actually complete in etcd.
     pub is_in_etcd: bool,
-    /// The machines whose disks do not have it.
-    pub lacking: Vec<String>,
+    /// The machines whose disks do not have the version.
+    pub missing_on: Vec<String>,
 }
 
 /// A period in which neither etcd nor any disk had the content of a desired version.
 #[derive(Clone, Debug)]
-pub struct Gone {
-    /// The version.
+pub struct ContentLoss {
     pub digest: Digest,
-    /// When that was first observed.
+    /// Time at which the loss was first observed.
     pub from: Time,
-    /// When it was observed again: a backup of etcd, or a node's cache of recent transfers, still had it.
+    /// Time at which the content reappeared, from an etcd backup or a node's cache of recent transfers.
     pub until: Option<Time>,
 }
 
 /// The state on the disks of hosts from another fleet.
 #[derive(Clone, Debug, Default)]
 pub struct ForeignState {
-    /// The versions that their channels name.
+    /// The target versions of the foreign channels.
     pub versions: BTreeSet<Digest>,
-    /// The ids of their kill records.
+    /// Ids of the foreign kill records.
     pub kills: BTreeSet<Digest>,
-    /// The rules that those disable. The fleet's operators never do.
+    /// Rules disabled by the foreign kill records. This fleet's operators never disable them.
     pub rules: BTreeSet<String>,
 }

@@ -1,14 +1,15 @@
 //! The control-plane mode: seeds without violations, determinism, and seeded defects.
 
 use cairn_chaos::sim::control::{
-    BUGS, Bug, Config, Coverage, Planted, SCENARIOS_COUNT, hunt, run, without_bug,
+    BUGS, Bug, Config, Coverage, SCENARIOS_COUNT, SeededDefect, run, run_with_defect,
+    run_without_defect,
 };
 
 const SEEDS: u64 = 60;
-/// Seeds within which each planted bug must be found.
-const HUNT_SEEDS_MAX: usize = 300;
+/// Number of seeds within which each seeded defect must be detected.
+const DEFECT_SEEDS_MAX: usize = 300;
 
-/// What the seeds must exercise, as prefixes and their endings: a run in which nothing happens proves nothing.
+/// Coverage labels that the sweep must hit, as prefixes and suffixes.
 const EXPECTED: &[(&str, &[&str])] = &[
     ("fault", &["Crash", "CrashLeader", "LoseHost", "Restart", "Partition", "ScaleIn", "ScaleOut"]),
     (
@@ -36,9 +37,9 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("blocker", &["CoordinatorUnreachable", "CoordinatorReadOnly", "NoControllerKey"]),
     ("blocker", &["RolloutStalled", "RevokedRecord", "GenerationAhead", "ContentMissing"]),
     ("rollout", &["exit 0", "exit 4", "exit 6", "exit 7"]),
-    ("rollout --steps", &["exit 0", "exit 2", "already on record"]),
-    ("rollout --watch", &["exit 0", "exit 4", "exit 5", "exit 7", "already on record"]),
-    ("rollback", &["exit 0", "exit 7", "already on record", "--break-glass exit 0"]),
+    ("rollout --steps", &["exit 0", "exit 2", "already committed"]),
+    ("rollout --watch", &["exit 0", "exit 4", "exit 5", "exit 7", "already committed"]),
+    ("rollback", &["exit 0", "exit 7", "already committed", "--break-glass exit 0"]),
     ("bridge", &["exit 0", "exit 4", "exit 7"]),
     ("kill", &["exit 0", "expired"]),
     ("unkill", &["exit 0", "exit 7"]),
@@ -66,8 +67,8 @@ fn a_few_seeds_have_no_violations() {
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
     let coverage = sweep(SEEDS, &Config::default());
-    let names = EXPECTED.iter().flat_map(|(prefix, endings)| {
-        endings.iter().map(move |ending| format!("{prefix} {ending}"))
+    let names = EXPECTED.iter().flat_map(|(prefix, suffixes)| {
+        suffixes.iter().map(move |suffix| format!("{prefix} {suffix}"))
     });
     let missing: Vec<_> = names.filter(|name| coverage.of(name.trim()) == 0).collect();
     assert!(missing.is_empty(), "{missing:?} never occurred in:\n{coverage}");
@@ -101,22 +102,22 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
-fn a_planted_bug_is_found() {
-    assert_found(BUGS.iter().find(|planted| planted.bug == Bug::SuccessByGeneration).unwrap());
+fn seeded_defect_is_detected() {
+    assert_detected(BUGS.iter().find(|defect| defect.bug == Bug::SuccessByGeneration).unwrap());
 }
 
 #[test]
 #[ignore = "slow: a search for each defect"]
-fn every_planted_bug_is_found() {
-    BUGS.iter().for_each(assert_found);
+fn every_seeded_defect_is_detected() {
+    BUGS.iter().for_each(assert_detected);
 }
 
-fn assert_found(planted: &Planted) {
+fn assert_detected(defect: &SeededDefect) {
     let config = Config::default();
     let mut reports =
-        (planted.seed..).take(HUNT_SEEDS_MAX).map(|seed| hunt(seed, planted, &config));
+        (defect.seed..).take(DEFECT_SEEDS_MAX).map(|seed| run_with_defect(seed, defect, &config));
     let found = reports.find(|report| !report.violations.is_empty());
-    let Some(found) = found else { panic!("{} was not found", planted.name) };
-    let unplanted = without_bug(&found, planted, &config);
-    assert!(unplanted.violations.is_empty(), "also without {}: {unplanted}", planted.name);
+    let Some(found) = found else { panic!("{} was not found", defect.name) };
+    let baseline = run_without_defect(&found, defect, &config);
+    assert!(baseline.violations.is_empty(), "also without {}: {baseline}", defect.name);
 }

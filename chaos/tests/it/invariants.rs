@@ -1,6 +1,6 @@
 //! Each invariant on constructed histories: it rejects the faulty one and accepts the correct one.
 
-use cairn_chaos::history::{Happened, History, Keeping, Quantity};
+use cairn_chaos::history::{CursorMode, History, Observation, Quantity};
 use cairn_chaos::invariant::{self, i17_merkle_diff, i18_same_trace};
 use cairn_gossip::{Dot, EventKey, Incarnation, NodeId, Stream, Time, VersionVector};
 use cairn_merkle::{Digest, Trie};
@@ -15,8 +15,8 @@ fn upto(dots: &[Dot]) -> VersionVector {
     dots.iter().map(|dot| (dot.stream, dot.seq)).collect()
 }
 
-fn published(attempt: u128, dot: Dot, context: &[Dot]) -> Happened {
-    Happened::Published {
+fn published(attempt: u128, dot: Dot, context: &[Dot]) -> Observation {
+    Observation::Published {
         node: 0,
         attempt,
         dot,
@@ -28,23 +28,23 @@ fn published(attempt: u128, dot: Dot, context: &[Dot]) -> Happened {
     }
 }
 
-fn opened(session: u64, keeping: Keeping, from: &[Dot]) -> Happened {
-    Happened::SessionOpened {
+fn opened(session: u64, cursor_mode: CursorMode, from: &[Dot]) -> Observation {
+    Observation::SessionOpened {
         consumer: 0,
         session,
         node: 0,
-        keeping,
+        keeping: cursor_mode,
         from: Some(upto(from)),
         topics: Vec::new(),
     }
 }
 
-fn delivered(session: u64, dot: Dot) -> Happened {
+fn delivered(session: u64, dot: Dot) -> Observation {
     keyed(session, dot, None)
 }
 
-fn keyed(session: u64, dot: Dot, n: Option<u64>) -> Happened {
-    Happened::Delivered {
+fn keyed(session: u64, dot: Dot, n: Option<u64>) -> Observation {
+    Observation::Delivered {
         consumer: 0,
         session,
         dot,
@@ -54,12 +54,12 @@ fn keyed(session: u64, dot: Dot, n: Option<u64>) -> Happened {
     }
 }
 
-fn acked(dots: &[Dot]) -> Happened {
-    Happened::Acked { consumer: 0, node: 0, cursor: upto(dots) }
+fn acked(dots: &[Dot]) -> Observation {
+    Observation::Acked { consumer: 0, node: 0, cursor: upto(dots) }
 }
 
-fn activated(generation: u64, intact: bool) -> Happened {
-    Happened::Activated {
+fn activated(generation: u64, intact: bool) -> Observation {
+    Observation::Activated {
         node: 0,
         channel: "c".to_owned(),
         generation,
@@ -68,8 +68,8 @@ fn activated(generation: u64, intact: bool) -> Happened {
     }
 }
 
-fn read(parts: &[&[u8]], off: &[&str]) -> Happened {
-    Happened::Read {
+fn read(parts: &[&[u8]], off: &[&str]) -> Observation {
+    Observation::Read {
         node: 0,
         channel: "c".to_owned(),
         parts: parts.iter().map(|part| Digest::of(part)).collect(),
@@ -77,17 +77,17 @@ fn read(parts: &[&[u8]], off: &[&str]) -> Happened {
     }
 }
 
-fn switched(node: u32, order: u64, off: bool) -> Happened {
-    Happened::Switched { node, rule: "r".to_owned(), order, off }
+fn kill_applied(node: u32, order: u64, off: bool) -> Observation {
+    Observation::KillApplied { node, rule: "r".to_owned(), order, off }
 }
 
-fn rejected(sound: bool) -> Happened {
+fn rejected(is_valid: bool) -> Observation {
     let (channel, target) = ("c".to_owned(), Digest::of(b"bundle"));
-    Happened::Rejected { node: 0, channel, generation: 1, target, sound }
+    Observation::Rejected { node: 0, channel, generation: 1, target, is_valid }
 }
 
-fn settled(node: u32, root: &[u8]) -> Happened {
-    Happened::Settled {
+fn settled(node: u32, root: &[u8]) -> Observation {
+    Observation::Settled {
         node,
         root: Digest::of(root),
         vector: VersionVector::new(),
@@ -95,11 +95,11 @@ fn settled(node: u32, root: &[u8]) -> Happened {
     }
 }
 
-/// Which invariants a history breaks, in order and each once.
-fn broken(happened: Vec<Happened>) -> Vec<&'static str> {
+/// Returns the invariants that a history violates, in order and deduplicated.
+fn violations(observation: Vec<Observation>) -> Vec<&'static str> {
     let mut history = History::new();
-    for (second, happened) in (0..).zip(happened) {
-        history.record(Time::from_millis(second * 1_000), happened);
+    for (second, observation) in (0..).zip(observation) {
+        history.record(Time::from_millis(second * 1_000), observation);
     }
     let mut names: Vec<_> =
         invariant::check(&history).into_iter().map(|violation| violation.invariant).collect();
@@ -107,73 +107,78 @@ fn broken(happened: Vec<Happened>) -> Vec<&'static str> {
     names
 }
 
-use Keeping::{ByNode, WithEffect};
+use CursorMode::{ByNode, WithEffect};
 
 #[test]
-fn i1_sees_duplicates_in_a_session_over_sessions_and_below_acks() {
+fn i1_detects_duplicates_within_and_across_sessions_and_below_acks() {
     let (a, b) = (dot(1, 1), dot(1, 2));
     let once = vec![opened(1, ByNode, &[]), delivered(1, a), delivered(1, b)];
-    assert_eq!(broken(once), [""; 0]);
+    assert_eq!(violations(once), [""; 0]);
     let twice = vec![opened(1, ByNode, &[]), delivered(1, a), delivered(1, a)];
-    assert_eq!(broken(twice), ["I1", "I3"]);
-    let again = |keeping| {
-        vec![opened(1, keeping, &[]), delivered(1, a), opened(2, keeping, &[]), delivered(2, a)]
+    assert_eq!(violations(twice), ["I1", "I3"]);
+    let again = |cursor_mode| {
+        vec![
+            opened(1, cursor_mode, &[]),
+            delivered(1, a),
+            opened(2, cursor_mode, &[]),
+            delivered(2, a),
+        ]
     };
-    assert_eq!(broken(again(ByNode)), [""; 0], "it was not acked");
-    assert_eq!(broken(again(WithEffect)), ["I1"]);
+    assert_eq!(violations(again(ByNode)), [""; 0], "it was not acked");
+    assert_eq!(violations(again(WithEffect)), ["I1"]);
     let mut below = again(ByNode);
     below.insert(2, acked(&[a]));
-    assert_eq!(broken(below), ["I1"]);
+    assert_eq!(violations(below), ["I1"]);
     let copies =
         vec![opened(1, ByNode, &[]), keyed(1, dot(1, 1), Some(9)), keyed(1, dot(2, 1), Some(9))];
-    assert_eq!(broken(copies.clone()), ["I1"]);
-    let host = Happened::Replaced { host: NodeId([1; 16]) };
+    assert_eq!(violations(copies.clone()), ["I1"]);
+    let host = Observation::Replaced { host: NodeId([1; 16]) };
     let lost = [copies.clone(), vec![host.clone(), settled(0, b"x")]].concat();
-    assert_eq!(broken(lost), [""; 0], "nobody has the first copy any more");
-    let left = |vector| Happened::Settled {
+    assert_eq!(violations(lost), [""; 0], "the first copy was lost");
+    let settled_with = |vector| Observation::Settled {
         node: 0,
         root: Digest::of(b"x"),
         vector,
         live: Default::default(),
     };
-    assert_eq!(broken([copies, vec![host, left(upto(&[dot(1, 1)]))]].concat()), ["I1"]);
+    assert_eq!(violations([copies, vec![host, settled_with(upto(&[dot(1, 1)]))]].concat()), ["I1"]);
 }
 
 #[test]
-fn i2_sees_what_never_came() {
+fn i2_detects_undelivered_events() {
     let (a, b) = (dot(1, 1), dot(2, 1));
     let lost =
         vec![opened(1, ByNode, &[]), published(1, a, &[]), published(2, b, &[]), delivered(1, a)];
-    assert_eq!(broken(lost), ["I2"]);
+    assert_eq!(violations(lost), ["I2"]);
     let behind = vec![opened(1, ByNode, &[a]), published(1, a, &[])];
-    assert_eq!(broken(behind), [""; 0], "it was before its first session");
+    assert_eq!(violations(behind), [""; 0], "the event predates the first session");
     let mut other = opened(2, ByNode, &[]);
-    if let Happened::SessionOpened { consumer, .. } = &mut other {
+    if let Observation::SessionOpened { consumer, .. } = &mut other {
         *consumer = 1;
     }
-    let mut given = vec![opened(1, ByNode, &[]), other, delivered(1, a)];
-    assert_eq!(broken(given.clone()), ["I2"]);
-    given.push(Happened::Replaced { host: a.stream.origin });
-    assert_eq!(broken(given.clone()), [""; 0], "nobody was told that it is accepted");
-    given.push(published(1, a, &[]));
-    assert_eq!(broken(given), ["I2"]);
+    let mut history = vec![opened(1, ByNode, &[]), other, delivered(1, a)];
+    assert_eq!(violations(history.clone()), ["I2"]);
+    history.push(Observation::Replaced { host: a.stream.origin });
+    assert_eq!(violations(history.clone()), [""; 0], "the publish was never acknowledged");
+    history.push(published(1, a, &[]));
+    assert_eq!(violations(history), ["I2"]);
 }
 
 #[test]
-fn i2_sees_a_timer_that_nobody_told_of() {
+fn i2_detects_undelivered_timer_firings() {
     let due = |n| {
         let key = EventKey { scope: "s".to_owned(), n };
-        Happened::Due { key, topic: "t".to_owned() }
+        Observation::Due { key, topic: "t".to_owned() }
     };
-    let told = vec![due(1), opened(1, ByNode, &[]), due(2), keyed(1, dot(1, 1), Some(2))];
-    assert_eq!(broken(told), [""; 0], "the first was before its time");
-    assert_eq!(broken(vec![opened(1, ByNode, &[]), due(2)]), ["I2"]);
-    let skipped = Happened::Skipped { key: EventKey { scope: "s".to_owned(), n: 2 } };
-    assert_eq!(broken(vec![opened(1, ByNode, &[]), due(2), skipped]), [""; 0]);
+    let fired = vec![due(1), opened(1, ByNode, &[]), due(2), keyed(1, dot(1, 1), Some(2))];
+    assert_eq!(violations(fired), [""; 0], "the first firing predates the session");
+    assert_eq!(violations(vec![opened(1, ByNode, &[]), due(2)]), ["I2"]);
+    let skipped = Observation::Skipped { key: EventKey { scope: "s".to_owned(), n: 2 } };
+    assert_eq!(violations(vec![opened(1, ByNode, &[]), due(2), skipped]), [""; 0]);
 }
 
 #[test]
-fn i3_sees_disorder() {
+fn i3_detects_out_of_order_delivery() {
     let (a, b) = (dot(1, 1), dot(2, 1));
     let order = |first, second| {
         vec![
@@ -184,88 +189,92 @@ fn i3_sees_disorder() {
             delivered(1, second),
         ]
     };
-    assert_eq!(broken(order(a, b)), [""; 0]);
-    assert_eq!(broken(order(b, a)), ["I3"]);
-    let back = vec![opened(1, ByNode, &[]), delivered(1, dot(1, 2)), delivered(1, dot(1, 1))];
-    assert_eq!(broken(back), ["I3"]);
+    assert_eq!(violations(order(a, b)), [""; 0]);
+    assert_eq!(violations(order(b, a)), ["I3"]);
+    let reordered = vec![opened(1, ByNode, &[]), delivered(1, dot(1, 2)), delivered(1, dot(1, 1))];
+    assert_eq!(violations(reordered), ["I3"]);
 }
 
 #[test]
-fn i4_and_i5_see_a_dot_and_a_retry_that_changed() {
+fn i4_and_i5_detect_changed_payloads_and_retry_ids() {
     let a = dot(1, 1);
     let mut other = delivered(1, a);
-    if let Happened::Delivered { payload, .. } = &mut other {
+    if let Observation::Delivered { payload, .. } = &mut other {
         *payload = 99;
     }
     let changed = vec![published(1, a, &[]), opened(1, ByNode, &[]), other];
-    assert_eq!(broken(changed), ["I4"]);
+    assert_eq!(violations(changed), ["I4"]);
     let retry = vec![published(1, a, &[]), published(1, dot(1, 2), &[])];
-    assert_eq!(broken(retry), ["I5"]);
+    assert_eq!(violations(retry), ["I5"]);
 }
 
 #[test]
-fn i7_and_i9_see_what_must_not_go_live() {
-    assert_eq!(broken(vec![activated(1, true), activated(2, true)]), [""; 0]);
-    assert_eq!(broken(vec![activated(1, false)]), ["I7"]);
-    assert_eq!(broken(vec![activated(2, true), activated(1, true)]), ["I9"]);
+fn i7_and_i9_detect_corrupt_and_older_activations() {
+    assert_eq!(violations(vec![activated(1, true), activated(2, true)]), [""; 0]);
+    assert_eq!(violations(vec![activated(1, false)]), ["I7"]);
+    assert_eq!(violations(vec![activated(2, true), activated(1, true)]), ["I9"]);
 }
 
 #[test]
-fn i6_sees_a_mixture_and_what_never_was_live() {
+fn i6_detects_mixed_and_never_activated_versions() {
     let one = || read(&[b"bundle", b"bundle"], &[]);
-    assert_eq!(broken(vec![activated(1, true), one()]), [""; 0]);
-    assert_eq!(broken(vec![one()]), ["I6"]);
-    assert_eq!(broken(vec![activated(1, true), read(&[b"bundle", b"torn"], &[])]), ["I6"]);
+    assert_eq!(violations(vec![activated(1, true), one()]), [""; 0]);
+    assert_eq!(violations(vec![one()]), ["I6"]);
+    assert_eq!(violations(vec![activated(1, true), read(&[b"bundle", b"torn"], &[])]), ["I6"]);
 }
 
 #[test]
-fn i8_sees_games_without_a_version() {
+fn i8_detects_games_without_a_version() {
     let none = || read(&[], &[]);
-    // A line a second.
+    // History entries are one second apart.
     let without = |seconds: usize| (0..seconds).map(|_| none());
-    assert_eq!(broken(without(20).collect()), [""; 0], "none was ever live");
+    assert_eq!(violations(without(20).collect()), [""; 0], "none was ever live");
     let lost = || std::iter::once(activated(1, true)).chain(without(8));
-    assert_eq!(broken(lost().collect()), [""; 0]);
-    assert_eq!(broken(lost().chain(without(8)).collect()), ["I8"]);
-    let crash = std::iter::once(Happened::Crashed { node: 0 });
-    assert_eq!(broken(lost().chain(crash).chain(without(8)).collect()), [""; 0]);
+    assert_eq!(violations(lost().collect()), [""; 0]);
+    assert_eq!(violations(lost().chain(without(8)).collect()), ["I8"]);
+    let crash = std::iter::once(Observation::Crashed { node: 0 });
+    assert_eq!(violations(lost().chain(crash).chain(without(8)).collect()), [""; 0]);
 }
 
 #[test]
-fn i11_sees_what_is_on_again_and_who_never_heard() {
-    let off = || switched(0, 1, true);
-    assert_eq!(broken(vec![off(), read(&[], &["r"])]), [""; 0]);
-    assert_eq!(broken(vec![off(), read(&[], &[])]), ["I11"]);
-    assert_eq!(broken(vec![off(), switched(0, 2, false), read(&[], &["r"])]), ["I11"]);
-    assert_eq!(broken(vec![off(), settled(0, b"x"), settled(1, b"x")]), ["I11"]);
-    assert_eq!(broken(vec![off(), switched(1, 1, true), settled(0, b"x")]), [""; 0]);
+fn i11_detects_ignored_and_missed_kill_records() {
+    let off = || kill_applied(0, 1, true);
+    assert_eq!(violations(vec![off(), read(&[], &["r"])]), [""; 0]);
+    assert_eq!(violations(vec![off(), read(&[], &[])]), ["I11"]);
+    assert_eq!(violations(vec![off(), kill_applied(0, 2, false), read(&[], &["r"])]), ["I11"]);
+    assert_eq!(violations(vec![off(), settled(0, b"x"), settled(1, b"x")]), ["I11"]);
+    assert_eq!(violations(vec![off(), kill_applied(1, 1, true), settled(0, b"x")]), [""; 0]);
 }
 
 #[test]
-fn i12_i13_i15_and_i16_see_too_much() {
-    let kept = |what, amount| Happened::Kept { node: 0, what, amount, limit: 5 };
-    assert_eq!(broken(vec![kept(Quantity::Names("lives"), 5)]), [""; 0]);
-    assert_eq!(broken(vec![kept(Quantity::Names("lives"), 6)]), ["I12"]);
-    assert_eq!(broken(vec![kept(Quantity::Bytes("frames"), 6)]), ["I13"]);
-    let retried = |writes| Happened::Retried { node: 0, what: "a publish".to_owned(), writes };
-    assert_eq!(broken(vec![retried(0)]), [""; 0]);
-    assert_eq!(broken(vec![retried(1)]), ["I15"]);
-    assert_eq!(broken(vec![rejected(false)]), [""; 0]);
-    assert_eq!(broken(vec![rejected(true)]), ["I16"]);
-    assert_eq!(broken(vec![rejected(false), rejected(false)]), ["I16"]);
-    let crashed = Happened::Crashed { node: 0 };
-    assert_eq!(broken(vec![rejected(false), crashed, rejected(false)]), [""; 0]);
-    assert_eq!(broken(vec![Happened::Broke { node: 0, how: "a panic".to_owned() }]), ["I16"]);
+fn i12_i13_i15_and_i16_detect_exceeded_limits_and_failures() {
+    let usage = |resource, amount| Observation::Usage { node: 0, resource, amount, limit: 5 };
+    assert_eq!(violations(vec![usage(Quantity::Entries("streams"), 5)]), [""; 0]);
+    assert_eq!(violations(vec![usage(Quantity::Entries("streams"), 6)]), ["I12"]);
+    assert_eq!(violations(vec![usage(Quantity::Bytes("frames"), 6)]), ["I13"]);
+    let retried =
+        |writes| Observation::Retried { node: 0, operation: "a publish".to_owned(), writes };
+    assert_eq!(violations(vec![retried(0)]), [""; 0]);
+    assert_eq!(violations(vec![retried(1)]), ["I15"]);
+    assert_eq!(violations(vec![rejected(false)]), [""; 0]);
+    assert_eq!(violations(vec![rejected(true)]), ["I16"]);
+    assert_eq!(violations(vec![rejected(false), rejected(false)]), ["I16"]);
+    let crashed = Observation::Crashed { node: 0 };
+    assert_eq!(violations(vec![rejected(false), crashed, rejected(false)]), [""; 0]);
+    assert_eq!(
+        violations(vec![Observation::Failed { node: 0, symptom: "a panic".to_owned() }]),
+        ["I16"]
+    );
 }
 
 #[test]
-fn i10_sees_nodes_that_differ() {
-    assert_eq!(broken(vec![settled(0, b"x"), settled(1, b"x")]), [""; 0]);
-    assert_eq!(broken(vec![settled(0, b"x"), settled(1, b"y")]), ["I10"]);
+fn i10_detects_divergent_nodes() {
+    assert_eq!(violations(vec![settled(0, b"x"), settled(1, b"x")]), [""; 0]);
+    assert_eq!(violations(vec![settled(0, b"x"), settled(1, b"y")]), ["I10"]);
 }
 
 #[test]
-fn i17_and_i18_look_at_structures() {
+fn i17_and_i18_compare_tries_and_traces() {
     let (mut one, mut other) = (Trie::default(), Trie::default());
     for n in 0_u32..300 {
         let key = Digest::of(&n.to_le_bytes());
@@ -283,10 +292,11 @@ fn i17_and_i18_look_at_structures() {
 }
 
 #[test]
-fn i19_only_empty_pages_for_five_minutes_despite_a_backlog() {
-    let pages = |count, has_backlog| vec![Happened::EmptyPage { consumer: 0, has_backlog }; count];
-    assert_eq!(broken(pages(302, true)), ["I19"]);
-    for sign_of_life in [vec![Happened::SessionFailed { consumer: 0 }], pages(1, false)] {
-        assert_eq!(broken([pages(290, true), sign_of_life, pages(290, true)].concat()), [""; 0]);
+fn i19_detects_five_minutes_of_empty_pages_despite_a_backlog() {
+    let pages =
+        |count, has_backlog| vec![Observation::EmptyPage { consumer: 0, has_backlog }; count];
+    assert_eq!(violations(pages(302, true)), ["I19"]);
+    for progress in [vec![Observation::SessionFailed { consumer: 0 }], pages(1, false)] {
+        assert_eq!(violations([pages(290, true), progress, pages(290, true)].concat()), [""; 0]);
     }
 }

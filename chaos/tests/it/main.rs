@@ -5,11 +5,11 @@
 //! with the `sim` profile.
 
 mod control;
+mod defects;
 mod elastic;
 mod invariants;
 mod month;
-mod planted;
+mod node_hours;
 mod same_trace;
 mod seeds;
-mod simulated;
 mod spread;

@@ -5,83 +5,84 @@ use std::time::Duration;
 
 use cairn_chaos::sim::{Report, SimConfig, Sizes, run};
 
-/// As long as the agent's.
+/// The production epoch length.
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
-/// A twelfth of the agent's: twelve times as many floors pass in the month, over a twelfth of the
-/// lives. So a month takes seconds.
+/// A twelfth of the production length. The GC horizon advances twelve times as often over a twelfth of the
+/// incarnations, so a month takes seconds.
 const SHORT: Duration = Duration::from_secs(2 * 3_600);
 
-/// So many epochs' worth of lives are known: of five, each an eighth late on average, and longer by
-/// what whoever leads forgot of its age when it restarted.
+/// Number of epochs' worth of incarnations that a node may hold. Five epochs are retained, but each ends an
+/// eighth late on average, and later still if a leader's restart loses part of its age.
 const EPOCHS_KEPT: usize = 8;
 
-/// What a node may keep. 5,000 restarts and 2,000 replaced hosts in 30 days are 20 lives and 6 hosts
-/// in two hours; the run has some more of both, and each of six nodes begins a life with each epoch.
+/// Returns the limits on node state. 5,000 restarts and 2,000 replaced hosts in 30 days are 20 incarnations
+/// and 6 hosts per two hours. The run has slightly more of both, and each of six nodes starts an incarnation
+/// per epoch.
 fn allowed(epoch: Duration) -> Sizes {
-    let epochs = usize::try_from(epoch.as_secs() / SHORT.as_secs()).expect("it is an epoch");
-    // With long epochs the workload replaces a host every 700 s, to make up for the weeks in which some are away.
+    let epochs = usize::try_from(epoch.as_secs() / SHORT.as_secs()).expect("the ratio fits");
+    // With long epochs the workload replaces a host every 700 s, to make up for the weeks in which some are offline.
     let replaced = if epoch > SHORT { 10 } else { 8 };
-    let (lives, hosts) = ((27 * epochs + 6) * EPOCHS_KEPT, (replaced * epochs + 1) * EPOCHS_KEPT);
+    let (streams, hosts) = ((27 * epochs + 6) * EPOCHS_KEPT, (replaced * epochs + 1) * EPOCHS_KEPT);
     Sizes {
-        vector: lives,
-        // However often it started, a host has one entry: a tag of 8 bytes and a small number.
+        vector: streams,
+        // A host has one entry regardless of restarts: an 8-byte tag and a small number.
         cursor: hosts,
         cursor_bytes: hosts * 10,
-        // Three lives publish about four batches. A host that catches up receives expired batches behind
-        // newer ones, and keeps them until those expire: up to half as many again.
-        log_batches: lives * 2,
-        log_bytes: lives as u64 * 2 * 512,
-        // Six nodes, and who left within about two hours.
+        // Three incarnations publish about four batches. A host that catches up receives expired batches
+        // after newer ones, and keeps them until those expire, which adds up to 50 %.
+        log_batches: streams * 2,
+        log_bytes: streams as u64 * 2 * 512,
+        // Six nodes, plus those that left within about two hours.
         members: 24,
     }
 }
 
 fn exceeded(report: &Report, epoch: Duration) -> Vec<&'static str> {
-    let (most, allowed) = (report.largest, allowed(epoch));
+    let (peak, allowed) = (report.largest, allowed(epoch));
     [
-        ("vector", most.vector > allowed.vector),
-        ("cursor", most.cursor > allowed.cursor),
-        ("cursor bytes", most.cursor_bytes > allowed.cursor_bytes),
-        ("log batches", most.log_batches > allowed.log_batches),
-        ("log bytes", most.log_bytes > allowed.log_bytes),
-        ("members", most.members > allowed.members),
+        ("vector", peak.vector > allowed.vector),
+        ("cursor", peak.cursor > allowed.cursor),
+        ("cursor bytes", peak.cursor_bytes > allowed.cursor_bytes),
+        ("log batches", peak.log_batches > allowed.log_batches),
+        ("log bytes", peak.log_bytes > allowed.log_bytes),
+        ("members", peak.members > allowed.members),
     ]
     .into_iter()
-    .filter_map(|(what, is_exceeded)| is_exceeded.then_some(what))
+    .filter_map(|(name, is_exceeded)| is_exceeded.then_some(name))
     .collect()
 }
 
-fn a_month(epoch: Duration) {
+fn check_month(epoch: Duration) {
     let report = run(1, &SimConfig::month(epoch));
     println!("{:?}\n{:?}", report.largest, report.counts);
-    // Nothing twice, nothing lost, all nodes equal at the end.
+    // No duplicates, no losses, and all nodes converge.
     assert!(report.violations.is_empty(), "{report}");
     let (crashes, replaced) = (report.counts.crashes, report.counts.replaced);
-    assert!(crashes - replaced >= 5_000, "{crashes} crashes, {replaced} of them for good");
+    assert!(crashes - replaced >= 5_000, "{crashes} crashes, {replaced} of them permanent");
     assert!(replaced >= 2_000, "{replaced} replaced hosts");
-    assert!(report.counts.forgotten > 0, "nothing from below the floor was offered again");
+    assert!(report.counts.expired > 0, "no expired batch was replayed");
     assert_eq!(exceeded(&report, epoch), [""; 0], "{:?}", report.largest);
 }
 
 #[test]
 #[ignore = "slow: simulates thousands of restarts"]
-fn a_month_of_restarts_and_replaced_hosts_stays_small() {
-    a_month(SHORT);
+fn state_stays_bounded_over_a_month_of_churn() {
+    check_month(SHORT);
 }
 
 #[test]
 #[ignore = "long: simulates a month with the agent's own epochs"]
-fn a_month_with_the_agents_own_epochs_stays_small() {
-    a_month(DAY);
+fn state_stays_bounded_with_production_epochs() {
+    check_month(DAY);
 }
 
 /// Limits that hold without epochs would prove nothing.
 #[test]
 #[ignore = "slow: simulates thousands of restarts"]
-fn without_epochs_it_grows() {
+fn state_exceeds_limits_without_epochs() {
     let duration = SHORT * 14;
-    let report = run(1, &SimConfig { duration, is_led: false, ..SimConfig::month(SHORT) });
+    let report = run(1, &SimConfig { duration, has_leader: false, ..SimConfig::month(SHORT) });
     let exceeded = exceeded(&report, SHORT);
     assert!(exceeded.contains(&"vector") && exceeded.contains(&"cursor"), "{:?}", report.largest);
 }

@@ -8,7 +8,7 @@ use cairn_chaos::sim::{SimConfig, run};
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn twice_in_one_process() {
+fn trace_repeats_within_a_process() {
     let mut found = Vec::new();
     for seed in 0..20 {
         let config = SimConfig::default();
@@ -20,12 +20,12 @@ fn twice_in_one_process() {
             first.virtual_time,
             &mut found,
         );
-        assert_eq!(first.happenings, second.happenings, "seed {seed}");
+        assert_eq!(first.events, second.events, "seed {seed}");
     }
     assert_eq!(found, []);
 }
 
-/// I14: what wall clocks show changes nothing.
+/// I14: wall-clock jumps do not change the trace.
 fn check_steady_clocks(seeds: Range<u64>) {
     let mut found = Vec::new();
     let steady = SimConfig { clocks_jump: false, ..SimConfig::default() };
@@ -38,29 +38,29 @@ fn check_steady_clocks(seeds: Range<u64>) {
 }
 
 #[test]
-fn with_steady_clocks() {
+fn trace_ignores_clock_jumps() {
     check_steady_clocks(0..1);
 }
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
-fn with_steady_clocks_on_more_seeds() {
+fn trace_ignores_clock_jumps_on_more_seeds() {
     check_steady_clocks(1..10);
 }
 
 #[test]
-fn in_another_process() {
+fn trace_repeats_in_another_process() {
     for seed in [3, 1_000_003] {
-        let here = run(seed, &SimConfig::default()).trace_hash;
+        let hash = run(seed, &SimConfig::default()).trace_hash;
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))
             .args(["--quiet", "--seed", &seed.to_string()])
             .output()
             .expect("the simulator runs");
-        let told = String::from_utf8_lossy(&output.stdout);
-        let expected = format!("trace {here:016x}");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let expected = format!("trace {hash:016x}");
         assert!(
-            told.lines().any(|line| line == expected),
-            "seed {seed}: expected {expected}, told:\n{told}"
+            stdout.lines().any(|line| line == expected),
+            "seed {seed}: expected {expected}, got:\n{stdout}"
         );
     }
 }

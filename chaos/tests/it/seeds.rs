@@ -1,4 +1,5 @@
-//! Some hundred simulated fleets of five nodes, five or ten virtual minutes each, without a violation.
+//! Simulates several hundred five-node fleets, for five or ten virtual minutes each, and expects no
+//! violation.
 //!
 //! Split into parts so that a test runner keeps every core busy.
 
@@ -7,15 +8,15 @@ use std::time::Duration;
 
 use cairn_chaos::sim::{Counts, FAULTS, Fault, SimConfig, run, shrink};
 
-use crate::simulated;
+use crate::node_hours;
 
 const SEEDS: u64 = 560;
 const PARTS: u64 = 8;
 
-/// Every so many seeds are long enough for epochs to be forgotten.
+/// One in this many seeds runs long enough for epochs to expire.
 const LONG_EVERY: u64 = 4;
 
-/// Runs seeds that must have no violation, and returns what happened in them.
+/// Runs seeds that must have no violation, and returns their summed counters.
 fn sweep(seeds: Range<u64>) -> Counts {
     let long = SimConfig::default();
     let short = SimConfig { duration: Duration::from_secs(300), ..long.clone() };
@@ -30,7 +31,7 @@ fn sweep(seeds: Range<u64>) -> Counts {
         counts.add(&report.counts);
         node_hours += report.node_hours();
     }
-    simulated::add(&format!("seeds-{seeds:?}"), node_hours);
+    node_hours::add(&format!("seeds-{seeds:?}"), node_hours);
     println!("{counts}");
     counts
 }
@@ -59,31 +60,31 @@ fn a_lost_zone_causes_no_violation() {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn seeds_with_disasters() {
-    let struck = &sweep_disasters(0..120).struck[Fault::LoseZone as usize..FAULTS];
-    assert!(struck.iter().all(|count| *count > 10), "{struck:?}");
+    let injected = &sweep_disasters(0..120).injected[Fault::LoseZone as usize..FAULTS];
+    assert!(injected.iter().all(|count| *count > 10), "{injected:?}");
 }
 
 fn part(index: u64) {
     let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
     let counts = sweep(first..end);
-    // A calm run proves nothing: each kind of fault and of work must have happened.
+    // Check coverage: every kind of fault and of work must have occurred.
     for fault in 0..Fault::LoseZone as usize {
         assert!(
-            counts.struck[fault] > 2,
-            "fault {fault} of `sim::Fault`: only {} strikes",
-            counts.struck[fault]
+            counts.injected[fault] > 2,
+            "fault {fault} of `sim::Fault`: only {} injections",
+            counts.injected[fault]
         );
     }
-    for (what, count) in counts.named() {
-        let enough = match what {
+    for (name, count) in counts.named() {
+        let minimum = match name {
             "alarms" | "replaced hosts" => 0,
             // Rare: the power must fail inside one of the few writes of files.
             "torn writes" => 5,
-            // Rare: only short epochs are forgotten within ten minutes.
-            "forgotten" | "slow peers" => 1,
+            // Rare: only short epochs expire within ten minutes.
+            "expired" | "slow peers" => 1,
             _ => 40,
         };
-        assert!(count >= enough, "{what}: only {count} in seeds {first} to {end}");
+        assert!(count >= minimum, "{name}: only {count} in seeds {first} to {end}");
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use cairn_chaos::history::{Happened, History};
+use cairn_chaos::history::{History, Observation};
 use cairn_gossip::{DotRange, NodeId, VersionVector};
 
 use super::fleet::Fleet;
@@ -29,8 +29,8 @@ impl Loss {
             survived.join(&vector(&status)?);
         }
         let is_lost = |node: u32| u8::try_from(node).is_ok_and(|host| hosts.contains(&host));
-        let origins = history.entries().iter().filter_map(|entry| match entry.happened {
-            Happened::Published { node, dot, .. } if is_lost(node) => Some(dot.stream.origin),
+        let origins = history.entries().iter().filter_map(|entry| match entry.observation {
+            Observation::Published { node, dot, .. } if is_lost(node) => Some(dot.stream.origin),
             _ => None,
         });
         Ok(Loss { origins: origins.collect(), survived })
@@ -40,8 +40,8 @@ impl Loss {
     pub(super) fn destroyed(mut self, history: &History, settled: &VersionVector) -> Vec<DotRange> {
         let mut published = VersionVector::new();
         for entry in history.entries() {
-            if let Happened::Published { dot, .. } | Happened::Delivered { dot, .. } =
-                entry.happened
+            if let Observation::Published { dot, .. } | Observation::Delivered { dot, .. } =
+                entry.observation
                 && self.origins.contains(&dot.stream.origin)
             {
                 published.advance(dot.stream, dot.seq);

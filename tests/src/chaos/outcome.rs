@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cairn_chaos::history::{Happened, History};
+use cairn_chaos::history::{History, Observation};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, Time};
 
@@ -150,9 +150,9 @@ pub fn spread(history: &History, asked: &BTreeMap<u128, Time>, began: Time) -> V
     let mut given: BTreeMap<Dot, Vec<Time>> = BTreeMap::new();
     let mut attempts: BTreeMap<u128, Dot> = BTreeMap::new();
     for entry in history.entries() {
-        match &entry.happened {
-            Happened::Delivered { dot, .. } => given.entry(*dot).or_default().push(entry.at),
-            Happened::Published { attempt, dot, .. } => {
+        match &entry.observation {
+            Observation::Delivered { dot, .. } => given.entry(*dot).or_default().push(entry.at),
+            Observation::Published { attempt, dot, .. } => {
                 attempts.insert(*attempt, *dot);
             }
             _ => {}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_chaos::history::Happened;
+use cairn_chaos::history::Observation;
 use cairn_gossip::{Dot, VersionVector};
 use cairn_harness::http::Endpoint;
 use serde_json::json;
@@ -57,7 +57,7 @@ impl Roaming {
         let event = json!({"topic": TOPIC, "payload": host, "timeout_ms": TIMEOUT.as_millis()});
         let accepted = fleet.agent(host).post("/v1/events", &event).await?;
         let dot = accepted["id"].as_str().context("a response without an id")?.parse()?;
-        self.recorder.record(Happened::Published {
+        self.recorder.record(Observation::Published {
             node: host.into(),
             // The load numbers its attempts from the other end.
             attempt: u128::MAX - self.move_count,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_chaos::history::Happened;
+use cairn_chaos::history::Observation;
 use cairn_gossip::VersionVector;
 use cairn_harness::eventually_within;
 use futures::future::join_all;
@@ -191,7 +191,7 @@ impl Run<'_> {
         let end = Instant::now() + PATIENCE;
         findings.extend(games(&mut publishers, end).await);
         findings.extend(self.commands(end).await);
-        self.recorder.record(Happened::FaultsEnded);
+        self.recorder.record(Observation::FaultsEnded);
         (self.tell)("all is over: waiting until the hosts agree");
         let settled = self.settle(&mut consumers).await?;
         self.record_losses(&settled);
@@ -201,8 +201,8 @@ impl Run<'_> {
 
         let history = self.recorder.history_until(&settled);
         findings.extend(judge(&history));
-        let delivered = |happened: &Happened| matches!(happened, Happened::Delivered { .. });
-        let delivered = history.entries().iter().filter(|entry| delivered(&entry.happened));
+        let delivered = |happened: &Observation| matches!(happened, Observation::Delivered { .. });
+        let delivered = history.entries().iter().filter(|entry| delivered(&entry.observation));
         let delivered = delivered.count();
         let spread = spread(&history, &self.recorder.asked(), since);
         Ok(Outcome {
@@ -228,7 +228,7 @@ impl Run<'_> {
                 let now = api.wait_for(Option::is_some).await.map(|now| now.clone());
                 let Ok(Some(endpoint)) = now else { return };
                 let tell = |now: Served| {
-                    recorder.record(Happened::Activated {
+                    recorder.record(Observation::Activated {
                         node: node.load(Ordering::Relaxed),
                         channel: CHANNEL.to_owned(),
                         generation: now.generation,
@@ -366,7 +366,7 @@ impl Run<'_> {
             let events = loss.destroyed(&self.recorder.history(), settled);
             self.marks[number].came =
                 loss::describe(&events, last.as_ref().map(|seen| &seen.known));
-            self.recorder.record(Happened::Destroyed { events });
+            self.recorder.record(Observation::Destroyed { events });
         }
     }
 
@@ -558,8 +558,8 @@ impl Run<'_> {
                 Err(error) => broken.push((host, format!("{error:#}"))),
             }
         }
-        for (host, how) in broken {
-            self.recorder.record(Happened::Broke { node: host.into(), how });
+        for (host, symptom) in broken {
+            self.recorder.record(Observation::Failed { node: host.into(), symptom });
         }
         let given = async {
             let roaming = self.roaming.as_mut().map(|roaming| &mut roaming.consumer);

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_chaos::history::{Happened, History};
+use cairn_chaos::history::{History, Observation};
 use cairn_chaos::invariant;
 use cairn_gossip::{Dot, VersionVector};
 use cairn_harness::deadline;
@@ -201,7 +201,7 @@ async fn ordeal<C: Coordinator>(mut fleet: Fleet, event_count: usize) -> Result<
     for agent in &fleet.agents {
         agent.proxy().storm(0);
     }
-    recorder.record(Happened::FaultsEnded);
+    recorder.record(Observation::FaultsEnded);
 
     let settled = settle(&fleet, &mut consumers[0], &recorder).await?;
     // Published after all of that: whoever has it was given the rest before.
@@ -292,11 +292,11 @@ fn count(history: &History) -> (usize, usize) {
     let mut published = BTreeSet::new();
     let mut delivered = 0;
     for entry in history.entries() {
-        match &entry.happened {
-            Happened::Published { dot, .. } => {
+        match &entry.observation {
+            Observation::Published { dot, .. } => {
                 published.insert(*dot);
             }
-            Happened::Delivered { .. } => delivered += 1,
+            Observation::Delivered { .. } => delivered += 1,
             _ => {}
         }
     }

@@ -4,19 +4,19 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use cairn_chaos::sim::control::{self, BUGS, Config, Coverage, Planted};
+use cairn_chaos::sim::control::{self, BUGS, Config, Coverage, SeededDefect};
 
-use crate::{HUNT_SEEDS_MAX, Options, Task};
+use crate::{DEFECT_SEEDS_MAX, Options, Task};
 
-/// The planted bug with this name.
-pub(crate) fn planted(name: &str) -> Result<&'static Planted, String> {
-    BUGS.iter().find(|planted| planted.name == name).ok_or_else(|| {
-        let known: Vec<&str> = BUGS.iter().map(|planted| planted.name).collect();
-        format!("--defect: `{name}` is none of {}", known.join(", "))
+/// Looks up a seeded defect by name.
+pub(crate) fn find_defect(name: &str) -> Result<&'static SeededDefect, String> {
+    BUGS.iter().find(|defect| defect.name == name).ok_or_else(|| {
+        let known: Vec<&str> = BUGS.iter().map(|defect| defect.name).collect();
+        format!("--defect: `{name}` is not one of {}", known.join(", "))
     })
 }
 
-/// Runs the task of the command line.
+/// Runs the task selected on the command line.
 pub(crate) fn run(options: &Options) -> ExitCode {
     let default = Config::default();
     let config = Config {
@@ -26,7 +26,11 @@ pub(crate) fn run(options: &Options) -> ExitCode {
         has_games: options.has_games,
         bug: None,
     };
-    let is_ok = if options.task == Task::Hunt { hunt(&config) } else { check(options, &config) };
+    let is_ok = if options.task == Task::Defects {
+        detect_defects(&config)
+    } else {
+        check(options, &config)
+    };
     if is_ok { ExitCode::SUCCESS } else { ExitCode::from(3) }
 }
 
@@ -37,10 +41,10 @@ fn check(options: &Options, config: &Config) -> bool {
     std::thread::scope(|scope| {
         let spawn = |_| scope.spawn(|| work(options, config, &next));
         for job in (0..options.jobs).map(spawn).collect::<Vec<_>>() {
-            let done = job.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            coverage.add(&done.coverage);
-            seeds_count += done.seeds_count;
-            failed_count += done.failed_count;
+            let total = job.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            coverage.add(&total.coverage);
+            seeds_count += total.seeds_count;
+            failed_count += total.failed_count;
         }
     });
     let seconds = started.elapsed().as_secs_f64();
@@ -52,39 +56,39 @@ fn check(options: &Options, config: &Config) -> bool {
 }
 
 fn print_false_alarms(coverage: &Coverage) {
-    let [all, back, held] =
-        ["", " RolledBack", " Held"].map(|ending| coverage.of(&format!("good versions{ending}")));
+    let [all, rolled_back, held] =
+        ["", " RolledBack", " Held"].map(|suffix| coverage.of(&format!("good versions{suffix}")));
     println!(
-        "figure: false alarms in {all} rollouts of good versions | {back} rolled back, {held} held"
+        "figure: false alarms in {all} rollouts of good versions | {rolled_back} rolled back, {held} held"
     );
 }
 
-/// What one thread has checked.
+/// Results of one worker thread.
 #[derive(Default)]
-struct Done {
+struct Total {
     coverage: Coverage,
     seeds_count: u64,
     failed_count: u64,
 }
 
-fn work(options: &Options, config: &Config, next: &AtomicU64) -> Done {
-    let mut done = Done::default();
+fn work(options: &Options, config: &Config, next: &AtomicU64) -> Total {
+    let mut total = Total::default();
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= options.end {
-            return done;
+            return total;
         }
         let report = match options.control_defect {
-            Some(planted) => control::hunt(seed, planted, config),
+            Some(defect) => control::run_with_defect(seed, defect, config),
             None => control::run(seed, config),
         };
-        done.seeds_count += 1;
-        done.coverage.add(&report.coverage);
+        total.seeds_count += 1;
+        total.coverage.add(&report.coverage);
         if options.is_single {
             println!("trace {:016x}", report.trace_hash);
         }
         if !report.violations.is_empty() {
-            done.failed_count += 1;
+            total.failed_count += 1;
             println!("{report}{}", repeat_options(options));
             if options.control_defect.is_some() {
                 next.store(options.end, Ordering::Relaxed);
@@ -97,29 +101,30 @@ fn repeat_options(options: &Options) -> String {
     let nodes = options.nodes.map(|nodes| format!(" --nodes {nodes}"));
     let minutes =
         options.duration.map(|duration| format!(" --minutes {}", duration.as_secs() / 60));
-    let defect = options.control_defect.map(|planted| format!(" --defect {}", planted.name));
+    let defect = options.control_defect.map(|seeded| format!(" --defect {}", seeded.name));
     [nodes, minutes, defect].into_iter().flatten().collect()
 }
 
-/// Prints the first seed that catches each planted bug, and returns whether all were caught.
-fn hunt(config: &Config) -> bool {
+/// Prints the first seed that detects each seeded defect, and returns whether all were detected.
+fn detect_defects(config: &Config) -> bool {
     let mut all_found = true;
-    for planted in BUGS.iter().filter(|planted| !config.has_games || planted.needs_games()) {
-        let mut reports =
-            (planted.seed..HUNT_SEEDS_MAX).map(|seed| control::hunt(seed, planted, config));
+    for defect in BUGS.iter().filter(|defect| !config.has_games || defect.needs_games()) {
+        let mut reports = (defect.seed..DEFECT_SEEDS_MAX)
+            .map(|seed| control::run_with_defect(seed, defect, config));
         let found = match reports.find(|report| !report.violations.is_empty()) {
             None => Err("NOT FOUND".to_owned()),
-            Some(report) => match control::without_bug(&report, planted, config).violations.first()
-            {
-                None => Ok(format!("seed {}, {}", report.seed, planted.breaks)),
-                Some(violation) => {
-                    Err(format!("seed {} FAILS WITHOUT IT: {violation}", report.seed))
+            Some(report) => {
+                match control::run_without_defect(&report, defect, config).violations.first() {
+                    None => Ok(format!("seed {}, {}", report.seed, defect.violates)),
+                    Some(violation) => {
+                        Err(format!("seed {} FAILS WITHOUT IT: {violation}", report.seed))
+                    }
                 }
-            },
+            }
         };
         all_found &= found.is_ok();
         let (Ok(found) | Err(found)) = found;
-        println!("{:<30} {found:<16} {}", planted.name, planted.what);
+        println!("{:<30} {found:<16} {}", defect.name, defect.description);
     }
     all_found
 }

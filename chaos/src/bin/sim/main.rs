@@ -1,7 +1,7 @@
 //! `sim`: replays one seed and prints its trace, checks many seeds, or benchmarks a large fleet.
 #![expect(
     clippy::disallowed_methods,
-    reason = "a shell around the simulation: it measures how fast virtual time passes"
+    reason = "measures the simulation's speed in wall-clock time"
 )]
 
 mod control;
@@ -11,15 +11,17 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairn_chaos::sim::{self, BUGS, Counts, Planted, Report, Shows, SimConfig, Sizes, Spread};
+use cairn_chaos::sim::{
+    self, BUGS, Counts, Detection, Report, SeededDefect, SimConfig, Sizes, Spread,
+};
 
 const USAGE: &str = "\
-usage: sim --seed N [options]          replay one seed and tell everything that happens
-       sim --seeds A..B [options]      judge many seeds; a failure is told with as little as it needs
-       sim --spread [--nodes N]        how fast news crosses 500 nodes in three regions, and its cost
+usage: sim --seed N [options]          replay one seed and print its full trace
+       sim --seeds A..B [options]      check many seeds and shrink the first failure
+       sim --spread [--nodes N]        measure propagation time and cost on 500 nodes in three regions
        sim --elastic [--nodes N]       a day (or --minutes) on 200 nodes, with 2,000 replaced sidecars an hour
        sim --rollout [--nodes N]       a staged rollout and a rollback on 5,000 nodes
-       sim --bugs                      find every bug of the table again, and print it
+       sim --bugs                      print the first seed that detects each seeded defect
 options:
   --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
                   not with --spread, --days or --only
@@ -29,23 +31,23 @@ options:
   --nodes N       nodes of the fleet (default 5)
   --minutes N     virtual minutes with faults (default 10)
   --days N        days of restarts and replaced hosts instead, with epochs as in the agent
-  --only A,B      only these strikes of the seed's schedule
-  --defect NAME   put a fixed bug back: the run ends at the first seed that finds it
+  --only A,B      inject only these faults of the seed's schedule
+  --defect NAME   enable a seeded defect and stop at the first seed that detects it
   --quiet         with --seed: the outcome only
 exit codes: 0 no violation, 2 usage, 3 a violation was found";
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
-/// Seeds within which each bug must be found.
-const HUNT_SEEDS_MAX: u64 = 1_000;
+/// Number of seeds within which each seeded defect must be detected.
+const DEFECT_SEEDS_MAX: u64 = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
-    Judge,
+    Check,
     Elastic,
     Rollout,
     Spread,
-    Hunt,
+    Defects,
 }
 
 struct Options {
@@ -55,10 +57,10 @@ struct Options {
     is_single: bool,
     is_quiet: bool,
     jobs: u64,
-    defect: Option<&'static Planted>,
+    defect: Option<&'static SeededDefect>,
     is_control: bool,
     has_games: bool,
-    control_defect: Option<&'static sim::control::Planted>,
+    control_defect: Option<&'static sim::control::SeededDefect>,
     nodes: Option<u32>,
     duration: Option<Duration>,
     config: SimConfig,
@@ -67,14 +69,14 @@ struct Options {
 fn options() -> Result<Options, String> {
     let mut seeds = None;
     let mut options = Options {
-        task: Task::Judge,
+        task: Task::Check,
         first: 0,
         end: 0,
         is_single: false,
         is_quiet: false,
         jobs: 2,
         defect: None,
-        // Known first, because it decides which names `--defect` accepts.
+        // Parsed first, because it determines which names `--defect` accepts.
         is_control: std::env::args().any(|argument| argument == "--control"),
         has_games: false,
         control_defect: None,
@@ -98,10 +100,11 @@ fn options() -> Result<Options, String> {
             "--spread" => options.task = Task::Spread,
             "--elastic" => options.task = Task::Elastic,
             "--rollout" => options.task = Task::Rollout,
-            "--bugs" => options.task = Task::Hunt,
+            "--bugs" => options.task = Task::Defects,
             "--help" => return Err(String::new()),
             _ => {
-                let value = arguments.next().ok_or_else(|| format!("{argument} wants a value"))?;
+                let value =
+                    arguments.next().ok_or_else(|| format!("{argument} requires a value"))?;
                 option(&mut options, &mut seeds, &argument, &value)?;
             }
         }
@@ -113,7 +116,7 @@ fn options() -> Result<Options, String> {
         options.config = options.config.with_disasters();
     }
     (options.first, options.end) = match options.task {
-        Task::Judge => seeds.ok_or("--seed or --seeds is missing")?,
+        Task::Check => seeds.ok_or("--seed or --seeds is missing")?,
         _ => seeds.unwrap_or((1, 2)),
     };
     options.config.verbose = options.is_single && !options.is_quiet;
@@ -152,16 +155,18 @@ fn option(
             options.config = SimConfig { duration, bug, only, ..SimConfig::month(DAY) };
         }
         "--only" => {
-            let places = value.split(',').filter(|place| !place.is_empty());
-            let places = places.map(|place| Ok(number(place)? as usize));
-            options.config.only = Some(places.collect::<Result<_, String>>()?);
+            let indexes = value.split(',').filter(|index| !index.is_empty());
+            let indexes = indexes.map(|index| Ok(number(index)? as usize));
+            options.config.only = Some(indexes.collect::<Result<_, String>>()?);
         }
-        "--defect" if options.is_control => options.control_defect = Some(control::planted(value)?),
+        "--defect" if options.is_control => {
+            options.control_defect = Some(control::find_defect(value)?)
+        }
         "--defect" => {
-            options.defect = BUGS.iter().find(|planted| planted.name == value);
-            if !options.config.plant(value) {
-                let known: Vec<&str> = BUGS.iter().map(|planted| planted.name).collect();
-                return Err(format!("--defect: `{value}` is none of {}", known.join(", ")));
+            options.defect = BUGS.iter().find(|defect| defect.name == value);
+            if !options.config.enable_defect(value) {
+                let known: Vec<&str> = BUGS.iter().map(|defect| defect.name).collect();
+                return Err(format!("--defect: `{value}` is not one of {}", known.join(", ")));
             }
         }
         _ => return Err(format!("unknown option {argument}")),
@@ -173,7 +178,7 @@ fn option(
 struct Total {
     seeds: u64,
     node_hours: f64,
-    happenings: u64,
+    events: u64,
     counts: Counts,
     largest: Sizes,
     failed: Vec<Report>,
@@ -183,7 +188,7 @@ impl Total {
     fn add(&mut self, other: Total) {
         self.seeds += other.seeds;
         self.node_hours += other.node_hours;
-        self.happenings += other.happenings;
+        self.events += other.events;
         self.counts.add(&other.counts);
         self.largest.add(&other.largest);
         self.failed.extend(other.failed);
@@ -198,12 +203,12 @@ fn work(options: &Options, next: &AtomicU64) -> Total {
             return total;
         }
         let report = match options.defect {
-            Some(planted) => sim::hunt(seed, planted, &options.config),
+            Some(defect) => sim::run_with_defect(seed, defect, &options.config),
             None => sim::run(seed, &options.config),
         };
         total.seeds += 1;
         total.node_hours += report.node_hours();
-        total.happenings += report.happenings;
+        total.events += report.events;
         total.counts.add(&report.counts);
         total.largest.add(&report.largest);
         if !report.violations.is_empty() {
@@ -228,20 +233,20 @@ fn main() -> ExitCode {
     };
     match options.task {
         _ if options.is_control => control::run(&options),
-        Task::Judge => judge(&options),
+        Task::Check => check(&options),
         Task::Spread => {
             let spread = sim::spread(options.first, options.nodes.unwrap_or(500));
             println!("{spread}");
-            print_spread_figures(&spread);
+            print_spread_rows(&spread);
             ExitCode::SUCCESS
         }
-        Task::Hunt => hunt(&options),
+        Task::Defects => detect_defects(&options),
         Task::Elastic => scale::elastic(&options),
         Task::Rollout => scale::rollout(&options),
     }
 }
 
-fn judge(options: &Options) -> ExitCode {
+fn check(options: &Options) -> ExitCode {
     let started = Instant::now();
     let next = AtomicU64::new(options.first);
     let jobs = if options.is_single { 1 } else { options.jobs };
@@ -257,10 +262,10 @@ fn judge(options: &Options) -> ExitCode {
     for report in &total.failed {
         println!("{report}{}", repeat_options(options));
     }
-    // Only what one run shows can be tried again with less.
-    let is_seen_at_once = options.defect.is_none_or(|planted| planted.shows == Shows::InOneRun);
+    // Only a violation that appears in a single run can be shrunk.
+    let can_shrink = options.defect.is_none_or(|defect| defect.detection == Detection::InOneRun);
     if !options.is_single
-        && is_seen_at_once
+        && can_shrink
         && let Some(report) = total.failed.first()
         && let Some(shrunk) = sim::shrink(report, &options.config)
     {
@@ -271,15 +276,15 @@ fn judge(options: &Options) -> ExitCode {
         println!("trace {report:016x}");
     }
     println!(
-        "{} seeds, {:.1} virtual node-hours in {wall:.2} s: {:.1} node-hours a second, {:.2} million happenings a second",
+        "{} seeds, {:.1} virtual node-hours in {wall:.2} s: {:.1} node-hours a second, {:.2} million events a second",
         total.seeds,
         total.node_hours,
         total.node_hours / wall,
-        total.happenings as f64 / wall / 1e6,
+        total.events as f64 / wall / 1e6,
     );
     println!("{}\n{:?}", total.counts, total.largest);
     if !options.is_single {
-        print_seeds_figure(&options.config, &total, wall);
+        print_seeds_row(&options.config, &total, wall);
     }
     match total.failed.is_empty() {
         true => ExitCode::SUCCESS,
@@ -287,12 +292,12 @@ fn judge(options: &Options) -> ExitCode {
     }
 }
 
-/// The rows of `--spread` for `docs/benchmarks.md`.
-fn print_spread_figures(spread: &Spread) {
+/// Prints the `--spread` rows for `docs/benchmarks.md`.
+fn print_spread_rows(spread: &Spread) {
     let nodes = spread.nodes;
     for wave in &spread.waves {
-        let [_, most, last] = wave.times.map(|time| time.as_millis());
-        let mut cells = format!("p99 {most} ms, max {last} ms");
+        let [_, p99, last] = wave.times.map(|time| time.as_millis());
+        let mut cells = format!("p99 {p99} ms, max {last} ms");
         if wave.missed > 0 {
             cells += &format!(", {} missed", wave.missed);
         }
@@ -301,12 +306,12 @@ fn print_spread_figures(spread: &Spread) {
         }
         println!("figure: {nodes} nodes: {} | {cells}", wave.name);
     }
-    let agreed = spread.agreed.map_or("never".to_owned(), |time| format!("{time:?}"));
-    println!("figure: {nodes} nodes: convergence after a fifth is lost | {agreed}");
+    let converged = spread.converged.map_or("never".to_owned(), |time| format!("{time:?}"));
+    println!("figure: {nodes} nodes: convergence after a fifth is lost | {converged}");
 }
 
-/// The row of `--seeds` for `docs/benchmarks.md`: sizes with `--days`, else speed.
-fn print_seeds_figure(config: &SimConfig, total: &Total, wall_seconds: f64) {
+/// Prints the `--seeds` row for `docs/benchmarks.md`: state sizes with `--days`, otherwise speed.
+fn print_seeds_row(config: &SimConfig, total: &Total, wall_seconds: f64) {
     if config.epoch.is_some() {
         let days = config.duration.as_secs() / DAY.as_secs();
         let Sizes { vector, cursor_bytes, log_bytes, .. } = total.largest;
@@ -322,24 +327,24 @@ fn print_seeds_figure(config: &SimConfig, total: &Total, wall_seconds: f64) {
     }
 }
 
-/// Looks for the first seed that catches each bug, and prints the table.
-fn hunt(options: &Options) -> ExitCode {
+/// Prints the first seed that detects each seeded defect.
+fn detect_defects(options: &Options) -> ExitCode {
     let mut all_found = true;
-    for planted in &BUGS {
-        let found = (0..HUNT_SEEDS_MAX).find_map(|seed| {
-            let report = sim::hunt(seed, planted, &options.config);
+    for defect in &BUGS {
+        let found = (0..DEFECT_SEEDS_MAX).find_map(|seed| {
+            let report = sim::run_with_defect(seed, defect, &options.config);
             Some((seed, report.violations.into_iter().next()?))
         });
         all_found &= found.is_some();
         let found = found.map_or("NOT FOUND".to_owned(), |(seed, violation)| {
             format!("seed {seed}, {}", violation.invariant)
         });
-        println!("{:<24} {found:<16} {}", planted.name, planted.what);
+        println!("{:<24} {found:<16} {}", defect.name, defect.description);
     }
     if all_found { ExitCode::SUCCESS } else { ExitCode::from(3) }
 }
 
-/// The trace of the seed that was told about, from a quiet second run: it must be the same one.
+/// Returns the replayed seed's trace hash, from a second, quiet run that must be identical.
 fn sim_hash(options: &Options) -> u64 {
     let config = SimConfig { verbose: false, ..options.config.clone() };
     sim::run(options.first, &config).trace_hash
@@ -359,8 +364,8 @@ fn repeat_options(options: &Options) -> String {
     } else if duration != SimConfig::default().duration {
         text += &format!(" --minutes {}", duration.as_secs() / 60);
     }
-    if let Some(planted) = options.defect {
-        text += &format!(" --defect {}", planted.name);
+    if let Some(defect) = options.defect {
+        text += &format!(" --defect {}", defect.name);
     }
     text
 }

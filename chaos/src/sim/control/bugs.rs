@@ -1,10 +1,10 @@
-//! Planted control-plane bugs, which prove that the checkers detect them.
+//! Seeded control-plane defects (mutation tests), which prove that the checkers detect bugs.
 //!
 //! Some are [`Defects`] of `cairn-control`. The others are in the simulated shell or client.
 
 use cairn_control::Defects;
 
-/// A bug that can be planted.
+/// A defect that can be enabled in a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`BUGS` describes each one")]
 pub enum Bug {
@@ -51,286 +51,278 @@ pub enum Bug {
     WithdrawalQuarantines,
 }
 
-/// A bug, and how it is caught.
+/// A defect and the invariant that detects it.
 #[derive(Clone, Copy, Debug)]
-pub struct Planted {
-    /// Which.
+pub struct SeededDefect {
     pub bug: Bug,
-    /// Its name on the command line.
+    /// The name on the command line.
     pub name: &'static str,
-    /// The invariant that it must violate.
-    pub breaks: &'static str,
+    /// The invariant that the defect must violate.
+    pub violates: &'static str,
     /// The first seed to try. With games, the seed also selects the scenario.
     pub seed: u64,
-    /// What the code does wrong.
-    pub what: &'static str,
+    pub description: &'static str,
 }
 
-impl Planted {
-    /// Whether it is searched for with [`Config::has_games`](super::Config::has_games).
+impl SeededDefect {
+    /// Whether detection needs [`Config::has_games`](super::Config::has_games).
     #[must_use]
     pub fn needs_games(&self) -> bool {
-        self.breaks == "C9" || matches!(self.bug, Bug::EvidenceForgotten | Bug::ForgetFailures)
+        self.violates == "C9" || matches!(self.bug, Bug::EvidenceForgotten | Bug::ForgetFailures)
     }
 }
 
-const fn planted(
+const fn defect(
     bug: Bug,
     name: &'static str,
-    breaks: &'static str,
+    violates: &'static str,
     seed: u64,
-    what: &'static str,
-) -> Planted {
-    Planted { bug, name, breaks, seed, what }
+    description: &'static str,
+) -> SeededDefect {
+    SeededDefect { bug, name, violates, seed, description }
 }
 
-/// Every planted bug.
-pub const BUGS: [Planted; 41] = [
-    planted(
+/// All seeded control-plane defects.
+pub const BUGS: [SeededDefect; 41] = [
+    defect(
         Bug::TruncateReports,
         "truncate-reports",
         "C1",
         0,
         "a node reports only its first channel",
     ),
-    planted(
+    defect(
         Bug::SuccessByGeneration,
         "success-by-generation",
         "C1",
         0,
         "a command compares generations, not digests",
     ),
-    planted(
+    defect(
         Bug::WatchFollowsAnyRelease,
         "watch-follows-any-release",
         "C1",
         0,
         "--watch succeeds when any release completes",
     ),
-    planted(
+    defect(
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
         0,
         "an unkill ends kills that it never saw",
     ),
-    planted(
+    defect(
         Bug::ExtendRevokedChain,
         "extend-revoked-chain",
         "C2",
         0,
         "changes extend a revoked record",
     ),
-    planted(
+    defect(
         Bug::BridgeWritesFormat3,
         "bridge-writes-format-3",
         "C2",
         0,
         "a bridge never uses the extended format",
     ),
-    planted(
+    defect(
         Bug::BreakGlassNeedsEtcd,
         "break-glass-needs-etcd",
         "C2",
         0,
         "break-glass is ordered by etcd",
     ),
-    planted(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
-    planted(
+    defect(Bug::WaitForever, "wait-forever", "C3", 0, "steps have no deadline"),
+    defect(
         Bug::CanaryNotReplaced,
         "canary-not-replaced",
         "C3",
         0,
         "the leader never replaces a lost canary",
     ),
-    planted(
+    defect(
         Bug::BakeWithoutCanary,
         "bake-without-canary",
         "C4",
         0,
         "a step bakes while no canary serves",
     ),
-    planted(
+    defect(
         Bug::PassWithoutTraffic,
         "pass-without-traffic",
         "C4",
         0,
         "a step passes before its canaries have seen --min-evaluations",
     ),
-    planted(
+    defect(
         Bug::ForgetFailures,
         "forget-failures",
         "C4",
         15,
         "a canary's restart erases its failure",
     ),
-    planted(
+    defect(
         Bug::DurableWhenRefused,
         "durable-when-refused",
         "C5",
         0,
         "notices count as durable though etcd refused them",
     ),
-    planted(
+    defect(
         Bug::EmptiedEtcdNotRefilled,
         "emptied-etcd-not-refilled",
         "C5",
         0,
         "only existing records are written back",
     ),
-    planted(Bug::KeysNotRestored, "keys-not-restored", "C5", 0, "etcd's key list is never applied"),
-    planted(
+    defect(Bug::KeysNotRestored, "keys-not-restored", "C5", 0, "etcd's key list is never applied"),
+    defect(
         Bug::KillsNotRestored,
         "kills-not-restored",
         "C5",
         0,
         "etcd's kill switches are never applied",
     ),
-    planted(
+    defect(
         Bug::ContentNotRestored,
         "content-not-restored",
         "C5",
         0,
         "versions are never read from etcd",
     ),
-    planted(
+    defect(
         Bug::OverBudgetNotReported,
         "over-budget-not-reported",
         "C5",
         0,
         "a live version that is only on disks counts as durable",
     ),
-    planted(
+    defect(
         Bug::NoCountersignature,
         "no-countersignature",
         "C5",
         0,
         "a revoked controller.key's directives are not signed again",
     ),
-    planted(
-        Bug::AdmitWithoutContent,
-        "admit-without-content",
-        "C6",
-        0,
-        "a change needs no content",
-    ),
-    planted(
+    defect(Bug::AdmitWithoutContent, "admit-without-content", "C6", 0, "a change needs no content"),
+    defect(
         Bug::PublishWithoutCopy,
         "publish-without-copy",
         "C6",
         0,
         "publish does not wait for a second controller",
     ),
-    planted(Bug::LossNotReported, "loss-not-reported", "C6", 0, "status omits missing content"),
-    planted(
+    defect(Bug::LossNotReported, "loss-not-reported", "C6", 0, "status omits missing content"),
+    defect(
         Bug::HandshakeIgnoresFleet,
         "handshake-ignores-fleet",
         "C7",
         0,
         "peers of another fleet are accepted",
     ),
-    planted(
+    defect(
         Bug::PrefixNotChecked,
         "prefix-not-checked",
         "C7",
         0,
         "a controller uses another fleet's etcd prefix",
     ),
-    planted(
+    defect(
         Bug::NewControllerFounds,
         "new-controller-founds",
         "C7",
         0,
         "a new controller founds a fleet without a release",
     ),
-    planted(
+    defect(
         Bug::NoWriteProbe,
         "no-write-probe",
         "C8",
         0,
-        "nobody notices that etcd is out of space",
+        "no node detects that etcd is out of space",
     ),
-    planted(
+    defect(
         Bug::RevokedKeyCountsAsUsable,
         "revoked-key-counts-as-usable",
         "C8",
         0,
         "a revoked controller.key is reported as usable",
     ),
-    planted(
+    defect(
         Bug::EvidenceForgotten,
         "evidence-forgotten",
         "C4",
         15,
         "a new leader does not load a rollout's stored failures",
     ),
-    planted(
+    defect(
         Bug::SilencePasses,
         "silence-passes",
         "C9",
         10,
-        "a step passes without its canaries' affirmation",
+        "a step passes without a health report from its canaries",
     ),
-    planted(Bug::CrashesIgnored, "crashes-ignored", "C9", 7, "a game's crash does not count"),
-    planted(
+    defect(Bug::CrashesIgnored, "crashes-ignored", "C9", 7, "a game's crash does not count"),
+    defect(
         Bug::BaselineIgnored,
         "baseline-ignored",
         "C9",
         2,
         "crashes count although the baseline has as many",
     ),
-    planted(
+    defect(
         Bug::BakeNotRestarted,
         "bake-not-restarted",
         "C9",
         10,
         "the bake time continues after a crash",
     ),
-    planted(
+    defect(
         Bug::MembersForgotten,
         "members-forgotten",
         "C1",
         0,
         "a replaced controller counts only itself",
     ),
-    planted(
+    defect(
         Bug::ReuseGenerations,
         "reuse-generations",
         "C5",
         0,
         "changes after a restore reuse the lost generations",
     ),
-    planted(
+    defect(
         Bug::AbandonedStayOnLine,
         "abandoned-stay-on-line",
         "C10",
         0,
         "every recently live version counts as an earlier one",
     ),
-    planted(Bug::RetryGoesFurther, "retry-goes-further", "C10", 0, "a retry is a second rollback"),
-    planted(Bug::NoReceipt, "no-receipt", "C10", 0, "a second rollback is taken for a retry"),
-    planted(
+    defect(Bug::RetryGoesFurther, "retry-goes-further", "C10", 0, "a retry is a second rollback"),
+    defect(Bug::NoReceipt, "no-receipt", "C10", 0, "a second rollback is treated as a retry"),
+    defect(
         Bug::FromIgnored,
         "from-ignored",
         "C10",
         0,
         "--from rolls back whichever version is live",
     ),
-    planted(
+    defect(
         Bug::ReleasePassesFreeze,
         "release-passes-freeze",
         "C10",
         0,
-        "a release passes a freeze",
+        "a release bypasses a freeze",
     ),
-    planted(
+    defect(
         Bug::RolloutNotWithdrawn,
         "rollout-not-withdrawn",
         "C10",
         0,
         "a rollout outlives the request that started it",
     ),
-    planted(
+    defect(
         Bug::WithdrawalQuarantines,
         "withdrawal-quarantines",
         "C10",
@@ -339,7 +331,7 @@ pub const BUGS: [Planted; 41] = [
     ),
 ];
 
-/// The part of a planted bug that is in `cairn-control`.
+/// Returns the defect flags for `cairn-control`.
 pub(super) fn defects(bug: Option<Bug>) -> Defects {
     Defects {
         truncate_reports: bug == Some(Bug::TruncateReports),

@@ -22,69 +22,69 @@ use super::workload::Workload;
 use super::{Bug, Config, Report, search};
 use crate::invariant::i16_no_crash;
 use crate::sim::SimConfig;
-use crate::sim::chance::Chance;
 use crate::sim::queue::Queue;
+use crate::sim::rng::Rng;
 use crate::sim::world::World;
 use crate::timeline::ProcessId;
 
-/// How long a run continues after its last fault: long enough for membership to settle and a step to pass.
-pub(super) const CALM_PERIOD: Duration = Duration::from_secs(60);
+/// Duration of the final fault-free phase: long enough for membership to settle and a step to pass.
+pub(super) const SETTLE_PERIOD: Duration = Duration::from_secs(60);
 
-/// Something that will happen in the control plane.
+/// A scheduled control-plane event.
 #[derive(Debug)]
 pub(super) enum Event {
     /// The agent in a slot starts.
     Start(usize),
-    /// Something happens to the process in a slot, if it still runs.
-    At(usize, ProcessId, Local),
+    /// An event for the process in a slot; ignored if that process has ended.
+    At(usize, ProcessId, ProcessEvent),
     /// A proposal takes its next step.
     Proposal(Box<InFlight>),
     /// The command with this number polls its agent.
     Client(u32),
     /// A `publish` takes its next step.
     Publish(Box<Publish>),
-    /// Somebody asks an agent whether the decision at this place in the timeline is durable.
+    /// A client polls an agent for the durability of the decision at this timeline index.
     Confirm {
         agent: ProcessId,
-        place: usize,
+        index: usize,
     },
-    /// Somebody runs a command.
+    /// The workload runs a command.
     Work,
-    /// Somebody runs a command again, with the actor and reason of the command with this number.
+    /// A client retries the command with this number, using the same actor and reason.
     Repeat(u32, Box<Request>),
     /// An operator rolls back and disables a rule at a controller.
     Emergency,
-    /// Somebody runs `helm`.
+    /// An operator runs `helm`.
     Helm,
     /// The host in a slot returns, if it is still absent.
-    SwitchOn(usize),
+    PowerOn(usize),
     AnnounceSeeds,
-    /// Somebody runs `status --check`.
+    /// An operator runs `status --check`.
     Check,
-    /// Stops the clock at the next frame of a trial's games.
+    /// Stops the clock at the next frame of the simulated games.
     Frame,
     Fault(Fault),
     RepairEtcd,
     BackUpEtcd,
     InstallControllerKey,
-    /// Somebody sends the newest key list.
+    /// An operator sends the newest key list.
     SendKeys,
 }
 
 /// An event of one process.
 #[derive(Debug)]
-pub(super) enum Local {
+pub(super) enum ProcessEvent {
     /// The timer of `Control::poll`.
     Poll,
     /// The timer of `Control::decide`.
     Tick,
-    /// The timer of its bridge.
+    /// The bridge's timer.
     Bridge,
-    /// Etcd has news for its watch.
+    /// The etcd watch has updates.
     Watch,
     /// A pass over the archive may be due.
     Pass(Pass),
-    /// It reads a version from the archive.
+    /// The process restores a version from the archive.
     Restore(Digest),
     Staged {
         channel: String,
@@ -96,16 +96,16 @@ pub(super) enum Local {
         channel: String,
         digest: Digest,
     },
-    /// It has done so for long enough to be sampled.
+    /// The gate has failed for long enough to be sampled.
     GateFailed {
         channel: String,
         digest: Digest,
     },
-    /// It starts a graceful stop.
+    /// A graceful shutdown starts.
     Leave {
         restarts: bool,
     },
-    /// It completes that stop.
+    /// A graceful shutdown completes.
     Exit {
         restarts: bool,
     },
@@ -116,7 +116,7 @@ pub(super) struct Cluster {
     /// The cores, the network and the disks.
     pub(super) world: World,
     pub(super) config: Config,
-    pub(super) chance: Chance,
+    pub(super) rng: Rng,
     queue: Queue<Event>,
     /// The machine in each slot of the world, unless the slot is vacant. The last is for a foreign host.
     pub(super) machines: Vec<Option<Machine>>,
@@ -124,7 +124,7 @@ pub(super) struct Cluster {
     pub(super) processes: Vec<Option<Process>>,
     /// The slot of the host that is powered off.
     pub(super) absent: Option<usize>,
-    /// Until when controllers and agents are missing from each other's seeds.
+    /// End of the period in which controllers and agents are missing from each other's seeds.
     pub(super) unlisted_until: Time,
     pub(super) helm: Option<Release>,
     pub(super) etcd: Etcd,
@@ -132,7 +132,7 @@ pub(super) struct Cluster {
     pub(super) controllers_percent: u64,
     /// The archive's budget for content.
     pub(super) budget_bytes: u64,
-    /// How many of each rule set's newest versions are retained.
+    /// Number of newest versions retained per rule set.
     pub(super) newest_max: usize,
     /// The newest key list.
     pub(super) keys: KeyList,
@@ -144,13 +144,13 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// A fleet with its workload and faults. With a `focus`, those that expose this bug.
+    /// Creates a fleet with its workload and faults. `focus` restricts them to those that expose that defect.
     pub(super) fn new(seed: u64, config: &Config, focus: Option<Bug>) -> Cluster {
-        let mut chance = Chance::new(seed, 31);
-        let mut cluster = Cluster::vacant(seed, config, faults::environment(&mut chance), chance);
+        let mut rng = Rng::new(seed, 31);
+        let mut cluster = Cluster::vacant(seed, config, faults::environment(&mut rng), rng);
         cluster.workload.has_retries = true;
-        if cluster.chance.percent(50) {
-            cluster.helm = Some(Release::draw(&mut cluster.chance));
+        if cluster.rng.percent(50) {
+            cluster.helm = Some(Release::draw(&mut cluster.rng));
         }
         focus.into_iter().for_each(|bug| cluster.focus_on(bug));
         (0..(cluster.slots().len() * 3).div_ceil(4)).for_each(|slot| cluster.scale_out(slot));
@@ -161,16 +161,11 @@ impl Cluster {
         cluster
     }
 
-    /// A cluster without machines, faults or workload.
-    pub(super) fn vacant(
-        seed: u64,
-        config: &Config,
-        environment: Faults,
-        mut chance: Chance,
-    ) -> Cluster {
+    /// Creates a cluster without machines, faults or workload.
+    pub(super) fn vacant(seed: u64, config: &Config, environment: Faults, mut rng: Rng) -> Cluster {
         let nodes = config.nodes_max.max(1) + 1;
         let sizes = SimConfig { nodes, ..SimConfig::default() };
-        let mut world = World::of(seed, &sizes, environment, Chance::new(seed, 1));
+        let mut world = World::unstarted(seed, &sizes, environment, Rng::new(seed, 1));
         world.tap = Some(Default::default());
         world.ignores_fleets = config.bug == Some(Bug::HandshakeIgnoresFleet);
         Cluster {
@@ -183,16 +178,16 @@ impl Cluster {
             unlisted_until: Time::ZERO,
             helm: None,
             etcd: Etcd::default(),
-            controllers_percent: [30, 60, 100][chance.below(3)],
+            controllers_percent: [30, 60, 100][rng.below(3)],
             // For 2, 7 and 20 versions.
-            budget_bytes: [700, 2_100, 2_100, 6_000][chance.below(4)],
-            newest_max: [3, 6, 16][chance.below(3)],
+            budget_bytes: [700, 2_100, 2_100, 6_000][rng.below(4)],
+            newest_max: [3, 6, 16][rng.below(3)],
             keys: KeyList::default(),
             versions: Versions::default(),
-            workload: Workload::draw(&mut chance),
+            workload: Workload::draw(&mut rng),
             clients: BTreeMap::new(),
             observer: Observer::new(seed, config.verbose),
-            chance,
+            rng,
         }
     }
 
@@ -218,11 +213,11 @@ impl Cluster {
         }
     }
 
-    /// Runs the next event of the world or of the control plane, and what follows from it. False if there is none.
+    /// Runs the next world or control-plane event and its effects. Returns false if there is none.
     pub(super) fn step(&mut self) -> bool {
         let has_run = self.next_event();
         while let Some((slot, tapped)) = self.world.tap.as_mut().and_then(|tap| tap.pop_front()) {
-            self.tapped(slot, tapped);
+            self.handle_tapped(slot, tapped);
         }
         has_run
     }
@@ -237,19 +232,19 @@ impl Cluster {
             Event::Start(slot) => self.start(slot),
             Event::At(slot, process, event) => {
                 if self.processes[slot].as_ref().is_some_and(|one| one.id() == process) {
-                    self.local(slot, event);
+                    self.handle_process_event(slot, event);
                 }
             }
             Event::Proposal(proposal) => self.advance(*proposal),
             Event::Client(number) => self.poll_client(number),
             Event::Publish(publish) => self.poll_publish(*publish),
-            Event::Confirm { agent, place } => self.confirm(agent, place),
+            Event::Confirm { agent, index } => self.confirm(agent, index),
             Event::Frame => {}
             Event::Work => self.work(),
             Event::Repeat(series, request) => self.repeat(series, *request),
             Event::Emergency => self.emergency(),
             Event::Helm => self.run_helm(),
-            Event::SwitchOn(slot) => self.switch_on(slot),
+            Event::PowerOn(slot) => self.power_on(slot),
             Event::AnnounceSeeds => self.announce_seeds(),
             Event::Check => self.check_status(),
             Event::Fault(fault) => self.inject(fault),
@@ -263,21 +258,23 @@ impl Cluster {
         true
     }
 
-    fn local(&mut self, slot: usize, event: Local) {
+    fn handle_process_event(&mut self, slot: usize, event: ProcessEvent) {
         match event {
-            Local::Poll => self.poll(slot),
-            Local::Tick => self.tick(slot),
-            Local::Bridge => self.tick_bridge(slot),
-            Local::Watch => self.watch(slot),
-            Local::Pass(pass) => self.run_pass(slot, pass),
-            Local::Restore(digest) => self.restore_content(slot, digest),
-            Local::Staged { channel, generation, digest } => {
+            ProcessEvent::Poll => self.poll(slot),
+            ProcessEvent::Tick => self.tick(slot),
+            ProcessEvent::Bridge => self.tick_bridge(slot),
+            ProcessEvent::Watch => self.watch(slot),
+            ProcessEvent::Pass(pass) => self.run_pass(slot, pass),
+            ProcessEvent::Restore(digest) => self.restore_content(slot, digest),
+            ProcessEvent::Staged { channel, generation, digest } => {
                 self.staged(slot, channel, generation, digest)
             }
-            Local::GateFails { channel, digest } => self.gate_fails(slot, channel, digest),
-            Local::GateFailed { channel, digest } => self.gate_failed(slot, &channel, digest),
-            Local::Leave { restarts } => self.leave(slot, restarts),
-            Local::Exit { restarts } => self.exit(slot, restarts),
+            ProcessEvent::GateFails { channel, digest } => self.gate_fails(slot, channel, digest),
+            ProcessEvent::GateFailed { channel, digest } => {
+                self.gate_failed(slot, &channel, digest)
+            }
+            ProcessEvent::Leave { restarts } => self.leave(slot, restarts),
+            ProcessEvent::Exit { restarts } => self.exit(slot, restarts),
         }
         self.arm_poll(slot);
     }
@@ -287,7 +284,7 @@ impl Cluster {
     }
 
     /// Schedules an event for the process in a slot.
-    pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: Local) {
+    pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: ProcessEvent) {
         if let Some(process) = self.processes[slot].as_ref().map(Process::id) {
             self.after(delay, Event::At(slot, process, event));
         }
@@ -297,7 +294,7 @@ impl Cluster {
         self.processes.iter().position(|process| process.as_ref().is_some_and(|one| one.id() == id))
     }
 
-    /// The slots of the fleet.
+    /// Returns the slots of the fleet.
     pub(super) fn slots(&self) -> Range<usize> {
         0..self.machines.len() - 1
     }
@@ -306,7 +303,7 @@ impl Cluster {
         self.slots().find(|slot| self.machines[*slot].is_none())
     }
 
-    /// The name of the machine in a slot.
+    /// Returns the name of the machine in a slot.
     pub(super) fn name(&self, slot: usize) -> String {
         format!("n{}", self.world.nodes[slot].host)
     }
@@ -315,26 +312,26 @@ impl Cluster {
         self.machines[slot].as_ref().is_some_and(|machine| machine.is_controller)
     }
 
-    /// Those of [`Cluster::running`] that are controllers.
+    /// Returns the slots of the running controllers.
     pub(super) fn controllers(&self) -> Vec<usize> {
         self.running().into_iter().filter(|slot| self.is_controller(*slot)).collect()
     }
 
-    /// The fleet's slots whose agents run and are not shutting down.
+    /// Returns the fleet's slots whose agents run and are not shutting down.
     pub(super) fn running(&self) -> Vec<usize> {
         let is_running =
             |slot: &usize| self.processes[*slot].as_ref().is_some_and(|one| !one.host.is_leaving);
         self.slots().filter(is_running).collect()
     }
 
-    /// A random one of `items`.
+    /// Returns a random element of `items`.
     pub(super) fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
-        items.get(self.chance.below(items.len())).cloned()
+        items.get(self.rng.below(items.len())).cloned()
     }
 
-    /// A random duration in a range of milliseconds.
+    /// Returns a random duration in a range of milliseconds.
     pub(super) fn millis(&mut self, low: u64, high: u64) -> Duration {
-        Duration::from_millis(self.chance.between(low, high))
+        Duration::from_millis(self.rng.between(low, high))
     }
 
     pub(super) fn has(&self, bug: Bug) -> bool {

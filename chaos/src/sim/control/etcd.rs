@@ -9,7 +9,7 @@ use cairn_gossip::{ChannelRecord, NodeId, Time};
 
 use crate::timeline::{EtcdHealth, ProcessId};
 
-/// How long a candidate stays in the election without renewing its lease.
+/// TTL of a candidate's election lease.
 pub(super) const LEASE: Duration = Duration::from_secs(5);
 
 /// A channel's record, and the revision that wrote it.
@@ -34,7 +34,7 @@ pub(super) struct Data {
 }
 
 impl Data {
-    /// Whether a fleet can be rebuilt from it.
+    /// Whether a fleet can be rebuilt from this backup.
     pub(super) fn has_fleet(&self) -> bool {
         !self.entries.is_empty() && self.archive.contains_key("identity/fleet")
     }
@@ -44,27 +44,27 @@ impl Data {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OutOfSpace;
 
-/// The coordinator. Callers check first that it answers them.
+/// The coordinator. Callers must check reachability first.
 #[derive(Debug, Default)]
 pub(super) struct Etcd {
     pub(super) health: EtcdHealth,
-    /// Whether both sides of a partition reach it, or only side 0.
+    /// Whether both sides of a partition reach etcd, or only side 0.
     pub(super) spans_partition: bool,
-    /// How often its data was lost.
+    /// Number of data losses.
     pub(super) losses: u64,
-    /// How often a record, a notice or the identity has changed.
+    /// Number of changes to records, notices and the fleet identity.
     pub(super) changes: u64,
     data: Data,
     backup: Option<Data>,
-    /// It survives a loss, so that no revision is used twice.
+    /// Survives a data loss, so that no revision is reused.
     revision: u64,
-    /// In the order of their enrolment. The first one leads.
+    /// In enrollment order. The first is the leader.
     candidates: Vec<Candidate>,
 }
 
 impl Etcd {
-    /// Whether it answers a node on this side of the partition.
-    pub(super) fn answers(&self, side: u8) -> bool {
+    /// Whether etcd is reachable from this side of the partition.
+    pub(super) fn is_reachable(&self, side: u8) -> bool {
         self.health != EtcdHealth::Unreachable && (side == 0 || self.spans_partition)
     }
 
@@ -72,20 +72,20 @@ impl Etcd {
         self.data.entries.get(channel)
     }
 
-    /// An entry of the archive.
+    /// Returns an entry of the archive.
     pub(super) fn get(&self, key: String) -> Option<archive::Entry> {
         let value = self.data.archive.get(&key)?.clone();
         Some((key, value))
     }
 
-    /// The archive's entries under a prefix, in order.
+    /// Returns the archive's entries under a prefix, in order.
     pub(super) fn list(&self, prefix: &str) -> Vec<archive::Entry> {
         let entries = self.data.archive.range(prefix.to_owned()..);
         let entries = entries.take_while(|(key, _)| key.starts_with(prefix));
         entries.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
-    /// Their keys.
+    /// Returns the archive's keys under a prefix, in order.
     pub(super) fn keys(&self, prefix: &str) -> Vec<String> {
         self.list(prefix).into_iter().map(|(key, _)| key).collect()
     }
@@ -109,7 +109,7 @@ impl Etcd {
         self.backup = Some(self.data.clone());
     }
 
-    /// The latest backup.
+    /// Returns the latest backup.
     pub(super) fn backup(&self) -> Option<Data> {
         self.backup.clone()
     }
@@ -152,7 +152,7 @@ impl Etcd {
         self.candidates.retain(|candidate| candidate.process != process);
     }
 
-    /// The leader's process and node.
+    /// Returns the leader's process and node.
     pub(super) fn leader(&self) -> Option<(ProcessId, NodeId)> {
         self.candidates.first().map(|candidate| (candidate.process, candidate.node))
     }

@@ -1,4 +1,4 @@
-//! Fault injection. Each seed enables about half of the kinds, so that some runs are calm enough for the
+//! Fault injection. Each seed enables about half of the kinds, so that some runs are stable enough for the
 //! liveness checks and others are dominated by one kind.
 
 use std::time::Duration;
@@ -9,11 +9,11 @@ use super::CHANNELS;
 use super::cluster::{Cluster, Event};
 use super::etcd::Data;
 use super::keys::Holder;
-use crate::sim::chance::Chance;
 use crate::sim::config::Faults;
+use crate::sim::rng::Rng;
 use crate::timeline::{EtcdHealth, NodeState, Subject};
 
-/// The fewest machines that scale-in and lost hosts leave.
+/// Scale-in and host loss never reduce the fleet below this size.
 const MACHINES_MIN: usize = 3;
 
 /// A kind of fault.
@@ -52,7 +52,7 @@ pub(super) enum Fault {
     Rebuild,
     /// Every running controller is replaced by one with an empty disk.
     ReplaceControllers,
-    /// The same, and etcd is restored from a backup.
+    /// Like `ReplaceControllers`, and etcd is restored from a backup.
     RebuildControllers,
 }
 
@@ -82,17 +82,17 @@ const KINDS: [(Fault, u64, u64); 22] = [
     (Fault::RebuildControllers, 30, 90),
 ];
 
-/// The latencies of a run's network, disks and staging.
-pub(super) fn environment(chance: &mut Chance) -> Faults {
-    let latency = Duration::from_micros(chance.between(100, 10_000));
-    let disk = Duration::from_micros(chance.between(100, 3_000));
+/// Draws the network, disk and staging latencies of a run.
+pub(super) fn environment(rng: &mut Rng) -> Faults {
+    let latency = Duration::from_micros(rng.between(100, 10_000));
+    let disk = Duration::from_micros(rng.between(100, 3_000));
     Faults {
         regions: false,
         latency: (latency, latency * 4),
         disk_delay: (disk, disk * 8),
-        stage_delay: (Duration::from_millis(5), Duration::from_millis(chance.between(50, 2_000))),
-        partition_for: Duration::from_secs(chance.between(5, 35)),
-        view_max: chance.between(3, 8) as usize,
+        stage_delay: (Duration::from_millis(5), Duration::from_millis(rng.between(50, 2_000))),
+        partition_for: Duration::from_secs(rng.between(5, 35)),
+        view_max: rng.between(3, 8) as usize,
         ..Faults::regions()
     }
 }
@@ -103,7 +103,7 @@ impl Cluster {
         for (fault, seeds_percent, period_s) in KINDS {
             let (is_enabled, period_s) = match only {
                 Some(only) => (only.contains(&fault), period_s * 2 / 3),
-                None => (self.chance.percent(seeds_percent), period_s),
+                None => (self.rng.percent(seeds_percent), period_s),
             };
             let mut at = Duration::from_secs(5);
             loop {
@@ -145,8 +145,8 @@ impl Cluster {
             }
             Fault::ScaleOut => self.scale_out(self.vacant_slot()?),
             Fault::Partition => {
-                self.world.partition(&mut self.chance).then_some(())?;
-                self.etcd.spans_partition = self.chance.percent(40);
+                self.world.partition(&mut self.rng).then_some(())?;
+                self.etcd.spans_partition = self.rng.percent(40);
             }
             Fault::EtcdUnreachable => self.break_etcd(EtcdHealth::Unreachable)?,
             Fault::EtcdOutOfSpace => self.break_etcd(EtcdHealth::OutOfSpace)?,
@@ -163,7 +163,7 @@ impl Cluster {
             Fault::ForeignAgent => self.add_foreign_host(false)?,
             Fault::ForeignController => self.add_foreign_host(true)?,
             Fault::SwitchOff if self.absent.is_none() && self.is_dispensable(victim) => {
-                self.switch_off(victim)
+                self.power_off(victim)
             }
             Fault::RebuildControllers => self.rebuild_controllers()?,
             Fault::Rebuild => self.rebuild()?,
@@ -181,7 +181,7 @@ impl Cluster {
         others.clone().count() >= MACHINES_MIN && others.any(|other| self.is_controller(other))
     }
 
-    /// The slots of the canaries of first steps.
+    /// Returns the slots of all canaries in the first step of a rollout.
     fn canaries(&self) -> Vec<usize> {
         let is_canary = |node: &NodeState, channel: &str| {
             let rollout = node.directive(channel).and_then(|directive| directive.rollout.as_ref());
@@ -208,7 +208,7 @@ impl Cluster {
         self.log("etcd is healthy".to_owned());
     }
 
-    /// The documents that `keys revoke --keep-live` collects at an agent.
+    /// Returns the documents that `keys revoke --keep-live` collects at an agent.
     fn live_documents(&mut self, slot: usize) -> Option<Vec<Digest>> {
         let mut node = self.node(slot)?;
         let kills = node.process.control.kill_statuses(node.core, &node.process.host, None);
@@ -225,14 +225,14 @@ impl Cluster {
     /// Replaces a random key, and sends the new list to the agent in a slot.
     fn revoke(&mut self, slot: usize, keep: &[Digest]) -> Option<()> {
         let holder =
-            if self.chance.percent(20) { Holder::Controller } else { self.pick(&Holder::ALL)? };
+            if self.rng.percent(20) { Holder::Controller } else { self.pick(&Holder::ALL)? };
         self.keys.revoke(holder, keep);
         self.observer.revoked(self.world.now, &self.keys);
         self.log(format!("key list {} revokes {holder:?}", self.keys.serial));
         self.send_keys(slot);
         if holder == Holder::Controller {
             let delay =
-                if self.chance.percent(40) { Duration::ZERO } else { self.millis(5_000, 40_000) };
+                if self.rng.percent(40) { Duration::ZERO } else { self.millis(5_000, 40_000) };
             self.after(delay, Event::InstallControllerKey);
         }
         Some(())
@@ -240,7 +240,7 @@ impl Cluster {
 
     /// `cairn keys send` at the agent in a slot.
     pub(super) fn send_keys(&mut self, slot: usize) {
-        if self.renew_keys(slot, self.keys.clone()) {
+        if self.apply_keys(slot, self.keys.clone()) {
             let agent = self.processes[slot].as_ref().map(|process| process.id());
             self.acknowledge(
                 Subject::Revocation { serial: self.keys.serial },

@@ -1,8 +1,8 @@
 //! A host that arrives from another fleet with its disk: the same keys, its own fleet id, higher generations.
 //!
-//! It has a slot of its own, and is no part of the ground truth. It dials the fleet's nodes, and uses
-//! the fleet's etcd prefix if it is a controller. It never meets a node without an id, which would join its
-//! fleet.
+//! The host has a dedicated slot and is excluded from the ground truth. It dials the fleet's nodes, and uses
+//! the fleet's etcd prefix if it is a controller. It never contacts a node without a fleet id, which would
+//! adopt the foreign one.
 
 use cairn_control::admission::ChannelView;
 use cairn_control::command::{self, Author, kill};
@@ -12,14 +12,14 @@ use cairn_merkle::Digest;
 use cairn_types::kills::Kills;
 
 use super::CHANNELS;
-use super::cluster::{Cluster, Local};
+use super::cluster::{Cluster, ProcessEvent};
 use super::keys::Holder;
-use crate::sim::disk::{Asked, Change};
+use crate::sim::disk::{Change, Requester};
 use crate::timeline::wall_ms;
 
 /// The rule that the other fleet has disabled.
 const RULE: &str = "staging";
-/// The generation that its channels have passed. No run of this fleet gets there.
+/// Base generation of the foreign channels, which the simulated fleet never reaches.
 const GENERATION: u64 = 1 << 31;
 
 impl Cluster {
@@ -45,21 +45,21 @@ impl Cluster {
             writes.extend(decided.into_iter().flatten().map(Change::Replica));
         }
         let disk = &mut self.world.nodes[slot].disk;
-        disk.fleet = Some(FleetId(self.chance.bytes16()));
-        disk.submit(Asked::Replica(0), writes);
+        disk.fleet = Some(FleetId(self.rng.bytes16()));
+        disk.submit(Requester::Replica(0), writes);
         disk.sync_one();
         self.start(slot);
         let stay = self.millis(8_000, 25_000);
-        self.after_at(stay, slot, Local::Exit { restarts: false });
+        self.after_at(stay, slot, ProcessEvent::Exit { restarts: false });
         Some(())
     }
 
-    /// The writes of a release and a kill that the other fleet has made on a channel.
+    /// Returns the writes of a release and a kill that the other fleet has made on a channel.
     fn foreign_decisions(&mut self, slot: usize, channel: &str) -> Option<[Write; 3]> {
         let key = self.keys.key(Holder::Admin);
         let (actor, time_ms) = ("staging".to_owned(), wall_ms(self.world.now));
         let author = Author { actor, reason: "another fleet's decision".to_owned(), time_ms };
-        let version = self.versions.build(channel, None, &mut self.chance);
+        let version = self.versions.build(channel, None, &mut self.rng);
         let bundle = self.versions.remove(&version.digest)?;
         self.world.nodes[slot].disk.add_bundle(&bundle);
         let known = ChannelView {
@@ -67,9 +67,9 @@ impl Cluster {
             floor: GENERATION,
             ..ChannelView::default()
         };
-        let now = known.view().ok()?;
-        let change = command::release(&now, version, None, false).ok()??;
-        let signed = key.sign_directive(&change.directive(&now, &author, None).ok()?).ok()?;
+        let view = known.view().ok()?;
+        let change = command::release(&view, version, None, false).ok()??;
+        let signed = key.sign_directive(&change.directive(&view, &author, None).ok()?).ok()?;
         let record = ChannelRecord::following(None, signed);
 
         let known = Kills { kills: Vec::new(), names: Vec::new(), fragments: Default::default() };

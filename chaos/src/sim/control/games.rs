@@ -1,4 +1,4 @@
-//! Staging, activation and gates: what a node's games read, and how a version behaves there.
+//! Simulated staging, activation and health gates.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use cairn_core::{ActivationRecord, Input, StageFault};
 use cairn_gossip::Time;
 use cairn_merkle::Digest;
 
-use super::cluster::{Cluster, Local};
+use super::cluster::{Cluster, ProcessEvent};
 use super::process::Node;
 use super::versions::Flaw;
 use crate::timeline::{CanaryFailure, REPORT_LATENCY};
 
-/// How long a gate must fail to count as a failure: gates are sampled every 200 ms.
+/// Minimum duration of a detectable gate failure: gates are sampled every 200 ms.
 const GATE_SAMPLED: Duration = Duration::from_millis(250);
-/// How long a brief failure lasts.
-const BRIEFLY: Duration = Duration::from_millis(600);
+/// Duration of a transient gate failure.
+const BRIEF_FAILURE: Duration = Duration::from_millis(600);
 /// The shortest downtime in which a node can be declared down: the suspicion timeout.
 const DOWN_AFTER: Duration = Duration::from_secs(7);
 
@@ -22,8 +22,8 @@ impl Cluster {
     pub(super) fn stage(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
         let is_cached = self.world.nodes[slot].images.contains_key(&digest);
         let (fastest, slowest) = self.world.faults.stage_delay;
-        let delay = self.chance.duration((fastest, if is_cached { fastest } else { slowest }));
-        self.after_at(delay, slot, Local::Staged { channel, generation, digest });
+        let delay = self.rng.duration((fastest, if is_cached { fastest } else { slowest }));
+        self.after_at(delay, slot, ProcessEvent::Staged { channel, generation, digest });
     }
 
     pub(super) fn staged(&mut self, slot: usize, channel: String, generation: u64, digest: Digest) {
@@ -57,7 +57,7 @@ impl Cluster {
         if let Some(truth) = process.truth_of(&channel) {
             truth.serving = Some((generation, digest));
             let desired = truth.directive.as_ref().map(|directive| directive.target.digest);
-            if desired.is_some_and(|one| self.observer.timeline.is_gone(&one, self.world.now)) {
+            if desired.is_some_and(|one| self.observer.timeline.is_lost(&one, self.world.now)) {
                 self.observer.coverage.count("earlier version served in place of a lost one");
             }
         }
@@ -66,7 +66,7 @@ impl Cluster {
             process.host.failing_until.remove(&channel);
             process.host.serving_since.insert(channel.clone(), self.world.now);
             let delay = self.millis(100, 3_000);
-            self.after_at(delay, slot, Local::GateFails { channel, digest });
+            self.after_at(delay, slot, ProcessEvent::GateFails { channel, digest });
         }
         self.log(line);
     }
@@ -87,10 +87,13 @@ impl Cluster {
         {
             return;
         }
-        let until =
-            if flaw == Flaw::FailsBriefly { self.world.now.plus(BRIEFLY) } else { Time(u64::MAX) };
+        let until = if flaw == Flaw::FailsBriefly {
+            self.world.now.plus(BRIEF_FAILURE)
+        } else {
+            Time(u64::MAX)
+        };
         process.host.failing_until.insert(channel.clone(), until);
-        self.after_at(GATE_SAMPLED, slot, Local::GateFailed { channel, digest });
+        self.after_at(GATE_SAMPLED, slot, ProcessEvent::GateFailed { channel, digest });
     }
 
     pub(super) fn gate_failed(&mut self, slot: usize, channel: &str, digest: Digest) {
@@ -101,8 +104,8 @@ impl Cluster {
             && self.record_failure(slot, channel, digest, flaw)
             && flaw == Flaw::FailsUntilRestart
         {
-            let delay = self.chance.duration((REPORT_LATENCY / 2, REPORT_LATENCY * 2));
-            self.after_at(delay, slot, Local::Leave { restarts: true });
+            let delay = self.rng.duration((REPORT_LATENCY / 2, REPORT_LATENCY * 2));
+            self.after_at(delay, slot, ProcessEvent::Leave { restarts: true });
         }
     }
 

@@ -11,7 +11,7 @@ use super::CHANNELS;
 use super::cluster::Cluster;
 use super::keys::KeyList;
 use crate::sim::bundle;
-use crate::timeline::{Gone, ProcessId, Publication, Stored, StoredRecord};
+use crate::timeline::{ContentLoss, ProcessId, Publication, Stored, StoredRecord};
 
 impl Cluster {
     /// Reads etcd again if its records or the newest key list have changed.
@@ -62,7 +62,7 @@ impl Cluster {
         })
     }
 
-    /// Whether the machine in a slot has a whole version on its disk.
+    /// Whether the machine in a slot has a complete version on its disk.
     pub(super) fn is_on_disk(&self, slot: usize, digest: &Digest) -> bool {
         self.machines[slot].is_some() && bundle::stage(&self.world.nodes[slot].disk, digest).is_ok()
     }
@@ -72,7 +72,7 @@ impl Cluster {
         self.slots().any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
     }
 
-    /// The same without the host that is powered off.
+    /// Like [`Cluster::exists`], but ignores the host that is powered off.
     fn is_available(&self, digest: &Digest) -> bool {
         let mut present = self.slots().filter(|slot| Some(*slot) != self.absent);
         present.any(|slot| self.is_on_disk(slot, digest)) || self.is_in_etcd(digest)
@@ -87,14 +87,18 @@ impl Cluster {
         desired.sort_unstable();
         desired.dedup();
         let from = self.world.now;
-        let mut gone = std::mem::take(&mut self.observer.timeline.gone);
+        let mut gone = std::mem::take(&mut self.observer.timeline.content_losses);
         for period in gone.iter_mut().filter(|period| period.until.is_none()) {
             period.until = self.is_available(&period.digest).then_some(from);
         }
-        self.observer.timeline.gone = gone;
+        self.observer.timeline.content_losses = gone;
         for digest in desired {
-            if !self.observer.timeline.is_gone(&digest, from) && !self.is_available(&digest) {
-                self.observer.timeline.gone.push(Gone { digest, from, until: None });
+            if !self.observer.timeline.is_lost(&digest, from) && !self.is_available(&digest) {
+                self.observer.timeline.content_losses.push(ContentLoss {
+                    digest,
+                    from,
+                    until: None,
+                });
             }
         }
     }
@@ -107,10 +111,10 @@ impl Cluster {
     ) {
         let BundleRef { digest, version, .. } = version;
         let machines = self.slots().filter(|slot| self.machines[*slot].is_some());
-        let lacking = machines.filter(|slot| !self.is_on_disk(*slot, &digest));
-        let lacking = lacking.map(|slot| self.name(slot)).collect();
+        let missing_on = machines.filter(|slot| !self.is_on_disk(*slot, &digest));
+        let missing_on = missing_on.map(|slot| self.name(slot)).collect();
         let (at, is_in_etcd) = (self.world.now, self.is_in_etcd(&digest));
-        let publication = Publication { at, agent, version, claim, is_in_etcd, lacking };
+        let publication = Publication { at, agent, version, claim, is_in_etcd, missing_on };
         self.observer.timeline.publications.push(publication);
     }
 }

@@ -51,7 +51,7 @@ impl Holder {
         }
     }
 
-    /// The channel patterns to which its key is limited.
+    /// Returns the channel patterns to which its key is limited.
     fn scope(self) -> Option<Vec<String>> {
         matches!(self, Holder::ScopedOperator | Holder::StagedBridge)
             .then(|| vec!["hunt/*".to_owned()])
@@ -93,13 +93,13 @@ pub(super) struct KeyList {
     rotations: [u8; Holder::ALL.len()],
     /// The documents that stay valid, each with its revoked key.
     kept: BTreeSet<([u8; 32], Digest)>,
-    /// Whether revoked keys count too.
+    /// Whether revoked keys are accepted too.
     #[serde(skip)]
     is_historic: bool,
 }
 
 impl KeyList {
-    /// A holder's current key.
+    /// Returns a holder's current key.
     pub(super) fn key(&self, holder: Holder) -> Key {
         let mut key = [0; 32];
         (key[0], key[1]) = (holder as u8, self.rotations[holder as usize]);
@@ -114,17 +114,17 @@ impl KeyList {
         self.serial += 1;
     }
 
-    /// Whether a key's signature on a document counts.
+    /// Whether a key is authorized to sign a document.
     pub(super) fn authorises(&self, key: &[u8; 32], digest: &Digest) -> bool {
-        let counts = |holder| {
+        let is_valid = |holder| {
             let Key(current) = self.key(holder);
             current == *key || (self.is_historic && key[1] < current[1])
         };
-        Key(*key).holder().is_some_and(counts) || self.kept.contains(&(*key, *digest))
+        Key(*key).holder().is_some_and(is_valid) || self.kept.contains(&(*key, *digest))
     }
 
-    /// Whether any signature in a record does not count. This is the checkers' ground truth, so it does not
-    /// use [`authority`].
+    /// Whether a record has an unauthorized signature. This is the checkers' ground truth, so it does not use
+    /// [`authority`].
     pub(super) fn revokes(&self, record: &ChannelRecord) -> bool {
         record.chain.iter().any(|signed| self.revokes_directive(signed))
     }
@@ -132,12 +132,12 @@ impl KeyList {
     /// Whether a record is revoked, and would not be with the signatures of the current `controller.key`.
     pub(super) fn needs_countersignature(&self, record: &ChannelRecord) -> bool {
         let Key(current) = self.key(Holder::Controller);
-        let stands = |signed: &SignedDirective| {
+        let is_valid = |signed: &SignedDirective| {
             let is_controller = Key(signed.key).holder() == Some(Holder::Controller);
             let key = if is_controller { current } else { signed.key };
             !self.revokes_directive(&SignedDirective { key, ..signed.clone() })
         };
-        self.revokes(record) && record.chain.iter().all(stands)
+        self.revokes(record) && record.chain.iter().all(is_valid)
     }
 
     fn revokes_directive(&self, signed: &SignedDirective) -> bool {
@@ -154,7 +154,7 @@ impl KeyList {
         Notice { kind: Notice::KEYS, body: postcard::to_stdvec(self).unwrap_or_default().into() }
     }
 
-    /// The list in a notice, if it is one.
+    /// Returns the list in a notice, if it is one.
     pub(super) fn of(notice: &Notice) -> Option<KeyList> {
         (notice.kind == Notice::KEYS).then(|| postcard::from_bytes(&notice.body).ok())?
     }
@@ -206,7 +206,7 @@ impl Verifier {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// A verifier that also accepts the keys that the current list has revoked.
+    /// Returns a verifier that also accepts the keys that the current list has revoked.
     pub(super) fn historic(&self) -> Verifier {
         Verifier::new(KeyList { is_historic: true, ..KeyList::clone(&self.list()) })
     }

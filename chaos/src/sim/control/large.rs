@@ -13,25 +13,24 @@ use super::client::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
 use super::{CHANNELS, Config};
-use crate::sim::chance::Chance;
 use crate::sim::config::Faults;
+use crate::sim::rng::Rng;
 
 const CONTROLLERS: usize = 3;
 const CHANNEL: &str = CHANNELS[1];
-/// How long it takes until every sidecar has started.
+/// Period over which the sidecars start.
 const RAMP: Duration = Duration::from_secs(20);
-/// How long any stage may take.
+/// Timeout for each stage.
 const STAGE_MAX: Duration = Duration::from_secs(180);
 const BAKE: Duration = Duration::from_secs(5);
 
 /// A completed stage of [`large`].
 #[derive(Clone, Debug)]
 pub struct Stage {
-    /// Which.
     pub name: &'static str,
-    /// Its virtual duration.
-    pub took: Duration,
-    /// The bytes that a node sent during it, on average.
+    /// Duration in virtual time.
+    pub elapsed: Duration,
+    /// Mean bytes sent per node during the stage.
     pub sent_bytes: u64,
 }
 
@@ -41,7 +40,7 @@ impl fmt::Display for Stage {
             f,
             "{} | {:.1} s, {} kB sent per node",
             self.name,
-            self.took.as_secs_f64(),
+            self.elapsed.as_secs_f64(),
             self.sent_bytes / 1_000
         )
     }
@@ -55,19 +54,18 @@ impl fmt::Display for Stage {
 pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<(), String> {
     let config = Config { nodes_max: nodes.max(CONTROLLERS as u32 + 1), ..Config::default() };
     let environment = Faults { ephemeral_from: CONTROLLERS, ..Faults::regions() };
-    let mut cluster = Cluster::vacant(seed, &config, environment, Chance::new(seed, 31));
+    let mut cluster = Cluster::vacant(seed, &config, environment, Rng::new(seed, 31));
     (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
     cluster.slots().for_each(|slot| cluster.add_machine(slot));
-    let pace = plan::strategy(vec![Step::Part(100), Step::Part(2_500)], BAKE)
+    let strategy = plan::strategy(vec![Step::Part(100), Step::Part(2_500)], BAKE)
         .map_err(|failure| failure.message)?;
-    let [first, second] =
-        [(); 2].map(|()| cluster.versions.build(CHANNEL, None, &mut cluster.chance));
+    let [first, second] = [(); 2].map(|()| cluster.versions.build(CHANNEL, None, &mut cluster.rng));
 
-    let release = Intent::Release { target: first.clone(), pace: None, watch: false };
+    let release = Intent::Release { target: first.clone(), strategy: None, watch: false };
     cluster.run_until("controllers", |cluster| cluster.world.now > Time::from_millis(3_000))?;
     cluster.command("first release", release, &first)?;
     for slot in cluster.slots().skip(CONTROLLERS) {
-        let delay = cluster.chance.duration((Duration::ZERO, RAMP));
+        let delay = cluster.rng.duration((Duration::ZERO, RAMP));
         cluster.after(delay, Event::Start(slot));
     }
     completed(
@@ -75,7 +73,7 @@ pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<
             cluster.has_joined() && cluster.serves(&first)
         })?,
     );
-    let rollout = Intent::Release { target: second.clone(), pace: Some(pace), watch: true };
+    let rollout = Intent::Release { target: second.clone(), strategy: Some(strategy), watch: true };
     completed(cluster.command("staged rollout", rollout, &second)?);
     completed(cluster.command(
         "rollback",
@@ -95,7 +93,7 @@ impl Cluster {
         }
     }
 
-    /// Whether every node knows every other one, and the controllers have everyone's report.
+    /// Whether membership is complete on every node, and the controllers have every node's report.
     fn has_joined(&mut self) -> bool {
         let count = self.slots().len();
         let mut agents = self.world.nodes[..count].iter().map(|node| node.agent.as_ref());
@@ -138,29 +136,29 @@ impl Cluster {
     fn run_until(
         &mut self,
         name: &'static str,
-        holds: impl Fn(&mut Cluster) -> bool,
+        is_done: impl Fn(&mut Cluster) -> bool,
     ) -> Result<Stage, String> {
         let sent = |cluster: &Cluster| {
             cluster.world.network.traffic.kinds.iter().map(|(_, bytes)| bytes).sum::<u64>()
         };
-        let (began, sent_before) = (self.world.now, sent(self));
-        while !holds(self) {
-            let (pause, commands) = (
+        let (started, sent_before) = (self.world.now, sent(self));
+        while !is_done(self) {
+            let (next_check, commands) = (
                 self.world.now.plus(Duration::from_secs(1)),
                 self.observer.timeline.commands.len(),
             );
-            while self.world.now < pause
+            while self.world.now < next_check
                 && self.observer.timeline.commands.len() == commands
                 && self.step()
             {}
             if let Some(violation) = self.world.violations.first() {
                 return Err(format!("{name}: {violation}"));
             }
-            if self.world.done || self.world.now.since(began) > STAGE_MAX {
-                return Err(format!("{name}: not done after {:?}", self.world.now.since(began)));
+            if self.world.done || self.world.now.since(started) > STAGE_MAX {
+                return Err(format!("{name}: not done after {:?}", self.world.now.since(started)));
             }
         }
         let sent_bytes = (sent(self) - sent_before) / self.slots().len() as u64;
-        Ok(Stage { name, took: self.world.now.since(began), sent_bytes })
+        Ok(Stage { name, elapsed: self.world.now.since(started), sent_bytes })
     }
 }

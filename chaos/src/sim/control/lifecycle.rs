@@ -11,7 +11,7 @@ use cairn_core::Agent;
 use cairn_gossip::{Input, NodeId, Peer};
 
 use super::archive::Archiver;
-use super::cluster::{Cluster, Event, Local};
+use super::cluster::{Cluster, Event, ProcessEvent};
 use super::helm::Bridge;
 use super::keys::{Holder, KeyList, Verifier};
 use super::process::{Machine, Process, SimHost};
@@ -25,16 +25,16 @@ use crate::timeline::{ChannelState, NodeState, ProcessId};
 pub(super) const ZONES: [&str; 2] = ["east", "west"];
 /// The label that some nodes have.
 pub(super) const LABEL: &str = "canary";
-/// How long a stopping agent keeps its connections, so that its last report is sent.
+/// Time that a stopping agent keeps its connections, so that its last report is sent.
 const DRAIN: Duration = Duration::from_millis(300);
-/// How long a foreign host's dial may be in flight after its seed is gone.
+/// Maximum time that a foreign host's dial stays in flight after its seed is gone.
 const DIAL_MAX: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Adds a machine of either role. A fleet without a controller gets one.
     pub(super) fn scale_out(&mut self, slot: usize) {
         let has_controller = self.slots().any(|slot| self.is_controller(slot));
-        let is_controller = !has_controller || self.chance.percent(self.controllers_percent);
+        let is_controller = !has_controller || self.rng.percent(self.controllers_percent);
         self.provision(slot, is_controller);
     }
 
@@ -45,19 +45,19 @@ impl Cluster {
     }
 
     pub(super) fn draw_machine(&mut self, is_controller: bool) -> Machine {
-        let chance = &mut self.chance;
-        let always = CHANNELS[chance.below(CHANNELS.len())];
-        let channels = CHANNELS.into_iter().filter(|name| *name == always || chance.percent(75));
+        let rng = &mut self.rng;
+        let always = CHANNELS[rng.below(CHANNELS.len())];
+        let channels = CHANNELS.into_iter().filter(|name| *name == always || rng.percent(75));
         let channels = channels.map(str::to_owned).collect();
         Machine {
             channels,
-            zone: ZONES[chance.below(ZONES.len())],
-            labels: chance.percent(30).then(|| LABEL.to_owned()).into_iter().collect(),
-            has_games: chance.percent(85),
+            zone: ZONES[rng.below(ZONES.len())],
+            labels: rng.percent(30).then(|| LABEL.to_owned()).into_iter().collect(),
+            has_games: rng.percent(85),
             is_controller,
-            controller_key: (is_controller && chance.percent(75))
+            controller_key: (is_controller && rng.percent(75))
                 .then(|| self.keys.key(Holder::Controller)),
-            keys: if chance.percent(50) { self.keys.clone() } else { KeyList::default() },
+            keys: if rng.percent(50) { self.keys.clone() } else { KeyList::default() },
             history: BTreeMap::new(),
             census: None,
             floor: None,
@@ -68,7 +68,7 @@ impl Cluster {
         }
     }
 
-    /// A machine for one channel: a controller with its key and without games, or a game host.
+    /// Creates a machine for one channel: a controller with its key and without games, or a game host.
     pub(super) fn dedicated_machine(&mut self, channel: &str, is_controller: bool) -> Machine {
         let mut machine = self.draw_machine(is_controller);
         (machine.channels, machine.has_games) = (vec![channel.to_owned()], !is_controller);
@@ -86,13 +86,13 @@ impl Cluster {
         self.absent.take_if(|absent| *absent == slot);
         self.world.hosts += 1;
         let disk = Disk::new(node_key(self.world.seed, self.world.hosts));
-        self.world.nodes[slot].take_disk(disk, self.world.hosts);
+        self.world.nodes[slot].replace_disk(disk, self.world.hosts);
         let delay =
             self.millis(0, 1_000) + if self.has_foreign_host() { DIAL_MAX } else { Duration::ZERO };
         self.after(delay, Event::Start(slot));
     }
 
-    /// Starts the agent in a slot from what its disk holds.
+    /// Starts the agent in a slot from its on-disk state.
     pub(super) fn start(&mut self, slot: usize) {
         let (Some(machine), None) = (&self.machines[slot], &self.processes[slot]) else { return };
         self.absent.take_if(|absent| *absent == slot);
@@ -114,10 +114,10 @@ impl Cluster {
         };
 
         let node = &mut self.world.nodes[slot];
-        node.life += 1;
-        node.clock_offset = Duration::from_millis(self.chance.between(0, 3_600_000));
+        node.boot += 1;
+        node.clock_offset = Duration::from_millis(self.rng.between(0, 3_600_000));
         (node.disk_free, node.busy_until, node.sent_until) = (now, now, now);
-        let recovered = node.disk.recover(self.chance.next() as u32);
+        let recovered = node.disk.recover(self.rng.next() as u32);
         node.own = Peer { node: recovered.replica.node, boot: recovered.replica.boot };
         let notices = &recovered.replica.notices;
         let keys = machine.keys.clone();
@@ -141,7 +141,7 @@ impl Cluster {
         machine.census.iter().for_each(|census| control.load_census(census, started));
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));
-        node.agent = Some(Agent::new(config, verify, sign, recovered, self.chance.next()));
+        node.agent = Some(Agent::new(config, verify, sign, recovered, self.rng.next()));
         let truth = initial_truth(machine, self.observer.next_process(), id, name);
         let line = format!(
             "{} starts in slot {slot} as {id:?}: {:?}, controller: {}",
@@ -165,15 +165,15 @@ impl Cluster {
         self.boot(slot, &keys);
     }
 
-    /// The first inputs of a new process.
+    /// Sends a new process its initial inputs.
     fn boot(&mut self, slot: usize, keys: &KeyList) {
-        self.world.tell(slot, Input::Start);
-        self.world.tell(slot, Input::Notice(keys.notice()));
+        self.world.handle_gossip(slot, Input::Start);
+        self.world.handle_gossip(slot, Input::Notice(keys.notice()));
         match self.world.faults.ephemeral_from {
             usize::MAX => self.announce_seeds(),
-            controllers => {
-                self.world.tell(slot, Input::Seeds((0..controllers).map(address).collect()))
-            }
+            controllers => self
+                .world
+                .handle_gossip(slot, Input::Seeds((0..controllers).map(address).collect())),
         }
         self.refresh_keys(slot);
         self.refresh_kills(slot);
@@ -181,11 +181,11 @@ impl Cluster {
         if reads_registry && self.seeds_of(slot) == [slot] {
             self.coordinator(slot, election::Event::Alone);
         }
-        self.after_at(Duration::ZERO, slot, Local::Tick);
-        self.after_at(Duration::ZERO, slot, Local::Bridge);
+        self.after_at(Duration::ZERO, slot, ProcessEvent::Tick);
+        self.after_at(Duration::ZERO, slot, ProcessEvent::Bridge);
     }
 
-    /// The running agents whose addresses a node knows.
+    /// Returns the running agents whose addresses a node knows.
     fn seeds_of(&self, slot: usize) -> Vec<usize> {
         let mut seeds = self.running();
         if self.world.now < self.unlisted_until {
@@ -199,12 +199,12 @@ impl Cluster {
         let running = self.running();
         for slot in &running {
             let seeds = self.seeds_of(*slot).into_iter().map(address).collect();
-            self.world.tell(*slot, Input::Seeds(seeds));
+            self.world.handle_gossip(*slot, Input::Seeds(seeds));
         }
         let members =
             running.into_iter().filter(|slot| self.world.nodes[*slot].disk.fleet.is_some());
         let seeds = members.map(address).collect();
-        self.world.tell(self.foreign_slot(), Input::Seeds(seeds));
+        self.world.handle_gossip(self.foreign_slot(), Input::Seeds(seeds));
     }
 
     /// Cuts the power. The agent starts again later, unless the machine is lost.
@@ -216,17 +216,17 @@ impl Cluster {
     }
 
     /// Cuts the power for a long time, in which the fleet may be rebuilt.
-    pub(super) fn switch_off(&mut self, slot: usize) {
+    pub(super) fn power_off(&mut self, slot: usize) {
         self.observer.timeline.crashes.push(self.world.now);
         self.absent = Some(slot);
         let absence = self.millis(40_000, 80_000);
         self.record_crash(slot, Some(absence));
         self.end_process(slot);
         self.log(format!("{} is powered off for {absence:?}", self.name(slot)));
-        self.after(absence, Event::SwitchOn(slot));
+        self.after(absence, Event::PowerOn(slot));
     }
 
-    pub(super) fn switch_on(&mut self, slot: usize) {
+    pub(super) fn power_on(&mut self, slot: usize) {
         if self.absent == Some(slot) {
             self.observer.coverage.count("absent host returned");
             self.start(slot);
@@ -240,8 +240,8 @@ impl Cluster {
         process.host.is_leaving = true;
         self.etcd.resign(process.id());
         self.report(slot);
-        self.world.tell(slot, Input::Leaving);
-        self.after_at(DRAIN, slot, Local::Exit { restarts });
+        self.world.handle_gossip(slot, Input::Leaving);
+        self.after_at(DRAIN, slot, ProcessEvent::Exit { restarts });
     }
 
     /// Completes a graceful stop.
@@ -272,7 +272,7 @@ impl Cluster {
     }
 }
 
-/// The ground truth of an agent that has not loaded anything yet.
+/// Returns the ground truth of an agent that has not loaded anything yet.
 fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String) -> NodeState {
     let channel = |name: &'static str| {
         let is_served = machine.channels.iter().any(|served| served == name);

@@ -11,15 +11,16 @@ use super::etcd::Data;
 use super::keys::KeyList;
 use crate::timeline::{Loss, Lost};
 
-/// How long operators usually run no command after a loss. A new decision would hide a lost one.
-const HANDS_OFF: Duration = Duration::from_secs(17);
-/// When they send the newest key list again after the loss of every disk. It may not have been durable.
+/// Pause in the workload after most losses, because a new decision would mask a lost one.
+const WORKLOAD_PAUSE: Duration = Duration::from_secs(17);
+/// Delay before operators resend the newest key list after the loss of every disk. It may not have been
+/// durable.
 const RESEND_AFTER: Duration = Duration::from_secs(30);
-/// How long replaced controllers and the agents are missing from each other's seeds.
+/// Time for which replaced controllers and the agents are missing from each other's seeds.
 const UNLISTED: Duration = Duration::from_secs(3);
 
 impl Cluster {
-    /// Every machine starts again with an empty disk and the first key list.
+    /// Restarts every machine with an empty disk and the initial key list.
     pub(super) fn lose_disks(&mut self) -> Option<()> {
         self.observer.stored.fleet?;
         self.replace_disks(None);
@@ -61,8 +62,8 @@ impl Cluster {
         self.after(RESEND_AFTER, Event::SendKeys);
     }
 
-    /// Replaces the running controllers, as far as there are new addresses. The new ones know no agent, and an
-    /// operator uses one of them at once.
+    /// Replaces the running controllers, limited by the number of vacant slots. The new controllers know no
+    /// agent, and an operator uses one of them immediately.
     pub(super) fn replace_controllers(&mut self) -> Option<()> {
         let controllers = self.controllers();
         self.observer.stored.fleet.and(self.etcd.get(census::KEY.to_owned()))?;
@@ -87,7 +88,7 @@ impl Cluster {
     /// Replaces etcd's data with older data, or with none.
     pub(super) fn lose_etcd(&mut self, data: Data) -> Option<()> {
         let is_member = |slot: &&usize| self.world.nodes[**slot].disk.fleet.is_some();
-        // Whoever reaches an empty prefix first claims it, and that may be a foreign controller.
+        // The first controller to reach an empty prefix claims it, and that could be a foreign one.
         (self.running().iter().filter(is_member).count() > 1 && !self.has_foreign_host())
             .then_some(())?;
         self.record_loss(Lost::Etcd);
@@ -107,8 +108,8 @@ impl Cluster {
     fn record_loss(&mut self, lost: Lost) {
         let at = self.world.now;
         self.observer.timeline.losses.push(Loss { at, lost });
-        if self.chance.percent(70) {
-            self.workload.pause_until(at.plus(HANDS_OFF));
+        if self.rng.percent(70) {
+            self.workload.pause_until(at.plus(WORKLOAD_PAUSE));
         }
     }
 }

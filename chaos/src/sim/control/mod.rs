@@ -15,6 +15,7 @@ mod cluster;
 mod etcd;
 mod faults;
 mod foreign;
+mod game_rollout;
 mod games;
 mod helm;
 mod inspection;
@@ -27,7 +28,6 @@ mod process;
 mod proposal;
 mod search;
 mod shell;
-mod trial;
 mod versions;
 mod watch;
 mod workload;
@@ -38,26 +38,26 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-pub use self::bugs::{BUGS, Bug, Planted};
+pub use self::bugs::{BUGS, Bug, SeededDefect};
+pub use self::game_rollout::SCENARIOS_COUNT;
 pub use self::large::{Stage, large};
-pub use self::search::{hunt, without_bug};
-pub use self::trial::SCENARIOS_COUNT;
+pub use self::search::{run_with_defect, run_without_defect};
 use crate::invariant::{self, Violation};
 use crate::timeline::Timeline;
 
 /// The channels of the simulated cluster.
 const CHANNELS: [&str; 3] = ["arena/prod", "hunt/prod", "hunt/test"];
 
-/// What to simulate. The seed decides everything else.
+/// Simulation parameters. The seed determines everything else.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most nodes at a time. The fleet starts with three quarters of them.
+    /// Maximum number of concurrent nodes. The fleet starts with three quarters of them.
     pub nodes_max: u32,
-    /// Virtual time with faults. A calm period follows.
+    /// Virtual duration of fault injection. A fault-free period follows.
     pub duration: Duration,
     /// Whether to run one rollout among simulated games, instead of the workload and its faults.
     pub has_games: bool,
-    /// The planted bug.
+    /// The enabled seeded defect.
     pub bug: Option<Bug>,
     /// Whether to print the control plane's events to standard error.
     pub verbose: bool,
@@ -65,7 +65,7 @@ pub struct Config {
 
 impl Config {
     fn end(&self) -> Time {
-        Time::ZERO.plus(self.duration + cluster::CALM_PERIOD)
+        Time::ZERO.plus(self.duration + cluster::SETTLE_PERIOD)
     }
 }
 
@@ -81,12 +81,12 @@ impl Default for Config {
     }
 }
 
-/// How often each fault, decision and command outcome occurred.
+/// Occurrence counts of each fault, decision and command outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<String, u64>);
 
 impl Coverage {
-    /// How often something occurred, such as `fault Crash` or `rollback exit 0`.
+    /// Returns the count for a label such as `fault Crash` or `rollback exit 0`.
     #[must_use]
     pub fn of(&self, name: &str) -> u64 {
         self.0.get(name).copied().unwrap_or(0)
@@ -113,26 +113,22 @@ impl fmt::Display for Coverage {
 /// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Its seed.
     pub seed: u64,
-    /// Its last moment.
+    /// Virtual time at the end of the run.
     pub ended: Time,
-    /// Every violation; empty is good.
     pub violations: Vec<Violation>,
-    /// Equal for equal runs.
+    /// Identical for runs with the same seed and configuration.
     pub trace_hash: u64,
-    /// What occurred.
     pub coverage: Coverage,
-    /// What was checked.
     pub timeline: Timeline,
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const SHOWN_MAX: usize = 5;
+        const PRINTED_MAX: usize = 5;
         writeln!(f, "seed {}: {} violations", self.seed, self.violations.len())?;
-        self.violations.iter().take(SHOWN_MAX).try_for_each(|one| writeln!(f, "  {one}"))?;
-        let games = if self.timeline.verdict.is_some() { " --games" } else { "" };
+        self.violations.iter().take(PRINTED_MAX).try_for_each(|one| writeln!(f, "  {one}"))?;
+        let games = if self.timeline.rollout_result.is_some() { " --games" } else { "" };
         write!(f, "repeat with: cargo xtask sim --control{games} --seed {}", self.seed)
     }
 }
@@ -145,7 +141,7 @@ pub fn run(seed: u64, config: &Config) -> Report {
 
 fn run_to(end: Time, seed: u64, config: &Config, focus: Option<Bug>) -> Report {
     let mut report = if config.has_games {
-        trial::run(seed, config)
+        game_rollout::run(seed, config)
     } else {
         let mut cluster = cluster::Cluster::new(seed, config, focus);
         cluster.run_to(end);
@@ -154,3 +150,7 @@ fn run_to(end: Time, seed: u64, config: &Config, focus: Option<Bug>) -> Report {
     report.violations.extend(invariant::check_control(&report.timeline));
     report
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::SeededDefect as Planted;

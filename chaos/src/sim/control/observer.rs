@@ -28,7 +28,7 @@ pub(super) struct Observer {
     pub(super) trace: Trace,
     /// The contents of etcd.
     pub(super) stored: Arc<Stored>,
-    /// Etcd's count of changes, and the serial number of the key list, when that was read.
+    /// Etcd's change count and the key list's serial number when `stored` was read.
     pub(super) inspected: (u64, u64),
     /// The key that signed each kill record.
     signers: BTreeMap<Digest, [u8; 32]>,
@@ -50,7 +50,7 @@ impl Observer {
 
     pub(super) fn log(&mut self, at: Time, line: String) {
         self.trace.fold(at, 0, 0, hash_bytes(line.as_bytes()));
-        self.trace.say(at, || line);
+        self.trace.log(at, || line);
     }
 
     pub(super) fn next_process(&mut self) -> ProcessId {
@@ -58,18 +58,19 @@ impl Observer {
         self.processes_count
     }
 
-    /// Records a kill record. Its author has seen `saw`, and so everything that those had seen.
+    /// Records a kill record whose causal predecessors are the transitive closure of `predecessors`.
     pub(super) fn submitted(
         &mut self,
         at: Time,
         record: &Record,
-        saw: impl IntoIterator<Item = Digest>,
+        predecessors: impl IntoIterator<Item = Digest>,
     ) {
-        let mut saw: BTreeSet<Digest> = saw.into_iter().collect();
-        let earlier = self.timeline.kills.iter().filter(|earlier| saw.contains(&earlier.id));
+        let mut predecessors: BTreeSet<Digest> = predecessors.into_iter().collect();
+        let earlier =
+            self.timeline.kills.iter().filter(|earlier| predecessors.contains(&earlier.id));
         let inherited: Vec<Digest> =
-            earlier.flat_map(|earlier| earlier.saw.iter().copied()).collect();
-        saw.extend(inherited);
+            earlier.flat_map(|earlier| earlier.predecessors.iter().copied()).collect();
+        predecessors.extend(inherited);
         let (id, kill) = (Digest::of(&record.signed.body), &record.kill);
         self.log(
             at,
@@ -82,7 +83,7 @@ impl Observer {
             ),
         );
         self.signers.insert(id, record.signed.key);
-        self.timeline.kills.push(KillRecord { at, id, off: kill.off, saw, revoked: None });
+        self.timeline.kills.push(KillRecord { at, id, off: kill.off, predecessors, revoked: None });
     }
 
     /// Marks the kill records that a new key list no longer authorises.
@@ -104,10 +105,10 @@ impl Cluster {
             let Some(process) = &mut self.processes[slot] else { continue };
             let (side, truth) = (self.world.network.side[slot], &mut process.truth);
             let fleet = self.world.nodes[slot].disk.fleet;
-            let now = (side, truth.is_controller && self.etcd.answers(side), fleet);
-            if (truth.side, truth.reaches_etcd, truth.fleet) != now {
+            let current = (side, truth.is_controller && self.etcd.is_reachable(side), fleet);
+            if (truth.side, truth.reaches_etcd, truth.fleet) != current {
                 let truth = Arc::make_mut(truth);
-                (truth.side, truth.reaches_etcd, truth.fleet) = now;
+                (truth.side, truth.reaches_etcd, truth.fleet) = current;
             }
         }
         let staying = self.processes[slots].iter().flatten().filter(|one| !one.host.is_leaving);
@@ -177,7 +178,7 @@ impl Cluster {
 
     /// Runs `status --check` at a random agent.
     pub(super) fn check_status(&mut self) {
-        let (at, delay) = (self.world.now, self.chance.around(CHECK_PERIOD));
+        let (at, delay) = (self.world.now, self.rng.around(CHECK_PERIOD));
         self.after(delay, Event::Check);
         self.inspect_content();
         let slot = self.pick(&self.running());
@@ -193,7 +194,7 @@ impl Cluster {
         for blocker in &blockers {
             self.observer.coverage.count(format!("blocker {:?}", blocker.kind));
         }
-        self.observer.trace.say(at, || {
+        self.observer.trace.log(at, || {
             let alive = status.members.iter().filter(|member| member.alive);
             let alive: Vec<String> = alive.map(|member| member.label()).collect();
             let causes: Vec<_> = blockers.iter().map(|blocker| &blocker.cause).collect();

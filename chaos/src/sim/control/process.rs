@@ -22,42 +22,42 @@ use super::keys::{Key, KeyList, Verifier};
 use super::watch::Watch;
 use crate::timeline::{ChannelState, NodeState, ProcessId, evaluations_in, wall_ms};
 
-/// What survives a restart, besides the disk.
+/// Settings and state that survive a restart, in addition to the simulated disk.
 #[derive(Debug)]
 pub(super) struct Machine {
     pub(super) channels: Vec<String>,
     pub(super) zone: &'static str,
     pub(super) labels: Vec<String>,
     pub(super) has_games: bool,
-    /// Whether it has etcd in its settings. Other machines have only seeds.
+    /// Whether etcd is configured. Other machines have only seeds.
     pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
-    /// The key list in its files.
+    /// The saved key list.
     pub(super) keys: KeyList,
-    /// The directives that it has stored, by channel and generation.
+    /// Stored directives, by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
-    /// The census that it has saved.
+    /// The saved list of the fleet's hosts.
     pub(super) census: Option<Bytes>,
-    /// The recovery floor that it has saved.
+    /// The saved lower bound for generations after a recovery.
     pub(super) floor: Option<u64>,
-    /// Whether its last agent ended without a graceful stop.
+    /// Whether the last agent process ended without a graceful shutdown.
     pub(super) has_crashed: bool,
-    /// The versions during whose rollouts it has crashed as a canary.
+    /// Versions during whose rollouts this machine crashed as a canary.
     pub(super) canary_crashes: BTreeSet<Digest>,
     /// The versions whose one-time flaw has occurred here.
     pub(super) has_failed: BTreeSet<Digest>,
-    /// The kill records that it has ever stored.
+    /// Every kill record that this machine has ever stored.
     pub(super) kills_seen: BTreeSet<Digest>,
 }
 
 impl Machine {
-    /// The history of a channel, newest first.
+    /// Returns the history of a channel, newest first.
     pub(super) fn history(&self, channel: &str) -> impl Iterator<Item = &SignedDirective> {
         self.history.get(channel).into_iter().flat_map(|history| history.values().rev())
     }
 
     /// Adds a directive to the history, and returns whether its generation was missing.
-    pub(super) fn remember(&mut self, signed: SignedDirective, replaces: bool) -> bool {
+    pub(super) fn add_to_history(&mut self, signed: SignedDirective, replaces: bool) -> bool {
         let Some((channel, generation)) = Directive::peek(&signed.body) else { return false };
         let history = self.history.entry(channel.to_owned()).or_default();
         let is_missing = !history.contains_key(&generation);
@@ -68,12 +68,12 @@ impl Machine {
     }
 }
 
-/// An agent's view of the games of a trial.
+/// An agent's view of its simulated games.
 #[derive(Debug, Default)]
 pub(super) struct Games {
     pub(super) running: u32,
     pub(super) vanished: u64,
-    /// The last progress of the quietest game that is not idle.
+    /// The oldest progress report among the games that are not idle.
     pub(super) progressed: Option<Time>,
 }
 
@@ -81,9 +81,9 @@ pub(super) struct Games {
 #[derive(Debug, Default)]
 pub(super) struct SimHost {
     pub(super) serving: BTreeMap<String, ActivationRecord>,
-    /// For each channel, until when the version that it serves fails its gate.
+    /// End of the served version's gate failure, by channel.
     pub(super) failing_until: BTreeMap<String, Time>,
-    /// For each channel, since when it serves its version.
+    /// Activation time of the served version, by channel.
     pub(super) serving_since: BTreeMap<String, Time>,
     pub(super) games: Games,
     pub(super) has_controller_key: bool,
@@ -147,17 +147,17 @@ pub(super) struct Process {
     pub(super) barrier: Barrier<cairn_core::Input>,
     pub(super) watch: Option<Watch>,
     pub(super) archiver: Archiver,
-    /// The bridge in its pod.
+    /// The bridge in the same pod.
     pub(super) bridge: Option<Bridge>,
     /// The last view of each channel, and its source. Clients poll far more often than records change.
     pub(super) views: BTreeMap<String, (ChannelView, Channel)>,
-    /// Its clock at its start.
+    /// Start time on the process's own clock.
     pub(super) started: Time,
-    /// The channels on which a decision of its own is in flight.
+    /// Channels on which this process has a controller decision in flight.
     pub(super) proposing: BTreeSet<String>,
-    /// When its next poll is scheduled.
+    /// Time of the next scheduled poll.
     pub(super) poll_at: Option<Time>,
-    /// Its ground truth, shared with the timeline's snapshots.
+    /// The ground truth, shared with the timeline's snapshots.
     pub(super) truth: Arc<NodeState>,
 }
 
@@ -166,7 +166,7 @@ impl Process {
         self.truth.process
     }
 
-    /// The ground truth of a channel, to update it.
+    /// Returns a channel's ground truth for updating.
     pub(super) fn truth_of(&mut self, channel: &str) -> Option<&mut ChannelState> {
         Arc::make_mut(&mut self.truth).channels.get_mut(channel)
     }
@@ -176,7 +176,7 @@ impl Process {
 pub(super) struct Node<'a> {
     pub(super) process: &'a mut Process,
     pub(super) core: &'a Agent,
-    /// Its monotonic clock.
+    /// The node's monotonic time.
     pub(super) now: Time,
 }
 
@@ -208,12 +208,12 @@ impl Node<'_> {
 }
 
 impl Cluster {
-    /// The verifier of the agent in a slot.
+    /// Returns the verifier of the agent in a slot.
     pub(super) fn verifier(&self, slot: usize) -> Option<Verifier> {
         Some(self.processes[slot].as_ref()?.verifier.clone())
     }
 
-    /// The agent in a slot, if one runs there.
+    /// Returns the agent in a slot, if one runs there.
     pub(super) fn node(&mut self, slot: usize) -> Option<Node<'_>> {
         let (machine, process) = (&self.world.nodes[slot], self.processes[slot].as_mut()?);
         process.host.now = self.world.now;

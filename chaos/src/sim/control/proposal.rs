@@ -17,13 +17,13 @@ use super::cluster::{Cluster, Event};
 use super::process::Node;
 use crate::timeline::{EtcdHealth, ProcessId, Purpose, Write, Writer};
 
-/// How long a proposal waits for its version to arrive at its agent, and for that version's head.
-const CONTENT_WITHIN: Duration = Duration::from_secs(20);
-const HEAD_WITHIN: Duration = Duration::from_secs(2);
-/// How often it looks meanwhile.
+/// Timeouts for a proposal's version, and for that version's head, to reach the agent.
+const CONTENT_TIMEOUT: Duration = Duration::from_secs(20);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Poll interval while waiting for content.
 const CONTENT_POLL_PERIOD: Duration = Duration::from_millis(100);
 
-/// A proposal that has no answer yet.
+/// A pending proposal.
 #[derive(Debug)]
 pub(super) struct InFlight {
     agent: ProcessId,
@@ -38,9 +38,9 @@ pub(super) struct InFlight {
 /// The next step of a proposal.
 #[derive(Debug)]
 enum Step {
-    /// Reads what the agent knows about the channel.
+    /// Reads the agent's state of the channel.
     Prepare(Proposal),
-    /// The same, after the version was missing.
+    /// Repeats `Prepare` while the version is missing.
     AwaitContent(Proposal),
     Admit(Box<ChannelView>, Proposal),
     Swap {
@@ -54,14 +54,14 @@ enum Step {
 #[derive(Debug)]
 struct Admitted {
     record: ChannelRecord,
-    /// The digest of the directive that it replaces.
+    /// Digest of the replaced directive.
     replaced: Option<Digest>,
     changes_version: bool,
     has_content: bool,
 }
 
 impl Cluster {
-    /// Starts a proposal at the agent in a slot. `action` is set for a controller's.
+    /// Starts a proposal at the agent in a slot. `action` is set for a controller's decision.
     pub(super) fn propose(
         &mut self,
         slot: usize,
@@ -100,7 +100,7 @@ impl Cluster {
             Err(failure) => Err(failure),
         };
         match (proposal.writer, self.processes[slot].as_mut()) {
-            (Writer::Command(number), _) => self.answered(number, result),
+            (Writer::Command(number), _) => self.handle_response(number, result),
             (Writer::Controller(_), Some(process)) => {
                 process.proposing.remove(&proposal.directive.channel);
                 if let Err(Failure { exit: Exit::Usage | Exit::Conflict, message, .. }) = result {
@@ -122,23 +122,24 @@ impl Cluster {
         match &proposal.step {
             Step::Gossip(record) => {
                 self.processes[slot].iter_mut().for_each(|one| one.control.proposed(record));
-                self.world.tell(slot, Input::Propose { record: record.clone(), trace: None });
+                self.world
+                    .handle_gossip(slot, Input::Propose { record: record.clone(), trace: None });
                 Ok(None)
             }
-            _ if !break_glass && !self.etcd.answers(self.world.network.side[slot]) => {
+            _ if !break_glass && !self.etcd.is_reachable(self.world.network.side[slot]) => {
                 unreachable("etcd is unreachable")
             }
-            _ if !break_glass && !self.is_controller(slot) => unreachable("it is no controller"),
+            _ if !break_glass && !self.is_controller(slot) => unreachable("not a controller"),
             Step::Prepare(signed) | Step::AwaitContent(signed) => {
                 if !break_glass && matches!(proposal.step, Step::Prepare(_)) {
                     self.admit_change(slot)?;
                 }
-                let known = Box::new(self.known(slot, &proposal.directive)?);
+                let known = Box::new(self.channel_state(slot, &proposal.directive)?);
                 Ok(Some(Step::Admit(known, signed.clone())))
             }
             Step::Admit(known, signed) => {
                 // A publish may have evicted the version while etcd was read.
-                let available = self.known(slot, &proposal.directive)?.available;
+                let available = self.channel_state(slot, &proposal.directive)?.available;
                 let known = ChannelView { available, ..ChannelView::clone(known) };
                 self.admit(slot, proposal, &known, signed, break_glass).map(Some)
             }
@@ -157,7 +158,11 @@ impl Cluster {
         }
     }
 
-    fn known(&mut self, slot: usize, directive: &Directive) -> Result<ChannelView, Failure> {
+    fn channel_state(
+        &mut self,
+        slot: usize,
+        directive: &Directive,
+    ) -> Result<ChannelView, Failure> {
         let gone = || Failure::new(Exit::Unreachable, "the agent is gone");
         let Node { process, core, now } = self.node(slot).ok_or_else(gone)?;
         let mut known = process
@@ -185,7 +190,7 @@ impl Cluster {
         let (stored, revision) = entry.map(|entry| (&entry.record, entry.revision)).unzip();
         let record = match known.admit(signed, stored, &process.verifier) {
             Err(refusal @ Refusal::NoContent { is_fetching, .. }) => {
-                let timeout = if is_fetching { CONTENT_WITHIN } else { HEAD_WITHIN };
+                let timeout = if is_fetching { CONTENT_TIMEOUT } else { HEAD_TIMEOUT };
                 if self.world.now.since(proposal.decided) < timeout {
                     return Ok(Step::AwaitContent(signed.clone()));
                 }
@@ -230,8 +235,9 @@ impl Cluster {
             .into_iter()
             .for_each(|action| self.observer.coverage.count(format!("controller {action:?}")));
         let base = record.chain.get(1).and_then(|signed| Directive::decode(&signed.body).ok());
-        let glass = directive.plan.as_ref().filter(|_| action == Some(Action::ReapplyBreakGlass));
-        let parent = glass.map(|glass| glass.digest()).or(replaced);
+        let break_glass =
+            directive.plan.as_ref().filter(|_| action == Some(Action::ReapplyBreakGlass));
+        let parent = break_glass.map(|break_glass| break_glass.digest()).or(replaced);
         let writes = &mut self.observer.timeline.writes;
         let parent = writes.iter().position(|write| Some(write.id) == parent);
         let line = parent.map(|parent| writes[parent].line.clone()).unwrap_or_default();

@@ -1,25 +1,26 @@
-//! The search for a planted bug.
+//! The search for a seeded defect.
 //!
-//! Any change of a core changes every run, so no seed catches a bug for long. A search therefore has only the faults
-//! and the workload that expose its bug, so that most seeds catch it, and it ends at the first violation.
+//! Any change to a core alters every run, so no fixed seed detects a defect for long. A search therefore uses
+//! only the faults and workload that expose its defect, so that most seeds detect it. It stops at the first
+//! violation.
 
 use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::faults::Fault;
 use super::helm::Release;
-use super::{Bug, Config, Planted, Report, run, run_to};
+use super::{Bug, Config, Report, SeededDefect, run, run_to};
 use crate::invariant::{self, Violation};
 
 /// The virtual time between two checks.
 const CHECK_PERIOD: Duration = Duration::from_secs(20);
 
-/// Simulates one seed with a planted bug, and keeps the violations of the invariant that must catch it.
+/// Simulates one seed with a seeded defect, and keeps the violations of the invariant that must detect it.
 #[must_use]
-pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
-    let has_games = config.has_games || planted.needs_games();
-    let config = Config { bug: Some(planted.bug), has_games, ..config.clone() };
-    let catches = |violation: &Violation| violation.invariant == planted.breaks;
+pub fn run_with_defect(seed: u64, defect: &SeededDefect, config: &Config) -> Report {
+    let has_games = config.has_games || defect.needs_games();
+    let config = Config { bug: Some(defect.bug), has_games, ..config.clone() };
+    let catches = |violation: &Violation| violation.invariant == defect.violates;
     let mut report = if has_games {
         run(seed, &config)
     } else {
@@ -36,15 +37,15 @@ pub fn hunt(seed: u64, planted: &Planted, config: &Config) -> Report {
     report
 }
 
-/// Repeats a [`hunt`] without its bug. A violation there means that the hunt has proved nothing.
+/// Repeats a [`run_with_defect`] run with the defect disabled. A violation here invalidates the detection.
 #[must_use]
-pub fn without_bug(hunted: &Report, planted: &Planted, config: &Config) -> Report {
-    let has_games = config.has_games || planted.needs_games();
+pub fn run_without_defect(detected: &Report, defect: &SeededDefect, config: &Config) -> Report {
+    let has_games = config.has_games || defect.needs_games();
     let config = Config { bug: None, has_games, ..config.clone() };
-    run_to(hunted.ended, hunted.seed, &config, Some(planted.bug))
+    run_to(detected.ended, detected.seed, &config, Some(defect.bug))
 }
 
-/// The faults that expose a bug.
+/// Returns the faults that expose a bug.
 pub(super) fn faults(bug: Bug) -> &'static [Fault] {
     match bug {
         Bug::UnkillSupersedesAll => &[Fault::Partition],
@@ -98,7 +99,7 @@ impl Cluster {
             Bug::MembersForgotten => self.controllers_percent = 0,
             Bug::RolloutNotWithdrawn | Bug::WithdrawalQuarantines => {
                 workload.period *= 10;
-                self.helm = Some(Release::draw(&mut self.chance));
+                self.helm = Some(Release::draw(&mut self.rng));
             }
             _ => (workload.interference_percent, workload.bridges_percent) = (50, 10),
         }

@@ -12,7 +12,7 @@ use cairn_gossip::{ChannelRecord, Input, Notice};
 use cairn_merkle::Digest;
 
 use super::archive::Pass;
-use super::cluster::{Cluster, Local};
+use super::cluster::{Cluster, ProcessEvent};
 use super::keys::{Holder, Key, KeyList};
 use super::process::Node;
 use super::watch::Watch;
@@ -23,16 +23,16 @@ use crate::timeline::{Purpose, Writer};
 
 /// The period of `Control::decide`.
 const TICK: Duration = Duration::from_millis(200);
-/// How long a new watch takes to connect, or to fail.
+/// Time for a new watch to connect or fail.
 const CONNECT: Duration = Duration::from_millis(30);
 
 impl Cluster {
     /// Handles an event of a node's core or network.
-    pub(super) fn tapped(&mut self, slot: usize, tapped: Tapped) {
+    pub(super) fn handle_tapped(&mut self, slot: usize, tapped: Tapped) {
         let Some(process) = self.processes[slot].as_mut() else { return };
         match tapped {
             Tapped::Link(peer) => process.barrier.reset(&peer),
-            Tapped::Pulse(peer) => {
+            Tapped::Heartbeat(peer) => {
                 process
                     .barrier
                     .synced(peer)
@@ -56,7 +56,7 @@ impl Cluster {
                 self.record_changed(slot, &channel, record)
             }
             Output::Gossip(BundleStored { .. }) => return self.changed(slot, Pass::Content),
-            Output::Gossip(NoticeApplied(notice)) => self.noticed(slot, &notice),
+            Output::Gossip(NoticeApplied(notice)) => self.notice_applied(slot, &notice),
             Output::Gossip(NoticeRevoked(notice)) => self.notice_revoked(slot, &notice),
             _ => return,
         }
@@ -66,7 +66,7 @@ impl Cluster {
     fn record_changed(&mut self, slot: usize, channel: &str, record: ChannelRecord) {
         if let Some(machine) = &mut self.machines[slot] {
             for signed in record.chain {
-                machine.remember(signed, true);
+                machine.add_to_history(signed, true);
             }
         }
         self.refresh_record(slot, channel);
@@ -74,11 +74,11 @@ impl Cluster {
         self.channel_changed(slot, channel);
     }
 
-    fn noticed(&mut self, slot: usize, notice: &Notice) {
+    fn notice_applied(&mut self, slot: usize, notice: &Notice) {
         self.changed(slot, Pass::Records);
         let Some(Node { process, now, .. }) = self.node(slot) else { return };
         if let Some(list) = KeyList::of(notice) {
-            self.renew_keys(slot, list);
+            self.apply_keys(slot, list);
         } else if notice.kind == Notice::KILL
             && let Ok(register) = authority::kill(&*process.verifier.list(), notice)
         {
@@ -93,14 +93,14 @@ impl Cluster {
         };
         node.process.control.kills_mut().remove(&register, node.now);
         self.refresh_kills(slot);
-        // An expiry that a revoked `controller.key` signed stands.
+        // An expiry signed by a revoked `controller.key` stays in effect.
         if register.latest().kill.ends.is_some() {
             self.sign_expiry(slot, register.latest().kill.clone());
         }
     }
 
-    /// Applies a key list if it succeeds the node's, saves it and gossips it. Returns whether it did.
-    pub(super) fn renew_keys(&mut self, slot: usize, list: KeyList) -> bool {
+    /// Applies, saves and gossips a key list if it is newer than the node's. Returns whether it was.
+    pub(super) fn apply_keys(&mut self, slot: usize, list: KeyList) -> bool {
         let (Some(process), Some(machine)) = (&self.processes[slot], &mut self.machines[slot])
         else {
             return false;
@@ -109,16 +109,16 @@ impl Cluster {
             return false;
         }
         process.verifier.replace(list.clone());
-        self.world.tell(slot, Input::Notice(list.notice()));
+        self.world.handle_gossip(slot, Input::Notice(list.notice()));
         machine.keys = list;
-        self.world.tell(slot, Input::KeysChanged);
+        self.world.handle_gossip(slot, Input::KeysChanged);
         self.refresh_keys(slot);
         self.recheck_watched(slot);
         self.report(slot);
         true
     }
 
-    /// Updates what depends on the key list or on `controller.key`.
+    /// Updates the state that depends on the key list or on `controller.key`.
     pub(super) fn refresh_keys(&mut self, slot: usize) {
         let (key, is_unchecked) =
             (self.controller_key(slot), self.has(Bug::RevokedKeyCountsAsUsable));
@@ -151,7 +151,7 @@ impl Cluster {
         let due = process.control.next_poll().max(now);
         if process.poll_at.is_none_or(|armed| due < armed) {
             process.poll_at = Some(due);
-            self.after_at(due.since(now), slot, Local::Poll);
+            self.after_at(due.since(now), slot, ProcessEvent::Poll);
         }
     }
 
@@ -165,7 +165,7 @@ impl Cluster {
 
     /// Serves the watch, releases overdue activations, and proposes the controller's decisions.
     pub(super) fn tick(&mut self, slot: usize) {
-        self.after_at(TICK, slot, Local::Tick);
+        self.after_at(TICK, slot, ProcessEvent::Tick);
         self.watch(slot);
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
         let Some(Node { process, core, now }) = self.node(slot) else { return };
@@ -195,15 +195,15 @@ impl Cluster {
         for effect in effects {
             let Some(process) = self.processes[slot].as_mut() else { return };
             match effect {
-                Effect::Gossip(input) => self.world.tell(slot, input),
+                Effect::Gossip(input) => self.world.handle_gossip(slot, input),
                 Effect::Watch(watches) => {
                     process.watch = watches.then(Watch::default);
                     self.etcd.resign(process.id());
-                    self.after_at(CONNECT, slot, Local::Watch);
+                    self.after_at(CONNECT, slot, ProcessEvent::Watch);
                 }
-                Effect::Candidacy(standing) => {
-                    let is_candidate = standing == Candidacy::Candidate;
-                    process.watch.iter_mut().for_each(|watch| watch.stand(is_candidate));
+                Effect::Candidacy(candidacy) => {
+                    let is_candidate = candidacy == Candidacy::Candidate;
+                    process.watch.iter_mut().for_each(|watch| watch.set_candidate(is_candidate));
                     if !is_candidate {
                         self.etcd.resign(process.id());
                         self.leader_changed(slot);
@@ -215,7 +215,7 @@ impl Cluster {
                 Effect::Countersign(record) => self.countersign(slot, &record),
                 Effect::Restore(digest) => {
                     let delay = self.millis(2, 60);
-                    self.after_at(delay, slot, Local::Restore(digest));
+                    self.after_at(delay, slot, ProcessEvent::Restore(digest));
                 }
                 Effect::SaveCensus(census) => {
                     self.machines[slot]
@@ -228,7 +228,9 @@ impl Cluster {
                 Effect::CreateFleetId => {
                     self.world.violate("C7", "a node founds a fleet without etcd".to_owned())
                 }
-                Effect::SignEpoch(epoch) => self.world.tell(slot, Input::Notice(sign_epoch(epoch))),
+                Effect::SignEpoch(epoch) => {
+                    self.world.handle_gossip(slot, Input::Notice(sign_epoch(epoch)))
+                }
                 Effect::KillLapsed(_) => self.refresh_kills(slot),
                 Effect::SignKill(expiry) => self.sign_expiry(slot, expiry),
             }
@@ -242,7 +244,7 @@ impl Cluster {
         let sign = |body| key.sign_directive_body(body);
         if let Some(record) = authority::countersign(&*process.verifier.list(), record, sign) {
             self.observer.coverage.count("countersigned");
-            self.world.tell(slot, Input::Propose { record, trace: None });
+            self.world.handle_gossip(slot, Input::Propose { record, trace: None });
         }
     }
 
@@ -263,7 +265,7 @@ impl Cluster {
         }
     }
 
-    /// Passes a kill record to a node's core. Its author has seen the records `saw`.
+    /// Passes a kill record to a node's core. `saw` lists its causal predecessors.
     pub(super) fn submit_kill(
         &mut self,
         slot: usize,
@@ -271,6 +273,6 @@ impl Cluster {
         saw: impl IntoIterator<Item = Digest>,
     ) {
         self.observer.submitted(self.world.now, record, saw);
-        self.world.tell(slot, Input::Notice(record.notice()));
+        self.world.handle_gossip(slot, Input::Notice(record.notice()));
     }
 }

@@ -1,31 +1,31 @@
-//! The published versions, and what is wrong with each.
+//! The published versions and their flaws.
 
 use std::collections::BTreeMap;
 
 use cairn_gossip::{BundleHead, BundleRef, NodeId};
 use cairn_merkle::Digest;
 
-use crate::sim::bundle::{Bundle, named};
-use crate::sim::chance::Chance;
+use crate::sim::bundle::{Bundle, with_ref};
+use crate::sim::rng::Rng;
 use crate::sim::trust::{OPERATOR, sign};
 
-/// How a version fails on the nodes that it affects.
+/// A version's failure mode on the affected nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flaw {
-    /// Staging rejects it.
+    /// Fails staging.
     Rejected,
-    /// It fails a gate from some moment on.
+    /// Starts failing a gate, and never recovers.
     FailsGate,
-    /// It fails a gate once, for under a second.
+    /// Fails a gate once, for under a second.
     FailsBriefly,
-    /// It fails a gate once. The agent then restarts, and the version works.
+    /// Fails a gate once, and works after the agent restarts.
     FailsUntilRestart,
 }
 
 #[derive(Debug)]
 struct Version {
     bundle: Bundle,
-    /// Whether somebody has run `publish` for it.
+    /// Whether `publish` has run for this version.
     is_published: bool,
     flaw: Option<Flaw>,
     /// Whether the flaw affects all nodes, or about half of them.
@@ -45,25 +45,23 @@ fn ruleset(channel: &str) -> &str {
 
 impl Versions {
     /// Builds the next version of a channel's rule set. All versions of a rule set share one fragment.
-    pub(super) fn build(
-        &mut self,
-        channel: &str,
-        flaw: Option<Flaw>,
-        chance: &mut Chance,
-    ) -> BundleRef {
+    pub(super) fn build(&mut self, channel: &str, flaw: Option<Flaw>, rng: &mut Rng) -> BundleRef {
         let ruleset = ruleset(channel);
-        let blobs = vec![named(chance.bytes(200).into()), named(ruleset.repeat(10).into())];
-        let mut bundle = Bundle::of(self.built_count, true, blobs);
+        let blobs = vec![with_ref(rng.bytes(200).into()), with_ref(ruleset.repeat(10).into())];
+        let mut bundle = Bundle::from_blobs(self.built_count, true, blobs);
         self.built_count += 1;
         let head = &mut bundle.head;
         head.ruleset = ruleset.to_owned();
         head.signature = sign(&OPERATOR, &head.signed_bytes());
-        let (named, is_everywhere) = (head.bundle.clone(), chance.percent(60));
-        self.all.insert(named.digest, Version { bundle, is_published: false, flaw, is_everywhere });
-        named
+        let (bundle_ref, is_everywhere) = (head.bundle.clone(), rng.percent(60));
+        self.all.insert(
+            bundle_ref.digest,
+            Version { bundle, is_published: false, flaw, is_everywhere },
+        );
+        bundle_ref
     }
 
-    /// Takes a version out, so that no operator of this fleet uses it.
+    /// Removes a version, so that no operator of this fleet uses it.
     pub(super) fn remove(&mut self, digest: &Digest) -> Option<Bundle> {
         Some(self.all.remove(digest)?.bundle)
     }
@@ -80,14 +78,14 @@ impl Versions {
         self.all.get(digest).is_some_and(|version| !version.is_published)
     }
 
-    /// The content of a version. It is published once.
+    /// Returns a version's content and marks it as published.
     pub(super) fn take_for_publishing(&mut self, digest: &Digest) -> Option<Bundle> {
         let version = self.all.get_mut(digest)?;
         version.is_published = true;
         Some(version.bundle.clone())
     }
 
-    /// Every version of a channel's rule set, retained or not.
+    /// Returns every version of a channel's rule set, retained or not.
     pub(super) fn of(&self, channel: &str) -> Vec<BundleRef> {
         let heads = self.all.values().map(|version| &version.bundle.head);
         heads
@@ -96,7 +94,7 @@ impl Versions {
             .collect()
     }
 
-    /// The versions that no node rejects.
+    /// Returns the versions that no node rejects.
     pub(super) fn working(&self) -> impl Iterator<Item = Digest> {
         self.all.keys().copied().filter(|digest| self.stages(digest))
     }
@@ -106,7 +104,7 @@ impl Versions {
         self.all.get(digest).is_some_and(|version| version.flaw != Some(Flaw::Rejected))
     }
 
-    /// How a version fails on a node.
+    /// Returns the version's failure mode on `node`.
     pub(super) fn flaw(&self, digest: &Digest, node: &NodeId) -> Option<Flaw> {
         let version = self.all.get(digest)?;
         version.flaw.filter(|_| version.is_everywhere || (digest.0[0] ^ node.0[0]) & 1 == 0)

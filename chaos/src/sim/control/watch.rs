@@ -9,7 +9,7 @@ use cairn_control::election::Event;
 use cairn_gossip::{Input, NodeId, Time};
 
 use super::archive::Pass;
-use super::cluster::{Cluster, Local};
+use super::cluster::{Cluster, ProcessEvent};
 use super::etcd::{Entry, LEASE};
 use super::{Bug, CHANNELS};
 use crate::timeline::EtcdHealth;
@@ -17,14 +17,14 @@ use crate::timeline::EtcdHealth;
 /// The period of the write probe.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
 
-/// What a watcher has received and reported so far.
+/// The state of a controller's etcd watch.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     /// `None` before the first attempt.
     is_connected: Option<bool>,
     /// [`Etcd::losses`](super::etcd::Etcd::losses) at the last synchronisation; `None` before the first.
     synced: Option<u64>,
-    /// Each channel's entry, and its order; the lowest if the key list does not authorise it.
+    /// Each channel's entry and its order key, which is the minimum if the entry is unauthorized.
     records: BTreeMap<&'static str, (Entry, Order)>,
     next_probe: Time,
     is_candidate: bool,
@@ -35,11 +35,11 @@ pub(super) struct Watch {
 
 impl Watch {
     /// Enters or leaves the election.
-    pub(super) fn stand(&mut self, is_candidate: bool) {
+    pub(super) fn set_candidate(&mut self, is_candidate: bool) {
         (self.is_candidate, self.leader) = (is_candidate, None);
     }
 
-    /// Whether it has checked that the prefix is its fleet's.
+    /// Whether the etcd prefix has been verified to belong to this fleet.
     pub(super) fn is_identified(&self) -> bool {
         self.synced.is_some()
     }
@@ -56,28 +56,28 @@ impl Cluster {
         self.processes[slot].as_mut().filter(|process| !process.host.is_leaving)?.watch.as_mut()
     }
 
-    /// Delivers to a watcher what has changed in etcd.
+    /// Delivers etcd's changes to a watcher.
     pub(super) fn watch(&mut self, slot: usize) {
-        let (answers, losses) =
-            (self.etcd.answers(self.world.network.side[slot]), self.etcd.losses);
+        let (reachable, losses) =
+            (self.etcd.is_reachable(self.world.network.side[slot]), self.etcd.losses);
         let Some(watch) = self.watch_of(slot) else { return };
-        let is_new_link = watch.is_connected != Some(answers);
-        let starts_over = is_new_link || watch.synced != Some(losses);
+        let is_new_link = watch.is_connected != Some(reachable);
+        let must_resync = is_new_link || watch.synced != Some(losses);
         // The key list and the kill switches come first. Otherwise a version could go live without them.
-        if answers && starts_over {
+        if reachable && must_resync {
             if self.identify(slot, false).is_err() {
                 return;
             }
             self.reconcile_notices(slot);
         }
         if is_new_link {
-            self.watch_of(slot).into_iter().for_each(|watch| watch.is_connected = Some(answers));
+            self.watch_of(slot).into_iter().for_each(|watch| watch.is_connected = Some(reachable));
             let lost = Event::Unreachable("connection refused".to_owned());
-            self.coordinator(slot, if answers { Event::Reachable } else { lost });
+            self.coordinator(slot, if reachable { Event::Reachable } else { lost });
         }
-        if answers {
+        if reachable {
             CHANNELS.into_iter().for_each(|channel| self.deliver(slot, channel));
-            if starts_over {
+            if must_resync {
                 self.watch_of(slot).into_iter().for_each(|watch| watch.synced = Some(losses));
                 self.coordinator(slot, Event::Synced);
                 self.all_changed(slot);
@@ -85,7 +85,7 @@ impl Cluster {
             }
             self.probe(slot);
         }
-        self.campaign(slot, answers);
+        self.campaign(slot, reachable);
     }
 
     /// Delivers a channel's entry, if it has changed.
@@ -111,7 +111,10 @@ impl Cluster {
         watch.records.remove(channel);
         if let Some((entry, stored)) = entry.zip(stored.clone()) {
             if stored.is_ok() {
-                self.world.tell(slot, Input::Watched { record: entry.record.clone(), trace: None });
+                self.world.handle_gossip(
+                    slot,
+                    Input::Watched { record: entry.record.clone(), trace: None },
+                );
             }
             watch.records.insert(channel, (entry, stored.unwrap_or_default()));
         }
@@ -139,19 +142,20 @@ impl Cluster {
         }
     }
 
-    fn campaign(&mut self, slot: usize, answers: bool) {
+    fn campaign(&mut self, slot: usize, reachable: bool) {
         let (now, Some(process)) = (self.world.now, self.processes[slot].as_mut()) else { return };
         let (own, Some(watch)) = (&process.truth, process.watch.as_mut()) else { return };
-        if !watch.is_candidate || (!answers && now.since(watch.renewed) < LEASE) {
+        if !watch.is_candidate || (!reachable && now.since(watch.renewed) < LEASE) {
             return;
         }
-        if answers {
+        if reachable {
             watch.renewed = now;
             self.etcd.campaign(own.process, own.id, now);
         }
-        // The lease of this node's previous run does not make this run the leader.
-        let elected = self.etcd.leader().filter(|(run, id)| *id != own.id || *run == own.process);
-        let leader = elected.filter(|_| answers).map(|(_, id)| id);
+        // A lease held by this node's previous process does not make this process the leader.
+        let elected =
+            self.etcd.leader().filter(|(holder, id)| *id != own.id || *holder == own.process);
+        let leader = elected.filter(|_| reachable).map(|(_, id)| id);
         if watch.leader.replace(leader) == Some(leader) {
             return;
         }
@@ -163,7 +167,7 @@ impl Cluster {
         self.leader_changed(slot);
     }
 
-    /// A new leader takes over what the last one did not write.
+    /// Completes the writes that the previous leader left pending.
     pub(super) fn leader_changed(&mut self, slot: usize) {
         self.write_back_all(slot);
         self.changed(slot, Pass::Content);
@@ -173,7 +177,7 @@ impl Cluster {
         CHANNELS.into_iter().for_each(|channel| self.write_back(slot, channel));
     }
 
-    /// Writes a channel's record to etcd if this node is ahead of it, and that is its task.
+    /// Writes a channel's record to etcd, if this node has a newer one and is responsible for write-back.
     pub(super) fn write_back(&mut self, slot: usize, channel: &str) {
         let (Some(process), Some(core)) = (&self.processes[slot], &self.world.nodes[slot].agent)
         else {
@@ -186,7 +190,7 @@ impl Cluster {
         let watched = watch.records.get(channel);
         let (expected, stored) = watched.map(|(entry, order)| (entry.revision, *order)).unzip();
         if self.etcd.health == EtcdHealth::Healthy
-            && self.etcd.answers(self.world.network.side[slot])
+            && self.etcd.is_reachable(self.world.network.side[slot])
             && (expected.is_some() || !self.has(Bug::EmptiedEtcdNotRefilled))
             && stored.unwrap_or_default() < order(Some(own))
             && self.etcd.swap(channel, expected, own.clone())
@@ -200,7 +204,7 @@ impl Cluster {
     pub(super) fn notify_watchers(&mut self) {
         for slot in self.controllers() {
             let delay = self.millis(1, 40);
-            self.after_at(delay, slot, Local::Watch);
+            self.after_at(delay, slot, ProcessEvent::Watch);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which commands operators and bridges run, and when.
+//! The workload: the commands that operators and bridges run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::cluster::{Cluster, Event};
 use super::keys::Holder;
 use super::lifecycle::{LABEL, ZONES};
 use super::versions::Flaw;
-use crate::sim::chance::Chance;
+use crate::sim::rng::Rng;
 use crate::timeline::EtcdHealth;
 
 const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
@@ -34,23 +34,23 @@ pub(super) struct Workload {
     pub(super) period: Duration,
     pub(super) kills_percent: u64,
     pub(super) bridges_percent: u64,
-    /// How often a command may interfere with a running rollout.
+    /// Percent of commands that may interfere with a running rollout.
     pub(super) interference_percent: u64,
-    /// Whether rollbacks are cut short and repeated.
+    /// Whether rollbacks are interrupted and retried.
     pub(super) has_retries: bool,
-    /// Until when nobody runs a command.
+    /// No commands start before this time.
     paused_until: Time,
     /// The last `cairn rollout` of each channel, to run it again.
     last: BTreeMap<&'static str, Request>,
 }
 
 impl Workload {
-    pub(super) fn draw(chance: &mut Chance) -> Workload {
+    pub(super) fn draw(rng: &mut Rng) -> Workload {
         Workload {
-            period: Duration::from_millis(chance.between(1_500, 5_000)),
-            kills_percent: [10, 20, 60][chance.below(3)],
-            bridges_percent: [10, 30, 80][chance.below(3)],
-            interference_percent: [5, 20, 50][chance.below(3)],
+            period: Duration::from_millis(rng.between(1_500, 5_000)),
+            kills_percent: [10, 20, 60][rng.below(3)],
+            bridges_percent: [10, 30, 80][rng.below(3)],
+            interference_percent: [5, 20, 50][rng.below(3)],
             has_retries: false,
             paused_until: Time::ZERO,
             last: BTreeMap::new(),
@@ -70,22 +70,22 @@ impl Cluster {
     /// Starts a command, and sometimes a concurrent one on the same channel.
     pub(super) fn work(&mut self) {
         let is_over = self.world.now > Time::ZERO.plus(self.config.duration);
-        let delay = self.chance.around(self.workload.period);
+        let delay = self.rng.around(self.workload.period);
         self.after(delay, Event::Work);
         if self.workload.is_paused(self.world.now) {
             return;
         }
-        let channel = CHANNELS[self.chance.below(CHANNELS.len())];
-        for _ in 0..if self.chance.percent(15) { 2 } else { 1 } {
-            let Some(slot) = self.pick(&self.operated()) else { return };
+        let channel = CHANNELS[self.rng.below(CHANNELS.len())];
+        for _ in 0..if self.rng.percent(15) { 2 } else { 1 } {
+            let Some(slot) = self.pick(&self.operable()) else { return };
             if let Some(request) = self.request(slot, channel, is_over) {
                 self.submit(slot, request);
             }
         }
-        // Versions that nobody releases yet put pressure on retention and on the archive's budget.
+        // Unreleased versions put pressure on retention and on the archive's budget.
         if !is_over
-            && self.chance.percent(15)
-            && let Some(slot) = self.pick(&self.operated_controllers())
+            && self.rng.percent(15)
+            && let Some(slot) = self.pick(&self.operable_controllers())
         {
             let version = self.build(channel, None);
             self.publish(slot, version, None);
@@ -95,7 +95,7 @@ impl Cluster {
     /// Rolls a channel back and disables a rule, both at one controller.
     pub(super) fn emergency(&mut self) {
         let Some((slot, channel)) =
-            self.pick(&self.operated_controllers()).zip(self.pick(&CHANNELS))
+            self.pick(&self.operable_controllers()).zip(self.pick(&CHANNELS))
         else {
             return;
         };
@@ -105,26 +105,26 @@ impl Cluster {
         }
     }
 
-    /// The agents at which commands run. A first release at a controller that has not found its fleet yet would
-    /// found another one on an emptied etcd, so operators wait for that.
-    pub(super) fn operated(&self) -> Vec<usize> {
+    /// Returns the agents at which commands may run. After a loss, operators avoid nodes without a fleet id,
+    /// because a release there would create a second fleet on an emptied etcd.
+    pub(super) fn operable(&self) -> Vec<usize> {
         let has_id = |slot: &usize| self.world.nodes[*slot].disk.fleet.is_some();
         let is_founded = !self.observer.timeline.losses.is_empty();
         self.running().into_iter().filter(|slot| !is_founded || has_id(slot)).collect()
     }
 
-    pub(super) fn operated_controllers(&self) -> Vec<usize> {
-        self.operated().into_iter().filter(|slot| self.is_controller(*slot)).collect()
+    pub(super) fn operable_controllers(&self) -> Vec<usize> {
+        self.operable().into_iter().filter(|slot| self.is_controller(*slot)).collect()
     }
 
-    /// The agent in a slot, or a controller if the agent refers a request to one.
+    /// Returns `slot` if its agent accepts the request, and otherwise a controller.
     pub(super) fn route(&mut self, slot: usize, request: &Request) -> Option<usize> {
         let serves = self.machines[slot]
             .iter()
             .flat_map(|one| &one.channels)
             .any(|name| name == request.channel);
         let is_accepted = self.is_controller(slot) || (serves && !request.intent.is_ordered());
-        if is_accepted { Some(slot) } else { self.pick(&self.operated_controllers()) }
+        if is_accepted { Some(slot) } else { self.pick(&self.operable_controllers()) }
     }
 
     /// Runs a command. A new version is published first.
@@ -145,67 +145,62 @@ impl Cluster {
         }
     }
 
-    /// Chooses a command. In the calm period there are only rollbacks, and rollouts are left to end.
+    /// Chooses a command. After the faults end there are only rollbacks, and rollouts run to completion.
     fn request(&mut self, slot: usize, channel: &'static str, is_over: bool) -> Option<Request> {
         let state = self.processes[slot].as_ref()?.truth.channels.get(channel)?.clone();
-        let is_bridge = self.chance.percent(self.workload.bridges_percent);
+        let is_bridge = self.rng.percent(self.workload.bridges_percent);
         let operator = self.pick(&OPERATORS)?;
         let holder = if is_bridge { self.pick(&BRIDGES)? } else { operator };
         let by = |holder, intent| Some(Request { holder, channel, intent });
         let Some(current) = state.directive else {
             let target = self.build(channel, None);
-            return by(holder, Intent::Release { target, pace: None, watch: false });
+            return by(holder, Intent::Release { target, strategy: None, watch: false });
         };
         if is_over {
-            let rolls_back = current.rollout.is_none() && self.chance.percent(30);
+            let rolls_back = current.rollout.is_none() && self.rng.percent(30);
             return rolls_back
                 .then(|| self.rollback(&current, is_bridge))
                 .and_then(|intent| by(holder, intent?));
         }
-        if self.chance.percent(self.workload.kills_percent) {
-            let channel = if self.chance.percent(80) { KILL_CHANNEL } else { channel };
+        if self.rng.percent(self.workload.kills_percent) {
+            let channel = if self.rng.percent(80) { KILL_CHANNEL } else { channel };
             return Some(Request { holder: operator, channel, intent: self.kill(slot, channel)? });
         }
-        if current.freeze && self.chance.percent(60) {
+        if current.freeze && self.rng.percent(60) {
             return by(operator, Intent::Freeze(false));
         }
         if let Some(rollout) = &current.rollout {
-            if rollout.paused && self.chance.percent(60) {
+            if rollout.paused && self.rng.percent(60) {
                 return by(operator, Intent::Pause(false));
             }
-            if !state.is_revoked && !self.chance.percent(self.workload.interference_percent) {
-                return self
-                    .workload
-                    .last
-                    .get(channel)
-                    .cloned()
-                    .filter(|_| self.chance.percent(15));
+            if !state.is_revoked && !self.rng.percent(self.workload.interference_percent) {
+                return self.workload.last.get(channel).cloned().filter(|_| self.rng.percent(15));
             }
-            match self.chance.below(12) {
+            match self.rng.below(12) {
                 0 | 1 => return by(operator, Intent::Pause(true)),
-                2 => return by(operator, Intent::Promote { all: self.chance.percent(50) }),
+                2 => return by(operator, Intent::Promote { all: self.rng.percent(50) }),
                 3..=5 => return by(operator, Intent::Abort),
                 6 => return self.workload.last.get(channel).cloned(),
                 _ => {}
             }
         }
-        match self.chance.below(20) {
+        match self.rng.below(20) {
             0 => by(operator, Intent::Freeze(true)),
             1..=7 => by(holder, self.rollback(&current, is_bridge)?),
-            // It may no longer be retained.
+            // This version may no longer be retained.
             8 | 9 => {
                 let target = self.pick(&self.versions.of(channel))?;
-                by(operator, Intent::Release { target, pace: None, watch: false })
+                by(operator, Intent::Release { target, strategy: None, watch: false })
             }
             _ => {
-                let (target, pace) = (self.build_any(channel), self.pace());
-                let pace =
-                    pace.filter(|_| holder != Holder::StagedBridge && self.chance.percent(65));
+                let (target, strategy) = (self.build_any(channel), self.strategy());
+                let strategy =
+                    strategy.filter(|_| holder != Holder::StagedBridge && self.rng.percent(65));
                 if is_bridge {
-                    return by(holder, Intent::Reconcile { target, pace });
+                    return by(holder, Intent::Reconcile { target, strategy });
                 }
-                let watch = pace.is_some() && self.chance.percent(50);
-                let request = by(holder, Intent::Release { target, pace, watch })?;
+                let watch = strategy.is_some() && self.rng.percent(50);
+                let request = by(holder, Intent::Release { target, strategy, watch })?;
                 self.workload.last.insert(channel, request.clone());
                 Some(request)
             }
@@ -213,21 +208,21 @@ impl Cluster {
     }
 
     fn rollback(&mut self, current: &Directive, is_bridge: bool) -> Option<Intent> {
-        let reach = if self.chance.percent(75) { 3 } else { usize::MAX };
+        let reach = if self.rng.percent(75) { 3 } else { usize::MAX };
         let retained: Vec<BundleRef> = current.stable_versions().take(reach).cloned().collect();
         let target = self.pick(&retained)?;
         let is_blocked = self.etcd.health != EtcdHealth::Healthy;
-        let break_glass = self.chance.percent(if is_blocked { 70 } else { 10 });
-        if is_bridge && !break_glass && self.chance.percent(60) {
-            return Some(Intent::Reconcile { target, pace: None });
+        let break_glass = self.rng.percent(if is_blocked { 70 } else { 10 });
+        if is_bridge && !break_glass && self.rng.percent(60) {
+            return Some(Intent::Reconcile { target, strategy: None });
         }
-        let from = self.chance.percent(25).then(|| current.target.clone());
-        Some(Intent::Rollback { from, to: self.chance.percent(45).then_some(target), break_glass })
+        let from = self.rng.percent(25).then(|| current.target.clone());
+        Some(Intent::Rollback { from, to: self.rng.percent(45).then_some(target), break_glass })
     }
 
     fn kill(&mut self, slot: usize, channel: &str) -> Option<Intent> {
-        let rule = RULES[usize::from(self.chance.percent(20))];
-        let is_off = self.processes[slot]
+        let rule = RULES[usize::from(self.rng.percent(20))];
+        let is_disabled = self.processes[slot]
             .as_ref()?
             .truth
             .channels
@@ -235,43 +230,44 @@ impl Cluster {
             .disabled
             .iter()
             .any(|off| off == rule);
-        if is_off && self.chance.percent(65) {
+        if is_disabled && self.rng.percent(65) {
             return Some(Intent::Unkill { rule });
         }
-        let lasts_ms = self.chance.percent(15).then(|| self.chance.between(3_000, 20_000));
+        let lasts_ms = self.rng.percent(15).then(|| self.rng.between(3_000, 20_000));
         Some(Intent::Kill { rule, lasts_ms })
     }
 
-    pub(super) fn pace(&mut self) -> Option<RolloutStrategy> {
-        let mut steps = vec![match self.chance.below(6) {
+    pub(super) fn strategy(&mut self) -> Option<RolloutStrategy> {
+        let mut steps = vec![match self.rng.below(6) {
             0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
             1 => Step::Label(LABEL.to_owned()),
             2 => Step::Part(3_000),
             _ => Step::Part(100),
         }];
-        steps.extend(self.chance.percent(40).then_some(Step::Part(5_000)));
-        let mut pace = plan::strategy(steps, self.millis(2_000, 12_000)).ok()?;
-        pace.paused = self.chance.percent(5);
-        pace.limits.progress_deadline_ms =
-            self.chance.percent(75).then(|| self.chance.between(4_000, 15_000) as u32);
+        steps.extend(self.rng.percent(40).then_some(Step::Part(5_000)));
+        let mut strategy = plan::strategy(steps, self.millis(2_000, 12_000)).ok()?;
+        strategy.paused = self.rng.percent(5);
+        strategy.limits.progress_deadline_ms =
+            self.rng.percent(75).then(|| self.rng.between(4_000, 15_000) as u32);
         // A single canary needs twice the bake time for this.
-        pace.limits.evaluations_min = pace.bake_ms.is_multiple_of(4).then_some(pace.bake_ms / 50);
-        match self.chance.below(10) {
-            0..=2 => pace.gates.failing_max = 1,
-            3 => pace.limits.failing_share = Some(5_000),
+        strategy.limits.evaluations_min =
+            strategy.bake_ms.is_multiple_of(4).then_some(strategy.bake_ms / 50);
+        match self.rng.below(10) {
+            0..=2 => strategy.gates.failing_max = 1,
+            3 => strategy.limits.failing_share = Some(5_000),
             _ => {}
         }
-        Some(pace)
+        Some(strategy)
     }
 
     /// Builds a version that may have a flaw.
     pub(super) fn build_any(&mut self, channel: &str) -> BundleRef {
-        let flaw = self.pick(&FLAWS).filter(|_| self.chance.percent(40));
+        let flaw = self.pick(&FLAWS).filter(|_| self.rng.percent(40));
         self.build(channel, flaw)
     }
 
     fn build(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {
-        let version = self.versions.build(channel, flaw, &mut self.chance);
+        let version = self.versions.build(channel, flaw, &mut self.rng);
         self.log(format!("{} is built with the flaw {flaw:?}", version.version));
         version
     }

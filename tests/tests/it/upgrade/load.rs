@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_chaos::history::Happened;
+use cairn_chaos::history::Observation;
 use cairn_chaos::invariant;
 use cairn_harness::http::{Connection, Endpoint};
 use cairn_tests::check::until;
@@ -80,7 +80,7 @@ impl Load {
     pub(super) async fn verify(mut self, fleet: &Fleet) -> Result<()> {
         self.progresses().await?;
         self.clients.shutdown().await;
-        self.recorder.record(Happened::FaultsEnded);
+        self.recorder.record(Observation::FaultsEnded);
         // A request that was in flight may still add an event, so keep the statuses that agreed.
         let agree = |statuses: &[(usize, Value)]| {
             let same = |field| statuses.iter().all(|(_, one)| one[field] == statuses[0].1[field]);

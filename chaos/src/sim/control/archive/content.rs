@@ -16,10 +16,10 @@ use crate::sim::control::Bug;
 use crate::sim::control::cluster::Cluster;
 use crate::sim::disk::Disk;
 
-/// The period of passes when nothing changes, and while one has left something to do.
+/// Interval between passes when idle, and while work remains.
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
-/// How long a version stays after its retention has ended.
+/// Delay between the end of a version's retention and its eviction.
 const GRACE: Duration = Duration::from_secs(10);
 
 impl Archiver {
@@ -43,7 +43,7 @@ impl Cluster {
     /// Runs a watcher's pass, and returns the time until the next one.
     pub(super) fn maintain_content(&mut self, slot: usize) -> Duration {
         if !self.is_archivist(slot) {
-            self.checked(slot, "content", Ok(Vec::new()));
+            self.report_pass(slot, "content", Ok(Vec::new()));
             return BUSY_PERIOD;
         }
         let is_settled = self.reconcile_content(slot).is_some()
@@ -63,7 +63,7 @@ impl Cluster {
         let inventory = Inventory::read(&entries, chunks, &historic, &bundle::read);
         for head in inventory.heads() {
             if self.node(slot)?.core.replica().head(&head.bundle.digest).is_none() {
-                self.world.tell(slot, Input::Announced(head));
+                self.world.handle_gossip(slot, Input::Announced(head));
             }
         }
         let (mut snapshot, now) = (self.snapshot(slot)?, self.world.now);
@@ -82,7 +82,7 @@ impl Cluster {
             return None;
         };
         let written = self.etcd.write(&writes);
-        self.checked(slot, "content", written.map(|()| inventory.skipped));
+        self.report_pass(slot, "content", written.map(|()| inventory.skipped));
         written.ok()?;
         if !plan.deletes.is_empty() {
             self.observer.coverage.count("content evicted");
@@ -95,7 +95,7 @@ impl Cluster {
         Some(plan.stored)
     }
 
-    /// Reads a version from the archive, if the node still lacks it and it is there.
+    /// Restores a version from the archive, if the node is still missing it.
     pub(in crate::sim::control) fn restore_content(&mut self, slot: usize, digest: Digest) {
         let progress = self.node(slot).and_then(|node| node.core.replica().bundle(&digest));
         if progress.is_some_and(|progress| !progress.complete)
@@ -123,7 +123,7 @@ impl Cluster {
     }
 }
 
-/// The writes that carry out a plan. `None` if the disk lacks something.
+/// Returns the writes that execute a plan, or `None` if content is missing from the disk.
 fn writes(plan: &Plan<'_>, disk: &Disk) -> Option<Vec<Write>> {
     let mut writes = plan.deletes.clone();
     for upload in &plan.uploads {

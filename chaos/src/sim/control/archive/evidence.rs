@@ -1,4 +1,4 @@
-//! The leader's loading and storing of a rollout's evidence.
+//! Loading and storing of a rollout's evidence (its canary failures) by the leader.
 
 use cairn_control::rollout::Evidence;
 
@@ -12,8 +12,8 @@ impl Cluster {
         to_load: Vec<(String, Evidence)>,
         to_store: Vec<(String, Evidence)>,
     ) {
-        let answers = self.etcd.answers(self.world.network.side[slot]);
-        let Some(process) = self.processes[slot].as_mut().filter(|_| answers) else { return };
+        let reachable = self.etcd.is_reachable(self.world.network.side[slot]);
+        let Some(process) = self.processes[slot].as_mut().filter(|_| reachable) else { return };
         for (channel, current) in to_load {
             let stored = self.etcd.get(Evidence::key(&channel));
             match stored.map_or(Ok(current), |(_, bytes)| Evidence::decode(&channel, &bytes)) {

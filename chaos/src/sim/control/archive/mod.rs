@@ -1,4 +1,5 @@
-//! A controller's passes over the archive. `cairn_control::archive` makes the decisions.
+//! A controller's reconciliation passes over the archive in etcd. `cairn_control::archive` makes the
+//! decisions.
 //!
 //! Each pass is one event: it reads etcd, compares and writes without interruption.
 
@@ -19,50 +20,53 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::Bug;
-use super::cluster::{Cluster, Local};
+use super::cluster::{Cluster, ProcessEvent};
 use super::etcd::OutOfSpace;
 use super::process::Node;
 use super::watch::Watch;
 
-/// How long the other watchers leave changed records to the archivist.
+/// Delay before other watchers store changed records, so that the node responsible for the archive goes
+/// first.
 const HEAD_START: Duration = Duration::from_millis(500);
 
 /// The passes that a watcher runs after each change and periodically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Pass {
-    /// Over the identity, the notices and the history.
+    /// Reconciles the fleet identity, the notices and the history.
     Records,
-    /// Over the content of versions.
+    /// Reconciles the content of versions.
     Content,
 }
 
 /// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub(super) struct Archiver {
-    /// When each pass is scheduled.
+    /// Scheduled time of each pass.
     due: BTreeMap<Pass, Time>,
     /// The channels whose history has been reconciled since it last changed.
     histories: BTreeSet<String>,
-    /// Since when each stored version has not been retained.
+    /// Time at which each stored version left retention.
     unretained: BTreeMap<Digest, Time>,
     /// Whether the last pass over the content left nothing to do.
     is_settled: bool,
-    /// Whether the control plane has been given the stored census.
-    has_recalled: bool,
+    /// Whether the stored host list (census) has been loaded into the control plane.
+    has_census: bool,
 }
 
-/// Why a controller cannot use etcd.
+/// The reason that a controller cannot use etcd.
 #[derive(Debug)]
-pub(super) enum Unusable {
+pub(super) enum EtcdError {
     Unreachable,
     Foreign(FleetMismatch),
 }
 
-impl From<Unusable> for Failure {
-    fn from(unusable: Unusable) -> Failure {
-        match unusable {
-            Unusable::Unreachable => Failure::new(Exit::Unreachable, "etcd is unreachable"),
-            Unusable::Foreign(why) => Failure::new(Exit::Unreachable, format!("the prefix {why}")),
+impl From<EtcdError> for Failure {
+    fn from(error: EtcdError) -> Failure {
+        match error {
+            EtcdError::Unreachable => Failure::new(Exit::Unreachable, "etcd is unreachable"),
+            EtcdError::Foreign(reason) => {
+                Failure::new(Exit::Unreachable, format!("the prefix {reason}"))
+            }
         }
     }
 }
@@ -94,14 +98,14 @@ impl Cluster {
         self.changed(slot, Pass::Content);
     }
 
-    /// Anything may differ: etcd is back, or was emptied.
+    /// Schedules all passes, after etcd has recovered or was emptied.
     pub(super) fn all_changed(&mut self, slot: usize) {
         self.archiver(slot).into_iter().for_each(|archiver| archiver.histories.clear());
         self.changed(slot, Pass::Records);
         self.changed(slot, Pass::Content);
     }
 
-    /// Whether the node watches etcd, and has checked that it is its fleet's.
+    /// Whether the node watches etcd and has verified the fleet identity there.
     fn maintains_archive(&self, slot: usize) -> bool {
         let process = self.processes[slot].as_ref().filter(|process| !process.host.is_leaving);
         process.and_then(|process| process.watch.as_ref()).is_some_and(Watch::is_identified)
@@ -112,7 +116,7 @@ impl Cluster {
         let Some(archiver) = self.archiver(slot).filter(|_| maintains) else { return };
         if archiver.due.get(&pass).is_none_or(|armed| due < *armed) {
             archiver.due.insert(pass, due);
-            self.after_at(delay, slot, Local::Pass(pass));
+            self.after_at(delay, slot, ProcessEvent::Pass(pass));
         }
     }
 
@@ -130,11 +134,11 @@ impl Cluster {
         }
     }
 
-    /// Checks that the prefix is this fleet's, and claims it if it is nobody's. With `has_release`, a fleet
-    /// without an id gets one.
-    pub(super) fn identify(&mut self, slot: usize, has_release: bool) -> Result<(), Unusable> {
-        if !self.etcd.answers(self.world.network.side[slot]) {
-            return Err(Unusable::Unreachable);
+    /// Checks that the etcd prefix belongs to this fleet, and claims it if it is unowned. With `has_release`,
+    /// a fleet without an id gets one.
+    pub(super) fn identify(&mut self, slot: usize, has_release: bool) -> Result<(), EtcdError> {
+        if !self.etcd.is_reachable(self.world.network.side[slot]) {
+            return Err(EtcdError::Unreachable);
         }
         let claimed = match self.claim(slot, has_release) {
             Err(_) if self.has(Bug::PrefixNotChecked) => Ok(Ok(Vec::new())),
@@ -142,7 +146,7 @@ impl Cluster {
         };
         let reason = claimed.as_ref().err().map(FleetMismatch::to_string);
         let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
-        if !std::mem::replace(&mut process.archiver.has_recalled, true) {
+        if !std::mem::replace(&mut process.archiver.has_census, true) {
             let stored = self.etcd.get(census::KEY.to_owned()).filter(|_| reason.is_none());
             let now = self.world.nodes[slot].clock(self.world.now);
             process.control.load_census(&stored.unwrap_or_default().1, now);
@@ -154,13 +158,13 @@ impl Cluster {
             reason.iter().for_each(|_| self.observer.coverage.count("foreign prefix refused"));
             process.control.coordinator(election::Event::Foreign(reason));
         }
-        self.checked(slot, "identity", claimed.map_err(Unusable::Foreign)?);
+        self.report_pass(slot, "identity", claimed.map_err(EtcdError::Foreign)?);
         Ok(())
     }
 
     fn claim(&mut self, slot: usize, has_release: bool) -> Result<Outcome, FleetMismatch> {
         let founds = has_release || self.has(Bug::NewControllerFounds);
-        let founding = founds.then(|| FleetId(self.chance.bytes16()));
+        let founding = founds.then(|| FleetId(self.rng.bytes16()));
         loop {
             let (own, stored) =
                 (self.world.nodes[slot].disk.fleet, self.etcd.list(identity::PREFIX));
@@ -176,7 +180,7 @@ impl Cluster {
     }
 
     /// Reports the outcome of a pass over a part of the archive.
-    fn checked(&mut self, slot: usize, part: &str, outcome: Outcome) {
+    fn report_pass(&mut self, slot: usize, part: &str, outcome: Outcome) {
         // Only this cluster's controllers write to the simulated etcd.
         for Skipped { key, reason } in outcome.iter().flatten() {
             self.world
@@ -193,5 +197,5 @@ impl Cluster {
     }
 }
 
-/// The records that a pass skipped, or that etcd refused its writes.
+/// The records that a pass skipped, or an error if etcd rejected its writes.
 type Outcome = Result<Vec<Skipped>, OutOfSpace>;

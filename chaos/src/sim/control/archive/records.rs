@@ -8,7 +8,7 @@ use cairn_control::archive::{Entry, Verifiers, census, history, notices};
 use cairn_control::durability::{Event, StateDigests};
 use cairn_gossip::{Input, SignedDirective};
 
-use super::Unusable;
+use super::EtcdError;
 use crate::sim::control::Bug;
 use crate::sim::control::cluster::Cluster;
 use crate::sim::control::keys::KeyList;
@@ -33,11 +33,12 @@ impl Cluster {
         let write =
             (census.is_some() && census != stored).then(|| (census::KEY.to_owned(), census));
         let written = self.etcd.write(write.as_slice());
-        self.checked(slot, "census", written.map(|()| Vec::new()));
+        self.report_pass(slot, "census", written.map(|()| Vec::new()));
     }
 
-    /// Preconditions of an ordered change: the prefix is this fleet's, and the node has the newest key list.
-    pub(in crate::sim::control) fn admit_change(&mut self, slot: usize) -> Result<(), Unusable> {
+    /// Checks the preconditions of a change through etcd: the prefix belongs to this fleet, and the node has
+    /// the newest key list.
+    pub(in crate::sim::control) fn admit_change(&mut self, slot: usize) -> Result<(), EtcdError> {
         self.identify(slot, false)?;
         self.restore_keys(slot, &self.etcd.list(notices::KEYS_PREFIX));
         Ok(())
@@ -48,7 +49,7 @@ impl Cluster {
         let Some(verifier) = verifier else { return };
         let lists = notices::key_lists(stored, &verifier.list().notice(), &verifier.historic());
         for list in lists.iter().filter_map(KeyList::of) {
-            if self.renew_keys(slot, list) {
+            if self.apply_keys(slot, list) {
                 self.observer.coverage.count("restored key list");
             }
         }
@@ -66,7 +67,7 @@ impl Cluster {
         for notice in plan.restore {
             if KeyList::of(&notice).is_none() && !self.has(Bug::KillsNotRestored) {
                 self.observer.coverage.count("restored notice");
-                self.world.tell(slot, Input::Notice(notice));
+                self.world.handle_gossip(slot, Input::Notice(notice));
             }
         }
         let written = self.etcd.write(&plan.writes);
@@ -74,7 +75,7 @@ impl Cluster {
         let marks =
             StateDigests::of(&snapshot.notices, if is_written { &[] } else { &plan.writes });
         self.stored(slot, Event::Notices(marks));
-        self.checked(slot, "notices", written.map(|()| plan.skipped));
+        self.report_pass(slot, "notices", written.map(|()| plan.skipped));
     }
 
     /// Restores and stores the history of a channel, if it has changed.
@@ -93,12 +94,12 @@ impl Cluster {
         let unknown: Vec<Entry> = unknown.filter_map(|key| self.etcd.get(key)).collect();
         let plan = history::plan(&own, &keys, &unknown, &process.verifier.historic());
         for signed in plan.restore {
-            if machine.remember(signed, false) {
+            if machine.add_to_history(signed, false) {
                 self.observer.coverage.count("restored history");
             }
         }
         let written = self.etcd.write(&plan.writes);
         process.archiver.histories.extend(written.is_ok().then(|| channel.to_owned()));
-        self.checked(slot, &prefix, written.map(|()| plan.skipped));
+        self.report_pass(slot, &prefix, written.map(|()| plan.skipped));
     }
 }

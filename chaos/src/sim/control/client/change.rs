@@ -19,10 +19,10 @@ use crate::sim::control::cluster::Cluster;
 use crate::sim::control::keys::Holder;
 use crate::timeline::{Claim, Command, Rollback, Writer};
 
-/// The steps that a bridge's policy prescribes.
-pub(in crate::sim::control) fn policy_pace(holder: Holder) -> Option<RolloutStrategy> {
-    let pace = plan::strategy(vec![Step::Part(2_000)], Duration::from_secs(4));
-    pace.ok().filter(|_| holder == Holder::StagedBridge)
+/// Returns the rollout strategy that a bridge's policy prescribes.
+pub(in crate::sim::control) fn policy_strategy(holder: Holder) -> Option<RolloutStrategy> {
+    let strategy = plan::strategy(vec![Step::Part(2_000)], Duration::from_secs(4));
+    strategy.ok().filter(|_| holder == Holder::StagedBridge)
 }
 
 impl Cluster {
@@ -33,19 +33,19 @@ impl Cluster {
         author: &Author,
         entry: &mut Command,
     ) -> Next {
-        let seed = self.chance.next() as u32;
+        let seed = self.rng.next() as u32;
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
-        let (status, mut now) = (node.status(), node.channel(request.channel)?);
+        let (status, mut view) = (node.status(), node.channel(request.channel)?);
         if self.has(Bug::AbandonedStayOnLine) {
-            now.line = Some(now.versions.iter().skip(1).cloned().collect());
+            view.line = Some(view.versions.iter().skip(1).cloned().collect());
         }
-        let target = self.target(request, author, &now)?;
+        let target = self.target(request, author, &view)?;
         let waits = match request.intent {
             Intent::Release { .. } | Intent::Reconcile { .. } => {
-                breaking::must_wait(&now, &target, &status)
+                breaking::must_wait(&view, &target, &status)
             }
             Intent::Freeze(_) | Intent::Pause(_) | Intent::Promote { .. } => {
-                breaking::is_unconfirmed(&now, &status)
+                breaking::is_unconfirmed(&view, &status)
             }
             _ => false,
         };
@@ -53,24 +53,24 @@ impl Cluster {
             return Ok(Some(Phase::Discovering));
         }
         entry.must_fetch = !self.is_on_disk(slot, &target.digest);
-        entry.rollback = self.entitled_rollback(slot, request, &target);
-        let change = decide(request, target.clone(), (&now, &status), seed)?;
+        entry.rollback = self.guaranteed_rollback(slot, request, &target);
+        let change = decide(request, target.clone(), (&view, &status), seed)?;
         let step = match &change {
             Some(change) => change.rollout.clone(),
-            None => now.rollout.as_ref().and_then(|rollout| rollout.planned().ok()),
+            None => view.rollout.as_ref().and_then(|rollout| rollout.planned().ok()),
         };
         let step = step.filter(|_| !request.intent.follows_rollout());
         entry.claim = Some(Claim::Version { digest: target.digest, step });
         let Some(mut change) = change else {
-            self.observer.coverage.count(format!("{} already on record", request.intent.name()));
-            let goal = Goal::current(&now).ok_or_else(|| Failure::internal("no goal"))?;
+            self.observer.coverage.count(format!("{} already committed", request.intent.name()));
+            let goal = Goal::current(&view).ok_or_else(|| Failure::internal("no goal"))?;
             return Ok(Some(request.wait_for(goal)));
         };
         if self.has(Bug::ReleasePassesFreeze) {
-            change.freeze.get_or_insert(now.frozen);
+            change.freeze.get_or_insert(view.frozen);
         }
         let mut directive =
-            change.directive(&now, author, self.mandate(request.holder, &target)?)?;
+            change.directive(&view, author, self.delegation(request.holder, &target)?)?;
         if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == DELEGATED_FORMAT {
             directive.format = DELEGATED_FORMAT;
         }
@@ -81,7 +81,7 @@ impl Cluster {
             (Writer::Command(entry.number), entry.purpose),
             None,
             signed,
-            now.generation,
+            view.generation,
         );
         Ok(Some(Phase::Proposed(Goal::of(request.channel, &change, directive.generation))))
     }
@@ -90,29 +90,29 @@ impl Cluster {
         &self,
         request: &Request,
         author: &Author,
-        now: &Channel,
+        view: &Channel,
     ) -> Result<BundleRef, Failure> {
         let caller = self.caller(request, author);
         match &request.intent {
             Intent::Release { target, .. } | Intent::Reconcile { target, .. } => Ok(target.clone()),
             Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(change.target.clone()),
             Intent::Rollback { from: None, to: None, .. } if self.has(Bug::RetryGoesFurther) => {
-                command::previous(now)
+                command::previous(view)
             }
             Intent::Rollback { from: Some(_), to: None, .. } if self.has(Bug::FromIgnored) => {
-                command::previous(now)
+                command::previous(view)
             }
             Intent::Rollback { from, to, .. } => {
                 let from = from.as_ref().map(|one| one.version.as_str());
-                command::rollback_target(now, &caller, from, to.clone())
+                command::rollback_target(view, &caller, from, to.clone())
             }
-            Intent::Abort => command::abort(now, &caller),
-            _ => now.versions.first().cloned().ok_or_else(|| Failure::usage("no version")),
+            Intent::Abort => command::abort(view, &caller),
+            _ => view.versions.first().cloned().ok_or_else(|| Failure::usage("no version")),
         }
     }
 
-    /// The delegation proof that a bridge needs to make `target` live.
-    fn mandate(
+    /// Returns the delegation proof that a bridge needs to make `target` live.
+    fn delegation(
         &self,
         holder: Holder,
         target: &BundleRef,
@@ -124,14 +124,14 @@ impl Cluster {
             key: self.keys.key(holder).0,
             channels: vec!["arena/*".to_owned(), "hunt/*".to_owned()],
             publishers: Vec::new(),
-            strategy: policy_pace(holder),
+            strategy: policy_strategy(holder),
         };
         let body = policy.encode().map_err(|fault| Failure::internal(fault.to_string()))?;
         Ok(Some(DelegationProof { policy: self.keys.key(Holder::Admin).sign(body), head }))
     }
 
-    /// The kind of rollback that a request is, if C2 promises that it works.
-    fn entitled_rollback(
+    /// Returns the request's rollback kind, if C2 guarantees that it succeeds.
+    fn guaranteed_rollback(
         &self,
         slot: usize,
         request: &Request,
@@ -148,8 +148,8 @@ impl Cluster {
         let current = self.processes[slot].as_ref()?.truth.directive(request.channel)?;
         let mut holders = self.controllers().into_iter().chain([slot]);
         let is_on_line = self.observer.timeline.write_of(current)?.line.contains(&target.digest);
-        // Any other move is a release, which neither passes a freeze nor skips a policy's steps (C10).
-        if !is_on_line && (current.freeze || policy_pace(request.holder).is_some()) {
+        // Any other change is a release, which bypasses neither a freeze nor a policy's steps (C10).
+        if !is_on_line && (current.freeze || policy_strategy(request.holder).is_some()) {
             return None;
         }
         let held = self.world.nodes[slot].agent.as_ref()?.replica().bundle(&target.digest);
@@ -168,33 +168,34 @@ impl Cluster {
     }
 }
 
-/// The change that a request makes; `None` if it is on record already.
+/// Returns the change for a request, or `None` if it is already committed.
 fn decide(
     request: &Request,
     target: BundleRef,
-    (now, status): (&Channel, &Status),
+    (view, status): (&Channel, &Status),
     seed: u32,
 ) -> Result<Option<Change>, Failure> {
     match request.intent.clone() {
-        Intent::Release { pace: strategy, .. } => command::release(
-            now,
+        Intent::Release { strategy, .. } => command::release(
+            view,
             target,
             strategy.map(|strategy| Planner { strategy, status, seed }),
             false,
         ),
-        Intent::Rollback { break_glass, .. } => command::rollback(now, target, None, break_glass),
-        Intent::Abort => command::rollback(now, target, None, false),
-        Intent::Promote { all } => command::promote(now, all).map(Some),
-        Intent::Pause(paused) => command::pause(now, paused).map(Some),
-        Intent::Freeze(frozen) => command::freeze(now, frozen).map(Some),
-        Intent::Reconcile { pace: strategy, .. } => {
+        Intent::Rollback { break_glass, .. } => command::rollback(view, target, None, break_glass),
+        Intent::Abort => command::rollback(view, target, None, false),
+        Intent::Promote { all } => command::promote(view, all).map(Some),
+        Intent::Pause(paused) => command::pause(view, paused).map(Some),
+        Intent::Freeze(frozen) => command::freeze(view, frozen).map(Some),
+        Intent::Reconcile { strategy, .. } => {
             // Each request is an object of its own, outside the Helm release's namespace.
             let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
-            let asked = bridge::Request {
+            let resource = bridge::Request {
                 strategy: strategy.map(Ok),
                 ..bridge::Request::new(origin, &target.version, None)
             };
-            let change = asked.change(now, status, target, policy_pace(request.holder), seed);
+            let change =
+                resource.change(view, status, target, policy_strategy(request.holder), seed);
             change.map_err(|report| wait::failure(&report))
         }
         Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(Some(*change)),

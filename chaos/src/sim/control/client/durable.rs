@@ -8,10 +8,10 @@ use cairn_types::durability::Decisions;
 use crate::sim::control::cluster::{Cluster, Event};
 use crate::timeline::{Claim, Command, Decision, ProcessId, Subject, Writer};
 
-/// How long a command waits for etcd before it warns, and how often it asks meanwhile.
+/// Time that a command waits for etcd before it warns, and its poll interval.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_PERIOD: Duration = Duration::from_millis(200);
-/// How often its operator runs `status` afterwards.
+/// Interval at which the operator runs `status` after the warning.
 const STATUS_PERIOD: Duration = Duration::from_secs(2);
 
 impl Cluster {
@@ -35,17 +35,17 @@ impl Cluster {
         agent: Option<ProcessId>,
     ) {
         let (acknowledged, decisions) = (self.world.now, &mut self.observer.timeline.decisions);
-        let (place, durable) = (decisions.len(), agent.is_none().then_some(acknowledged));
+        let (index, durable) = (decisions.len(), agent.is_none().then_some(acknowledged));
         decisions.push(Decision { subject, made, acknowledged, durable });
-        agent.into_iter().for_each(|agent| self.confirm(agent, place));
+        agent.into_iter().for_each(|agent| self.confirm(agent, index));
     }
 
-    /// Asks an agent whether a decision is durable, until it is or the agent is gone.
-    pub(in crate::sim::control) fn confirm(&mut self, agent: ProcessId, place: usize) {
+    /// Polls an agent until a decision is durable or the agent has stopped.
+    pub(in crate::sim::control) fn confirm(&mut self, agent: ProcessId, index: usize) {
         let now = self.world.now;
         let Some(mut node) = self.slot_of(agent).and_then(|slot| self.node(slot)) else { return };
         let pending = node.status().durability.unwrap_or_default().pending;
-        let decision = &mut self.observer.timeline.decisions[place];
+        let decision = &mut self.observer.timeline.decisions[index];
         let kind = match decision.subject {
             Subject::Change { .. } => Decisions::Channels,
             Subject::Kill { .. } => Decisions::Kills,
@@ -54,7 +54,7 @@ impl Cluster {
         let has_warned = now.since(decision.acknowledged) >= TIMEOUT;
         if pending.contains(&kind) {
             let period = if has_warned { STATUS_PERIOD } else { POLL_PERIOD };
-            return self.after(period, Event::Confirm { agent, place });
+            return self.after(period, Event::Confirm { agent, index });
         }
         decision.durable = Some(now);
         let when = if has_warned { "later" } else { "at once" };

@@ -20,7 +20,7 @@ use crate::timeline::{Claim, Command};
 pub(in crate::sim::control) const RULES: [&str; 2] = ["loot", "spawn"];
 
 /// `GET /v1/kills` for one channel.
-fn known(node: &mut Node<'_>, channel: &str) -> Kills {
+fn list_kills(node: &mut Node<'_>, channel: &str) -> Kills {
     let kills = node.process.control.kill_statuses(node.core, &node.process.host, Some(channel));
     Kills { kills, names: RULES.map(str::to_owned).into(), fragments: BTreeMap::new() }
 }
@@ -33,17 +33,16 @@ impl Cluster {
         author: &Author,
         entry: &mut Command,
     ) -> Next {
-        let (key, forgets_seen) =
-            (self.keys.key(request.holder), self.has(Bug::UnkillSupersedesAll));
+        let (key, drops_seen) = (self.keys.key(request.holder), self.has(Bug::UnkillSupersedesAll));
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
-        let (channel, known) = (request.channel, known(&mut node, request.channel));
+        let (channel, known) = (request.channel, list_kills(&mut node, request.channel));
         let kill = match request.intent {
             Intent::Kill { rule, lasts_ms: duration_ms } => {
                 Kill { duration_ms, ..kill::disable(&known, channel, rule, author, true)? }
             }
             Intent::Unkill { rule } => {
                 let unkill = kill::enable(&known, channel, rule, author)?;
-                Kill { seen: unkill.seen.clone().filter(|_| !forgets_seen), ..unkill }
+                Kill { seen: unkill.seen.clone().filter(|_| !drops_seen), ..unkill }
             }
             _ => return Err(Failure::internal("not a kill")),
         };
@@ -65,14 +64,14 @@ pub(super) fn stored(node: &Node<'_>, record: Box<Record>) -> Next {
         None => Ok(Some(Phase::Storing(record))),
         Some(Ok(())) => Ok(Some(Phase::Confirming(record))),
         Some(Err(winner)) => {
-            Err(Failure::new(Exit::Conflict, format!("overtaken by {}", winner.reason)))
+            Err(Failure::new(Exit::Conflict, format!("superseded by {}", winner.reason)))
         }
     }
 }
 
 /// Waits until all nodes have confirmed a record.
 pub(super) fn confirmed(node: &mut Node<'_>, record: Box<Record>, entry: &mut Command) -> Next {
-    let known = known(node, &record.kill.channel);
+    let known = list_kills(node, &record.kill.channel);
     let progress = kill::progress(&known, &record.kill)?;
     entry.message = progress.behind.join(", ");
     Ok((progress.confirmed < progress.nodes).then_some(Phase::Confirming(record)))

@@ -16,7 +16,7 @@ use cairn_gossip::Time;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
-pub(super) use self::change::policy_pace;
+pub(super) use self::change::policy_strategy;
 pub(super) use self::kill::RULES;
 pub(super) use self::publish::Publish;
 pub(super) use self::request::{Intent, Request};
@@ -25,29 +25,29 @@ use crate::timeline::{Command, ProcessId, Purpose, wall_ms};
 
 /// The period at which a command polls its agent.
 const POLL_PERIOD: Duration = Duration::from_millis(300);
-/// How long a command waits. It outlasts the detection of a crashed member.
+/// Command timeout; longer than the detection of a crashed member.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a command waits for a whole rollout.
+/// Timeout for a command that watches a rollout to its end.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What a command is waiting for.
+/// The state of a running command.
 #[derive(Debug)]
 enum Phase {
-    /// Its agent to hear from the fleet. Rollbacks do not wait for that.
+    /// Waiting for the agent to discover the fleet. Rollbacks skip this phase.
     Discovering,
-    /// The answer to its proposal.
+    /// Waiting for the response to the proposal.
     Proposed(Goal),
-    /// The nodes.
+    /// Waiting for the nodes to apply the change.
     Converging(Goal),
-    /// The end of its rollout.
+    /// Waiting for the rollout to end.
     Watching(Goal),
-    /// The nodes, after the end of its rollout.
+    /// Waiting for the nodes to apply the completed rollout.
     Completing(Goal),
-    /// The condition of a bridge's request for this version.
+    /// Waiting for the status condition of a bridge's request for this version.
     Reconciling(String),
-    /// Its agent to store a kill record.
+    /// Waiting for the agent to store a kill record.
     Storing(Box<Record>),
-    /// The nodes to confirm that record.
+    /// Waiting for the nodes to confirm a kill record.
     Confirming(Box<Record>),
 }
 
@@ -60,12 +60,13 @@ pub(super) struct Client {
     request: Request,
     phase: Phase,
     deadline: Time,
-    /// Its entry in the timeline, completed at its exit.
+    /// The timeline entry, completed on exit.
     command: Command,
 }
 
 impl Cluster {
-    /// Starts a command at the agent in a slot. It may repeat the actor and reason of the command `series`.
+    /// Starts a command at the agent in `slot`. With `series`, it reuses that earlier command's actor and
+    /// reason.
     pub(super) fn run_command(&mut self, slot: usize, request: Request, series: Option<u32>) {
         let Some(agent) = self.processes[slot].as_ref().map(|process| &process.truth) else {
             return;
@@ -101,7 +102,7 @@ impl Cluster {
             _ => self.start_change(slot, &request, &author, &mut command),
         };
         let timeout = match () {
-            () if self.is_cut_short(&request) => POLL_PERIOD,
+            () if self.is_interrupted(&request) => POLL_PERIOD,
             () if request.intent.follows_rollout() => WATCH_TIMEOUT,
             () => TIMEOUT,
         };
@@ -120,17 +121,20 @@ impl Cluster {
     }
 
     fn purpose(&self, request: &Request, series: u32) -> Purpose {
-        let back = |from| Purpose::Back { series, key: self.keys.key(request.holder).0, from };
+        let rollback =
+            |from| Purpose::Rollback { series, key: self.keys.key(request.holder).0, from };
         match &request.intent {
-            Intent::Rollback { from, to: None, .. } => back(from.as_ref().map(|one| one.digest)),
-            Intent::Abort => back(None),
+            Intent::Rollback { from, to: None, .. } => {
+                rollback(from.as_ref().map(|one| one.digest))
+            }
+            Intent::Abort => rollback(None),
             Intent::Apply(..) => Purpose::Apply,
             Intent::Withdraw(..) => Purpose::Withdraw,
             _ => Purpose::Other,
         }
     }
 
-    /// Whether a command with this purpose awaits the answer to its proposal at an agent.
+    /// Whether a command with this purpose has a proposal in flight at `agent`.
     pub(super) fn is_proposing(&self, agent: ProcessId, purpose: Purpose) -> bool {
         self.clients.values().any(|Client { phase, command, .. }| {
             matches!(phase, Phase::Proposed(_))
@@ -138,16 +142,16 @@ impl Cluster {
         })
     }
 
-    /// Receives the answer to a command's proposal.
-    pub(super) fn answered(&mut self, number: u32, result: Result<(), Failure>) {
+    /// Handles the response to a command's proposal.
+    pub(super) fn handle_response(&mut self, number: u32, result: Result<(), Failure>) {
         let Some(Client { request, phase, deadline, command }) = self.clients.remove(&number)
         else {
             return;
         };
         match (result, phase) {
             (Err(failure), _) => self.finish(&request, command, Some(failure)),
-            (Ok(()), _) if self.is_cut_short(&request) => {
-                let lost = Failure::new(Exit::Unreachable, "the answer was lost");
+            (Ok(()), _) if self.is_interrupted(&request) => {
+                let lost = Failure::new(Exit::Unreachable, "the response was lost");
                 self.finish(&request, Command { rollback: None, ..command }, Some(lost));
             }
             (Ok(()), phase) => {
@@ -181,7 +185,7 @@ impl Cluster {
         };
         let next = match next {
             Ok(Some(_)) if is_late => {
-                // C2 promises nothing within a shortened timeout.
+                // C2 does not apply to a shortened timeout.
                 command.rollback.take_if(|_| deadline < command.started.plus(TIMEOUT));
                 Err(Failure::new(Exit::Timeout, command.message.clone()))
             }

@@ -14,10 +14,10 @@ use crate::sim::control::cluster::{Cluster, Event};
 use crate::sim::control::process::Node;
 use crate::timeline::{EtcdHealth, ProcessId};
 
-/// How long a second controller may take to fetch a version, and to appear if none is live.
-const COPIED_WITHIN: Duration = Duration::from_secs(20);
-const CONTROLLER_WITHIN: Duration = Duration::from_secs(3);
-/// How often the controllers are asked for their copies.
+/// Timeouts for a second controller to fetch a version, and to appear if none is live.
+const COPY_TIMEOUT: Duration = Duration::from_secs(20);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval at which controllers are polled for their copies.
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// A running `publish`.
@@ -25,7 +25,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(100);
 pub(in crate::sim::control) struct Publish {
     agent: ProcessId,
     version: BundleRef,
-    /// Since when it waits for a second controller.
+    /// Start of the wait for a second controller.
     copying_since: Option<Time>,
     /// The command that follows, whatever the exit code is.
     then: Option<Request>,
@@ -60,7 +60,10 @@ impl Cluster {
     pub(in crate::sim::control) fn add_bundle(&mut self, slot: usize, bundle: &Bundle) {
         self.world.nodes[slot].disk.add_bundle(bundle);
         let blobs = bundle.blobs.iter().map(|(blob, _)| *blob).collect();
-        self.world.tell(slot, Input::BundleAdded { head: bundle.head.clone(), blobs, trace: None });
+        self.world.handle_gossip(
+            slot,
+            Input::BundleAdded { head: bundle.head.clone(), blobs, trace: None },
+        );
     }
 
     pub(in crate::sim::control) fn poll_publish(&mut self, mut publish: Publish) {
@@ -70,7 +73,7 @@ impl Cluster {
         }
     }
 
-    /// `None` while it waits for a second controller.
+    /// Stores the version in etcd or on a second controller. Returns `None` while the copy is pending.
     fn make_durable(&mut self, publish: &mut Publish) -> Result<Option<Storage>, Failure> {
         let gone = || Failure::new(Exit::Unreachable, "the agent is gone");
         let (slot, digest) =
@@ -89,14 +92,14 @@ impl Cluster {
         }
         let waited = self.world.now.since(*publish.copying_since.get_or_insert(self.world.now));
         let Node { process, core, now } = self.node(slot).ok_or_else(gone)?;
-        let asks = match process.control.copies(core, &digest, now) {
+        let requests = match process.control.copies(core, &digest, now) {
             Ok(disks) => return Ok(Some(Storage { etcd: false, disks, reason: None })),
-            Err(asks) => asks,
+            Err(requests) => requests,
         };
-        if waited >= if asks.is_empty() { CONTROLLER_WITHIN } else { COPIED_WITHIN } {
+        if waited >= if requests.is_empty() { CONTROLLER_TIMEOUT } else { COPY_TIMEOUT } {
             return Err(Failure::new(Exit::Unreachable, "no other controller confirms a copy"));
         }
-        self.perform(slot, asks);
+        self.perform(slot, requests);
         Ok(None)
     }
 
@@ -114,8 +117,8 @@ impl Cluster {
             self.record_publication(agent, version, claim);
         }
         // The next command may reach another controller, before the content does.
-        let same = self.slot_of(agent).filter(|_| self.chance.percent(60));
-        let operated = self.operated_controllers();
+        let same = self.slot_of(agent).filter(|_| self.rng.percent(60));
+        let operated = self.operable_controllers();
         let slot = same.filter(|slot| operated.contains(slot)).or_else(|| self.pick(&operated));
         if let Some((slot, request)) = slot.zip(then) {
             self.run_command(slot, request, None);

@@ -1,4 +1,4 @@
-//! What a command asks for.
+//! The requests of simulated clients.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ pub(in crate::sim::control) struct Request {
 pub(in crate::sim::control) enum Intent {
     Release {
         target: BundleRef,
-        pace: Option<RolloutStrategy>,
+        strategy: Option<RolloutStrategy>,
         watch: bool,
     },
     Rollback {
@@ -38,11 +38,11 @@ pub(in crate::sim::control) enum Intent {
     /// A bridge's request for a version, new or old.
     Reconcile {
         target: BundleRef,
-        pace: Option<RolloutStrategy>,
+        strategy: Option<RolloutStrategy>,
     },
     /// The change that a bridge has decided on for the Helm release's object.
     Apply(Box<Change>, Author),
-    /// The same for a rollout that the object no longer asks for.
+    /// A bridge's rollback of a rollout that the object no longer requests.
     Withdraw(Box<Change>, Author),
     Kill {
         rule: &'static str,
@@ -54,11 +54,11 @@ pub(in crate::sim::control) enum Intent {
 }
 
 impl Intent {
-    /// Its name in the coverage counts.
+    /// Returns the label for the coverage counts.
     pub(super) fn name(&self) -> &'static str {
         match self {
             Intent::Release { watch: true, .. } => "rollout --watch",
-            Intent::Release { pace: Some(_), .. } => "rollout --steps",
+            Intent::Release { strategy: Some(_), .. } => "rollout --steps",
             Intent::Release { .. } => "rollout",
             Intent::Rollback { break_glass: true, .. } => "rollback --break-glass",
             Intent::Rollback { from: Some(_), .. } => "rollback --from",
@@ -77,7 +77,7 @@ impl Intent {
         }
     }
 
-    /// Whether it needs etcd, and therefore a controller.
+    /// Whether the command needs etcd, and therefore a controller.
     pub(in crate::sim::control) fn is_ordered(&self) -> bool {
         !matches!(
             self,
@@ -87,7 +87,7 @@ impl Intent {
         )
     }
 
-    /// Whether it waits for the end of a staged rollout.
+    /// Whether the command waits for the end of a staged rollout.
     pub(super) fn follows_rollout(&self) -> bool {
         matches!(
             self,
@@ -95,14 +95,14 @@ impl Intent {
         )
     }
 
-    /// Whether it is `cairn rollback` or `cairn rollout abort`.
+    /// Whether this is `cairn rollback` or `cairn rollout abort`.
     pub(super) fn is_rollback(&self) -> bool {
         matches!(self, Intent::Rollback { .. } | Intent::Abort)
     }
 }
 
 impl Request {
-    /// The phase after its change is on record.
+    /// Returns the phase that follows the commit of the change.
     pub(super) fn wait_for(&self, goal: Goal) -> Phase {
         match self.intent {
             Intent::Reconcile { .. } | Intent::Apply(..) => Phase::Reconciling(goal.version),

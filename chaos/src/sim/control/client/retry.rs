@@ -1,4 +1,4 @@
-//! Rollbacks that are cut short and repeated, and the receipts that tell a retry from a second rollback.
+//! Interrupted and retried rollbacks, and the receipts that distinguish a retry from a second rollback.
 
 use cairn_control::authority;
 use cairn_control::command::{self, Author, Caller};
@@ -11,11 +11,11 @@ use crate::sim::control::cluster::{Cluster, Event};
 use crate::timeline::{Command, EtcdHealth, Purpose};
 
 impl Cluster {
-    /// Draws whether a command has a very short timeout, or loses its agent's answer.
-    pub(super) fn is_cut_short(&mut self, request: &Request) -> bool {
+    /// Decides at random whether a command has a very short timeout, or loses its agent's response.
+    pub(super) fn is_interrupted(&mut self, request: &Request) -> bool {
         // Aborts are rare.
         let percent = if matches!(request.intent, Intent::Abort) { 45 } else { 20 };
-        self.workload.has_retries && request.intent.is_rollback() && self.chance.percent(percent)
+        self.workload.has_retries && request.intent.is_rollback() && self.rng.percent(percent)
     }
 
     pub(super) fn caller<'a>(&self, request: &Request, author: &'a Author) -> Caller<'a> {
@@ -38,7 +38,7 @@ impl Cluster {
             Exit::Unreachable => (80, "no answer"),
             _ => return,
         };
-        if self.chance.percent(percent) {
+        if self.rng.percent(percent) {
             self.observer.coverage.count(format!("repeated after {after}"));
             let delay = self.millis(0, 6_000);
             self.after(delay, Event::Repeat(command.series, Box::new(request.clone())));
@@ -47,28 +47,28 @@ impl Cluster {
 
     fn send_receipt(&mut self, request: &Request, command: &Command) -> Option<()> {
         let (slot, author) = (self.slot_of(command.agent)?, self.author(request, command.series));
-        let now = self.node(slot)?.channel(request.channel).ok()?;
-        let receipt = command::receipt(&now, &self.caller(request, &author), author.time_ms)?;
+        let view = self.node(slot)?.channel(request.channel).ok()?;
+        let receipt = command::receipt(&view, &self.caller(request, &author), author.time_ms)?;
         let notice = receipt.notice(|body| self.keys.key(request.holder).sign(body));
         authority::receipt(&*self.verifier(slot)?.list(), &notice).ok()?;
         self.observer.coverage.count("receipt sent");
-        self.world.tell(slot, Input::Notice(notice));
+        self.world.handle_gossip(slot, Input::Notice(notice));
         Some(())
     }
 
     /// Repeats a command at any agent. Its operator may escalate: from an abort to a rollback, or to break-glass.
     pub(in crate::sim::control) fn repeat(&mut self, series: u32, mut request: Request) {
         let escalates =
-            self.chance.percent(if self.etcd.health == EtcdHealth::Healthy { 15 } else { 60 });
+            self.rng.percent(if self.etcd.health == EtcdHealth::Healthy { 15 } else { 60 });
         match &mut request.intent {
             _ if self.workload.is_paused(self.world.now) => return,
             Intent::Rollback { break_glass, .. } => *break_glass |= escalates,
-            abort if self.chance.percent(35) => {
+            abort if self.rng.percent(35) => {
                 *abort = Intent::Rollback { from: None, to: None, break_glass: escalates };
             }
             _ => {}
         }
-        if let Some(slot) = self.pick(&self.operated()).and_then(|slot| self.route(slot, &request))
+        if let Some(slot) = self.pick(&self.operable()).and_then(|slot| self.route(slot, &request))
         {
             self.observer.coverage.count(format!("repeated {}", request.intent.name()));
             self.log(format!("command {series} is repeated"));

@@ -12,7 +12,7 @@ use crate::sim::control::Bug;
 use crate::sim::control::process::Node;
 use crate::timeline::Command;
 
-/// Polls the agent. What the command still waits for is left in `entry.message`.
+/// Polls the agent, and describes any pending work in `entry.message`.
 pub(super) fn poll(
     node: &mut Node<'_>,
     request: &Request,
@@ -29,12 +29,12 @@ pub(super) fn poll(
                 .then_some(Phase::Watching(goal)),
         },
         Phase::Watching(goal) => {
-            let now = node.channel(channel)?;
+            let view = node.channel(channel)?;
             let completed = match bug {
                 Some(Bug::WatchFollowsAnyRelease) => {
-                    Goal::current(&now).filter(|goal| !goal.is_staged)
+                    Goal::current(&view).filter(|goal| !goal.is_staged)
                 }
-                _ => goal.completed(&now)?,
+                _ => goal.completed(&view)?,
             };
             let progress = node.process.control.progress(node.core, channel, node.now);
             entry.message = progress.detail;
@@ -47,12 +47,12 @@ pub(super) fn poll(
             (!is_reached(node, &goal, entry, bug)?).then_some(Phase::Completing(goal))
         }
         Phase::Reconciling(version) => {
-            let (status, now) = (node.status(), node.channel(channel)?);
-            let report = bridge::report(&now, &status, &version);
+            let (status, view) = (node.status(), node.channel(channel)?);
+            let report = bridge::report(&view, &status, &version);
             if report.is_stalled {
                 return Err(failure(&report));
             }
-            Goal::current(&now).into_iter().for_each(|goal| count(&goal.tally(&status), entry));
+            Goal::current(&view).into_iter().for_each(|goal| count(&goal.tally(&status), entry));
             entry.message.clone_from(&report.message);
             (!report.is_settled()).then_some(Phase::Reconciling(version))
         }
@@ -67,11 +67,11 @@ fn is_reached(
     entry: &mut Command,
     bug: Option<Bug>,
 ) -> Result<bool, Failure> {
-    let (mut status, mut now) = (node.status(), node.channel(&goal.channel)?);
+    let (mut status, mut view) = (node.status(), node.channel(&goal.channel)?);
     if bug == Some(Bug::SuccessByGeneration) {
-        ignore_digests(goal, &mut status, &mut now);
+        ignore_digests(goal, &mut status, &mut view);
     }
-    let tally = goal.check(&status, &now)?;
+    let tally = goal.check(&status, &view)?;
     count(&tally, entry);
     let pending = tally.pending();
     entry.message = pending.join(", ");
@@ -83,15 +83,15 @@ fn count(tally: &Tally, entry: &mut Command) {
 }
 
 /// Makes every digest match, so that only generations decide.
-fn ignore_digests(goal: &Goal, status: &mut Status, now: &mut Channel) {
+fn ignore_digests(goal: &Goal, status: &mut Status, view: &mut Channel) {
     let own = status.channels.iter_mut().map(|served| &mut served.active_digest);
     let others = status.members.iter_mut().flat_map(|member| &mut member.channels);
     let digests =
-        own.chain(others.map(|served| &mut served.active_digest)).chain([&mut now.digest]);
+        own.chain(others.map(|served| &mut served.active_digest)).chain([&mut view.digest]);
     digests.for_each(|digest| *digest = Some(goal.digest));
 }
 
-/// A bridge's condition as the exit code of an equivalent command.
+/// Maps a bridge's status condition to the exit code of an equivalent command.
 pub(super) fn failure(report: &bridge::Report) -> Failure {
     let exit = match report.reason {
         "Refused" => Exit::Usage,

@@ -8,13 +8,13 @@ use cairn_types::channels::Step;
 
 use super::{CHANNEL, NAMESPACE};
 use crate::sim::control::Bug;
-use crate::sim::control::client::{Intent, Request, policy_pace};
-use crate::sim::control::cluster::{Cluster, Local};
+use crate::sim::control::client::{Intent, Request, policy_strategy};
+use crate::sim::control::cluster::{Cluster, ProcessEvent};
 use crate::timeline::{ProcessId, Purpose, wall_ms};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
-/// The memory of a bridge. It starts and stops with its controller.
+/// In-memory state of a bridge, which starts and stops with its controller.
 #[derive(Debug)]
 pub(in crate::sim::control) struct Bridge {
     site: Site,
@@ -48,33 +48,33 @@ impl Cluster {
     pub(in crate::sim::control) fn tick_bridge(&mut self, slot: usize) {
         let release = self.helm.as_ref().filter(|_| self.has_bridge(slot));
         let Some(holder) = release.map(|release| release.holder) else { return };
-        self.after_at(POLL_PERIOD, slot, Local::Bridge);
-        if self.operated().contains(&slot) {
+        self.after_at(POLL_PERIOD, slot, ProcessEvent::Bridge);
+        if self.operable().contains(&slot) {
             for intent in [self.reconcile(slot), self.withdraw(slot)].into_iter().flatten() {
                 self.run_command(slot, Request { holder, channel: CHANNEL, intent }, None);
             }
         }
     }
 
-    /// The change that the object needs now.
+    /// Returns the change needed to reconcile the object.
     fn reconcile(&mut self, slot: usize) -> Option<Intent> {
         self.has_work(slot)?.then_some(())?;
         let digest = self.helm.as_ref()?.object.as_ref()?.target.digest;
         let mut node = self.node(slot)?;
-        let (status, now) = (node.status(), node.channel(CHANNEL).ok()?);
+        let (status, view) = (node.status(), node.channel(CHANNEL).ok()?);
         let is_published = node.core.replica().head(&digest).is_some()
-            || now.versions.iter().chain(now.line()).any(|one| one.digest == digest);
+            || view.versions.iter().chain(view.line()).any(|one| one.digest == digest);
         let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
         let (object, task) = (release.object.as_mut()?, task.as_mut()?);
         let request = &object.request;
-        if !task.attempt.is_due(request, site, &now, &status, time_ms).ok()? {
-            task.idle_at = Some(now.generation);
+        if !task.attempt.is_due(request, site, &view, &status, time_ms).ok()? {
+            task.idle_at = Some(view.generation);
             return None;
         }
-        let (policy, seed) = (policy_pace(release.holder), self.chance.next() as u32);
+        let (policy, seed) = (policy_strategy(release.holder), self.rng.next() as u32);
         let change = match is_published {
-            true => request.change(&now, &status, object.target.clone(), policy, seed),
+            true => request.change(&view, &status, object.target.clone(), policy, seed),
             false => Err(Report::waiting("NotPublished", "it is not published")),
         };
         if let Ok(Some(change)) = change {
@@ -107,7 +107,7 @@ impl Cluster {
         Some(task.idle_at != Some(generation) && !self.is_proposing(agent, Purpose::Apply))
     }
 
-    /// Tells the bridge at an agent that its request with this reason is on record.
+    /// Notifies the bridge at `agent` that its request with this reason is committed.
     pub(in crate::sim::control) fn released(
         &mut self,
         agent: ProcessId,
@@ -121,7 +121,7 @@ impl Cluster {
         }
     }
 
-    /// The return to the baseline of a rollout that the object no longer asks for.
+    /// Returns a rollback to the baseline, if the object no longer requests the running rollout.
     fn withdraw(&mut self, slot: usize) -> Option<Intent> {
         let truth = &self.processes[slot].as_ref()?.truth;
         truth.directive(CHANNEL)?.rollout.as_ref()?;
@@ -129,17 +129,18 @@ impl Cluster {
         {
             return None;
         }
-        let now = self.node(slot)?.channel(CHANNEL).ok()?;
+        let view = self.node(slot)?.channel(CHANNEL).ok()?;
         // Decoding the whole history at every poll would dominate the run.
         let history = self.machines[slot].as_ref()?.history(CHANNEL).flat_map(Step::of);
-        let is_recent = |step: &Step| step.generation > now.generation || step.step.is_some();
+        let is_recent = |step: &Step| step.generation > view.generation || step.step.is_some();
         let history: Vec<Step> = history.take_while(is_recent).collect();
         let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
-        let starter = site.initiator(&now, &history)?;
-        let asked = self.helm.as_ref()?.object.as_ref().map(|one| (CHANNEL, &*one.request.version));
+        let starter = site.initiator(&view, &history)?;
+        let requested =
+            self.helm.as_ref()?.object.as_ref().map(|one| (CHANNEL, &*one.request.version));
         let (mut change, author) =
-            site.withdrawal(&now, &starter, asked, wall_ms(self.world.now))?;
-        if breaking::is_unconfirmed(&now, &self.node(slot)?.status()) {
+            site.withdrawal(&view, &starter, requested, wall_ms(self.world.now))?;
+        if breaking::is_unconfirmed(&view, &self.node(slot)?.status()) {
             return None;
         }
         if self.has(Bug::WithdrawalQuarantines) {

@@ -12,7 +12,7 @@ use super::CHANNELS;
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
 use super::workload::BRIDGES;
-use crate::sim::chance::Chance;
+use crate::sim::rng::Rng;
 use crate::timeline::Revision;
 
 const CHANNEL: &str = CHANNELS[2];
@@ -25,7 +25,7 @@ const REVISIONS_MAX: usize = 10;
 struct Spec {
     version: BundleRef,
     overriding: Option<BundleRef>,
-    pace: Option<RolloutStrategy>,
+    strategy: Option<RolloutStrategy>,
 }
 
 /// One generation of the object in the API server.
@@ -33,16 +33,15 @@ struct Spec {
 struct Object {
     request: Request,
     target: BundleRef,
-    /// From its status: when a bridge first saw it.
+    /// From the object's status: the time at which a bridge first saw it.
     queued_ms: Option<u64>,
-    /// From its status: whether it has left the queue.
+    /// From the object's status: whether it has left the queue.
     is_handled: bool,
 }
 
-/// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Release {
-    /// The key of its bridges.
+    /// The holder of the bridges' key.
     holder: Holder,
     /// The mean time between two runs of `helm`.
     period: Duration,
@@ -55,10 +54,10 @@ pub(super) struct Release {
 }
 
 impl Release {
-    pub(super) fn draw(chance: &mut Chance) -> Release {
+    pub(super) fn draw(rng: &mut Rng) -> Release {
         Release {
-            holder: BRIDGES[chance.below(BRIDGES.len())],
-            period: Duration::from_millis(chance.between(4_000, 10_000)),
+            holder: BRIDGES[rng.below(BRIDGES.len())],
+            period: Duration::from_millis(rng.between(4_000, 10_000)),
             revisions: Vec::new(),
             committed: None,
             object: None,
@@ -82,7 +81,7 @@ impl Release {
                 spec.overriding.as_ref().map(|one| (one.version.as_str(), "emergency"));
             let request = Request::new(origin, &spec.version.version, overriding);
             self.object = Some(Object {
-                request: Request { strategy: spec.pace.clone().map(Ok), ..request },
+                request: Request { strategy: spec.strategy.clone().map(Ok), ..request },
                 target: spec.overriding.as_ref().unwrap_or(&spec.version).clone(),
                 queued_ms: None,
                 is_handled: false,
@@ -99,7 +98,7 @@ impl Cluster {
         let at = self.world.now;
         let is_over = at > Time::ZERO.plus(self.config.duration);
         let Some(mut release) = self.helm.take_if(|_| !is_over) else { return };
-        let delay = self.chance.duration((Duration::ZERO, release.period * 2));
+        let delay = self.rng.duration((Duration::ZERO, release.period * 2));
         self.after(delay, Event::Helm);
         if !self.workload.is_paused(at) {
             let (name, spec) = self.draw_helm_command(&mut release);
@@ -114,7 +113,7 @@ impl Cluster {
     }
 
     fn draw_helm_command(&mut self, release: &mut Release) -> (&'static str, Option<Spec>) {
-        match (self.chance.below(16), &release.revisions[..]) {
+        match (self.rng.below(16), &release.revisions[..]) {
             (0..=2, [_, previous, ..]) => ("rollback", Some(previous.clone())),
             (3 | 4, [_, _, older @ ..]) if !older.is_empty() => {
                 ("rollback REVISION", self.pick(older))
@@ -129,12 +128,12 @@ impl Cluster {
             }
             _ => {
                 let version = self.build_any(CHANNEL);
-                if let Some(slot) = self.pick(&self.operated_controllers()) {
+                if let Some(slot) = self.pick(&self.operable_controllers()) {
                     self.publish(slot, version.clone(), None);
                 }
-                let has_steps = release.holder == Holder::DirectBridge && self.chance.percent(65);
-                let pace = self.pace().filter(|_| has_steps);
-                release.committed = Some(Spec { version, overriding: None, pace });
+                let has_steps = release.holder == Holder::DirectBridge && self.rng.percent(65);
+                let strategy = self.strategy().filter(|_| has_steps);
+                release.committed = Some(Spec { version, overriding: None, strategy });
                 ("upgrade", release.committed.clone())
             }
         }

@@ -1,6 +1,6 @@
-//! C10: a rollback only moves to an earlier version of the channel's line, unless an operator names its target, and
-//! a retry moves no further. A frozen channel only moves back. A rollout that its source no longer asks for does
-//! not advance.
+//! C10: a rollback only moves to an earlier version of the channel's line, unless an operator names its
+//! target, and a retry moves no further. A frozen channel can only roll back. A rollout that its source no
+//! longer requests does not advance.
 //!
 //! The line is the timeline's own [model](crate::timeline::Line).
 
@@ -18,15 +18,15 @@ use crate::timeline::{
     Write, Writer, before,
 };
 
-/// How long a bridge may take to withdraw a rollout: two polls (1 s each) and a proposal.
+/// Maximum time for a bridge to withdraw a rollout: two polls (1 s each) and a proposal.
 const WITHDRAWAL_LATENCY: Duration = Duration::from_millis(2_500);
 
-/// Adds a violation for every wrong move, every rollback that is taken for a retry, and the first unwanted rollout.
+/// Reports every invalid version change, every rollback mistaken for a retry, and the first orphaned rollout.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     let mut violate = |at, message| found.push(Violation { invariant: "C10", at, message });
     for write in &timeline.writes {
         let Some(parent) = timeline.parent(write) else { continue };
-        if let Some(problem) = wrong_move(timeline, parent, write) {
+        if let Some(problem) = invalid_change(timeline, parent, write) {
             let (writer, Directive { channel, target, .. }) = (write.writer, &write.directive);
             let (from, to) = (&parent.directive.target.version, &target.version);
             violate(
@@ -35,12 +35,12 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             );
         }
     }
-    for command in timeline.commands.iter().filter(|one| is_swallowed(timeline, one)) {
-        violate(command.ended, format!("{command} without going back, but it is no retry"));
+    for command in timeline.commands.iter().filter(|one| is_mistaken_for_retry(timeline, one)) {
+        violate(command.ended, format!("{command} without rolling back, but is not a retry"));
     }
     let checks = timeline.checks.iter().map(|check| check.at);
     let mut times = timeline.writes.iter().map(|write| write.decided).chain(checks);
-    if let Some((at, problem)) = times.find_map(|at| Some((at, unwanted(timeline, at)?))) {
+    if let Some((at, problem)) = times.find_map(|at| Some((at, orphaned_rollout(timeline, at)?))) {
         violate(at, problem);
     }
 }
@@ -49,30 +49,34 @@ fn is_quarantined(directive: &Directive, version: &Digest) -> bool {
     directive.quarantined.iter().any(|one| one.version.digest == *version)
 }
 
-fn wrong_move(timeline: &Timeline, parent: &Write, write: &Write) -> Option<&'static str> {
+fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<&'static str> {
     let (old, new) = (&parent.directive, &write.directive);
-    let (left, target) = (old.target.digest, new.target.digest);
-    if left == target {
+    let (previous, target) = (old.target.digest, new.target.digest);
+    if previous == target {
         let step = |directive: &Directive| directive.rollout.as_ref().map(|rollout| rollout.step);
         return (old.freeze && step(old) != step(new)).then_some("its rollout is frozen");
     }
-    let is_back = parent.line.contains(&target);
-    let skips = parent.line.after(target).any(|one| *one != left && !is_quarantined(old, one));
+    let is_earlier = parent.line.contains(&target);
+    let skips = parent.line.after(target).any(|one| *one != previous && !is_quarantined(old, one));
     Some(match write.purpose {
-        _ if old.freeze && !is_back => "it is frozen, and that is not back",
-        _ if is_back && new.writer == BRIDGE && new.rollout.is_some() => "a rollback has no steps",
-        Purpose::Back { .. } | Purpose::Withdraw if !is_back => "that is not back",
-        Purpose::Back { .. } | Purpose::Withdraw if skips => "that skips a good version",
-        Purpose::Back { from: Some(from), .. } if from != left => "--from names another version",
-        Purpose::Back { .. } if is_retry(timeline, parent, write) => {
-            "it retries a rollback that is on record"
+        _ if old.freeze && !is_earlier => "a frozen channel may only roll back",
+        _ if is_earlier && new.writer == BRIDGE && new.rollout.is_some() => {
+            "the rollback is staged"
         }
-        Purpose::Withdraw if is_quarantined(new, &left) => "a withdrawal quarantines nothing",
+        Purpose::Rollback { .. } | Purpose::Withdraw if !is_earlier => "the target is not older",
+        Purpose::Rollback { .. } | Purpose::Withdraw if skips => "that skips a good version",
+        Purpose::Rollback { from: Some(from), .. } if from != previous => {
+            "--from names another version"
+        }
+        Purpose::Rollback { .. } if is_retry(timeline, parent, write) => {
+            "it retries a rollback that is already committed"
+        }
+        Purpose::Withdraw if is_quarantined(new, &previous) => "a withdrawal must not quarantine",
         _ => return None,
     })
 }
 
-/// Whether the same command has gone back since the last release, and has not reported success since.
+/// Whether the same command has already rolled back since the last release, without reporting success.
 fn is_retry(timeline: &Timeline, parent: &Write, write: &Write) -> bool {
     let is_release = |one: &Write| {
         timeline.parent(one).is_none_or(|parent| {
@@ -91,25 +95,26 @@ fn is_retry(timeline: &Timeline, parent: &Write, write: &Write) -> bool {
     })
 }
 
-/// Whether a plain rollback succeeded without moving, although the fleet knows that its predecessor succeeded.
-fn is_swallowed(timeline: &Timeline, command: &Command) -> bool {
+/// Whether a plain rollback succeeded as a no-op, although the fleet knows that the previous one succeeded.
+fn is_mistaken_for_retry(timeline: &Timeline, command: &Command) -> bool {
     let Command { number, purpose, started, exit, .. } = *command;
-    if exit != Exit::Ok || !matches!(purpose, Purpose::Back { from: None, .. }) {
+    if exit != Exit::Ok || !matches!(purpose, Purpose::Rollback { from: None, .. }) {
         return false;
     }
     let last = timeline.commands.iter().rfind(|one| one.purpose == purpose && one.number < number);
     let is_known = |last: &Command| {
         last.exit == Exit::Ok
             && last.ended.plus(REPORT_LATENCY) <= started
-            && timeline.is_calm(last.ended, started)
+            && timeline.is_stable(last.ended, started)
     };
     let has_moved =
         |write: &Write| write.writer == Writer::Command(number) && write.changes_version;
     last.is_none_or(is_known) && !timeline.writes.iter().any(has_moved)
 }
 
-/// A rollout that the Helm release started and no longer asks for, although a bridge could have withdrawn it.
-fn unwanted(timeline: &Timeline, at: Time) -> Option<String> {
+/// Finds a rollout that the Helm release started and no longer requests, and that a bridge could have
+/// withdrawn.
+fn orphaned_rollout(timeline: &Timeline, at: Time) -> Option<String> {
     let from = before(at, WITHDRAWAL_LATENCY);
     let after = |at| timeline.revisions.partition_point(|revision| revision.at <= at);
     let revisions = timeline.revisions.get(after(from).checked_sub(1)?..after(at))?;
@@ -130,22 +135,23 @@ fn unwanted(timeline: &Timeline, at: Time) -> Option<String> {
                 && stored
                     .is_some_and(|one| (one.generation, one.target) == (*generation, target.digest))
         };
-        // C6 forbids a change to a baseline that nobody supplies.
-        let lacks_baseline = timeline.commands.iter().any(|one| {
+        // C6 forbids a change to a baseline whose content is unavailable.
+        let awaits_baseline = timeline.commands.iter().any(|one| {
             (one.purpose, one.agent, one.must_fetch) == (Purpose::Withdraw, node.process, true)
                 && (one.started..one.ended.plus(DETECTION_LATENCY)).contains(&at)
         });
-        // A new controller's record may come from a backup, so its bridge waits until it has heard from the fleet.
+        // A new controller's record may come from a backup, so its bridge waits until it has synced with the
+        // fleet.
         let mut past = timeline.during(Time::ZERO, before(from, REDIAL_PERIOD)).iter();
         let is_new =
             !past.any(|fleet| fleet.node(node.process).is_some_and(|then| then.reaches_etcd));
         (start.purpose == Purpose::Apply
             && !is_new
-            && !lacks_baseline
+            && !awaits_baseline
             && timeline.always(node.process, (from, at), can_write))
         .then(|| {
             format!(
-                "the bridge at {} lets {} roll out on {channel}, which no object asks for",
+                "the bridge at {} lets {} roll out on {channel}, which no object requests",
                 node.name, target.version
             )
         })

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::scenario::Habit;
-use crate::sim::chance::Chance;
+use super::scenario::Behavior;
+use crate::sim::rng::Rng;
 
 /// The period at which games act.
 pub(super) const FRAME: Duration = Duration::from_millis(100);
@@ -28,11 +28,11 @@ pub(super) enum State {
 #[derive(Clone, Debug)]
 pub(super) struct Game {
     pub(super) state: State,
-    /// The start of that state.
+    /// Start of the current state.
     pub(super) since: Time,
-    /// Its end, if it has one.
+    /// Scheduled end of the current state.
     until: Option<Time>,
-    /// The time of its last report of progress.
+    /// Time of the last progress report.
     pub(super) progressed: Time,
 }
 
@@ -45,19 +45,19 @@ impl Game {
         (self.state, self.since, self.until) = (state, now, until);
     }
 
-    /// Plays one frame, in which the habit shows once per `period` on average. Returns whether the process ended
-    /// without an orderly exit.
-    pub(super) fn play(
+    /// Runs one frame. `behavior` triggers once per `period` on average. Returns whether the process ended
+    /// without a clean exit.
+    pub(super) fn run_frame(
         &mut self,
-        habit: Habit,
+        behavior: Behavior,
         period: Duration,
-        chance: &mut Chance,
+        rng: &mut Rng,
         now: Time,
     ) -> bool {
         let is_over = self.until.is_some_and(|until| until <= now);
         if self.state != State::Ticking {
             if is_over {
-                self.enter(State::Ticking, Some(now.plus(chance.around(period))), now);
+                self.enter(State::Ticking, Some(now.plus(rng.around(period))), now);
                 self.progressed = now;
             }
             return false;
@@ -65,15 +65,15 @@ impl Game {
         if now.since(self.progressed) >= REPORT_PERIOD {
             self.progressed = now;
         }
-        let is_struck = chance.duration((Duration::ZERO, period)) < FRAME;
-        let (state, lasts) = match habit {
-            Habit::Matches | Habit::TerminatedMatches if is_over => (State::Down, RESTART),
-            Habit::Crashes if is_struck => (State::Down, RESTART),
-            Habit::Pauses if is_struck => (State::Hung, PAUSE),
-            Habit::Hibernates if is_over => (State::Idle, PAUSE),
+        let is_triggered = rng.duration((Duration::ZERO, period)) < FRAME;
+        let (state, duration) = match behavior {
+            Behavior::Matches | Behavior::TerminatedMatches if is_over => (State::Down, RESTART),
+            Behavior::Crashes if is_triggered => (State::Down, RESTART),
+            Behavior::Pauses if is_triggered => (State::Hung, PAUSE),
+            Behavior::Hibernates if is_over => (State::Idle, PAUSE),
             _ => return false,
         };
-        self.enter(state, Some(now.plus(chance.duration(lasts))), now);
-        state == State::Down && habit != Habit::Matches
+        self.enter(state, Some(now.plus(rng.duration(duration))), now);
+        state == State::Down && behavior != Behavior::Matches
     }
 }

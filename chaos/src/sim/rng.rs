@@ -4,14 +4,14 @@ use std::time::Duration;
 
 /// A SplitMix64 sequence.
 #[derive(Clone, Debug)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
-    /// The sequence of `seed`, apart from those of other `purpose`s.
-    pub(crate) fn new(seed: u64, purpose: u64) -> Chance {
-        let mut chance = Chance(seed ^ purpose.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        chance.next();
-        chance
+impl Rng {
+    /// Creates a generator for `seed`. Each `purpose` yields an independent sequence.
+    pub(crate) fn new(seed: u64, purpose: u64) -> Rng {
+        let mut rng = Rng(seed ^ purpose.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        rng.next();
+        rng
     }
 
     pub(crate) fn next(&mut self) -> u64 {
@@ -29,7 +29,7 @@ impl Chance {
         low + ((u128::from(self.next()) * u128::from(high.saturating_sub(low) + 1)) >> 64) as u64
     }
 
-    /// True `percent` times in a hundred.
+    /// Returns true with a probability of `percent` %.
     pub(crate) fn percent(&mut self, percent: u64) -> bool {
         self.between(0, 99) < percent
     }
@@ -39,12 +39,11 @@ impl Chance {
         Duration::from_nanos(self.between(low.as_nanos() as u64, high.as_nanos() as u64))
     }
 
-    /// Around `mean`: half of it to one and a half.
+    /// Uniform between 0.5 and 1.5 times `mean`.
     pub(crate) fn around(&mut self, mean: Duration) -> Duration {
         self.duration((mean / 2, mean + mean / 2))
     }
 
-    /// Sixteen bytes.
     pub(crate) fn bytes16(&mut self) -> [u8; 16] {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&self.next().to_le_bytes());
@@ -52,7 +51,7 @@ impl Chance {
         bytes
     }
 
-    /// `length` bytes that compress badly and cost little.
+    /// Returns `length` incompressible bytes.
     pub(crate) fn bytes(&mut self, length: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(length + 8);
         while bytes.len() < length {

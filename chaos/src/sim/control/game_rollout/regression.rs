@@ -1,29 +1,31 @@
-//! The faults that a trial's new version causes.
+//! The regressions that the new version causes.
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
 
 use super::game::{RESTART, State};
-use super::scenario::Harm;
-use super::{CHANNEL, CONTROLLERS, Trial};
+use super::scenario::Regression;
+use super::{CHANNEL, CONTROLLERS, GameRollout};
 use crate::sim::control::versions::Flaw;
 use crate::timeline::{Outage, STORAGE_LATENCY};
 
-/// The slot of the canary that is affected if only one is.
+/// Slot of the affected canary in single-canary scenarios.
 const VICTIM: usize = CONTROLLERS;
 
-impl Trial {
-    /// Applies the harm that is due on a host.
-    pub(super) fn harm(&mut self, slot: usize) {
-        let (Some(harm), Some(served)) = (self.scenario.harm, self.served(slot)) else { return };
+impl GameRollout {
+    /// Applies the scenario's regression on a host, if it is due.
+    pub(super) fn apply_regression(&mut self, slot: usize) {
+        let (Some(regression), Some(served)) = (self.scenario.regression, self.served(slot)) else {
+            return;
+        };
         if served < self.onset {
             return;
         }
         let (now, games) = (self.cluster.world.now, 0..self.games[slot].len());
         let is_first = slot == VICTIM && self.cluster.observer.timeline.outages.is_empty();
-        match harm {
-            Harm::CrashLoop => {
+        match regression {
+            Regression::CrashLoop => {
                 for index in games {
                     let game = &self.games[slot][index];
                     if game.state == State::Ticking && now.since(game.since) >= self.onset {
@@ -31,21 +33,23 @@ impl Trial {
                     }
                 }
             }
-            Harm::CrashOnce | Harm::CrashForGood if is_first => {
-                games.for_each(|index| self.crash_game(slot, index, harm == Harm::CrashOnce));
+            Regression::CrashOnce | Regression::CrashPermanently if is_first => {
+                games.for_each(|index| {
+                    self.crash_game(slot, index, regression == Regression::CrashOnce)
+                });
             }
-            Harm::Hang if is_first => {
+            Regression::Hang if is_first => {
                 self.games[slot][0].enter(State::Hung, None, now);
                 self.record(slot, "a game hung", None);
             }
-            Harm::AgentCrash if is_first => self.crash_agent(slot),
-            Harm::AgentCrashLoop if slot == VICTIM => self.crash_agent(slot),
-            Harm::FailuresAroundRestart => self.fail_around_restart(slot),
+            Regression::AgentCrash if is_first => self.crash_agent(slot),
+            Regression::AgentCrashLoop if slot == VICTIM => self.crash_agent(slot),
+            Regression::FailuresAroundRestart => self.fail_around_restart(slot),
             _ => {}
         }
     }
 
-    /// The time for which a host's agent has served the new version, if it does.
+    /// Returns the time for which a host's agent has served the new version, if it does.
     fn served(&self, slot: usize) -> Option<Duration> {
         let process = self.cluster.processes[slot].as_ref()?;
         let since = *process.host.serving_since.get(CHANNEL)?;
@@ -55,17 +59,17 @@ impl Trial {
 
     fn crash_game(&mut self, slot: usize, index: usize, restarts: bool) {
         let now = self.cluster.world.now;
-        let until = restarts.then(|| now.plus(self.chance.duration(RESTART)));
+        let until = restarts.then(|| now.plus(self.rng.duration(RESTART)));
         self.games[slot][index].enter(State::Down, until, now);
-        self.vanished(slot);
+        self.count_crash(slot);
         // Only the crash itself counts while the host's other games run.
         let is_alone = self.games[slot].len() == 1;
         self.record(slot, "a game crashed", until.map(|until| if is_alone { until } else { now }));
     }
 
     fn crash_agent(&mut self, slot: usize) {
-        let back = self.power_cycle(slot);
-        self.record(slot, "the agent crashed", Some(back));
+        let restart_at = self.power_cycle(slot);
+        self.record(slot, "the agent crashed", Some(restart_at));
     }
 
     fn fail_around_restart(&mut self, slot: usize) {
