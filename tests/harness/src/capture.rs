@@ -25,14 +25,14 @@ impl Capture {
         Capture { lines, next_line: 0 }
     }
 
-    /// Skips to the next line that is `wanted`. Returns `None` at the end of the stream.
-    pub(crate) async fn find(&mut self, wanted: impl Fn(&str) -> bool) -> Option<String> {
+    /// Skips to the next line that matches `predicate`. Returns `None` at the end of the stream.
+    pub(crate) async fn find(&mut self, predicate: impl Fn(&str) -> bool) -> Option<String> {
         loop {
             let index = self.next_line;
             let lines = self.lines.wait_for(|lines| lines.len() > index).await.ok()?;
             let line = String::from_utf8_lossy(&lines[index]).trim_end_matches('\n').to_owned();
             self.next_line += 1;
-            if wanted(&line) {
+            if predicate(&line) {
                 return Some(line);
             }
         }

@@ -25,9 +25,7 @@ pub use request::Request;
 /// The address of an API. A Unix socket also reaches an agent in another network namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Endpoint {
-    /// An address of this machine.
     Tcp(SocketAddr),
-    /// A file.
     Unix(PathBuf),
 }
 
@@ -86,45 +84,36 @@ impl fmt::Display for Endpoint {
 
 /// A complete response.
 #[derive(Debug)]
-pub struct Answer {
-    /// HTTP status.
+pub struct HttpResponse {
     pub status: u16,
-    /// Headers.
     pub headers: HeaderMap,
-    /// Body.
     pub body: Bytes,
 }
 
-impl Answer {
-    async fn read(response: Response<Incoming>) -> Result<Answer> {
+impl HttpResponse {
+    async fn read(response: Response<Incoming>) -> Result<HttpResponse> {
         let (parts, body) = response.into_parts();
         let body = body.collect().await?.to_bytes();
-        Ok(Answer { status: parts.status.as_u16(), headers: parts.headers, body })
+        Ok(HttpResponse { status: parts.status.as_u16(), headers: parts.headers, body })
     }
 
-    /// The value of a header, if it is present and is text.
+    /// Returns the value of a header, if it is present and is text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 
-    /// The body as text.
+    /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON.
-    ///
-    /// # Errors
-    /// The body's text, when it is not JSON.
+    /// Parses the body as JSON. The error includes the body's text.
     pub fn json(&self) -> Result<Value> {
         serde_json::from_slice(&self.body)
             .with_context(|| format!("not JSON: {}", String::from_utf8_lossy(&self.body)))
     }
 
-    /// The body as JSON if the status is a success.
-    ///
-    /// # Errors
-    /// Status and body otherwise.
+    /// Parses the body as JSON. Fails with the status and body unless the status is 2xx.
     pub fn ok(&self) -> Result<Value> {
         if !(200..300).contains(&self.status) {
             bail!("status {}: {}", self.status, String::from_utf8_lossy(&self.body));
@@ -147,7 +136,7 @@ impl Connection {
         Connection { endpoint: endpoint.into(), sender: None }
     }
 
-    /// Sends one request and reads its whole answer. A broken connection is dropped, not retried.
+    /// Sends one request and reads the full response. A broken connection is dropped, not retried.
     ///
     /// # Errors
     /// The connection failed before the response was complete.
@@ -157,7 +146,7 @@ impl Connection {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
-    ) -> Result<Answer> {
+    ) -> Result<HttpResponse> {
         let outcome = self.exchange(method, path, headers, body.into()).await;
         if outcome.is_err() {
             self.sender = None;
@@ -171,7 +160,7 @@ impl Connection {
         path: &str,
         headers: &[(&str, &str)],
         body: Bytes,
-    ) -> Result<Answer> {
+    ) -> Result<HttpResponse> {
         let mut sender = match self.sender.take() {
             Some(sender) if sender.is_ready() => sender,
             _ => self.endpoint.connect().await?,
@@ -186,9 +175,9 @@ impl Connection {
         }
         sender.ready().await?;
         let response = sender.send_request(request.body(Full::new(body))?).await?;
-        let answer = Answer::read(response).await?;
+        let complete = HttpResponse::read(response).await?;
         self.sender = Some(sender);
-        Ok(answer)
+        Ok(complete)
     }
 
     fn host(&self) -> String {
@@ -209,8 +198,9 @@ pub async fn send(
     path: &str,
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
-) -> Result<Answer> {
+) -> Result<HttpResponse> {
     let mut connection = Connection::new(endpoint);
-    let answer = tokio::time::timeout(TIMEOUT, connection.send(method, path, headers, body)).await;
-    answer.with_context(|| format!("{method} {path} got no response within {TIMEOUT:?}"))?
+    let response =
+        tokio::time::timeout(TIMEOUT, connection.send(method, path, headers, body)).await;
+    response.with_context(|| format!("{method} {path} got no response within {TIMEOUT:?}"))?
 }

@@ -12,11 +12,8 @@ use crate::exit;
 #[derive(Clone, Debug)]
 pub struct Output {
     pub(crate) command_line: String,
-    /// The exit status.
     pub status: ExitStatus,
-    /// Standard output.
     pub stdout: String,
-    /// Standard error.
     pub stderr: String,
 }
 

@@ -72,9 +72,9 @@ impl Process {
         String::from_utf8_lossy(&log.unwrap_or_else(|| self.stderr.bytes())).into_owned()
     }
 
-    /// Skips to the next line of standard output that is `wanted`, and returns it.
-    pub async fn line(&mut self, wanted: impl Fn(&str) -> bool) -> Result<String> {
-        let line = timeout(self.timeout, self.stdout.find(wanted)).await;
+    /// Skips to the next line of standard output that satisfies `predicate`, and returns it.
+    pub async fn line(&mut self, predicate: impl Fn(&str) -> bool) -> Result<String> {
+        let line = timeout(self.timeout, self.stdout.find(predicate)).await;
         match line.with_context(|| self.timed_out("print the expected line"))? {
             Some(line) => Ok(line),
             None => bail!("expected another line, but {}", self.wait().await?),
@@ -175,7 +175,7 @@ mod tests {
     use crate::Cli;
 
     #[tokio::test]
-    async fn a_failure_shows_the_command_and_its_output() {
+    async fn failure_includes_command_and_output() {
         let shell = Cli::new("sh").stdin("echo already; echo broken >&2; exit 3");
         for error in [shell.ok("-s").await.unwrap_err(), shell.serve("-s").await.unwrap_err()] {
             let error = format!("{error:#}");
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_hung_command_times_out_and_is_killed_on_drop() {
+    async fn hung_command_times_out_and_is_killed_on_drop() {
         let mut hung = Cli::new("sleep").timeout(Duration::from_millis(1)).spawn("600").unwrap();
         let error = hung.wait().await.unwrap_err().to_string();
         assert!(error.contains("`sleep 600` did not exit"), "{error}");

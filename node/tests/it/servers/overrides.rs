@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cairn_harness::deadline;
-use cairn_harness::http::{Answer, Request};
+use cairn_harness::http::{HttpResponse, Request};
 use cairn_harness::signal::Signal;
 use serde_json::{Value, json};
 
@@ -148,7 +148,7 @@ fn agent_resolves_overrides_for_its_own_and_requested_scopes() {
 
     // Each scope has its own ETag. Naming the agent's zone explicitly gives the same scope.
     let params = |query: &str| Request::new(&addr, &format!("GET /v1/params{query}"));
-    let etag = |response: Answer| response.header("etag").unwrap().to_owned();
+    let etag = |response: HttpResponse| response.header("etag").unwrap().to_owned();
     let tag = |query: &str| etag(params(query).call());
     let own = tag("");
     assert_eq!(tag("?zone=eu-west"), own);

@@ -3,23 +3,23 @@
 use serde_json::Value;
 
 use super::{block_on, or_panic};
-use crate::http::{Answer, Request};
+use crate::http::{HttpResponse, Request};
 
 /// The blocking forms of [`Request::send`].
 impl Request {
     /// Returns the response, whatever its status.
     #[track_caller]
-    pub fn call(self) -> Answer {
+    pub fn call(self) -> HttpResponse {
         block_on(self.send())
     }
 
     /// Returns the response, which must have this status.
     #[track_caller]
-    pub fn returns(self, status: u16) -> Answer {
+    pub fn returns(self, status: u16) -> HttpResponse {
         let line = self.line.clone();
-        let answer = self.call();
-        assert_eq!(answer.status, status, "{line}: {}", answer.text());
-        answer
+        let response = self.call();
+        assert_eq!(response.status, status, "{line}: {}", response.text());
+        response
     }
 
     /// Returns the JSON body of the response, which must have status 200.

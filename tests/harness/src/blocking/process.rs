@@ -28,10 +28,10 @@ impl Process {
         self.0.stderr()
     }
 
-    /// Skips to the next line of standard output that is `wanted`, and returns it.
+    /// Skips to the next line of standard output that matches `predicate`, and returns it.
     #[track_caller]
-    pub fn line(&mut self, wanted: impl Fn(&str) -> bool + Send) -> String {
-        block_on(self.0.line(wanted))
+    pub fn line(&mut self, predicate: impl Fn(&str) -> bool + Send) -> String {
+        block_on(self.0.line(predicate))
     }
 
     /// Skips to the next line of standard output that contains all `parts`, and returns it.

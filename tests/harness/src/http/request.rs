@@ -7,7 +7,7 @@ use hyper::client::conn::http1::SendRequest;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use super::{Answer, Endpoint, handshake};
+use super::{Endpoint, HttpResponse, handshake};
 use crate::TIMEOUT;
 
 /// One request on a new connection, bounded by [`TIMEOUT`].
@@ -41,7 +41,7 @@ impl Request {
     }
 
     /// Sends the request and reads the whole response.
-    pub async fn send(self) -> Result<Answer> {
+    pub async fn send(self) -> Result<HttpResponse> {
         let endpoint: Endpoint = self.address.parse()?;
         self.exchange(endpoint.connect()).await
     }
@@ -50,14 +50,14 @@ impl Request {
     pub async fn send_over(
         self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    ) -> Result<Answer> {
+    ) -> Result<HttpResponse> {
         self.exchange(handshake(stream)).await
     }
 
     async fn exchange(
         self,
         connect: impl Future<Output = Result<SendRequest<Full<Bytes>>>>,
-    ) -> Result<Answer> {
+    ) -> Result<HttpResponse> {
         let Request { address, line, headers, body } = self;
         let (method, path) = line.split_once(' ').context("expected `METHOD PATH`")?;
         let mut request = hyper::Request::builder().method(method).uri(path);
@@ -68,8 +68,9 @@ impl Request {
             request = request.header(name, value);
         }
         let request = request.header("content-length", body.len()).body(Full::new(body))?;
-        let answer = async { Answer::read(connect.await?.send_request(request).await?).await };
+        let response =
+            async { HttpResponse::read(connect.await?.send_request(request).await?).await };
         let context = || format!("{line} at {address}");
-        timeout(TIMEOUT, answer).await.with_context(context)?.with_context(context)
+        timeout(TIMEOUT, response).await.with_context(context)?.with_context(context)
     }
 }

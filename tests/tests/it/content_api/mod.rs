@@ -10,7 +10,7 @@ mod tables;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use cairn_harness::http::{self, Answer};
+use cairn_harness::http::{self, HttpResponse};
 use cairn_tests::fleet::Fleet;
 use serde_json::{Value, json};
 
@@ -66,7 +66,7 @@ impl Served {
         self.fleet.deploy(&self.rules(), version).await
     }
 
-    async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<Answer> {
+    async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<HttpResponse> {
         http::send(self.fleet.agents[0].api()?, "GET", path, headers, "").await
     }
 
@@ -95,6 +95,6 @@ fn map() -> Vec<u8> {
     (0..200_000_u32).map(|at| (at % 251) as u8).collect()
 }
 
-fn header<'a>(answer: &'a Answer, name: &str) -> Result<&'a str> {
+fn header<'a>(answer: &'a HttpResponse, name: &str) -> Result<&'a str> {
     Ok(answer.headers.get(name).with_context(|| format!("no header {name}"))?.to_str()?)
 }

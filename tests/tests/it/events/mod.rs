@@ -9,7 +9,7 @@ mod sdk;
 mod timers;
 
 use anyhow::{Result, ensure};
-use cairn_harness::http::{self, Answer};
+use cairn_harness::http::{self, HttpResponse};
 use serde_json::{Value, json};
 
 use crate::control::fixture::{Cluster, items};
@@ -21,7 +21,7 @@ impl Cluster {
         path: &str,
         key: Option<&str>,
         body: &Value,
-    ) -> Result<Answer> {
+    ) -> Result<HttpResponse> {
         let header = key.map(|key| ("idempotency-key", key));
         http::send(self.api(agent)?, "POST", path, header.as_slice(), body.to_string()).await
     }
