@@ -19,13 +19,13 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const ROUNDS: usize = 30;
-/// Evaluations of one round through each door.
+/// Evaluations per round and interface.
 const EVALUATIONS: usize = 6_400;
 const BATCH: usize = 64;
-/// Connections that ask alone, all at once, as the threads of a game server do.
+/// Concurrent connections that send single requests, like the threads of a game server.
 const CONNECTIONS: usize = 16;
 
-/// A boss falls: the fields as HTTP has them.
+/// The context of a `boss_kill` trigger, as JSON values.
 const FIELDS: [(&str, &str); 9] = [
     ("level", "50"),
     ("zone", "\"crypt\""),
@@ -37,72 +37,76 @@ const FIELDS: [(&str, &str); 9] = [
     ("first", "true"),
     ("weather", "\"clear\""),
 ];
-/// The same as a context holds them.
+/// [`FIELDS`] as raw context slots.
 const RAW: [i64; 9] = [50, 3, 3, 2, 2, 90_000, 0, 1, 0];
 
 struct Agent {
     name: String,
     dev: Process,
     http: Vec<TcpStream>,
-    frames: Option<Frames>,
-    /// Nanoseconds an evaluation, by door, each round.
-    took: [Vec<f64>; 3],
+    frames: Option<SocketClient>,
+    /// Nanoseconds per evaluation, by interface and round.
+    samples: [Vec<f64>; 3],
     _home: TempDir,
 }
 
-struct Frames {
+struct SocketClient {
     stream: TcpStream,
-    /// Slots of a context behind the fields.
-    more: usize,
-    /// What generated code says of itself.
-    made_for: u64,
+    /// Number of context slots after the fields.
+    extra_slots: usize,
+    /// The layout fingerprint that generated code writes into a context.
+    layout: u64,
 }
 
-const DOORS: [&str; 3] = ["socket, batches of 64", "HTTP, batches of 64", "HTTP, one a request"];
-const SILENT: &str = "an agent without a connection";
+const INTERFACES: [&str; 3] = ["socket, batches of 64", "HTTP, batches of 64", "HTTP, unbatched"];
+const NO_CONNECTION: &str = "an agent without a connection";
 
 fn main() -> Result<()> {
     let ours = std::env::var_os("CAIRN_UNDER_TEST");
     let ours = PathBuf::from(ours.unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn-under-test").into()));
-    let rival = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
-    let agents = [Some(ours), rival].into_iter().flatten().map(|binary| Agent::start(&binary));
+    let baseline = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
+    let agents = [Some(ours), baseline].into_iter().flatten().map(|binary| Agent::start(&binary));
     let mut agents = agents.collect::<Result<Vec<_>>>()?;
     for round in 0..=ROUNDS {
         for agent in &mut agents {
-            let took = agent.round(round)?;
-            // The first one warms up.
+            let samples = agent.round(round)?;
+            // The first round is a warm-up.
             if round > 0 {
-                agent.took.iter_mut().zip(took).for_each(|(all, took)| all.extend(took));
+                agent
+                    .samples
+                    .iter_mut()
+                    .zip(samples)
+                    .for_each(|(all, samples)| all.extend(samples));
             }
         }
     }
     let medians: Vec<[Option<f64>; 3]> =
-        agents.iter_mut().map(|agent| agent.took.each_mut().map(|all| median(all))).collect();
-    println!("processor time of the agent an evaluation, median of {ROUNDS} rounds in turn");
+        agents.iter_mut().map(|agent| agent.samples.each_mut().map(|all| median(all))).collect();
+    println!("agent CPU time per evaluation, median of {ROUNDS} alternating rounds");
     for (agent, medians) in agents.iter().zip(&medians) {
         println!("{}", agent.name);
-        for (door, nanos) in DOORS.iter().zip(medians) {
+        for (interface, nanos) in INTERFACES.iter().zip(medians) {
             if let Some(nanos) = nanos {
-                println!("  {door:24} {:7.2} µs", nanos / 1e3);
+                println!("  {interface:24} {:7.2} µs", nanos / 1e3);
             }
         }
     }
-    for (at, door) in DOORS.iter().enumerate() {
+    for (at, interface) in INTERFACES.iter().enumerate() {
         let Some(ours) = medians[0][at] else { continue };
-        // Who has no socket is measured by its batches over HTTP.
-        let rivals = agents.iter().zip(&medians).skip(1).filter_map(|(agent, theirs)| {
+        // A baseline without the socket API is compared by its HTTP batches.
+        let baselines = agents.iter().zip(&medians).skip(1).filter_map(|(agent, theirs)| {
             Some(format!("; {} {:.1}×", agent.name, theirs[at].or(theirs[1])? / ours))
         });
-        let rivals: String = rivals.collect();
+        let baselines: String = baselines.collect();
         let budget = if at == 0 { " | 1 µs" } else { "" };
-        let (median, best) = (ours / 1e3, agents[0].took[at][0] / 1e3);
-        let figure = format!("{median:.2} µs, best {best:.2} µs{rivals}{budget}");
-        println!("figure: agent CPU per evaluation: {door} | {figure}");
+        let (median, best) = (ours / 1e3, agents[0].samples[at][0] / 1e3);
+        let summary = format!("{median:.2} µs, best {best:.2} µs{baselines}{budget}");
+        println!("figure: agent CPU per evaluation: {interface} | {summary}");
     }
     Ok(())
 }
 
-/// Sorts them.
+/// Sorts `all` and returns the median.
 fn median(all: &mut [f64]) -> Option<f64> {
     all.sort_by(f64::total_cmp);
     all.get(all.len() / 2).copied()
@@ -112,7 +116,7 @@ impl Agent {
     fn start(binary: &Path) -> Result<Agent> {
         let home = tempfile::tempdir()?;
         let ready = home.path().join("ready.json");
-        let rules = Rules::at_rest(home.path().join("rules"))?.without_content()?;
+        let rules = Rules::idle(home.path().join("rules"))?.without_content()?;
         let cli = Cli::new(binary).env("TMPDIR", home.path()).env("RUST_LOG", "off");
         let dev = cli.arg("dev").arg(rules.folder()).args("--nodes 1 --ready-file").serve(&[ready]);
         let ready = dev.ready_file();
@@ -123,43 +127,44 @@ impl Agent {
             stream.set_nodelay(true)?;
             Ok(stream)
         };
-        let frames = Frames::open(dial()?)?;
+        let frames = SocketClient::open(dial()?)?;
         let name = binary.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let http = (0..CONNECTIONS).map(|_| dial()).collect::<Result<_>>()?;
-        Ok(Agent { name, dev, http, frames, took: Default::default(), _home: home })
+        Ok(Agent { name, dev, http, frames, samples: Default::default(), _home: home })
     }
 
     fn round(&mut self, round: usize) -> Result<[Option<f64>; 3]> {
         let (id, http, frames) = (self.dev.id(), &mut self.http, &mut self.frames);
         let mut seed = round * EVALUATIONS;
-        let mut measure = |count: usize, ask: &mut dyn FnMut(usize) -> Result<()>| -> Result<f64> {
-            let before = cpu_nanos(id)?;
-            for _ in 0..EVALUATIONS / count {
-                ask(seed)?;
-                seed += count;
-            }
-            Ok((cpu_nanos(id)? - before) / EVALUATIONS as f64)
-        };
+        let mut measure =
+            |count: usize, evaluate: &mut dyn FnMut(usize) -> Result<()>| -> Result<f64> {
+                let before = cpu_nanos(id)?;
+                for _ in 0..EVALUATIONS / count {
+                    evaluate(seed)?;
+                    seed += count;
+                }
+                Ok((cpu_nanos(id)? - before) / EVALUATIONS as f64)
+            };
         let socket = match frames {
-            Some(frames) => Some(measure(BATCH, &mut |seed| frames.ask(seed))?),
+            Some(frames) => Some(measure(BATCH, &mut |seed| frames.evaluate(seed))?),
             None => None,
         };
         let batches = measure(BATCH, &mut |seed| {
-            let one = http.first_mut().context(SILENT)?;
-            request(one, seed, BATCH)?;
-            answer(one)
+            let stream = http.first_mut().context(NO_CONNECTION)?;
+            request(stream, seed, BATCH)?;
+            read_response(stream)
         })?;
         let single = measure(CONNECTIONS, &mut |seed| {
-            for (one, seed) in http.iter_mut().zip(seed..) {
-                request(one, seed, 1)?;
+            for (stream, seed) in http.iter_mut().zip(seed..) {
+                request(stream, seed, 1)?;
             }
-            http.iter_mut().try_for_each(answer)
+            http.iter_mut().try_for_each(read_response)
         })?;
         Ok([socket, Some(batches), Some(single)])
     }
 }
 
-/// A game's clock goes on while it asks.
+/// Returns a game time that advances with each request.
 fn now_ms(seed: usize) -> i64 {
     1_800_000_000_000 + i64::try_from(seed).unwrap_or(0)
 }
@@ -184,17 +189,17 @@ fn request(stream: &mut TcpStream, seed: usize, count: usize) -> Result<()> {
     Ok(stream.write_all(request.as_bytes())?)
 }
 
-fn answer(stream: &mut TcpStream) -> Result<()> {
-    let head = head_of(stream)?;
+fn read_response(stream: &mut TcpStream) -> Result<()> {
+    let head = read_head(stream)?;
     ensure!(head.starts_with("HTTP/1.1 200"), "{head}");
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-    let mut answer = vec![0; length.context("no length")?.parse()?];
-    stream.read_exact(&mut answer)?;
-    ensure!(!answer.windows(7).any(|part| part == b"\"error\""), "something is refused");
+    let mut body = vec![0; length.context("no length")?.parse()?];
+    stream.read_exact(&mut body)?;
+    ensure!(!body.windows(7).any(|part| part == b"\"error\""), "an evaluation failed");
     Ok(())
 }
 
-fn head_of(stream: &mut TcpStream) -> Result<String> {
+fn read_head(stream: &mut TcpStream) -> Result<String> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
@@ -204,25 +209,25 @@ fn head_of(stream: &mut TcpStream) -> Result<String> {
     Ok(String::from_utf8(head)?)
 }
 
-impl Frames {
-    /// `None` where the agent has no socket.
-    fn open(mut stream: TcpStream) -> Result<Option<Frames>> {
+impl SocketClient {
+    /// Upgrades the connection. Returns `None` if the agent has no socket API.
+    fn open(mut stream: TcpStream) -> Result<Option<SocketClient>> {
         let head = "GET /v1/socket HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\n";
         stream.write_all(format!("{head}upgrade: cairn/1\r\n\r\n").as_bytes())?;
-        if !head_of(&mut stream)?.starts_with("HTTP/1.1 101") {
+        if !read_head(&mut stream)?.starts_with("HTTP/1.1 101") {
             return Ok(None);
         }
-        let version: Value = serde_json::from_slice(&next(&mut stream)?)?;
+        let version: Value = serde_json::from_slice(&read_frame(&mut stream)?)?;
         let count = |name: &str| version[name].as_array().map_or(0, Vec::len);
-        ensure!(version["triggers"][0]["name"] == json!("boss_kill"), "another example");
+        ensure!(version["triggers"][0]["name"] == json!("boss_kill"), "unexpected rule set");
         let (counters, timers) = (count("counters"), count("timers"));
         let shape = version["triggers"][0]["shape"].as_u64().context("no shape")?;
-        let made_for = counters as u64 | (timers as u64) << 16 | shape << 32;
-        Ok(Some(Frames { stream, more: counters + timers, made_for }))
+        let layout = counters as u64 | (timers as u64) << 16 | shape << 32;
+        Ok(Some(SocketClient { stream, extra_slots: counters + timers, layout }))
     }
 
-    fn ask(&mut self, seed: usize) -> Result<()> {
-        let slots = [&RAW[..], &vec![0; self.more]].concat();
+    fn evaluate(&mut self, seed: usize) -> Result<()> {
+        let slots = [&RAW[..], &vec![0; self.extra_slots]].concat();
         let (mut body, mut context) = (Vec::new(), Vec::new());
         for seed in seed..seed + BATCH {
             cairn_ruleset::context::write(
@@ -233,26 +238,26 @@ impl Frames {
                 seed as u64,
                 &slots,
             );
-            let made_for = context.get_mut(MADE_FOR_AT as usize..).context("a short context")?;
-            made_for[..8].copy_from_slice(&self.made_for.to_le_bytes());
+            let layout = context.get_mut(MADE_FOR_AT as usize..).context("a short context")?;
+            layout[..8].copy_from_slice(&self.layout.to_le_bytes());
             body.extend([0; 4]);
             body.extend(u32::try_from(context.len())?.to_le_bytes());
             body.extend(&context);
         }
         let length = u32::try_from(body.len())?;
         self.stream.write_all(&[&length.to_le_bytes()[..], &1u32.to_le_bytes(), &body].concat())?;
-        let answers = next(&mut self.stream)?;
-        let mut rest = answers.get(4..).context("a short answer")?;
+        let responses = read_frame(&mut self.stream)?;
+        let mut rest = responses.get(4..).context("a short answer")?;
         for _ in 0..BATCH {
-            let (length, more) = rest.split_first_chunk::<4>().context("a missing answer")?;
-            ensure!(more.first() == Some(&0), "something is refused");
-            rest = more.get(u32::from_le_bytes(*length) as usize..).context("a short answer")?;
+            let (length, tail) = rest.split_first_chunk::<4>().context("a missing answer")?;
+            ensure!(tail.first() == Some(&0), "an evaluation failed");
+            rest = tail.get(u32::from_le_bytes(*length) as usize..).context("a short answer")?;
         }
         Ok(())
     }
 }
 
-fn next(stream: &mut TcpStream) -> Result<Vec<u8>> {
+fn read_frame(stream: &mut TcpStream) -> Result<Vec<u8>> {
     let mut head = [0; 8];
     stream.read_exact(&mut head)?;
     let [a, b, c, d, ..] = head;

@@ -21,19 +21,19 @@ use futures::{StreamExt, TryStreamExt, stream};
 const AGENTS: usize = 4;
 const EVENTS: usize = 100_000;
 const PAYLOAD_BYTES: usize = 500;
-/// Publishes that wait at a time.
-const WAITING: usize = 2_000;
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Number of concurrent publishes.
+const IN_FLIGHT: usize = 2_000;
+const POLL_PERIOD: Duration = Duration::from_millis(5);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<()> {
     let memory_disk = Path::new("/dev/shm");
-    let on = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
-    let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(&on)?;
+    let parent = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
+    let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(&parent)?;
     println!(
         "{AGENTS} agents with {EVENTS} events of {PAYLOAD_BYTES} bytes, state in {}",
-        on.display()
+        parent.display()
     );
     let trust = trust::create(&directory.path().join("keys"))?;
     let mut agents = Vec::new();
@@ -42,14 +42,14 @@ async fn main() -> Result<()> {
     }
     let started = Instant::now();
     let published = stream::iter(0..EVENTS).map(|n| agents[n % AGENTS].publish_event(event()));
-    published.buffer_unordered(WAITING).try_for_each(|_| async { Ok(()) }).await?;
+    published.buffer_unordered(IN_FLIGHT).try_for_each(|_| async { Ok(()) }).await?;
     println!("published in {:.1} s", started.elapsed().as_secs_f64());
     for agent in &agents {
-        has_all(agent).await?;
+        wait_for_events(agent).await?;
     }
     let late = start(directory.path(), &trust, &agents).await?;
     let joined = Instant::now();
-    let longest = has_all(&late).await?;
+    let longest = wait_for_events(&late).await?;
     println!(
         "figure: a new agent catches up on {EVENTS} events | {:.2} s, longest stall {:.1} ms",
         joined.elapsed().as_secs_f64(),
@@ -68,7 +68,7 @@ async fn start(directory: &Path, trust: &Keyring, peers: &[AgentHandle]) -> Resu
     let channels = vec![CHANNEL.to_owned()];
     let mut config = AgentConfig::new(state, name, trust.clone(), coordinator, channels);
     config.seeds = peers.iter().take(3).map(|peer| peer.gossip_addr().into()).collect();
-    agent::start(config).await.context("an agent does not start")
+    agent::start(config).await.context("failed to start an agent")
 }
 
 fn event() -> PublishEvent {
@@ -86,17 +86,21 @@ fn event() -> PublishEvent {
     }
 }
 
-/// Waits until an agent has every event. Returns how long its loop took at most to answer.
-async fn has_all(agent: &AgentHandle) -> Result<Duration> {
+/// Waits until an agent has every event. Returns the longest response time of its main loop.
+async fn wait_for_events(agent: &AgentHandle) -> Result<Duration> {
     let (started, mut longest) = (Instant::now(), Duration::ZERO);
     loop {
-        let asked = Instant::now();
+        let requested = Instant::now();
         agent.known_keys(Vec::new()).await?;
-        longest = longest.max(asked.elapsed());
+        longest = longest.max(requested.elapsed());
         if agent.status().await?.log.events >= EVENTS as u64 {
             return Ok(longest);
         }
-        ensure!(started.elapsed() < TIMEOUT, "{} lacks events after {TIMEOUT:?}", agent.name());
-        tokio::time::sleep(LOOK_EVERY).await;
+        ensure!(
+            started.elapsed() < TIMEOUT,
+            "{} is missing events after {TIMEOUT:?}",
+            agent.name()
+        );
+        tokio::time::sleep(POLL_PERIOD).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Benchmarks an agent's CPU time per acknowledged event, beside `nats-server` with JetStream on files
+//! Benchmarks an agent's CPU time per acknowledged event, compared with `nats-server` with JetStream on files
 //! (`CAIRN_NATS`). The agent syncs each request to disk before it answers; JetStream does not.
 //!
 //! Both get the same payloads from one connection, in alternating rounds. `CAIRN_UNDER_TEST` names another build.

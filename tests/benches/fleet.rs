@@ -1,9 +1,9 @@
 //! Benchmarks of whole fleets on the example rule set: sizes, compile time, the time of one delta
 //! and of a rollback to 5 and to 50 agents, the memory of one agent, simulated node-hours.
 //!
-//! `cargo xtask bench fleet`. All agents of one fleet share this process, this machine's two cores
-//! and one disk (a memory disk when there is one: the output says which), so a result for 50 agents
-//! is 50 times the work of a real node on the cores of one.
+//! `cargo xtask bench fleet`. All agents of one fleet share this process, this machine's two cores and one
+//! disk (tmpfs if available; the output shows which). A result for 50 agents is therefore 50 times the work
+//! of a real node on the cores of one.
 //!
 //! Only agent 0 talks to the coordinator; the others learn only through gossip.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
@@ -34,7 +34,7 @@ const ACTIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn main() -> Result<()> {
     let mut sources = cairn::sources::read(&example())?;
-    // These figures are for rules alone; `large.rs` measures content.
+    // This benchmark covers rules only; `large.rs` measures content.
     sources.retain(|source| source.name != "content.rules.hcl");
     sizes(&sources)?;
     let runtime =
@@ -59,7 +59,7 @@ fn sizes(sources: &[Source]) -> Result<()> {
         times.push(started.elapsed());
     }
     let built = build(sources, "1.0.0")?;
-    let of = |code: bool| {
+    let totals = |code: bool| {
         let entries =
             built.manifest.fragments.iter().filter(|f| (f.kind == FragmentKind::Code) == code);
         entries.fold((0_usize, 0_u64), |(n, bytes), f| (n + 1, bytes + u64::from(f.length_bytes)))
@@ -69,15 +69,15 @@ fn sizes(sources: &[Source]) -> Result<()> {
     })?;
     let source_bytes: usize = sources.iter().map(|source| source.text.len()).sum();
     println!("example: {} files, {source_bytes} source bytes", sources.len());
-    println!("figure: the example compiled to a bundle | {}", spread(&mut times));
-    println!("code fragments: {} of together {} bytes", of(true).0, of(true).1);
-    println!("data fragments: {} of together {} bytes", of(false).0, of(false).1);
+    println!("figure: the example compiled to a bundle | {}", summarize(&mut times));
+    println!("code fragments: {} of together {} bytes", totals(true).0, totals(true).1);
+    println!("data fragments: {} of together {} bytes", totals(false).0, totals(false).1);
     println!("image: {} bytes", image.len());
     Ok(())
 }
 
-/// Minimum, median and maximum.
-fn spread(times: &mut [Duration]) -> String {
+/// Formats the minimum, median and maximum.
+fn summarize(times: &mut [Duration]) -> String {
     times.sort();
     let at = |index: usize| times.get(index).map_or(0.0, |time| time.as_secs_f64() * 1e3);
     format!(
@@ -98,9 +98,9 @@ struct Agents {
 
 async fn start(count: usize) -> Result<Agents> {
     let memory_disk = Path::new("/dev/shm");
-    let on = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
-    let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(&on)?;
-    println!("\n{count} agents, state in {}", on.display());
+    let parent = if memory_disk.is_dir() { memory_disk.to_owned() } else { std::env::temp_dir() };
+    let directory = tempfile::Builder::new().prefix("cairn-bench").tempdir_in(&parent)?;
+    println!("\n{count} agents, state in {}", parent.display());
     let keys = directory.path().join("keys");
     let trust = trust::create(&keys)?;
     let mut handles: Vec<AgentHandle> = Vec::new();
@@ -165,19 +165,19 @@ impl Agents {
         let waits: Vec<_> = self
             .handles
             .iter()
-            .map(|handle| tokio::spawn(active(handle.clone(), generation + 1)))
+            .map(|handle| tokio::spawn(wait_until_active(handle.clone(), generation + 1)))
             .collect();
-        let began = Instant::now();
+        let started = Instant::now();
         first.propose(signed, generation).await?;
         let mut times = Vec::new();
         for wait in waits {
-            times.push(wait.await??.duration_since(began));
+            times.push(wait.await??.duration_since(started));
         }
         Ok(times)
     }
 }
 
-async fn active(handle: AgentHandle, generation: u64) -> Result<Instant> {
+async fn wait_until_active(handle: AgentHandle, generation: u64) -> Result<Instant> {
     let mut changes = handle.live_changes();
     let wait = async {
         loop {
@@ -200,11 +200,11 @@ async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
     let agents = start(count).await?;
     let first = agents.publish(build(sources, "1.0.0")?).await?;
     let mut times = agents.activate(&first).await?;
-    println!("first version, everything to stage: {}", spread(&mut times));
+    println!("first version, everything to stage: {}", summarize(&mut times));
 
     let mut last = Vec::new();
     let mut all = Vec::new();
-    let mut back = Vec::new();
+    let mut rollbacks = Vec::new();
     let mut previous = first;
     for round in 1..=ROUNDS {
         let edited = edit(sources, round)?;
@@ -215,19 +215,19 @@ async fn fleet(count: usize, sources: &[Source]) -> Result<()> {
         all.extend(times);
         let mut times = agents.activate(&previous).await?;
         times.sort();
-        back.extend(times.last());
+        rollbacks.extend(times.last());
         previous = next;
     }
-    println!("delta (one loot weight), each agent: {}", spread(&mut all));
-    println!("figure: one changed weight live on {count} agents | {}", spread(&mut last));
-    println!("figure: rollback on {count} agents | {}", spread(&mut back));
+    println!("delta (one loot weight), each agent: {}", summarize(&mut all));
+    println!("figure: one changed weight live on {count} agents | {}", summarize(&mut last));
+    println!("figure: rollback on {count} agents | {}", summarize(&mut rollbacks));
     for handle in agents.handles {
         handle.shutdown().await;
     }
     Ok(())
 }
 
-/// The sources with another weight in one loot table.
+/// Returns the sources with one loot weight changed.
 fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
     let mut sources = sources.to_vec();
     for source in &mut sources {
@@ -235,7 +235,7 @@ fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
             let digits =
                 source.text[at..].find(|c: char| c.is_ascii_digit()).context("a weight")? + at;
             let end =
-                source.text[digits..].find(|c: char| !c.is_ascii_digit()).context("its end")?
+                source.text[digits..].find(|c: char| !c.is_ascii_digit()).context("no end")?
                     + digits;
             let weight: usize = source.text[digits..end].parse()?;
             source.text.replace_range(digits..end, &(weight + round).to_string());
@@ -245,7 +245,7 @@ fn edit(sources: &[Source], round: usize) -> Result<Vec<Source>> {
     bail!("the example has no weight")
 }
 
-/// One agent process with the example live, as the system accounts for it.
+/// Measures the memory of one agent process that serves the example.
 async fn memory() -> Result<()> {
     let builder = cairn_tests::fleet::Fleet::builder(env!("CARGO_BIN_EXE_cairn-under-test"));
     let fleet = builder.etcd(&[]).quiet().start(1).await?;
@@ -259,7 +259,7 @@ async fn memory() -> Result<()> {
     println!(
         "\nfigure: idle agent | {:.1} MB resident, {:.1} MB private dirty | 8 MB dirty",
         kib("Rss:") as f64 / 1024.0,
-        // The program's own pages are clean: all agents of a machine share them.
+        // The binary's pages are clean, and shared by all agents on a machine.
         kib("Private_Dirty:") as f64 / 1024.0
     );
     Ok(())

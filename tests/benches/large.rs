@@ -19,14 +19,14 @@ use flate2::read::DeflateEncoder;
 const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 const CHANNEL: &str = "game/prod";
 const AGENTS: usize = 20;
-/// The rows of the version that the budgets apply to, and of the one that is compared with it.
+/// Row counts of the budgeted version, and of a smaller one for comparison.
 const ROWS: usize = 100_000;
 const FEW_ROWS: usize = 10_000;
 const EDITS: usize = 3;
 const SAMPLE_PERIOD: Duration = Duration::from_millis(20);
-/// The most that a changed cell may cost, in percent of the full transfer.
+/// Budget for one changed cell, in percent of the full transfer.
 const EDIT_PERCENT_MAX: f64 = 1.0;
-/// The most that the publishing node may send, in multiples of the compressed size.
+/// Budget for the publishing node's traffic, in multiples of the compressed size.
 const COPIES_MAX: f64 = 6.0;
 
 /// The bytes that one release cost.
@@ -35,7 +35,7 @@ struct Traffic {
     uploaded: f64,
     /// Sent by the controller.
     served: f64,
-    /// Sent by all nodes, for each agent that fetched.
+    /// Sent by all nodes, divided by the number of fetching agents.
     per_agent: f64,
 }
 
@@ -110,11 +110,11 @@ async fn measure(rows: usize) -> Result<()> {
         fetched / 1e3
     );
     println!(
-        "figure: {name}: the same, uploaded | {:.0} KB, {:.2} % of the full upload",
+        "figure: {name}: one changed cell, uploaded | {:.0} KB, {:.2} % of the full upload",
         uploaded / 1e3,
         100.0 * uploaded / full.uploaded
     );
-    ensure!(copies <= COPIES_MAX && percent < EDIT_PERCENT_MAX, "a figure is over its budget");
+    ensure!(copies <= COPIES_MAX && percent < EDIT_PERCENT_MAX, "a result is over its budget");
     Ok(())
 }
 
@@ -155,7 +155,7 @@ impl Bench {
         Ok(Traffic { uploaded, served: after[0] - before[0], per_agent: all / (AGENTS - 1) as f64 })
     }
 
-    /// The bytes that each node has sent to its peers.
+    /// Returns the bytes that each node has sent to its peers.
     async fn sent(&self) -> Result<Vec<f64>> {
         let mut sent = Vec::new();
         for agent in &self.fleet.agents {
@@ -168,7 +168,7 @@ impl Bench {
         Ok(sent)
     }
 
-    /// A field of each node's `/proc/PID/status`, in megabytes.
+    /// Returns a field of each node's `/proc/PID/status`, in megabytes.
     fn memory(&self, field: &str) -> Result<Vec<f64>> {
         let read = |agent: &Agent| {
             let id = agent.process().context("an agent has ended")?;
@@ -179,7 +179,7 @@ impl Bench {
         self.fleet.agents.iter().map(read).collect()
     }
 
-    /// Records the peaks of anonymous memory, for which the kernel keeps none. Ends only with an error.
+    /// Samples peak anonymous memory, which the kernel does not track. Returns only on error.
     async fn sample(&self, peaks: &mut [f64]) -> Result<()> {
         loop {
             for (peak, now) in peaks.iter_mut().zip(self.memory("RssAnon:")?) {

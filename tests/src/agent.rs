@@ -28,7 +28,7 @@ pub struct Agent {
     pub(crate) api: watch::Sender<Option<Endpoint>>,
 }
 
-/// The way that peers reach an agent.
+/// The network path from peers to an agent.
 pub(crate) enum Link {
     /// Through a loopback proxy, whose address outlives restarts.
     Proxy(Proxy),
@@ -45,24 +45,24 @@ impl Agent {
         }
     }
 
-    /// The proxy for its incoming gossip. Panics for an agent in a network namespace.
+    /// Returns the proxy for incoming gossip. Panics for an agent in a network namespace.
     pub fn proxy(&self) -> &Proxy {
         let Link::Proxy(proxy) = &self.link else { panic!("{} has no proxy", self.name) };
         proxy
     }
 
-    /// Its name, which is unique in the fleet.
+    /// Returns the agent's name, which is unique in the fleet.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its state directory.
+    /// Returns the state directory.
     pub fn state(&self) -> &Path {
         &self.state
     }
 
     /// Sets the seeds for the next start.
-    pub fn seed_with(&mut self, seeds: Vec<SocketAddr>) {
+    pub fn set_seeds(&mut self, seeds: Vec<SocketAddr>) {
         self.seeds = seeds;
     }
 
@@ -71,17 +71,17 @@ impl Agent {
         self.binary = binary;
     }
 
-    /// Follows the endpoint of its API across restarts. The value is `None` while it is stopped.
+    /// Watches the API endpoint across restarts. The value is `None` while the agent is stopped.
     pub fn api_watch(&self) -> watch::Receiver<Option<Endpoint>> {
         self.api.subscribe()
     }
 
-    /// The current endpoint of its API.
+    /// Returns the current API endpoint.
     pub fn endpoint(&self) -> Result<Endpoint> {
         self.api.borrow().clone().with_context(|| format!("{} is not running", self.name))
     }
 
-    /// The current TCP address of its API.
+    /// Returns the API's current TCP address.
     pub fn api(&self) -> Result<SocketAddr> {
         match self.endpoint()? {
             Endpoint::Tcp(address) => Ok(address),
@@ -94,22 +94,22 @@ impl Agent {
         self.state.with_extension("sock")
     }
 
-    /// Its process id, unless it is stopped.
+    /// Returns the process id, or `None` if the agent is stopped.
     pub fn process(&self) -> Option<u32> {
         self.process.as_ref().map(Process::id)
     }
 
-    /// Its exit status, if it has exited without being stopped.
+    /// Returns the exit status if the agent exited unexpectedly.
     pub fn crashed(&mut self) -> Option<ExitStatus> {
         self.process.as_mut()?.try_wait().ok()?
     }
 
-    /// The file with its standard error, over all its starts.
+    /// Returns the path of the log file, which collects standard error across restarts.
     pub fn log(&self) -> PathBuf {
         self.state.with_extension("log")
     }
 
-    /// The last 40 lines of its log.
+    /// Returns the last 40 lines of the log.
     pub fn log_tail(&self) -> String {
         let text = std::fs::read(self.log()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -168,7 +168,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Waits until it serves its channels. Without cached machine code it must compile them first.
+    /// Waits until the agent serves its channels, which may first require compiling them.
     pub async fn ready(&self) -> Result<()> {
         until(&format!("{} is ready", self.name), async || {
             Ok(http::send(self.endpoint()?, "GET", "/readyz", &[], "").await?.status == 200)
@@ -178,15 +178,15 @@ impl Agent {
 
     /// Sends SIGKILL and waits for the exit.
     pub async fn kill(&mut self) -> Result<()> {
-        self.end(Signal::KILL).await.map(drop)
+        self.terminate(Signal::KILL).await.map(drop)
     }
 
     /// Sends SIGTERM and waits for the exit.
     pub async fn stop(&mut self) -> Result<ExitStatus> {
-        self.end(Signal::TERM).await
+        self.terminate(Signal::TERM).await
     }
 
-    async fn end(&mut self, signal: Signal) -> Result<ExitStatus> {
+    async fn terminate(&mut self, signal: Signal) -> Result<ExitStatus> {
         let Some(mut process) = self.process.take() else { bail!("{} is not running", self.name) };
         self.api.send_replace(None);
         match process.try_wait()? {

@@ -12,13 +12,13 @@ use cairn_ruleset::upload::Upload;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-/// Bytes of the whole content for each row of the table. The row takes about two fifths; the rest is files.
+/// Total content size per table row. The row takes about two fifths; the rest is files.
 pub const BYTES_PER_ROW: usize = 500;
 
 const DAMAGE: usize = 3;
 const FILE_BYTES: usize = 30_000;
 
-/// See the [module](self). It compresses about as well as prose and hand-written YAML do.
+/// Generated content that compresses about as well as prose and hand-written YAML.
 pub struct Catalog {
     rows: Vec<Vec<Datum>>,
     draft: Draft,
@@ -42,10 +42,10 @@ impl Catalog {
         }
     }
 
-    /// Writes it as a bundle file of a rule set without rules, and returns the content's bytes.
+    /// Writes the catalog as a content-only bundle file, and returns the encoded content.
     ///
     /// # Errors
-    /// If it is over a limit, or the file cannot be written.
+    /// Fails if the content exceeds a limit or the file cannot be written.
     pub fn write(&mut self, ruleset: &str, version: &str, path: &Path) -> Result<Vec<u8>> {
         let int = |max| CellType::new(Kind::Int).within(0, max);
         let columns = [
@@ -73,7 +73,7 @@ impl Catalog {
     }
 }
 
-/// A vocabulary whose words are as unevenly frequent as a language's.
+/// A vocabulary with a skewed word frequency, as in natural language.
 struct Words {
     rng: StdRng,
     words: Vec<String>,

@@ -11,9 +11,9 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Polls `is_reached` until it returns true. Unlike in [`cairn_harness::eventually`], an error
 /// ends the wait.
-pub async fn until(what: &str, mut is_reached: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+pub async fn until(goal: &str, mut is_reached: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     eventually_within(TIMEOUT, async || match is_reached().await {
-        Ok(false) => bail!("waiting until {what}"),
+        Ok(false) => bail!("waiting until {goal}"),
         result => Ok(result.map(drop)),
     })
     .await?

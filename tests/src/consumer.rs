@@ -1,5 +1,5 @@
-//! A consumer as a game service runs one: it asks for everything there is, keeps its cursor
-//! together with the effects, presents it at every reconnect, and acks.
+//! A consumer that behaves like a game service: it subscribes to all events, stores its cursor atomically
+//! with its side effects, resumes from the cursor on reconnect, and acks.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,29 +14,27 @@ use tokio::task::JoinHandle;
 
 use crate::recorder::{Recorder, payload_hash};
 
-/// Before an agent that broke off is asked again.
-const TRY_AGAIN: Duration = Duration::from_millis(10);
+/// Delay before reconnecting to an agent.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// One event as delivered.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Seen {
-    /// Its id.
+pub struct Delivery {
+    /// The event id.
     pub dot: Dot,
-    /// Topic.
     pub topic: String,
-    /// Payload.
     pub payload: Value,
     /// The deduplication key, when there is one.
     pub key: Option<EventKey>,
-    /// What the consumer has been given, this event included.
+    /// All events delivered to the consumer, up to and including this event.
     pub known: VersionVector,
-    /// What the agent says to that, and to the events that came with this one.
+    /// The cursor returned with this event's batch.
     pub cursor: Arc<str>,
 }
 
-impl Seen {
-    /// What names this event at every node: its key if it has one, since another node may have
-    /// delivered another copy of that key first, otherwise its id.
+impl Delivery {
+    /// Returns an identifier that is equal on all nodes: the key, or else the id. The key takes precedence
+    /// because nodes may deliver different events with the same key.
     #[must_use]
     pub fn identity(&self) -> String {
         match &self.key {
@@ -46,46 +44,41 @@ impl Seen {
     }
 }
 
-/// What a consumer has, in the order in which it got it. Cheap to clone.
+/// A consumer's received events, in delivery order. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Effects(Arc<Mutex<Vec<Seen>>>);
+pub struct Effects(Arc<Mutex<Vec<Delivery>>>);
 
 impl Effects {
-    /// A copy of everything so far.
     #[must_use]
-    pub fn all(&self) -> Vec<Seen> {
+    pub fn all(&self) -> Vec<Delivery> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// How many there are.
     #[must_use]
     pub fn count(&self) -> usize {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    /// The latest one.
     #[must_use]
-    pub fn last(&self) -> Option<Seen> {
+    pub fn last(&self) -> Option<Delivery> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned()
     }
 
-    fn push(&self, seen: Seen) {
+    fn push(&self, seen: Delivery) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(seen);
     }
 }
 
-/// A running consumer. Dropping it ends it.
+/// A running consumer, which stops on drop.
 #[derive(Debug)]
 pub struct Consumer {
-    /// What it has received.
     pub effects: Effects,
     polls: watch::Receiver<()>,
     task: JoinHandle<()>,
 }
 
 impl Consumer {
-    /// Starts consuming as number `number`, at whatever address the agent of that number has, for
-    /// as long as it lives. What it sees goes into `recorder`.
+    /// Starts consumer `number`, which follows `api` across agent restarts and logs deliveries to `recorder`.
     #[must_use]
     pub fn start(
         number: u32,
@@ -94,7 +87,7 @@ impl Consumer {
     ) -> Consumer {
         let effects = Effects::default();
         let (polled, polls) = watch::channel(());
-        let life = Life {
+        let worker = Worker {
             number,
             effects: effects.clone(),
             polled,
@@ -102,47 +95,37 @@ impl Consumer {
             cursor: cairn::api::cursor::encode(&Cursor::new()),
             known: VersionVector::new(),
         };
-        let task = tokio::spawn(life.run(api));
+        let task = tokio::spawn(worker.run(api));
         Consumer { effects, polls, task }
     }
 
-    /// Completes when it has received something more than `count` events; returns how many it has.
-    ///
-    /// # Errors
-    /// When the consumer has ended.
-    pub async fn beyond(&mut self, count: usize) -> Result<usize> {
+    /// Waits until more than `count` events have been received, and returns the total.
+    pub async fn await_more(&mut self, count: usize) -> Result<usize> {
         let effects = &self.effects;
         self.polls.wait_for(|()| effects.count() > count).await.context("the consumer ended")?;
         Ok(effects.count())
     }
 
-    /// Completes when it has received all of these events.
-    ///
-    /// # Errors
-    /// When the consumer has ended.
-    pub async fn covers(&mut self, events: &VersionVector) -> Result<()> {
+    /// Waits until all of `events` have been received.
+    pub async fn await_all(&mut self, events: &VersionVector) -> Result<()> {
         loop {
             let count = self.effects.count();
             let known = self.effects.last().map(|seen| seen.known).unwrap_or_default();
             if known.dominates(events) {
                 return Ok(());
             }
-            self.beyond(count).await?;
+            self.await_more(count).await?;
         }
     }
 
-    /// Completes when it has received this event. Then it has also been given everything that the
-    /// event's agent had delivered before.
-    ///
-    /// # Errors
-    /// When the consumer has ended.
-    pub async fn has(&mut self, event: &Dot) -> Result<()> {
+    /// Waits for `event`, and thus for everything that its origin agent had delivered before it.
+    pub async fn await_event(&mut self, event: &Dot) -> Result<()> {
         loop {
             let seen = self.effects.all();
             if seen.iter().any(|seen| seen.dot == *event) {
                 return Ok(());
             }
-            self.beyond(seen.len()).await?;
+            self.await_more(seen.len()).await?;
         }
     }
 }
@@ -153,19 +136,19 @@ impl Drop for Consumer {
     }
 }
 
-/// The consumer's own state, which a real one keeps in one transaction.
-struct Life {
+/// The consumer's state, which a real consumer would update in one transaction.
+struct Worker {
     number: u32,
     effects: Effects,
     polled: watch::Sender<()>,
     recorder: Recorder,
-    /// As the agent wrote it.
+    /// The opaque cursor from the agent.
     cursor: String,
-    /// What it means to an observer.
+    /// The events delivered so far.
     known: VersionVector,
 }
 
-impl Life {
+impl Worker {
     async fn run(mut self, mut api: watch::Receiver<Option<Endpoint>>) {
         loop {
             let Ok(endpoint) = api.wait_for(Option::is_some).await.map(|now| now.clone()) else {
@@ -175,35 +158,35 @@ impl Life {
             let mut connection = Connection::new(address.clone());
             let mut session = None;
             while *api.borrow() == endpoint {
-                let taken = tokio::select! {
+                let result = tokio::select! {
                     biased;
                     // A consumer that moves abandons its long poll.
                     Ok(()) = api.changed() => break,
-                    taken = self.take(&mut connection, &mut session) => taken,
+                    result = self.poll(&mut connection, &mut session) => result,
                 };
-                if taken.is_err() {
-                    // Down, or going down: the address may change when it is back.
-                    tokio::time::sleep(TRY_AGAIN).await;
+                if result.is_err() {
+                    // The agent is down or stopping, and may restart at another address.
+                    tokio::time::sleep(RETRY_DELAY).await;
                     break;
                 }
             }
         }
     }
 
-    /// One long poll: effects and cursor are kept together, then acked. The first poll of a
-    /// session does not wait, so that the session's start is known before anything else happens.
-    async fn take(&mut self, connection: &mut Connection, session: &mut Option<u64>) -> Result<()> {
+    /// Runs one long poll, stores the events with the cursor, then acks. The first poll of a session does not
+    /// wait, so that the session's start is recorded before anything else happens.
+    async fn poll(&mut self, connection: &mut Connection, session: &mut Option<u64>) -> Result<()> {
         let name = format!("service-{}", self.number);
         let wait = if session.is_some() { "10s" } else { "0s" };
         let path = format!("/v1/events?consumer={name}&wait={wait}&cursor={}", self.cursor);
-        let answer = connection.send("GET", &path, &[], "").await?.ok()?;
-        let events = answer["events"].as_array().context("no events in the answer")?;
-        let cursor = answer["cursor"].as_str().context("no cursor in the answer")?;
+        let response = connection.send("GET", &path, &[], "").await?.ok()?;
+        let events = response["events"].as_array().context("no events in the response")?;
+        let cursor = response["cursor"].as_str().context("no cursor in the response")?;
 
         let session = *session.get_or_insert_with(|| self.recorder.open_session(self.number));
         let after: Arc<str> = cursor.into();
         for event in events {
-            let seen = read(event, &mut self.known, Arc::clone(&after))?;
+            let seen = parse_event(event, &mut self.known, Arc::clone(&after))?;
             self.recorder.record(Observation::Delivered {
                 consumer: self.number,
                 session,
@@ -225,8 +208,8 @@ impl Life {
     }
 }
 
-/// Reads an event and adds it to what the consumer knows.
-fn read(event: &Value, known: &mut VersionVector, cursor: Arc<str>) -> Result<Seen> {
+/// Parses an event and adds its id to `known`.
+fn parse_event(event: &Value, known: &mut VersionVector, cursor: Arc<str>) -> Result<Delivery> {
     let text = |field: &str| {
         event[field].as_str().with_context(|| format!("an event without {field}: {event}"))
     };
@@ -238,5 +221,5 @@ fn read(event: &Value, known: &mut VersionVector, cursor: Arc<str>) -> Result<Se
     let topic = text("topic")?.to_owned();
     known.advance(dot.stream, dot.seq);
     let (payload, known) = (event["payload"].clone(), known.clone());
-    Ok(Seen { dot, topic, payload, key, known, cursor })
+    Ok(Delivery { dot, topic, payload, key, known, cursor })
 }

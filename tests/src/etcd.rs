@@ -17,14 +17,14 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-/// How long a start may take before it is a failure. A loaded machine needs a few seconds.
-const START_MAX: Duration = Duration::from_secs(60);
+/// Startup takes a few seconds on a loaded machine.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often a start is repeated with other ports when somebody was faster.
+/// Maximum number of start attempts when another process takes a chosen port.
 const PORT_ATTEMPTS_MAX: usize = 10;
 
-/// Between two looks at a starting server; its readiness cannot be awaited otherwise.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// Interval for polling a starting server, which has no readiness notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// One etcd server. Dropping it kills the process and removes its data.
 pub struct EtcdServer {
@@ -32,7 +32,7 @@ pub struct EtcdServer {
     client_port: u16,
     secure_port: u16,
     peer_port: u16,
-    /// The members of its cluster, as `--initial-cluster` names them; none when it is the only one.
+    /// The value of `--initial-cluster`, or `None` for a standalone server.
     members: Option<String>,
     arguments: Vec<String>,
     generation: u32,
@@ -41,31 +41,22 @@ pub struct EtcdServer {
 }
 
 impl EtcdServer {
-    /// Start a server with empty data on free loopback ports and wait until it answers.
-    ///
-    /// # Errors
-    /// No etcd on this machine (the message says how to get one), or it does not start.
+    /// Starts an empty server on free loopback ports and waits until it is ready.
     pub async fn start() -> Result<EtcdServer> {
         EtcdServer::start_with(&[]).await
     }
 
-    /// Like [`Self::start`], with further arguments. With `--cert-file` it speaks https too, at
+    /// Like [`Self::start`], with extra arguments. With `--cert-file`, the server also serves HTTPS at
     /// [`Self::secure_endpoint`].
-    ///
-    /// # Errors
-    /// As there.
     pub async fn start_with(arguments: &[&str]) -> Result<EtcdServer> {
         EtcdServer::start_in(directory()?, arguments).await
     }
 
-    /// Three servers that are one etcd.
-    ///
-    /// # Errors
-    /// As for [`Self::start`].
+    /// Starts a three-member cluster.
     pub async fn start_three(arguments: &[&str]) -> Result<[EtcdServer; 3]> {
         for attempt in 1.. {
-            let one = || EtcdServer::prepare(directory()?, arguments);
-            let mut servers = [one()?, one()?, one()?];
+            let new_server = || EtcdServer::prepare(directory()?, arguments);
+            let mut servers = [new_server()?, new_server()?, new_server()?];
             let members = servers.each_ref().map(EtcdServer::member).join(",");
             servers.iter_mut().for_each(|server| server.members = Some(members.clone()));
             match try_join_all(servers.iter_mut().map(EtcdServer::start_again)).await {
@@ -77,11 +68,8 @@ impl EtcdServer {
         bail!("no free ports")
     }
 
-    /// Like [`Self::start`], with the data directory that the only member of a cluster left behind.
-    /// The directory moves into this server's own; name and ports are new.
-    ///
-    /// # Errors
-    /// As there.
+    /// Like [`Self::start`], but takes over (moves) the data directory of a single-member cluster. The name
+    /// and ports are new.
     pub async fn start_from(data: &Path) -> Result<EtcdServer> {
         let directory = directory()?;
         std::fs::rename(data, directory.path().join("data-0"))
@@ -89,7 +77,7 @@ impl EtcdServer {
         EtcdServer::start_in(directory, &[]).await
     }
 
-    /// Not started yet.
+    /// Configures a server without starting it.
     fn prepare(directory: TempDir, arguments: &[&str]) -> Result<EtcdServer> {
         let unique: u64 = rand::random();
         let [client_port, secure_port, peer_port] = free_ports()?;
@@ -111,7 +99,7 @@ impl EtcdServer {
         for attempt in 1.. {
             match server.start_again().await {
                 Ok(()) => break,
-                // Somebody took a port between our look and etcd's bind.
+                // Another process took a port before etcd could bind it.
                 Err(error) if attempt < PORT_ATTEMPTS_MAX && error.is::<PortTaken>() => {
                     [server.client_port, server.secure_port, server.peer_port] = free_ports()?;
                 }
@@ -121,7 +109,7 @@ impl EtcdServer {
         Ok(server)
     }
 
-    /// How `--initial-cluster` names it.
+    /// Returns this server's entry in `--initial-cluster`.
     fn member(&self) -> String {
         format!("{}=http://127.0.0.1:{}", self.name, self.peer_port)
     }
@@ -132,7 +120,7 @@ impl EtcdServer {
         format!("http://{}", self.address())
     }
 
-    /// Its https endpoint, when it was started with a certificate.
+    /// The HTTPS endpoint, if the server was started with a certificate.
     #[must_use]
     pub fn secure_endpoint(&self) -> String {
         format!("https://127.0.0.1:{}", self.secure_port)
@@ -144,16 +132,13 @@ impl EtcdServer {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.client_port))
     }
 
-    /// The process, while it runs.
+    /// The process id, if the server is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
     }
 
-    /// End the process as a crash does; data stays.
-    ///
-    /// # Errors
-    /// The process cannot be killed.
+    /// Kills the process to simulate a crash. The data is kept.
     pub async fn stop(&mut self) -> Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill().await.context("kill etcd")?;
@@ -161,12 +146,10 @@ impl EtcdServer {
         Ok(())
     }
 
-    /// Start on the same ports with the data that is there, and wait until it answers.
-    ///
-    /// # Errors
-    /// It does not start; its log is in the message.
+    /// Starts the server with its existing ports and data, and waits until it is ready. An error includes the
+    /// log.
     pub async fn start_again(&mut self) -> Result<()> {
-        ensure!(self.child.is_none(), "etcd runs already");
+        ensure!(self.child.is_none(), "etcd is already running");
         let program = program()?;
         let log = std::fs::File::create(self.log()).context("log of etcd")?;
         let client = self.endpoint();
@@ -178,7 +161,7 @@ impl EtcdServer {
         let members = self.members.clone().unwrap_or_else(|| self.member());
         let mut command = Command::new(&program);
         for (variable, _) in std::env::vars_os() {
-            // Settings of another etcd on this machine are not ours.
+            // Do not inherit settings meant for another etcd on this machine.
             if variable.to_string_lossy().starts_with("ETCD_") {
                 command.env_remove(&variable);
             }
@@ -198,64 +181,45 @@ impl EtcdServer {
             .kill_on_drop(true);
         let child = command.spawn().with_context(|| format!("start {}", program.display()))?;
         self.child = Some(child);
-        let started = self.answers().await;
+        let started = self.await_ready().await;
         if started.is_err() {
             self.stop().await?;
         }
         started
     }
 
-    /// [`Self::stop`], then [`Self::start_again`].
-    ///
-    /// # Errors
-    /// Those of the two.
     pub async fn restart(&mut self) -> Result<()> {
         self.stop().await?;
         self.start_again().await
     }
 
-    /// Stop, and start with empty data: what a restore from a very old backup looks like.
-    ///
-    /// # Errors
-    /// Those of [`Self::restart`].
+    /// Restarts with no data, which resembles a restore from a very old backup.
     pub async fn restart_empty(&mut self) -> Result<()> {
         self.lose_data().await?;
         self.start_again().await
     }
 
-    /// Stop, and leave nothing for the next start.
-    ///
-    /// # Errors
-    /// Those of [`Self::stop`].
+    /// Stops the server and discards its data.
     pub async fn lose_data(&mut self) -> Result<()> {
         self.stop().await?;
         self.generation += 1;
         Ok(())
     }
 
-    /// The data of a server that does not run, as a backup has it: for [`Self::start_from_backup`].
-    ///
-    /// # Errors
-    /// It cannot be copied.
+    /// Copies a stopped server's data for [`Self::start_from_backup`].
     pub async fn back_up(&self) -> Result<()> {
-        ensure!(self.child.is_none(), "etcd runs");
+        ensure!(self.child.is_none(), "etcd is still running");
         copy(&self.data(), &self.directory.path().join("backup")).await
     }
 
-    /// Start with the data of the backup, whatever was written since.
-    ///
-    /// # Errors
-    /// Those of [`Self::start_again`].
+    /// Starts from the backup, discarding all later writes.
     pub async fn start_from_backup(&mut self) -> Result<()> {
         self.generation += 1;
         copy(&self.directory.path().join("backup"), &self.data()).await?;
         self.start_again().await
     }
 
-    /// Stops, and starts on the same ports with another data directory, which moves into this server's own.
-    ///
-    /// # Errors
-    /// Those of [`Self::restart`].
+    /// Restarts on the same ports, taking over (moving) another data directory.
     pub async fn restart_from(&mut self, data: &Path) -> Result<()> {
         self.lose_data().await?;
         std::fs::rename(data, self.data())
@@ -267,20 +231,13 @@ impl EtcdServer {
         self.directory.path().join(format!("data-{}", self.generation))
     }
 
-    /// Whether it leads its cluster.
-    ///
-    /// # Errors
-    /// etcd's own.
-    pub async fn leads(&self) -> Result<bool> {
+    pub async fn is_leader(&self) -> Result<bool> {
         let status = self.client().await?.status().await?;
         let member = status.header().context("etcd answered without a header")?.member_id();
         Ok(status.leader() == member)
     }
 
-    /// Forget all history up to now.
-    ///
-    /// # Errors
-    /// etcd's own.
+    /// Compacts the history up to the current revision.
     pub async fn compact(&self) -> Result<()> {
         let mut client = self.client().await?;
         let now = client.get("cairn-test-revision", None).await?;
@@ -289,26 +246,17 @@ impl EtcdServer {
         Ok(())
     }
 
-    /// Stop the process from running without ending it: connections stay open and are silent.
-    ///
-    /// # Errors
-    /// It does not run, or cannot be signalled.
+    /// Suspends the process (SIGSTOP). Connections stay open but get no responses.
     pub fn freeze(&self) -> Result<()> {
         self.signal(Signal::STOP)
     }
 
-    /// Undo [`Self::freeze`].
-    ///
-    /// # Errors
-    /// As there.
+    /// Resumes the process after [`Self::freeze`].
     pub fn thaw(&self) -> Result<()> {
         self.signal(Signal::CONT)
     }
 
-    /// A plain client, for what tests do beside the product.
-    ///
-    /// # Errors
-    /// etcd-client's own.
+    /// Returns a raw client, for access that bypasses Cairn.
     pub async fn client(&self) -> Result<Client> {
         let options = ConnectOptions::new()
             .with_timeout(Duration::from_secs(10))
@@ -318,7 +266,7 @@ impl EtcdServer {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = self.pid().context("etcd does not run")?;
+        let pid = self.pid().context("etcd is not running")?;
         signal::send(pid, signal).with_context(|| format!("send {signal:?} to etcd"))
     }
 
@@ -326,31 +274,31 @@ impl EtcdServer {
         self.directory.path().join("etcd.log")
     }
 
-    /// Wait until our child answers with our name.
-    async fn answers(&mut self) -> Result<()> {
-        let deadline = Instant::now() + START_MAX;
+    /// Waits until the child responds with the expected member name.
+    async fn await_ready(&mut self) -> Result<()> {
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             if let Some(child) = &mut self.child
-                && let Some(status) = child.try_wait().context("look at etcd")?
+                && let Some(status) = child.try_wait().context("poll etcd")?
             {
                 let log = std::fs::read_to_string(self.log()).unwrap_or_default();
                 if log.contains("address already in use") {
                     return Err(anyhow!(PortTaken));
                 }
-                bail!("etcd ended with {status}:\n{log}");
+                bail!("etcd exited with {status}:\n{log}");
             }
-            let why = match self.member_names().await {
+            let reason = match self.member_names().await {
                 Ok(names) if names.contains(&self.name) => return Ok(()),
-                // Somebody else's server on our port: our own child cannot have bound it.
+                // An unrelated server has the port, so the child cannot have bound it.
                 Ok(names) if !names.is_empty() => return Err(anyhow!(PortTaken)),
                 Ok(_) => "no members yet".to_owned(),
                 Err(error) => error.to_string(),
             };
             if Instant::now() > deadline {
                 let log = std::fs::read_to_string(self.log()).unwrap_or_default();
-                bail!("etcd does not answer after {START_MAX:?}: {why}\n{log}");
+                bail!("etcd is not ready after {START_TIMEOUT:?}: {reason}\n{log}");
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -359,7 +307,7 @@ impl EtcdServer {
             .with_timeout(Duration::from_secs(1))
             .with_connect_timeout(Duration::from_secs(1));
         let mut client = Client::connect([self.endpoint()], Some(options)).await?;
-        // A linearizable read as well: answering about members does not need a leader, working does.
+        // A linearizable read proves that there is a leader; listing the members does not.
         client.get("cairn-test-ready", None).await?;
         let members = client.member_list().await?;
         Ok(members.members().iter().map(|member| member.name().to_owned()).collect())
@@ -368,11 +316,11 @@ impl EtcdServer {
 
 async fn copy(from: &Path, to: &Path) -> Result<()> {
     let copied = Command::new("cp").arg("-a").args([from, to]).status().await?;
-    ensure!(copied.success(), "cp ended with {copied}");
+    ensure!(copied.success(), "cp exited with {copied}");
     Ok(())
 }
 
-/// A port that was free is not any more.
+/// Another process bound a port that was chosen for etcd.
 #[derive(Debug)]
 struct PortTaken;
 
@@ -390,22 +338,19 @@ fn directory() -> Result<TempDir> {
 
 fn free_ports() -> Result<[u16; 3]> {
     let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("a free port");
-    // All held at once, so that they differ.
-    let held = [bind()?, bind()?, bind()?];
+    // Keep all listeners open together, so that the ports are distinct.
+    let listeners = [bind()?, bind()?, bind()?];
     let mut ports = [0; 3];
-    for (port, listener) in ports.iter_mut().zip(&held) {
+    for (port, listener) in ports.iter_mut().zip(&listeners) {
         *port = listener.local_addr()?.port();
     }
     Ok(ports)
 }
 
-/// The etcd program: `CAIRN_ETCD`, then `PATH`, then what `cargo xtask verify` unpacked.
-///
-/// # Errors
-/// There is none; the message says how to get one.
+/// Finds the etcd binary in `CAIRN_ETCD`, then on `PATH`, then among the tools of `cargo xtask verify`.
 pub fn program() -> Result<PathBuf> {
-    if let Some(named) = std::env::var_os("CAIRN_ETCD") {
-        return Ok(PathBuf::from(named));
+    if let Some(configured) = std::env::var_os("CAIRN_ETCD") {
+        return Ok(PathBuf::from(configured));
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     if let Some(found) = std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(is_file) {
@@ -418,10 +363,10 @@ pub fn program() -> Result<PathBuf> {
     if is_file(&unpacked) {
         return Ok(unpacked);
     }
-    bail!("no etcd on PATH: run `cargo xtask verify`, which gets one, or set CAIRN_ETCD")
+    bail!("no etcd on PATH: run `cargo xtask verify`, which downloads it, or set CAIRN_ETCD")
 }
 
-#[expect(clippy::ptr_arg, reason = "the shape that Iterator::find wants")]
+#[expect(clippy::ptr_arg, reason = "Iterator::find requires this signature")]
 fn is_file(path: &PathBuf) -> bool {
     path.is_file()
 }

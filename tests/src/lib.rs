@@ -1,7 +1,7 @@
 //! End-to-end tests on real processes: agents, etcd, proxies, stock clients.
 //!
-//! Each piece starts what it needs on free loopback ports in temporary directories, and ends it
-//! when it is dropped, also on failure.
+//! Each fixture uses free loopback ports and temporary directories, and stops its processes on drop, even
+//! after a failure.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 #![allow(

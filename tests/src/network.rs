@@ -16,95 +16,82 @@ use cairn_harness::{Cli, Process};
 
 use crate::etcd;
 
-/// A switch and the hosts at it. Dropping it removes all of them.
+/// A virtual switch and its hosts, all removed on drop.
 pub struct Network {
     name: String,
     hosts: u8,
 }
 
 impl Network {
-    /// Makes `hosts` hosts, numbered from 1. Takes root.
-    ///
-    /// # Errors
-    /// What `ip` says.
+    /// Creates `hosts` hosts, numbered from 1. Requires root.
     pub fn new(hosts: u8) -> Result<Network> {
         let unique: u32 = rand::random();
-        // From here on a failure removes what was made.
+        // From here on, `Drop` cleans up after a failure.
         let network = Network { name: format!("cairn-{unique:08x}"), hosts };
         let switch = network.switch();
         ip(&["netns", "add", &switch])?;
         ip(&["-n", &switch, "link", "add", "bridge", "type", "bridge"])?;
         ip(&["-n", &switch, "link", "set", "bridge", "up"])?;
         for host in 1..=hosts {
-            let (at, port) = (network.host(host), format!("port{host}"));
-            ip(&["netns", "add", &at])?;
-            let other = ["type", "veth", "peer", "name", "eth0", "netns", &at];
+            let (netns, port) = (network.host(host), format!("port{host}"));
+            ip(&["netns", "add", &netns])?;
+            let other = ["type", "veth", "peer", "name", "eth0", "netns", &netns];
             ip(&[&["-n", &switch, "link", "add", &port][..], &other].concat())?;
             ip(&["-n", &switch, "link", "set", &port, "master", "bridge", "up"])?;
-            let (address, card) = (network.address(host), card(host));
+            let (address, lladdr) = (network.address(host), mac_address(host));
             ip_batch(
-                &at,
+                &netns,
                 &format!(
-                    "link set eth0 address {card}\naddress add {address}/24 dev eth0\n\
+                    "link set eth0 address {lladdr}\naddress add {address}/24 dev eth0\n\
                      link set eth0 up\nlink set lo up\n"
                 ),
             )?;
         }
         for host in 1..=hosts {
-            network.hear(host, &BTreeSet::new())?;
+            network.block_traffic(host, &BTreeSet::new())?;
         }
         Ok(network)
     }
 
-    /// The address of a host.
     #[must_use]
     pub fn address(&self, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, host)
     }
 
-    /// Pulls the plug of a host, or puts it in again.
-    ///
-    /// # Errors
-    /// What `ip` says.
-    pub fn plug(&self, host: u8, is_in: bool) -> Result<()> {
-        let state = if is_in { "up" } else { "down" };
+    /// Sets a host's switch port up or down.
+    pub fn set_link(&self, host: u8, is_up: bool) -> Result<()> {
+        let state = if is_up { "up" } else { "down" };
         ip(&["-n", &self.switch(), "link", "set", &format!("port{host}"), state])
     }
 
-    /// What `host` says is lost on its way to `lost`, without a word, and arrives at all others.
+    /// Silently drops packets from `host` to the `blocked` hosts, and allows all others.
     ///
-    /// Nobody asks for anybody's card: a kernel remembers a thousand that it asked for, in all of its
-    /// networks together.
-    ///
-    /// # Errors
-    /// What `ip` says.
-    pub fn hear(&self, host: u8, lost: &BTreeSet<u8>) -> Result<()> {
+    /// Uses permanent neighbor entries instead of ARP, because the kernel caches only about a thousand
+    /// dynamic entries across all namespaces.
+    pub fn block_traffic(&self, host: u8, blocked: &BTreeSet<u8>) -> Result<()> {
         let mut lines = String::new();
         for other in (1..=self.hosts).filter(|other| *other != host) {
-            // The switch never sends a packet back to where it came from.
-            let to = card(if lost.contains(&other) { host } else { other });
+            // The switch never forwards a packet to its ingress port.
+            let to = mac_address(if blocked.contains(&other) { host } else { other });
             let address = self.address(other);
             writeln!(lines, "neigh replace {address} lladdr {to} dev eth0 nud permanent")?;
         }
         ip_batch(&self.host(host), &lines)
     }
 
-    /// Ends all connections between this host and others, and returns how many.
-    ///
-    /// # Errors
-    /// What `ss` says.
+    /// Closes all connections between this host and others, and returns their number.
     pub fn cut(&self, host: u8) -> Result<usize> {
         let mut command = self.enter(Some(host)).command("ss -Htn -K dst 10.77.0.0/24");
         let output = command.output().context("run `ss` (Debian: iproute2)")?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "ss -K on host {host}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "ss -K on host {host}: {stderr}");
         Ok(String::from_utf8_lossy(&output.stdout).lines().count())
     }
 
-    /// Runs the program in its first argument on a host. `None` is the switch, which sees all traffic.
+    /// Returns a command prefix that runs a program on a host. `None` is the switch, which sees all traffic.
     pub fn enter(&self, host: Option<u8>) -> Cli {
-        let at = host.map_or_else(|| self.switch(), |host| self.host(host));
-        Cli::new("ip").args(&["netns", "exec", &at])
+        let netns = host.map_or_else(|| self.switch(), |host| self.host(host));
+        Cli::new("ip").args(&["netns", "exec", &netns])
     }
 
     /// Starts a single etcd member on a host without waiting for it. Returns it and its endpoint.
@@ -128,16 +115,13 @@ impl Drop for Network {
     fn drop(&mut self) {
         let names = (1..=self.hosts).map(|host| self.host(host)).chain([self.switch()]);
         let lines: String = names.map(|name| format!("netns delete {name}\n")).collect();
-        // One that was never made is no loss. A second Ctrl-C must not reach it.
+        // `-force` skips namespaces that were never created. The process group shields `ip` from Ctrl-C.
         let _ = batch(Command::new("ip").arg("-force").process_group(0), &lines);
     }
 }
 
-/// Bytes that a process's host has sent through one of its devices, from `/proc/PID/net/dev`, with the
-/// headers of IP and of what it carries.
-///
-/// # Errors
-/// The process has ended, or there is no such device.
+/// Returns the bytes sent through a device in a process's network namespace, including IP and transport
+/// headers.
 pub fn sent_bytes(process: u32, device: &str) -> Result<u64> {
     let devices = std::fs::read_to_string(format!("/proc/{process}/net/dev"))?;
     let rest = devices.lines().find_map(|line| line.trim_start().strip_prefix(device));
@@ -146,28 +130,27 @@ pub fn sent_bytes(process: u32, device: &str) -> Result<u64> {
     sent.with_context(|| format!("no {device} in /proc/{process}/net/dev"))
 }
 
-/// The address of a host's network card.
-fn card(host: u8) -> String {
+fn mac_address(host: u8) -> String {
     format!("02:00:0a:4d:00:{host:02x}")
 }
 
 fn ip(arguments: &[&str]) -> Result<()> {
     let output = Command::new("ip").args(arguments).output();
     let output = output.context("run `ip` (Debian: iproute2)")?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ip {}: {said}", arguments.join(" "));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "ip {}: {stderr}", arguments.join(" "));
     Ok(())
 }
 
-/// Many commands at once, a line each.
-fn ip_batch(at: &str, lines: &str) -> Result<()> {
-    batch(Command::new("ip").args(["-n", at]), lines).with_context(|| format!("ip -n {at}"))
+/// Runs `ip` commands, one per line, in a namespace.
+fn ip_batch(netns: &str, lines: &str) -> Result<()> {
+    batch(Command::new("ip").args(["-n", netns]), lines).with_context(|| format!("ip -n {netns}"))
 }
 
 fn batch(ip: &mut Command, lines: &str) -> Result<()> {
     let ip = ip.args(["-batch", "-"]).stdin(Stdio::piped()).stdout(Stdio::null());
     let mut child = ip.stderr(Stdio::piped()).spawn().context("run `ip` (Debian: iproute2)")?;
-    child.stdin.take().context("its input")?.write_all(lines.as_bytes())?;
+    child.stdin.take().context("no stdin")?.write_all(lines.as_bytes())?;
     let output = child.wait_with_output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim_end());
     Ok(())

@@ -13,95 +13,92 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::consumer::{Effects, Seen};
+use crate::consumer::{Delivery, Effects};
 use crate::recorder::{Recorder, payload_hash};
 
-/// How many requests a publisher without a rate has under way.
+/// Number of concurrent requests of an unthrottled publisher.
 const CONCURRENT_COUNT: usize = 8;
 
-/// One with a rate keeps it while answers take up to so long, as players do not wait for each other.
-const KEEPS_RATE_FOR: Duration = Duration::from_secs(5);
-/// Beyond so many requests under way it falls behind all the same.
+/// Maximum response latency at which a publisher sustains its rate. The load is open-loop, like real players.
+const LATENCY_MAX: Duration = Duration::from_secs(5);
+/// Cap on concurrent requests, beyond which the publisher falls behind.
 const CONCURRENT_COUNT_MAX: usize = 128;
 
-/// Every so many events, an acked one is published again under its key: the first id must come back.
+/// Every Nth event is published again with the same key, which must return the original id.
 const REPEAT_EVERY: usize = 50;
 
-/// Before what was refused or broke is tried again.
-const TRY_AGAIN: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The topic of everything that publishers publish.
 const TOPIC: &str = "test.event";
 
-/// What to publish.
+/// A publisher's workload.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The number of the agent that it publishes at.
+    /// Index of the target agent.
     pub node: u32,
-    /// How many events.
     pub event_count: usize,
-    /// Between two of them; none for as fast as they are acked.
-    pub gap: Duration,
-    /// Bytes of a payload beside what the tests read in it.
+    /// Interval between events. Zero publishes as fast as events are acked.
+    pub interval: Duration,
+    /// Padding added to each payload.
     pub filler_bytes: usize,
-    /// What the publisher's own consumer has seen: each event names the latest as its cause.
+    /// Deliveries to the publisher's own consumer. Each event cites the latest as its cause.
     pub seen: Effects,
-    /// Who writes down what was acked.
     pub recorder: Recorder,
 }
 
-/// Publishes everything, each event until it is acked. Progress is counted in `done`.
+/// Publishes all events, retrying each until it is acked. Counts progress in `done`.
 ///
 /// # Errors
-/// An answer that no retry can mend.
+/// Fails on a response that is not retryable.
 pub async fn publish(
     plan: Plan,
     api: watch::Receiver<Option<Endpoint>>,
     done: Arc<AtomicUsize>,
 ) -> Result<()> {
-    let (next, began) = (Arc::new(AtomicUsize::new(0)), Instant::now());
-    let mut lanes = JoinSet::new();
-    let count = KEEPS_RATE_FOR.as_nanos().checked_div(plan.gap.as_nanos()).unwrap_or(0);
+    let (next, started) = (Arc::new(AtomicUsize::new(0)), Instant::now());
+    let mut workers = JoinSet::new();
+    let count = LATENCY_MAX.as_nanos().checked_div(plan.interval.as_nanos()).unwrap_or(0);
     for _ in 0..usize::try_from(count)?.clamp(CONCURRENT_COUNT, CONCURRENT_COUNT_MAX) {
-        let lane = Lane { plan: plan.clone(), began, api: api.clone(), connection: None };
-        lanes.spawn(lane.run(Arc::clone(&next), Arc::clone(&done)));
+        let worker = Worker { plan: plan.clone(), started, api: api.clone(), connection: None };
+        workers.spawn(worker.run(Arc::clone(&next), Arc::clone(&done)));
     }
-    while let Some(lane) = lanes.join_next().await {
-        lane.context("a publisher's lane")??;
+    while let Some(worker) = workers.join_next().await {
+        worker.context("publisher task")??;
     }
     Ok(())
 }
 
-/// One request after the other.
-struct Lane {
+/// A task that sends requests sequentially.
+struct Worker {
     plan: Plan,
-    began: Instant,
+    started: Instant,
     api: watch::Receiver<Option<Endpoint>>,
     connection: Option<(Endpoint, Connection)>,
 }
 
-impl Lane {
+impl Worker {
     async fn run(mut self, next: Arc<AtomicUsize>, done: Arc<AtomicUsize>) -> Result<()> {
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             if number >= self.plan.event_count {
                 return Ok(());
             }
-            let due = u32::try_from(number).map(|number| self.began + self.plan.gap * number)?;
+            let due =
+                u32::try_from(number).map(|number| self.started + self.plan.interval * number)?;
             if due > Instant::now() {
                 tokio::time::sleep_until(due).await;
             }
-            self.plan.recorder.ask(self.attempt(number));
+            self.plan.recorder.record_request(self.attempt(number));
             let cause = self.plan.seen.last();
             let payload = json!({
                 "publisher": self.plan.node,
                 "number": number,
-                "cause": cause.as_ref().map(Seen::identity),
+                "cause": cause.as_ref().map(Delivery::identity),
                 "filler": "x".repeat(self.plan.filler_bytes),
             });
-            self.event(number, &payload, cause.as_ref()).await?;
+            self.publish_event(number, &payload, cause.as_ref()).await?;
             if number.is_multiple_of(REPEAT_EVERY) {
-                self.event(number, &payload, cause.as_ref()).await?;
+                self.publish_event(number, &payload, cause.as_ref()).await?;
             }
             done.fetch_add(1, Ordering::Relaxed);
         }
@@ -111,40 +108,40 @@ impl Lane {
         (u128::from(self.plan.node) << 64) | number as u128
     }
 
-    /// Publishes one event, at whatever address the agent has, until it is acked.
-    async fn event(
+    /// Publishes one event, retrying across agent restarts until it is acked.
+    async fn publish_event(
         &mut self,
         number: usize,
         payload: &serde_json::Value,
-        cause: Option<&Seen>,
+        cause: Option<&Delivery>,
     ) -> Result<()> {
         let key = format!("{}-{number}", self.plan.node);
         let cursor = cause.map(|seen| &*seen.cursor);
         let body = json!({ "topic": TOPIC, "payload": payload, "cursor": cursor }).to_string();
         let dot = loop {
             let endpoint = self.api.wait_for(Option::is_some).await.map(|now| now.clone());
-            let Some(address) = endpoint.context("the agent is gone for good")? else { continue };
+            let Some(address) = endpoint.context("the agent was dropped")? else { continue };
             if self.connection.as_ref().is_none_or(|(known, _)| *known != address) {
                 self.connection = Some((address.clone(), Connection::new(address)));
             }
             let Some((_, open)) = self.connection.as_mut() else { continue };
             let headers = [("idempotency-key", key.as_str())];
             match open.send("POST", "/v1/events", &headers, body.clone()).await {
-                Ok(answer) if (200..300).contains(&answer.status) => {
-                    let answer = answer.json()?;
-                    break answer["id"].as_str().context("an ack without id")?.parse::<Dot>()?;
+                Ok(response) if (200..300).contains(&response.status) => {
+                    let response = response.json()?;
+                    break response["id"].as_str().context("an ack without id")?.parse::<Dot>()?;
                 }
-                // Refused or unknown for the moment: the key makes the retry safe.
-                Ok(answer) if matches!(answer.status, 429 | 503 | 504 | 507) => {}
-                Ok(answer) => bail!(
+                // Transient error or unknown outcome. The idempotency key makes the retry safe.
+                Ok(response) if matches!(response.status, 429 | 503 | 504 | 507) => {}
+                Ok(response) => bail!(
                     "publishing {key}: {} {}",
-                    answer.status,
-                    String::from_utf8_lossy(&answer.body)
+                    response.status,
+                    String::from_utf8_lossy(&response.body)
                 ),
-                // The connection broke: the agent was killed. Its next address answers.
+                // The agent was killed. Retry at its next address.
                 Err(_) => {}
             }
-            tokio::time::sleep(TRY_AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         };
         self.plan.recorder.record(Observation::Published {
             node: self.plan.node,

@@ -6,40 +6,35 @@ use cairn_merkle::Digest;
 
 use crate::fleet::CHANNEL;
 
-/// What answers reads at an agent.
+/// The version that an agent serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Served {
-    /// The version.
     pub version: String,
-    /// Its place in the channel's history.
     pub generation: u64,
-    /// Its bundle.
+    /// The bundle's digest.
     pub digest: Digest,
 }
 
-/// Tells each version that an agent serves, as soon as it does and for as long as the agent answers.
-///
-/// # Errors
-/// The agent is gone, or `tell` fails.
+/// Calls `on_version` for each version that an agent activates, until the connection or the callback fails.
 pub async fn read_versions(
     agent: Endpoint,
-    mut tell: impl FnMut(Served) -> Result<()>,
+    mut on_version: impl FnMut(Served) -> Result<()>,
 ) -> Result<()> {
     let mut connection = Connection::new(agent);
-    let mut known = String::new();
+    let mut etag = String::new();
     let path = format!("/v1/ruleset?channel={CHANNEL}&wait=50s");
     loop {
-        let headers = [("if-none-match", known.as_str())];
-        let answer = connection.send("GET", &path, &headers, "").await?;
-        // Without a first version the agent waits for one, and says after a while that there is none.
-        if answer.status != 200 {
+        let headers = [("if-none-match", etag.as_str())];
+        let response = connection.send("GET", &path, &headers, "").await?;
+        // If the channel has no version yet, the long poll times out with an error status.
+        if response.status != 200 {
             continue;
         }
-        let tag = answer.headers.get("etag").context("no etag")?;
-        tag.to_str()?.clone_into(&mut known);
-        let body = answer.json()?;
+        let tag = response.headers.get("etag").context("no etag")?;
+        tag.to_str()?.clone_into(&mut etag);
+        let body = response.json()?;
         let text = |field: &str| body[field].as_str().with_context(|| format!("no {field}"));
-        tell(Served {
+        on_version(Served {
             version: text("version")?.to_owned(),
             generation: body["generation"].as_u64().context("no generation")?,
             digest: text("digest")?.parse()?,

@@ -14,58 +14,58 @@ use serde_json::Value;
 /// A history that several tasks write. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    began: Instant,
-    written: Arc<Mutex<Written>>,
+    started: Instant,
+    state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
-struct Written {
+struct State {
     history: History,
     sessions: u64,
-    asked: BTreeMap<u128, Time>,
+    requested: BTreeMap<u128, Time>,
 }
 
 impl Default for Recorder {
     fn default() -> Recorder {
-        Recorder { began: Instant::now(), written: Arc::default() }
+        Recorder { started: Instant::now(), state: Arc::default() }
     }
 }
 
 impl Recorder {
-    /// The time in this history.
+    /// Returns the time since recording started.
     #[must_use]
     pub fn now(&self) -> Time {
-        Time(u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        Time(u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Adds one line, now.
-    pub fn record(&self, happened: Observation) {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        // Read under the lock: lines are in the order of their times.
+    /// Appends an entry with the current time.
+    pub fn record(&self, event: Observation) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // Read the clock under the lock to keep entries in chronological order.
         let at = self.now();
-        written.history.record(at, happened);
+        state.history.record(at, event);
     }
 
-    /// A game wants to publish this for the first time. No agent has promised anything yet.
-    pub fn ask(&self, attempt: u128) {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Records the time of the first publish request for `attempt`, before any ack.
+    pub fn record_request(&self, attempt: u128) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let at = self.now();
-        written.asked.entry(attempt).or_insert(at);
+        state.requested.entry(attempt).or_insert(at);
     }
 
-    /// When each attempt began.
+    /// Returns the start time of each attempt.
     #[must_use]
-    pub fn asked(&self) -> BTreeMap<u128, Time> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).asked.clone()
+    pub fn requested(&self) -> BTreeMap<u128, Time> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).requested.clone()
     }
 
-    /// A consumer, whose number is also its agent's, begins a session: it presents its cursor, and
-    /// wants every topic from the first event on.
+    /// Records a new session that resumes from a cursor and covers all topics from the first event. The
+    /// consumer's number is also its agent's.
     pub fn open_session(&self, consumer: u32) -> u64 {
         let session = {
-            let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-            written.sessions += 1;
-            written.sessions
+            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            state.sessions += 1;
+            state.sessions
         };
         self.record(Observation::SessionOpened {
             consumer,
@@ -79,9 +79,6 @@ impl Recorder {
     }
 
     /// Adds the final state of a node from its `GET /v1/status`.
-    ///
-    /// # Errors
-    /// A status that does not have what it must have.
     pub fn settle(&self, node: u32, status: &Value) -> Result<()> {
         let mut live = BTreeMap::new();
         for channel in status["channels"].as_array().context("no channels in the status")? {
@@ -97,27 +94,27 @@ impl Recorder {
         Ok(())
     }
 
-    /// A copy of everything so far.
+    /// Returns a snapshot of the history.
     #[must_use]
     pub fn history(&self) -> History {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).history.clone()
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).history.clone()
     }
 
-    /// Everything, less what was delivered beyond `settled`: a timer goes on firing while the
-    /// last states are read, and what it fired then is not judged.
+    /// Returns the history without deliveries beyond `settled`. Timers keep firing while the final states are
+    /// read, and those events must not be checked.
     #[must_use]
     pub fn history_until(&self, settled: &VersionVector) -> History {
-        let written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let mut history = History::new();
-        let destroyed = written.history.destroyed();
-        for entry in written.history.entries() {
-            let beyond = match &entry.observation {
+        let destroyed = state.history.destroyed();
+        for entry in state.history.entries() {
+            let is_late = match &entry.observation {
                 Observation::Delivered { dot, .. } => {
                     !settled.contains(dot) && !destroyed.contains(dot)
                 }
                 _ => false,
             };
-            if !beyond {
+            if !is_late {
                 history.record(entry.at, entry.observation.clone());
             }
         }
@@ -125,10 +122,7 @@ impl Recorder {
     }
 }
 
-/// The vector in a status: `origin-life` → last sequence number.
-///
-/// # Errors
-/// A status without one.
+/// Parses a status's version vector, which maps `origin-incarnation` to the last sequence number.
 pub fn vector(status: &Value) -> Result<VersionVector> {
     let mut vector = VersionVector::default();
     for (stream, seq) in status["vector"].as_object().context("no vector in the status")? {

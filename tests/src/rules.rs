@@ -1,4 +1,4 @@
-//! A copy of the example to publish versions of, which differ in one loot weight.
+//! Copies of the example rule set, for publishing versions that differ in one loot weight.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::fleet::example;
 
-/// The table's file, and what of it changes.
+/// The loot table's file, and the text to replace.
 const TABLE: (&str, &str) = ("bosses.rules.hcl", "{ weight = 400 }");
 /// The only timer that fires every second.
 const TIMER: (&str, &str) = ("zones/reef.rules.hcl", r#""1s""#);
@@ -37,12 +37,9 @@ impl Rules {
         copy(&example(), folder)
     }
 
-    /// Copies the example to `folder`, without the timer that fires every second: a fleet with these
-    /// rules is at rest.
-    ///
-    /// # Errors
-    /// The folder cannot be written, or the example has no such timer any more.
-    pub fn at_rest(folder: PathBuf) -> Result<Rules> {
+    /// Copies the example to `folder` and slows its one-second timer to an hour, so that the fleet stays
+    /// idle.
+    pub fn idle(folder: PathBuf) -> Result<Rules> {
         let rules = Rules::example(folder)?;
         rules.replace(TIMER, r#""1h""#)?;
         Ok(rules)
@@ -56,24 +53,17 @@ impl Rules {
     }
 
     /// Removes the data table and the plain files, which releases before 0.5 cannot compile.
-    ///
-    /// # Errors
-    /// The folder cannot be written.
     pub fn without_content(self) -> Result<Rules> {
         std::fs::remove_file(self.folder.join("content.rules.hcl"))?;
         Ok(self)
     }
 
-    /// Where they are.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// A copy with another weight in one table.
-    ///
-    /// # Errors
-    /// As [`Rules::at_rest`].
     pub fn with_weight(&self, weight: usize) -> Result<Rules> {
         let rules = copy(&self.folder, self.folder.with_extension(weight.to_string()))?;
         rules.replace(TABLE, &format!("{{ weight = {weight} }}"))?;
@@ -81,9 +71,6 @@ impl Rules {
     }
 
     /// Adds the field `luck` to the trigger `chest_open`, which breaks games that do not set it.
-    ///
-    /// # Errors
-    /// As [`Rules::replace`].
     pub fn add_chest_field(&self) -> Result<()> {
         let last = "opened_today = int(0, 1000)";
         self.replace(("treasure_hunt.rules.hcl", last), &format!("{last}\n    luck = int(0, 9)"))
@@ -96,7 +83,7 @@ impl Rules {
     pub fn replace(&self, (file, old): (&str, &str), new: &str) -> Result<()> {
         let file = self.folder.join(file);
         let text = std::fs::read_to_string(&file)?;
-        ensure!(text.contains(old), "{} has no {old} any more", file.display());
+        ensure!(text.contains(old), "{} no longer contains {old}", file.display());
         std::fs::write(&file, text.replacen(old, new, 1)).context("change the rules")
     }
 }

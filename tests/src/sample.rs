@@ -1,4 +1,4 @@
-//! The golden files in `tests/samples`: what earlier versions stored, unpacked and ready to start.
+//! The golden files in `tests/samples`: state written by earlier releases, from which tests start agents.
 
 use std::path::{Path, PathBuf};
 
@@ -19,18 +19,12 @@ pub fn folder(name: &str) -> PathBuf {
 }
 
 /// Reads a sample's `expected.json`.
-///
-/// # Errors
-/// If it is missing or has another shape.
 pub fn expected<T: DeserializeOwned>(sample: &str) -> Result<T> {
     let text = std::fs::read(folder(sample).join("expected.json")).context("expected.json")?;
     serde_json::from_slice(&text).context("expected.json")
 }
 
 /// Unpacks a sample's `data.tar.gz` into a temporary directory.
-///
-/// # Errors
-/// If `tar` fails.
 pub async fn unpack(sample: &str) -> Result<TempDir> {
     let directory = tempfile::Builder::new().prefix("cairn-released").tempdir()?;
     Cli::new("tar").dir(&directory).arg("-xzf").ok(&[folder(sample).join("data.tar.gz")]).await?;
@@ -57,12 +51,9 @@ pub async fn fleet(
 }
 
 /// Starts etcd on the data of an unpacked sample, behind `coordinator`.
-///
-/// # Errors
-/// If etcd does not start.
 pub async fn start_etcd(fleet: &Fleet, coordinator: &Proxy) -> Result<EtcdServer> {
     let etcd = EtcdServer::start_from(&fleet.path("etcd")).await?;
-    // An agent that was killed is still registered, at a port that may be somebody else's by now.
+    // Killed agents are still registered, at ports that other processes may now use.
     let registered = Some(DeleteOptions::new().with_prefix());
     etcd.client().await?.delete("/cairn/v1/node/", registered).await?;
     coordinator.retarget(etcd.address());

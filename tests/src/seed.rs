@@ -2,12 +2,9 @@
 
 use anyhow::{Context, Result};
 
-/// `CAIRN_TEST_SEED`, or a fresh one. Printed, so that a failure names it.
+/// Returns `CAIRN_TEST_SEED` or a random seed, and prints it for reproducing a failure.
 ///
-/// A seed fixes which connections are cut, not when: real processes keep their own time.
-///
-/// # Errors
-/// A setting that is not a number.
+/// The seed determines which connections are cut, but not the timing of real processes.
 pub fn seed() -> Result<u64> {
     let seed = match std::env::var("CAIRN_TEST_SEED") {
         Ok(text) => text.parse().with_context(|| format!("CAIRN_TEST_SEED is {text:?}"))?,

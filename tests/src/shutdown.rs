@@ -3,24 +3,21 @@
 use anyhow::{Context, Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs a task, unless somebody ends this program before. Then the task is dropped, and with it the hosts,
-/// processes and files that it made.
-///
-/// # Errors
-/// That it was stopped, or what the task says.
+/// Runs a task, or fails on SIGINT, SIGTERM or SIGHUP. A signal drops the task, which cleans up its hosts,
+/// processes and files.
 pub async fn unless_stopped<T>(task: impl Future<Output = Result<T>>) -> Result<T> {
-    let hear = |kind| signal(kind).context("hear signals");
-    let mut ended = hear(SignalKind::terminate())?;
-    let mut left = if ignores_hangup() { None } else { Some(hear(SignalKind::hangup())?) };
+    let listen = |kind| signal(kind).context("install a signal handler");
+    let mut sigterm = listen(SignalKind::terminate())?;
+    let mut sighup = if ignores_hangup() { None } else { Some(listen(SignalKind::hangup())?) };
     tokio::select! {
         outcome = task => outcome,
         _ = tokio::signal::ctrl_c() => bail!("stopped by SIGINT"),
-        _ = ended.recv() => bail!("stopped by SIGTERM"),
-        Some(()) = async { left.as_mut()?.recv().await } => bail!("stopped by SIGHUP"),
+        _ = sigterm.recv() => bail!("stopped by SIGTERM"),
+        Some(()) = async { sighup.as_mut()?.recv().await } => bail!("stopped by SIGHUP"),
     }
 }
 
-/// Whether this program is to outlive its terminal, as `nohup` starts programs.
+/// Returns whether SIGHUP is ignored, as under `nohup`.
 fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

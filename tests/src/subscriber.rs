@@ -10,16 +10,15 @@ use crate::check::{items, until};
 #[derive(Clone, Debug, Default)]
 pub struct Subscriber {
     query: String,
-    /// Its latest cursor.
     pub cursor: String,
-    /// The events that it has received, in order.
+    /// The received events, in order.
     pub events: Vec<Value>,
-    /// The gaps that were reported to it.
+    /// The gaps that agents reported.
     pub gaps: Vec<Value>,
 }
 
 impl Subscriber {
-    /// Subscribes from the present. `query` is a name with options, such as `game&topics=boss`.
+    /// Subscribes to new events only. `query` is a name with options, such as `game&topics=boss`.
     pub async fn new(agent: &Agent, query: &str) -> Result<Subscriber> {
         let mut subscriber = Subscriber { query: query.to_owned(), ..Subscriber::default() };
         subscriber.poll(agent, "0s").await?;
@@ -49,12 +48,11 @@ impl Subscriber {
         read.await.with_context(|| format!("at {}: {self:?}", agent.name()))
     }
 
-    /// Reads pages until it has an event with this payload.
+    /// Reads pages until an event with this payload arrives.
     pub async fn read_through(&mut self, agent: &Agent, payload: &str) -> Result<()> {
         self.read_until(agent, |read| read.payloads().contains(&payload.into())).await
     }
 
-    /// The payloads of its events.
     pub fn payloads(&self) -> Vec<Value> {
         self.events.iter().map(|event| event["payload"].clone()).collect()
     }

@@ -1,4 +1,4 @@
-//! The example's game server plays by the live rules, and its players see what others did.
+//! The example game server follows the live rules and relays events between players.
 //!
 //! This is a test binary of its own because the server runs until its process exits. Next to other
 //! tests it would keep reconnecting to a port that another test's agent may have taken.
@@ -58,7 +58,7 @@ async fn release_under_load(nodes: usize) -> Result<()> {
         println!("$ cairn {line}\n{printed}");
         anyhow::Ok(printed)
     };
-    let copy = |name| Rules::at_rest(home.path().join(name));
+    let copy = |name| Rules::idle(home.path().join(name));
     // Most boss kills roll this entry's table, however fast the players are.
     let draught = |weight: u32| format!("\"healing_draught\" {{\n    weight = {weight}");
     copy("2.0.0")?.add_chest_field()?;
@@ -81,18 +81,19 @@ async fn release_under_load(nodes: usize) -> Result<()> {
     let players = async {
         let mut refusals = vec![0; nodes];
         while !is_done.get() {
-            refusals.iter_mut().zip(round().await?).for_each(|(sum, seen)| *sum += seen.refusals);
+            refusals.iter_mut().zip(round().await?).for_each(|(sum, stats)| *sum += stats.refusals);
         }
         anyhow::Ok(refusals)
     };
     let operator = async {
         let limits = "--max-refused 0% --max-odds-change 3x --min-inputs 200";
-        let shown = cairn(&format!("preview 2.0.0 {limits}"), 3).await?;
+        let preview = cairn(&format!("preview 2.0.0 {limits}"), 3).await?;
         ensure!(
-            shown.contains("missing field `luck`") && shown.contains(&format!("on {nodes} nodes"))
+            preview.contains("missing field `luck`")
+                && preview.contains(&format!("on {nodes} nodes"))
         );
-        let shown = cairn(&format!("preview 3.0.0 {limits}"), 3).await?;
-        ensure!(shown.contains("item healing_draught") && shown.contains("limit 3x"));
+        let preview = cairn(&format!("preview 3.0.0 {limits}"), 3).await?;
+        ensure!(preview.contains("item healing_draught") && preview.contains("limit 3x"));
         cairn(&format!("preview 4.0.0 {limits}"), 0).await?;
 
         let steps = "--steps 1%,100% --bake 1s --min-evaluations 200 --watch --reason test";
@@ -126,32 +127,32 @@ async fn bad_versions_are_previewed_and_stopped_among_twenty_agents() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_example_server_plays() -> Result<()> {
+async fn example_server_serves_players() -> Result<()> {
     let _serial = deadline::lock();
     let home = tempfile::tempdir()?;
     let (_dev, ready) = dev(home.path(), 1).await?;
     let node = &ready["nodes"][0];
     let server = serve(node, Some(text(&node["api"])?.to_owned()))?;
-    let seen = play(&Load { server, players: 50, seconds: 2 }).await?;
-    ensure!(seen.refusals == 0 && seen.finds > 0 && seen.news > 0, "{seen:?}");
+    let stats = play(&Load { server, players: 50, seconds: 2 }).await?;
+    ensure!(stats.refusals == 0 && stats.finds > 0 && stats.news > 0, "{stats:?}");
 
-    let (answers, mut requests) = TcpStream::connect(server).await?.into_split();
-    let mut answers = BufReader::new(answers).lines();
-    let mut ask = async |request: &str| {
+    let (responses, mut requests) = TcpStream::connect(server).await?.into_split();
+    let mut responses = BufReader::new(responses).lines();
+    let mut send = async |request: &str| {
         requests.write_all(format!("{request}\n").as_bytes()).await?;
-        while let Some(line) = answers.next_line().await? {
+        while let Some(line) = responses.next_line().await? {
             if line.starts_with('=') {
                 return Ok(line);
             }
         }
         bail!("the server closed the connection")
     };
-    let help = ask("help").await?;
-    ensure!(help.contains("chest_open"), "the answer is not the plain file: {help}");
+    let help = send("help").await?;
+    ensure!(help.contains("chest_open"), "the response is not the plain file: {help}");
     // The seeds follow from the player and the number of actions, and a boss almost always drops something.
     let mut finds = String::new();
     for _ in 0..10 {
-        finds += &ask("boss_kill").await?;
+        finds += &send("boss_kill").await?;
     }
     ensure!(
         finds.contains('*') && !finds.contains('_'),

@@ -16,42 +16,42 @@ use tokio::sync::mpsc;
 use crate::machine::Machine;
 use crate::messages::{Messages, Publisher, listen};
 
-/// The version that every way back leads to.
+/// The target of every rollback.
 const FIRST: &str = "1.0.0";
-/// Long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Generous enough that only a bug exceeds it.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What operators do with a fleet, and who sees it happen.
+/// Runs operator commands, and times their effect on each node.
 pub(crate) struct Releases {
     operator: Cli,
-    /// As they are released first.
+    /// The rules of the first release.
     rules: Rules,
-    /// Who serves which version since when.
+    /// Activations: node, version and time.
     live: mpsc::UnboundedReceiver<(usize, String, Instant)>,
     nodes: usize,
 }
 
-/// Starts `count` agents with an etcd beside them, and makes the example live.
+/// Starts `count` agents and an etcd, and releases the example.
 pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messages, Releases)> {
     let mut machine = Machine::new()?;
     let builder = Fleet::builder(binary).external_etcd(&["--etcd", &machine.start_etcd()?]);
     let builder = builder.directory(memory_directory("cairn-spread")?).settings(&["RUST_LOG=off"]);
     let mut fleet = builder.quiet().build().await?;
 
-    let (tell, arrived) = mpsc::unbounded_channel();
-    let (tell_live, live) = mpsc::unbounded_channel();
+    let (sender, arrived) = mpsc::unbounded_channel();
+    let (live_tx, live) = mpsc::unbounded_channel();
     for number in 0..count {
         let node = Node::new(Role::AllKeys, &[CHANNEL]).unlabelled();
         fleet.prepare(node.on_host(machine.on_fleet(), ([127, 0, 0, 1], 0))).await?;
         fleet.launch_all().await?;
-        machine.node(fleet.agents[number].process().context("a node has ended")?);
+        machine.add_node(fleet.agents[number].process().context("a node has ended")?);
         let socket = fleet.agents[number].socket();
-        let stream = follow(&socket).await?;
-        let tell = tell.clone();
-        tokio::spawn(listen(stream, move |message| Ok(tell.send(message)?)));
-        let tell_live = tell_live.clone();
+        let stream = subscribe(&socket).await?;
+        let sender = sender.clone();
+        tokio::spawn(listen(stream, move |message| Ok(sender.send(message)?)));
+        let live_tx = live_tx.clone();
         let reader = read_versions(socket.into(), move |served| {
-            Ok(tell_live.send((number, served.version, Instant::now()))?)
+            Ok(live_tx.send((number, served.version, Instant::now()))?)
         });
         tokio::spawn(reader);
     }
@@ -59,16 +59,16 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
     let operator = fleet.cli(0)?;
     machine.keep(fleet);
     let messages = Messages { publisher, arrived, nodes: count };
-    let rules = Rules::at_rest(machine.directory().join("rules"))?.without_content()?;
+    let rules = Rules::idle(machine.directory().join("rules"))?.without_content()?;
     let mut releases = Releases { operator, rules, live, nodes: count };
-    releases.first().await?;
+    releases.release_first().await?;
     Ok((machine, messages, releases))
 }
 
 impl Releases {
-    /// As soon as the fleet has its coordinator.
-    async fn first(&mut self) -> Result<()> {
-        eventually_within(PATIENCE, async || self.publish_as(&self.rules, FIRST).await).await?;
+    /// Releases the first version as soon as the coordinator is available.
+    async fn release_first(&mut self) -> Result<()> {
+        eventually_within(TIMEOUT, async || self.publish_as(&self.rules, FIRST).await).await?;
         self.roll_out(FIRST).await?;
         Ok(())
     }
@@ -76,9 +76,9 @@ impl Releases {
     /// Publishes the rules with another weight in one table.
     pub(crate) async fn publish(&self, round: usize) -> Result<Duration> {
         let rules = self.rules.with_weight(400 + round)?;
-        let began = Instant::now();
+        let started = Instant::now();
         self.publish_as(&rules, &Releases::version(round)).await?;
-        Ok(began.elapsed())
+        Ok(started.elapsed())
     }
 
     async fn publish_as(&self, rules: &Rules, version: &str) -> Result<()> {
@@ -87,7 +87,7 @@ impl Releases {
         Ok(())
     }
 
-    /// What a round's rules are published as.
+    /// Returns the version number for a round.
     pub(crate) fn version(round: usize) -> String {
         format!("1.0.{round}")
     }
@@ -104,43 +104,43 @@ impl Releases {
         let (file, version) = ("loot/common.rules.hcl", format!("2.0.{round}"));
         self.rules.replace((file, &topaz(399 + round)), &topaz(400 + round))?;
         self.publish_as(&self.rules, &version).await?;
-        let began = Instant::now();
+        let started = Instant::now();
         self.roll_out(&version).await?;
-        Ok(began.elapsed())
+        Ok(started.elapsed())
     }
 
-    /// Goes back to the version before, which is the first one.
-    pub(crate) async fn go_back(&mut self) -> Result<Duration> {
+    /// Rolls back to the previous version, which is always the first.
+    pub(crate) async fn roll_back(&mut self) -> Result<Duration> {
         self.until_live(&["rollback"], FIRST).await
     }
 
-    async fn until_live(&mut self, verb: &[&str], version: &str) -> Result<Duration> {
+    async fn until_live(&mut self, subcommand: &[&str], version: &str) -> Result<Duration> {
         while self.live.try_recv().is_ok() {}
         // The first version takes long: fifty agents compile it on the processors of one machine.
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "2m"];
-        let command = [verb, &options].concat();
-        let began = Instant::now();
+        let command = [subcommand, &options].concat();
+        let started = Instant::now();
         let command = self.operator.ok(&command);
         let everywhere = async {
-            let (mut missing, mut last) = (vec![true; self.nodes], began);
+            let (mut missing, mut last) = (vec![true; self.nodes], started);
             while missing.contains(&true) {
-                let (node, now, at) = self.live.recv().await.context("a reader ended")?;
-                if now == version {
+                let (node, served, at) = self.live.recv().await.context("a reader ended")?;
+                if served == version {
                     missing[node] = false;
                     last = at;
                 }
             }
-            Ok(last - began)
+            Ok(last - started)
         };
         let both = async { tokio::try_join!(command, everywhere) };
-        let both = tokio::time::timeout(PATIENCE, both).await;
-        let (_, took) = both.with_context(|| format!("{version} is not live everywhere"))??;
-        Ok(took)
+        let both = tokio::time::timeout(TIMEOUT, both).await;
+        let (_, elapsed) = both.with_context(|| format!("{version} is not live everywhere"))??;
+        Ok(elapsed)
     }
 }
 
-/// A stream of events from an agent, opened.
-async fn follow(socket: &Path) -> Result<BufReader<UnixStream>> {
+/// Opens an agent's event stream.
+async fn subscribe(socket: &Path) -> Result<BufReader<UnixStream>> {
     let mut stream = UnixStream::connect(socket).await?;
     let request = "GET /v1/events?consumer=bench HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n";
     stream.write_all(request.as_bytes()).await?;

@@ -10,92 +10,92 @@ use cairn_tests::fleet::memory_directory;
 use cairn_tests::network::{Network, sent_bytes};
 use tempfile::TempDir;
 
-/// Where the fleet runs. All that its processes say to each other passes this host's loopback.
+/// The fleet's host. All traffic between its processes crosses this host's loopback.
 const FLEET: u8 = 1;
-/// Where that runs which is no part of it: etcd, and who listens to others' programs.
-const BESIDE: u8 = 2;
-/// Linux tells a process's time in these, on every machine.
+/// The host for auxiliary processes: etcd and the listeners for baseline programs.
+const AUXILIARY: u8 = 2;
+/// The unit of process times in `/proc`, on every Linux machine.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Hosts, files and processes of one fleet. Dropping it ends them all.
+/// Hosts, files and processes of one fleet, all cleaned up on drop.
 pub(crate) struct Machine {
-    /// The ids of the processes whose cost counts.
+    /// Ids of the measured processes.
     nodes: Vec<u32>,
     /// The owners of all processes.
-    kept: Vec<Box<dyn Any>>,
+    owners: Vec<Box<dyn Any>>,
     network: Network,
     directory: TempDir,
 }
 
-/// What a fleet had cost when it was looked at, or between two looks.
+/// A fleet's resource use, cumulative or between two samples.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cost {
     pub(crate) time: Duration,
-    /// All bytes that its nodes sent to each other, with the headers of IP and TCP or UDP.
+    /// Bytes sent between nodes, including IP and TCP or UDP headers.
     pub(crate) wire_bytes: f64,
-    pub(crate) processor: Duration,
+    pub(crate) cpu: Duration,
 }
 
 impl Machine {
     pub(crate) fn new() -> Result<Machine> {
-        let network = Network::new(BESIDE).context("hosts of its own, which only root can make")?;
+        let network = Network::new(AUXILIARY).context("network namespaces require root")?;
         let directory = memory_directory("cairn-spread")?;
-        Ok(Machine { nodes: Vec::new(), kept: Vec::new(), network, directory })
+        Ok(Machine { nodes: Vec::new(), owners: Vec::new(), network, directory })
     }
 
     pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Runs programs on the fleet's host.
+    /// Returns a runner for the fleet's host.
     pub(crate) fn on_fleet(&self) -> Cli {
         self.network.enter(Some(FLEET))
     }
 
-    /// Runs programs on the host beside it.
-    pub(crate) fn on_beside(&self) -> Cli {
-        self.network.enter(Some(BESIDE))
+    /// Returns a runner for the auxiliary host.
+    pub(crate) fn on_auxiliary(&self) -> Cli {
+        self.network.enter(Some(AUXILIARY))
     }
 
-    /// The fleet's host as the one beside it sees it, and the other way round.
+    /// Returns the addresses of the fleet's host and the auxiliary host.
     pub(crate) fn addresses(&self) -> [std::net::Ipv4Addr; 2] {
-        [FLEET, BESIDE].map(|host| self.network.address(host))
+        [FLEET, AUXILIARY].map(|host| self.network.address(host))
     }
 
-    /// Starts etcd beside the fleet, so that its traffic does not count as gossip. Returns its endpoint.
+    /// Starts etcd on the auxiliary host, so that its traffic does not count as gossip. Returns its endpoint.
     pub(crate) fn start_etcd(&mut self) -> Result<String> {
-        let (etcd, endpoint) = self.network.spawn_etcd(BESIDE, self.directory())?;
+        let (etcd, endpoint) = self.network.spawn_etcd(AUXILIARY, self.directory())?;
         self.keep(etcd);
         Ok(endpoint)
     }
 
-    /// Counts the cost of a process.
-    pub(crate) fn node(&mut self, process: u32) {
+    /// Includes a process in the measurements.
+    pub(crate) fn add_node(&mut self, process: u32) {
         self.nodes.push(process);
     }
 
     /// Keeps a process or a fleet running until the machine is dropped.
     pub(crate) fn keep(&mut self, owner: impl Any) {
-        self.kept.push(Box::new(owner));
+        self.owners.push(Box::new(owner));
     }
 
     pub(crate) fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// What all nodes cost since they began. `since` gives the time.
+    /// Returns the cumulative resource use of all nodes, with the time measured from `since`.
     pub(crate) fn cost(&self, since: Instant) -> Result<Cost> {
         let first = self.nodes.first().context("no node")?;
-        // A number of bytes that a float holds for centuries.
+        // An `f64` represents any realistic byte count exactly.
         let wire_bytes = sent_bytes(*first, "lo")? as f64;
-        let mut processor = Duration::ZERO;
+        let mut cpu = Duration::ZERO;
         for id in &self.nodes {
-            processor += processor_time(&std::fs::read_to_string(format!("/proc/{id}/stat"))?)?;
+            cpu += cpu_time(&std::fs::read_to_string(format!("/proc/{id}/stat"))?)?;
         }
-        Ok(Cost { time: since.elapsed(), wire_bytes, processor })
+        Ok(Cost { time: since.elapsed(), wire_bytes, cpu })
     }
 
-    /// Memory that is a node's alone and that no file backs, in the mean, in bytes.
+    /// Returns the mean private dirty memory per node, in bytes.
     pub(crate) fn private_dirty_bytes(&self) -> Result<f64> {
         let mut kib = 0.0;
         for id in &self.nodes {
@@ -109,34 +109,34 @@ impl Machine {
 }
 
 impl Cost {
-    /// What was added since `before`.
+    /// Returns the increase since `before`.
     pub(crate) fn since(self, before: Cost) -> Cost {
         Cost {
             time: self.time - before.time,
             wire_bytes: self.wire_bytes - before.wire_bytes,
-            processor: self.processor.saturating_sub(before.processor),
+            cpu: self.cpu.saturating_sub(before.cpu),
         }
     }
 
     pub(crate) fn add(&mut self, other: Cost) {
         self.time += other.time;
         self.wire_bytes += other.wire_bytes;
-        self.processor += other.processor;
+        self.cpu += other.cpu;
     }
 
-    /// Bytes, and seconds of processor, beyond what a fleet at rest costs in the same time.
-    pub(crate) fn beyond(self, rest: Cost) -> (f64, f64) {
-        let share = self.time.as_secs_f64() / rest.time.as_secs_f64();
+    /// Returns the bytes and CPU seconds in excess of an idle fleet's over the same time.
+    pub(crate) fn above_idle(self, idle: Cost) -> (f64, f64) {
+        let share = self.time.as_secs_f64() / idle.time.as_secs_f64();
         (
-            self.wire_bytes - share * rest.wire_bytes,
-            self.processor.as_secs_f64() - share * rest.processor.as_secs_f64(),
+            self.wire_bytes - share * idle.wire_bytes,
+            self.cpu.as_secs_f64() - share * idle.cpu.as_secs_f64(),
         )
     }
 }
 
-/// Time of a process and of its ended children, from `/proc/PID/stat`.
-fn processor_time(stat: &str) -> Result<Duration> {
-    // Before that stands the program's name, which may hold anything.
+/// Parses the CPU time of a process and its reaped children from `/proc/PID/stat`.
+fn cpu_time(stat: &str) -> Result<Duration> {
+    // Skip the command name, which may contain any character.
     let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
     let ticks = rest.split_whitespace().skip(11).take(4).map(str::parse::<u32>);
     let ticks = ticks.collect::<Result<Vec<_>, _>>()?;

@@ -11,21 +11,21 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrit
 use tokio::process::ChildStdin;
 use tokio::sync::mpsc;
 
-/// Every message begins with this and its number, in so many digits.
-const MARK: &[u8] = b"round-";
+/// Every message starts with this prefix and a number of [`DIGITS`] digits.
+const PREFIX: &[u8] = b"round-";
 const DIGITS: usize = 8;
-/// What is not everywhere after so long counts as lost.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// A message that has not reached every node by this timeout counts as lost.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Where messages go in.
+/// The entry point for messages.
 pub(crate) enum Publisher {
-    /// An agent of Cairn.
+    /// A Cairn agent.
     Agent(Connection),
     /// A program that publishes each line that it reads.
     Program(ChildStdin),
 }
 
-/// The way in, and the ways out of all nodes.
+/// A fleet's publisher, and the deliveries from all its nodes.
 pub(crate) struct Messages {
     pub(crate) publisher: Publisher,
     /// The number of each message, once from every node.
@@ -36,26 +36,26 @@ pub(crate) struct Messages {
 impl Messages {
     /// Publishes message `number` and waits for it at every node; `None` when it is lost.
     ///
-    /// The message is random letters and digits: a fleet that compresses gains little by it.
-    pub(crate) async fn spread(
+    /// The message is random alphanumeric text, so compression gains little.
+    pub(crate) async fn broadcast(
         &mut self,
         number: usize,
         bytes: usize,
-        letters: &mut StdRng,
+        rng: &mut StdRng,
     ) -> Result<Option<Duration>> {
-        let rest = bytes - MARK.len() - DIGITS - 1;
-        let message = format!("round-{number:08}-{}", Alphanumeric.sample_string(letters, rest));
-        let began = Instant::now();
+        let rest = bytes - PREFIX.len() - DIGITS - 1;
+        let message = format!("round-{number:08}-{}", Alphanumeric.sample_string(rng, rest));
+        let started = Instant::now();
         let (arrived, nodes) = (&mut self.arrived, self.nodes);
         let everywhere = async {
             for _ in 0..nodes {
                 while arrived.recv().await.context("a listener ended")? != number {}
             }
-            Ok::<_, anyhow::Error>(began.elapsed())
+            Ok::<_, anyhow::Error>(started.elapsed())
         };
         let published = self.publisher.publish(message);
         let both = async { tokio::try_join!(published, everywhere) };
-        match tokio::time::timeout(PATIENCE, both).await {
+        match tokio::time::timeout(TIMEOUT, both).await {
             Ok(both) => Ok(Some(both?.1)),
             Err(_) => Ok(None),
         }
@@ -75,10 +75,10 @@ impl Publisher {
     }
 }
 
-/// Tells the number of each message in a stream of whatever else.
+/// Scans a byte stream for messages, and calls `on_message` with each message's number.
 pub(crate) async fn listen(
     mut stream: impl AsyncBufRead + Unpin,
-    mut tell: impl FnMut(usize) -> Result<()>,
+    mut on_message: impl FnMut(usize) -> Result<()>,
 ) -> Result<()> {
     let mut read = Vec::new();
     loop {
@@ -86,10 +86,10 @@ pub(crate) async fn listen(
         if stream.read_until(b'-', &mut read).await? == 0 {
             return Ok(());
         }
-        if read.ends_with(MARK) {
+        if read.ends_with(PREFIX) {
             let mut digits = [0; DIGITS];
             stream.read_exact(&mut digits).await?;
-            tell(std::str::from_utf8(&digits)?.parse()?)?;
+            on_message(std::str::from_utf8(&digits)?.parse()?)?;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Fifty serf agents, driven through serf's client protocol: msgpack over TCP.
 //!
-//! Only the host beside the fleet reaches those ports without the fleet's loopback, so a process there
-//! listens for all: this program again, with [`LISTENER`] as its first argument.
+//! Client traffic must stay off the fleet's measured loopback, so one process on the auxiliary host listens
+//! to all agents. It is this binary, started with [`LISTENER`] as its first argument.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,15 +16,15 @@ use crate::machine::Machine;
 use crate::messages::Messages;
 use crate::programs;
 
-/// The first argument of the process that listens.
+/// The argument that selects listener mode.
 pub(crate) const LISTENER: &str = "serf-listener";
-/// Its event with a name may have 9 KiB at most, so that a longer message takes several.
+/// Serf limits an event and its name to 9 KiB, so longer messages are split.
 const PART_BYTES: usize = 8 * 1024;
 const SETTINGS: &str = r#"{ "user_event_size_limit": 9216 }"#;
 const GOSSIP_PORT: usize = 7_000;
 const CLIENT_PORT: usize = 8_000;
 
-/// Starts `count` agents with the settings that serf has for a local network.
+/// Starts `count` agents with serf's LAN defaults.
 pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Messages)> {
     let mut machine = Machine::new()?;
     let settings = machine.directory().join("settings.json");
@@ -45,22 +45,23 @@ pub(crate) async fn start(program: &Path, count: usize) -> Result<(Machine, Mess
         }
         let mut node = command.spawn("")?;
         node.until(&["agent running"]).await?;
-        machine.node(node.id());
+        machine.add_node(node.id());
         machine.keep(node);
         clients.push(client);
     }
-    let listener = machine.on_beside().arg(std::env::current_exe()?).arg(LISTENER).args(&clients);
-    let (tell, arrived) = mpsc::unbounded_channel();
-    let mut listener = programs::spawn(&listener, &tell).await?;
+    let listener =
+        machine.on_auxiliary().arg(std::env::current_exe()?).arg(LISTENER).args(&clients);
+    let (sender, arrived) = mpsc::unbounded_channel();
+    let mut listener = programs::spawn(&listener, &sender).await?;
     let publisher = programs::publisher(&mut listener)?;
     machine.keep(listener);
     Ok((machine, Messages { publisher, arrived, nodes: count }))
 }
 
-/// Publishes each line that it reads at the first of these agents, and prints the number of each
-/// message once for every agent that has all of it.
+/// Publishes each line of standard input at the first agent, and prints a message's number once for every
+/// agent that has received all its parts.
 pub(crate) async fn listen(clients: &[String]) -> Result<()> {
-    let (tell, mut told) = mpsc::unbounded_channel();
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let mut connections = Vec::new();
     for client in clients {
         let mut stream = TcpStream::connect(client.parse::<SocketAddr>()?).await?;
@@ -68,42 +69,42 @@ pub(crate) async fn listen(clients: &[String]) -> Result<()> {
         stream.write_all(&request("handshake", &[("Version", Value::Number(1))])?).await?;
         let (read, mut write) = stream.into_split();
         write.write_all(&request("stream", &[("Type", Value::Text(b"user:bench"))])?).await?;
-        let tell = tell.clone();
+        let sender = sender.clone();
         let mut parts = BTreeMap::<usize, usize>::new();
         tokio::spawn(crate::messages::listen(BufReader::new(read), move |number| {
-            let have = parts.entry(number).or_default();
-            *have += 1;
-            Ok(tell.send((number, *have))?)
+            let received = parts.entry(number).or_default();
+            *received += 1;
+            Ok(sender.send((number, *received))?)
         }));
         connections.push(write);
     }
     let publisher = connections.first_mut().context("no agents")?;
-    programs::say("ready")?;
+    programs::print_line("ready")?;
     let (read, mut lines) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
         for line in std::io::stdin().lines().map_while(Result::ok) {
             let _ = read.send(line);
         }
     });
-    let mut whole = 1;
+    let mut parts_count = 1;
     loop {
         tokio::select! {
             line = lines.recv() => {
                 let Some(line) = line else { return Ok(()) };
-                // Each part begins as the message does.
-                let (mark, rest) = line.split_at_checked(15).context("a message")?;
+                // Every part repeats the message's prefix.
+                let (prefix, rest) = line.split_at_checked(15).context("a message")?;
                 let parts: Vec<_> = rest.as_bytes().chunks(PART_BYTES).collect();
-                whole = parts.len();
+                parts_count = parts.len();
                 for part in parts {
-                    let payload = [mark.as_bytes(), part].concat();
+                    let payload = [prefix.as_bytes(), part].concat();
                     let name = ("Name", Value::Text(b"bench"));
                     let event = [name, ("Payload", Value::Text(&payload)), ("Coalesce", Value::False)];
                     publisher.write_all(&request("event", &event)?).await?;
                 }
             }
-            Some((number, have)) = told.recv() => {
-                if have == whole {
-                    programs::say(number)?;
+            Some((number, received)) = receiver.recv() => {
+                if received == parts_count {
+                    programs::print_line(number)?;
                 }
             }
         }
@@ -116,12 +117,12 @@ enum Value<'a> {
     False,
 }
 
-/// A header and a body. All answers are alike to us, so all requests have one number.
+/// Encodes an RPC header and body. Responses are not matched to requests, so the sequence number is constant.
 fn request(command: &str, body: &[(&str, Value<'_>)]) -> Result<Vec<u8>> {
     let header = [("Command", Value::Text(command.as_bytes())), ("Seq", Value::Number(1))];
     let mut bytes = Vec::new();
     for map in [&header[..], body] {
-        // A map of fewer than 16 entries, texts with 16 bits of length, a number below 128, false.
+        // The msgpack types used: fixmap, str 16, positive fixint and false.
         bytes.push(0x80 | u8::try_from(map.len())?);
         for (name, value) in map {
             text(&mut bytes, name.as_bytes())?;

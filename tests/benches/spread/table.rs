@@ -2,30 +2,30 @@
 
 use maud::{Markup, PreEscaped, html};
 
-/// Figures by row and contender.
+/// Results by row and contender.
 pub(crate) struct Table {
     contenders: Vec<String>,
     rows: Vec<Row>,
 }
 
 struct Row {
-    what: String,
+    label: String,
     unit: &'static str,
-    figures: Vec<Option<f64>>,
+    values: Vec<Option<f64>>,
 }
 
 /// Rows that have a budget.
 const BUDGETS: [(&str, &str); 7] = [
-    ("at rest, on the wire a node", "2 KB/s"),
-    ("at rest, private dirty memory", "8 MB"),
+    ("idle, traffic per node", "2 KB/s"),
+    ("idle, private dirty memory", "8 MB"),
     ("event of 500 B, median", "25 ms"),
     ("event of 16 KB, median", "35 ms"),
     ("one changed weight, live everywhere, median", "60 ms"),
     ("rollback, live everywhere, median", "40 ms"),
-    ("one changed weight, published and live, on the wire a node", "4 KB"),
+    ("one changed weight, published and live, traffic per node", "4 KB"),
 ];
 
-/// Of the drawing, in its own units.
+/// Chart dimensions, in SVG user units.
 const WIDTH: usize = 760;
 const BARS_FROM: usize = 210;
 const BARS_WIDTH: usize = 440;
@@ -41,52 +41,53 @@ impl Table {
         Table { contenders, rows: Vec::new() }
     }
 
-    /// Adds one figure; a row appears with its first one.
-    pub(crate) fn put(&mut self, contender: usize, what: &str, unit: &'static str, figure: f64) {
-        let row = match self.rows.iter_mut().find(|row| row.what == what) {
+    /// Sets one cell, and creates its row if needed.
+    pub(crate) fn put(&mut self, contender: usize, label: &str, unit: &'static str, value: f64) {
+        let row = match self.rows.iter_mut().find(|row| row.label == label) {
             Some(row) => row,
             None => {
-                let figures = vec![None; self.contenders.len()];
-                self.rows.push(Row { what: what.to_owned(), unit, figures });
+                let values = vec![None; self.contenders.len()];
+                self.rows.push(Row { label: label.to_owned(), unit, values });
                 let last = self.rows.len() - 1;
                 &mut self.rows[last]
             }
         };
-        row.figures[contender] = Some(figure);
+        row.values[contender] = Some(value);
     }
 
-    /// The last column holds the first contender against the second, where both have a figure.
+    /// Prints the table. The last column is the ratio of the first contender to the second.
     pub(crate) fn print(&self) {
-        println!("\n| what | {} | ratio |", self.contenders.join(" | "));
+        println!("\n| metric | {} | ratio |", self.contenders.join(" | "));
         println!("|---{}|", "|---".repeat(self.contenders.len() + 1));
         for row in &self.rows {
-            let figures: Vec<_> = row.figures.iter().map(|figure| row.show(*figure)).collect();
-            let ratio = match row.figures[..] {
+            let values: Vec<_> = row.values.iter().map(|value| row.format_value(*value)).collect();
+            let ratio = match row.values[..] {
                 [Some(ours), Some(other), ..] if other > 0.0 => format!("{:.2}", ours / other),
                 _ => String::new(),
             };
-            println!("| {} | {} | {ratio} |", row.what, figures.join(" | "));
+            println!("| {} | {} | {ratio} |", row.label, values.join(" | "));
         }
     }
 
-    /// The rows with a budget for `docs/benchmarks.md`, the other contenders as multiples of the first.
-    pub(crate) fn print_figures(&self, nodes: usize) {
-        for (what, budget) in BUDGETS {
-            let Some(row) = self.rows.iter().find(|row| row.what == what) else { continue };
-            let Some(ours) = row.figures[0] else { continue };
-            let mut cells = row.show(Some(ours));
-            for (name, figure) in self.contenders.iter().zip(&row.figures).skip(1) {
-                if let Some(figure) = figure {
-                    cells += &format!("; {name} {:.2}×", figure / ours);
+    /// Prints the budgeted rows for `docs/benchmarks.md`, with the other contenders as multiples of the
+    /// first.
+    pub(crate) fn print_doc_rows(&self, nodes: usize) {
+        for (label, budget) in BUDGETS {
+            let Some(row) = self.rows.iter().find(|row| row.label == label) else { continue };
+            let Some(ours) = row.values[0] else { continue };
+            let mut cells = row.format_value(Some(ours));
+            for (name, value) in self.contenders.iter().zip(&row.values).skip(1) {
+                if let Some(value) = value {
+                    cells += &format!("; {name} {:.2}×", value / ours);
                 }
             }
-            println!("figure: {nodes} processes: {what} | {cells} | {budget}");
+            println!("figure: {nodes} processes: {label} | {cells} | {budget}");
         }
     }
 
-    /// One group of bars a row, each as long as its share of the longest one.
+    /// Renders an SVG chart with one group of bars per row, scaled to the group's maximum.
     pub(crate) fn draw(&self) -> String {
-        let bars = |row: &Row| row.figures.iter().flatten().count();
+        let bars = |row: &Row| row.values.iter().flatten().count();
         let height: usize =
             self.rows.iter().map(|row| TITLE_HEIGHT + bars(row) * (BAR_HEIGHT + 2)).sum();
         let mut top = 0;
@@ -108,19 +109,19 @@ impl Table {
     }
 
     fn group(&self, row: &Row, top: usize) -> Markup {
-        let longest = row.figures.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
-        let measured = row.figures.iter().enumerate();
-        let measured = measured.filter_map(|(who, figure)| Some((who, (*figure)?)));
+        let longest = row.values.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
+        let measured = row.values.iter().enumerate();
+        let measured = measured.filter_map(|(column, value)| Some((column, (*value)?)));
         html! {
-            text class="title" x="8" y=(top + TITLE_HEIGHT - 9) { (row.what) }
-            @for (place, (who, figure)) in measured.enumerate() {
-                @let y = top + TITLE_HEIGHT + place * (BAR_HEIGHT + 2);
-                @let width = (figure.max(0.0) / longest * BARS_WIDTH as f64).max(1.0);
-                text x="8" y=(y + 11) { (self.contenders[who]) }
+            text class="title" x="8" y=(top + TITLE_HEIGHT - 9) { (row.label) }
+            @for (index, (column, value)) in measured.enumerate() {
+                @let y = top + TITLE_HEIGHT + index * (BAR_HEIGHT + 2);
+                @let width = (value.max(0.0) / longest * BARS_WIDTH as f64).max(1.0);
+                text x="8" y=(y + 11) { (self.contenders[column]) }
                 rect x=(BARS_FROM) y=(y) width=(format!("{width:.1}")) height=(BAR_HEIGHT)
-                    fill=(COLOURS[who % COLOURS.len()]) {}
+                    fill=(COLOURS[column % COLOURS.len()]) {}
                 text x=(format!("{:.1}", BARS_FROM as f64 + width + 6.0)) y=(y + 11) {
-                    (row.show(Some(figure)))
+                    (row.format_value(Some(value)))
                 }
             }
         }
@@ -128,13 +129,13 @@ impl Table {
 }
 
 impl Row {
-    fn show(&self, figure: Option<f64>) -> String {
-        let Some(figure) = figure else { return "–".to_owned() };
-        let digits = match figure.abs() {
+    fn format_value(&self, value: Option<f64>) -> String {
+        let Some(value) = value else { return "–".to_owned() };
+        let digits = match value.abs() {
             0.0..10.0 => 2,
             10.0..100.0 => 1,
             _ => 0,
         };
-        format!("{figure:.digits$} {}", self.unit)
+        format!("{value:.digits$} {}", self.unit)
     }
 }

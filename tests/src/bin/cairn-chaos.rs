@@ -1,5 +1,5 @@
 //! `cairn-chaos run scenarios/`: injects faults into real processes and writes a one-page report.
-#![allow(clippy::disallowed_methods, reason = "a seed that nobody chose is drawn by the system")]
+#![allow(clippy::disallowed_methods, reason = "the default seed comes from the OS")]
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
 use cairn::text;
-use cairn_tests::chaos::outcome::{Outcome, Unfinished, show};
+use cairn_tests::chaos::outcome::{Outcome, Unfinished, format_time};
 use cairn_tests::chaos::report;
 use cairn_tests::chaos::run::{Settings, run};
 use cairn_tests::chaos::scenario::Scenario;
@@ -15,122 +15,123 @@ use cairn_tests::shutdown::unless_stopped;
 use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "Examples:
-  cairn-chaos run scenarios/                          every scenario, half an hour; takes root
-  cairn-chaos run scenarios/halves.toml --seed 7      one, with the same hosts drawn again
+  cairn-chaos run scenarios/                          all scenarios (30 minutes; needs root)
+  cairn-chaos run scenarios/halves.toml --seed 7      one scenario, with repeatable host selection
   cairn-chaos run scenarios/ --small --out /tmp/a.html";
 
-/// Scenarios of faults on real agents, each on a host of its own
+/// Run fault-injection scenarios on real agents, each in its own network namespace
 #[derive(Parser)]
 #[command(name = "cairn-chaos", before_help = EXAMPLES)]
 struct Arguments {
     #[command(subcommand)]
-    command: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
-    /// Run scenarios, judge them, write a report
+enum Command {
+    /// Run scenarios, check the invariants and write a report
     #[command(before_help = EXAMPLES)]
-    Run(Given),
+    Run(RunArgs),
 }
 
 #[derive(clap::Args)]
-struct Given {
-    /// Scenarios, or folders of them
+struct RunArgs {
+    /// Scenario files, or directories of scenario files
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// The program under test [default: the `cairn` beside this program]
+    /// Binary under test [default: the `cairn` next to this binary]
     #[arg(long, value_name = "FILE")]
     cairn: Option<PathBuf>,
-    /// Draws the hosts that a scenario does not name [default: a new one each time]
+    /// Seed for random host selection [default: random]
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
-    /// With 8 hosts at most and in a quarter of the time, to see whether scenarios work
+    /// Smoke-test the scenarios with at most 8 hosts, in a quarter of the time
     #[arg(long)]
     small: bool,
-    /// Where to write the report
+    /// Path of the HTML report
     #[arg(long, value_name = "FILE", default_value = "chaos.html")]
     out: PathBuf,
 }
 
-/// Everything held.
-const HELD: u8 = 0;
-/// A scenario could not be run to its end.
-const FAILED: u8 = 1;
-/// A file or an option is wrong: nothing was started.
-const WRONG: u8 = 2;
-/// A promise was broken.
-const BROKEN: u8 = 3;
+/// All invariants held.
+const EXIT_OK: u8 = 0;
+/// A scenario could not run to completion.
+const EXIT_FAILED: u8 = 1;
+/// A file or an option is invalid; nothing was started.
+const EXIT_USAGE: u8 = 2;
+/// An invariant was violated.
+const EXIT_VIOLATED: u8 = 3;
 
-/// The report has more.
+/// Maximum number of findings printed per scenario.
 const FINDINGS_SHOWN: usize = 20;
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
-    let Verb::Run(given) = Arguments::parse().command;
-    let (scenarios, settings) = match read(&given) {
+    let Command::Run(args) = Arguments::parse().command;
+    let (scenarios, settings) = match load(&args) {
         Ok(read) => read,
         Err(error) => {
             eprintln!("error: {}", text::sanitize_lines(&format!("{error:#}")));
-            return ExitCode::from(WRONG);
+            return ExitCode::from(EXIT_USAGE);
         }
     };
-    match unless_stopped(run_all(&given, scenarios, &settings)).await {
+    match unless_stopped(run_all(&args, scenarios, &settings)).await {
         Ok(exit) => ExitCode::from(exit),
         Err(error) => {
             eprintln!("error: {}", text::sanitize_lines(&format!("{error:#}")));
-            ExitCode::from(FAILED)
+            ExitCode::from(EXIT_FAILED)
         }
     }
 }
 
-/// Runs them one after the other; the report grows with each, so that a later one can be given up.
+/// Runs the scenarios sequentially. Rewrites the report after each, so that an interrupted run keeps its
+/// results.
 async fn run_all(
-    given: &Given,
+    args: &RunArgs,
     scenarios: Vec<(PathBuf, Scenario)>,
     settings: &Settings,
 ) -> Result<u8> {
-    let (mut exit, mut runs) = (HELD, Vec::new());
+    let (mut exit, mut runs) = (EXIT_OK, Vec::new());
     for (file, scenario) in scenarios {
         let name = text::sanitize(&scenario.name).into_owned();
-        say(&format!("{name}: {}", text::sanitize(&scenario.about)));
+        print_line(&format!("{name}: {}", text::sanitize(&scenario.about)));
         let progress = |line: &str| eprintln!("  {}", text::sanitize(line));
-        let command = repeats(&file, given, settings);
-        let told = match run(&scenario, settings, &progress).await {
+        let command = repro_command(&file, args, settings);
+        let summary = match run(&scenario, settings, &progress).await {
             Ok(outcome) => {
                 let outcome = Outcome { command, ..outcome };
-                exit = exit.max(if outcome.holds() { HELD } else { BROKEN });
-                let told = tell(&name, &outcome);
+                exit = exit.max(if outcome.passed() { EXIT_OK } else { EXIT_VIOLATED });
+                let summary = print_summary(&name, &outcome);
                 runs.push(Ok(outcome));
-                told
+                summary
             }
             Err(error) => {
-                exit = exit.max(FAILED);
-                let why = format!("{error:#}");
-                let told =
-                    format!("{name}: could not be run to its end: {}", text::sanitize_lines(&why));
-                runs.push(Err(Unfinished { scenario, command, why }));
-                told
+                exit = exit.max(EXIT_FAILED);
+                let reason = format!("{error:#}");
+                let summary =
+                    format!("{name}: did not complete: {}", text::sanitize_lines(&reason));
+                runs.push(Err(Unfinished { scenario, command, reason }));
+                summary
             }
         };
-        // Before anything is printed: who reads that may be gone.
-        let written = std::fs::write(&given.out, report::page(&runs));
-        written.with_context(|| format!("write {}", given.out.display()))?;
-        say(&told);
+        // Write the report before printing, because standard output may be closed.
+        let written = std::fs::write(&args.out, report::page(&runs));
+        written.with_context(|| format!("write {}", args.out.display()))?;
+        print_line(&summary);
     }
-    say(&format!("report: {}", given.out.display()));
+    print_line(&format!("report: {}", args.out.display()));
     Ok(exit)
 }
 
-/// Prints a line; nobody may be there to read it.
-fn say(line: &str) {
+/// Prints a line, ignoring a closed standard output.
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// All scenarios, checked, before anything is started.
-fn read(given: &Given) -> Result<(Vec<(PathBuf, Scenario)>, Settings)> {
+/// Loads and validates all scenarios before anything is started.
+fn load(args: &RunArgs) -> Result<(Vec<(PathBuf, Scenario)>, Settings)> {
     let mut files = Vec::new();
-    for path in &given.paths {
+    for path in &args.paths {
         if !path.is_dir() {
             files.push(path.clone());
             continue;
@@ -140,36 +141,40 @@ fn read(given: &Given) -> Result<(Vec<(PathBuf, Scenario)>, Settings)> {
         for entry in entries {
             files.extend(Some(entry?.path()).filter(|path| is_scenario(path)));
         }
-        ensure!(files.len() > before, "{} holds no *.toml", path.display());
+        ensure!(files.len() > before, "{} contains no *.toml", path.display());
         files[before..].sort();
     }
     let mut scenarios = Vec::new();
     for file in files {
         let scenario = Scenario::read(&file)?;
-        let scenario = match given.small {
+        let scenario = match args.small {
             true => scenario.small().with_context(|| file.display().to_string())?,
             false => scenario,
         };
         scenarios.push((file, scenario));
     }
-    let beside = || Ok::<_, anyhow::Error>(std::env::current_exe()?.with_file_name("cairn"));
-    let binary = given.cairn.clone().map_or_else(beside, Ok)?;
-    ensure!(binary.is_file(), "{} is no program: name one with --cairn", binary.display());
-    // Better now than after half an hour.
-    let report = std::fs::File::options().create(true).append(true).open(&given.out);
-    report.with_context(|| format!("cannot write {}", given.out.display()))?;
-    let seed = given.seed.unwrap_or_else(|| rand::random::<u32>().into());
+    let sibling = || Ok::<_, anyhow::Error>(std::env::current_exe()?.with_file_name("cairn"));
+    let binary = args.cairn.clone().map_or_else(sibling, Ok)?;
+    ensure!(
+        binary.is_file(),
+        "{} is not a file; specify the binary with --cairn",
+        binary.display()
+    );
+    // Fail early if the report is not writable.
+    let report = std::fs::File::options().create(true).append(true).open(&args.out);
+    report.with_context(|| format!("cannot write {}", args.out.display()))?;
+    let seed = args.seed.unwrap_or_else(|| rand::random::<u32>().into());
     Ok((scenarios, Settings { binary: std::path::absolute(binary)?, seed }))
 }
 
 fn is_scenario(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ending == "toml")
+    path.extension().is_some_and(|extension| extension == "toml")
 }
 
-/// The command that runs one of them again.
-fn repeats(file: &Path, given: &Given, settings: &Settings) -> String {
+/// Returns the command line that reproduces a scenario's run.
+fn repro_command(file: &Path, args: &RunArgs, settings: &Settings) -> String {
     let quoted = |path: &Path| format!("'{}'", path.display().to_string().replace('\'', r"'\''"));
-    let small = if given.small { " --small" } else { "" };
+    let small = if args.small { " --small" } else { "" };
     format!(
         "cairn-chaos run {} --seed {}{small} --cairn {}",
         quoted(file),
@@ -178,12 +183,12 @@ fn repeats(file: &Path, given: &Given, settings: &Settings) -> String {
     )
 }
 
-fn tell(name: &str, outcome: &Outcome) -> String {
-    let verdict = if outcome.holds() { "held" } else { "BROKEN" };
-    let (events, given) = (outcome.published, outcome.delivered);
-    let median = outcome.last_consumer(0.5).map(show).unwrap_or_default();
+fn print_summary(name: &str, outcome: &Outcome) -> String {
+    let verdict = if outcome.passed() { "held" } else { "BROKEN" };
+    let (events, deliveries) = (outcome.published, outcome.delivered);
+    let median = outcome.latency_quantile(0.5).map(format_time).unwrap_or_default();
     let first = format!(
-        "{name}: {verdict}; {events} events, {given} deliveries, an event everywhere after {median}"
+        "{name}: {verdict}; {events} events, {deliveries} deliveries, median latency {median}"
     );
     let mut lines = vec![first];
     let found = outcome.findings.iter().take(FINDINGS_SHOWN);
@@ -191,7 +196,7 @@ fn tell(name: &str, outcome: &Outcome) -> String {
     if let Some(more @ 1..) = outcome.findings.len().checked_sub(FINDINGS_SHOWN) {
         lines.push(format!("  and {more} more"));
     }
-    if !outcome.holds() {
+    if !outcome.passed() {
         lines.push(format!("  again: {}", outcome.command));
     }
     lines.join("\n")

@@ -12,12 +12,12 @@ fn main() -> ExitCode {
     match std::env::var("CAIRN_TEST_DEFECT").as_deref() {
         Ok("dedupe-per-connection") => {
             defects.gossip.dedupe_per_connection = true;
-            // A session would leave out what its agent took twice.
+            // Otherwise the consumer session would filter out the duplicates.
             defects.core.deliver_again = true;
         }
         Ok(other) => {
             eprintln!(
-                "CAIRN_TEST_DEFECT={other:?} is not a known defect; there is dedupe-per-connection"
+                "CAIRN_TEST_DEFECT={other:?} is not a known defect; expected dedupe-per-connection"
             );
             return ExitCode::from(2);
         }

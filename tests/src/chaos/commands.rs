@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use cairn_harness::{Cli, exit};
 use serde_json::Value;
 
-use super::rollout::{Ending, Rollout};
+use super::rollout::{EndState, Rollout};
 use super::scenario::Staged;
 use crate::fleet::CHANNEL;
 use crate::rules::Rules;
@@ -15,7 +15,7 @@ use crate::rules::Rules;
 pub(super) const FIRST: &str = "1.0.0";
 /// Options of every command that changes the channel.
 const CHANGE: [&str; 6] = ["--channel", CHANNEL, "--reason", "chaos", "--timeout", "2m"];
-/// Between two attempts to reach an agent.
+/// Delay between attempts to reach an agent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the channel, as the exit codes of the commands so far report it.
@@ -43,34 +43,34 @@ impl Reported {
         rules: &Rules,
         version: String,
         staged: Option<Staged>,
-    ) -> Result<Ending> {
+    ) -> Result<EndState> {
         let folder = rules.folder().to_str().context("a path")?;
-        insist(operator, &["publish", folder, "--version", &version]).await?;
-        let ending = if let Some(staged) = staged {
-            let ending = watch(operator, &version, &staged).await?;
+        retry(operator, &["publish", folder, "--version", &version]).await?;
+        let state = if let Some(staged) = staged {
+            let state = watch(operator, &version, &staged).await?;
             let (version, expected) = (version.clone(), staged.expect);
-            self.rollouts.push(Rollout { version, reported: ending, expected });
-            ending
+            self.rollouts.push(Rollout { version, reported: state, expected });
+            state
         } else {
-            insist(operator, &[&["rollout", &version][..], &CHANGE].concat()).await?;
-            Ending::Completed
+            retry(operator, &[&["rollout", &version][..], &CHANGE].concat()).await?;
+            EndState::Completed
         };
-        if ending == Ending::Completed {
+        if state == EndState::Completed {
             self.previous = std::mem::replace(&mut self.live, version);
         }
-        Ok(ending)
+        Ok(state)
     }
 
-    /// Rolls back to the previous version. It is named, so that a retry does not roll back twice.
-    pub(super) async fn roll_back(&mut self, operator: &Cli) -> Result<Ending> {
+    /// Rolls back to the previous version, which is explicit so that a retry does not roll back twice.
+    pub(super) async fn roll_back(&mut self, operator: &Cli) -> Result<EndState> {
         std::mem::swap(&mut self.previous, &mut self.live);
-        insist(operator, &[&["rollback", "--to", &self.live][..], &CHANGE].concat()).await?;
-        Ok(Ending::Completed)
+        retry(operator, &[&["rollback", "--to", &self.live][..], &CHANGE].concat()).await?;
+        Ok(EndState::Completed)
     }
 }
 
 /// Starts a staged rollout and watches it to its end, also across restarts of the operator's agent.
-async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<Ending> {
+async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<EndState> {
     let bake = format!("{}ms", staged.bake.as_millis());
     let max_failing = staged.max_failing.to_string();
     let options = ["--steps", &staged.steps, "--bake", &bake, "--max-failing", &max_failing];
@@ -79,13 +79,13 @@ async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<Ending>
     loop {
         let output = operator.run(command).await?;
         match output.status.code() {
-            Some(exit::OK) => return Ok(Ending::Completed),
-            Some(exit::ROLLED_BACK) => return Ok(Ending::RolledBack),
+            Some(exit::OK) => return Ok(EndState::Completed),
+            Some(exit::ROLLED_BACK) => return Ok(EndState::RolledBack),
             Some(exit::UNAVAILABLE) => {}
             _ => bail!("{output}"),
         }
         // A rollout that has begun is not started again: it may have been rolled back meanwhile.
-        let history = insist(operator, &["history", "--channel", CHANNEL, "-o", "json"]).await?;
+        let history = retry(operator, &["history", "--channel", CHANNEL, "-o", "json"]).await?;
         let history: Value = serde_json::from_str(&history)?;
         let mut generations = history["generations"].as_array().into_iter().flatten();
         if generations.any(|generation| generation["version"] == version) {
@@ -95,7 +95,7 @@ async fn watch(operator: &Cli, version: &str, staged: &Staged) -> Result<Ending>
 }
 
 /// Runs a command that must succeed, and repeats it while the agent or the coordinator is unavailable.
-async fn insist(operator: &Cli, arguments: &[&str]) -> Result<String> {
+async fn retry(operator: &Cli, arguments: &[&str]) -> Result<String> {
     loop {
         let output = operator.run(arguments).await?;
         if output.code() != Some(exit::UNAVAILABLE) {

@@ -1,4 +1,4 @@
-//! The fleet of a scenario: an agent on each host, an etcd on one more, and what can happen to them.
+//! A scenario's fleet and its fault injection: one agent per host, and etcd on an extra host.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -22,14 +22,13 @@ use crate::rules::Rules;
 
 /// The port of every agent, each on its own host.
 const GOSSIP_PORT: u16 = 7_601;
-/// The disk of a host that will be full: it holds a state directory and little more.
+/// Mount options for a disk that will be filled. It fits little more than a state directory.
 const SMALL_DISK: &str = "size=64m,mode=0700";
-/// Written at once to fill one.
+/// Chunk size for filling a disk.
 const FILL_BYTES: usize = 1024 * 1024;
-/// For a response: long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions to what cannot be waited for otherwise.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Response timeout, long enough that only a bug reaches it.
+const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A running fleet. Dropping it ends every process and removes every file.
 pub struct Fleet {
@@ -37,22 +36,19 @@ pub struct Fleet {
     inner: fleet::Fleet,
     /// The hosts whose state directory is a mounted disk.
     small_disks: BTreeSet<u8>,
-    /// Agents that had ended by themselves when they were to be killed, and the end of what they said.
-    broken: Vec<(u8, String)>,
+    /// Host and log tail of each agent that had already crashed when it was due to be killed.
+    crashed: Vec<(u8, String)>,
     network: Network,
     /// The rules of the first version.
     pub rules: Rules,
 }
 
 impl Fleet {
-    /// Starts `count` agents. Those of `small_disks` have a disk that can be filled.
-    ///
-    /// # Errors
-    /// The first thing that did not start, with its log.
+    /// Starts `count` agents. The hosts in `small_disks` get a disk that can be filled.
     pub async fn start(binary: &Path, count: u8, small_disks: &BTreeSet<u8>) -> Result<Fleet> {
-        let network = Network::new(count + 1).context("make the hosts, which only root can")?;
+        let network = Network::new(count + 1).context("create the hosts (needs root)")?;
         let directory = memory_directory("cairn-chaos")?;
-        let rules = Rules::at_rest(directory.path().join("rules"))?;
+        let rules = Rules::idle(directory.path().join("rules"))?;
         let (_etcd, endpoint) = network.spawn_etcd(count + 1, directory.path())?;
         let builder = fleet::Fleet::builder(binary).external_etcd(&["--etcd", &endpoint]).quiet();
         // A scenario decides how long its rollouts take.
@@ -62,20 +58,20 @@ impl Fleet {
             _etcd,
             inner,
             small_disks: BTreeSet::new(),
-            broken: Vec::new(),
+            crashed: Vec::new(),
             network,
             rules,
         };
-        for number in 0..count {
-            // This process plays the games of all hosts. With the CPU share of one agent, it would
+        for host in 0..count {
+            // This process simulates the games of all hosts. With the CPU share of one agent, it would
             // publish a tenth of the scenario's events.
-            let enter = fleet.network.enter(Some(number + 1)).args("nice -n 19");
-            let gossip = (fleet.network.address(number + 1), GOSSIP_PORT);
-            let node = Node::new(Role::AllKeys, &[CHANNEL]).name(&format!("host-{number}"));
+            let enter = fleet.network.enter(Some(host + 1)).args("nice -n 19");
+            let gossip = (fleet.network.address(host + 1), GOSSIP_PORT);
+            let node = Node::new(Role::AllKeys, &[CHANNEL]).name(&format!("host-{host}"));
             fleet.inner.prepare(node.unlabelled().on_host(enter, gossip)).await?;
-            if small_disks.contains(&number) {
-                fleet.small_disks.insert(number);
-                let state = fleet.agent(number).state();
+            if small_disks.contains(&host) {
+                fleet.small_disks.insert(host);
+                let state = fleet.agent(host).state();
                 std::fs::create_dir(state)?;
                 let mount =
                     Cli::new("mount").args(&["-t", "tmpfs", "-o", SMALL_DISK, "cairn-chaos"]);
@@ -86,37 +82,31 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// How many hosts there are.
+    /// Returns the number of agent hosts.
     #[must_use]
     pub fn count(&self) -> u8 {
         u8::try_from(self.inner.agents.len()).unwrap_or(u8::MAX)
     }
 
-    /// Where the API of an agent is, each time it comes or goes.
+    /// Watches an agent's API endpoint across restarts.
     #[must_use]
-    pub fn api_watch(&self, number: u8) -> watch::Receiver<Option<Endpoint>> {
-        self.agent(number).api_watch()
+    pub fn api_watch(&self, host: u8) -> watch::Receiver<Option<Endpoint>> {
+        self.agent(host).api_watch()
     }
 
     /// The CLI with the operator's keys at one host. It stays valid when the agent restarts.
-    pub fn operator(&self, number: u8) -> Cli {
-        self.inner.offline_cli().agent(Endpoint::Unix(self.agent(number).socket()))
+    pub fn operator(&self, host: u8) -> Cli {
+        self.inner.offline_cli().agent(Endpoint::Unix(self.agent(host).socket()))
     }
 
-    /// `GET /v1/status` of an agent.
-    ///
-    /// # Errors
-    /// It does not answer.
-    pub async fn status(&self, number: u8) -> Result<Value> {
-        self.get(number, "/v1/status").await
+    /// Reads an agent's `/v1/status`.
+    pub async fn status(&self, host: u8) -> Result<Value> {
+        self.get(host, "/v1/status").await
     }
 
-    /// An agent's response to `GET path`.
-    ///
-    /// # Errors
-    /// It does not answer, or answers with an error.
-    pub async fn get(&self, number: u8, path: &str) -> Result<Value> {
-        timeout(PATIENCE, self.agent(number).get(path)).await.context("no answer")?
+    /// Sends a GET request that must succeed.
+    pub async fn get(&self, host: u8, path: &str) -> Result<Value> {
+        timeout(TIMEOUT, self.agent(host).get(path)).await.context("timed out")?
     }
 
     /// Waits until no running agent lists one of the `killed` hosts as alive.
@@ -137,59 +127,48 @@ impl Fleet {
         .await
     }
 
-    /// All bytes that the hosts have sent to each other and to etcd.
-    ///
-    /// # Errors
-    /// An agent has ended.
+    /// Returns the total bytes sent by the hosts to each other and to etcd. Fails if an agent has crashed.
     pub fn sent_bytes(&self) -> Result<u64> {
         let running = self.inner.agents.iter().filter_map(Agent::process);
         running.map(|process| sent_bytes(process, "eth0")).sum()
     }
 
-    /// Agents that ended by themselves at any time, and the end of what they said.
-    pub fn ended(&mut self) -> Vec<(u8, String)> {
-        let ended: Vec<_> = (0..self.count()).filter_map(|number| self.has_ended(number)).collect();
-        [std::mem::take(&mut self.broken), ended].concat()
+    /// Returns the host and log tail of every agent that exited unexpectedly during the run.
+    pub fn crashes(&mut self) -> Vec<(u8, String)> {
+        let current: Vec<_> =
+            (0..self.count()).filter_map(|host| self.crash_report(host)).collect();
+        [std::mem::take(&mut self.crashed), current].concat()
     }
 
-    fn has_ended(&mut self, number: u8) -> Option<(u8, String)> {
-        let agent = &mut self.inner.agents[usize::from(number)];
-        Some((number, format!("it ended with {}\n{}", agent.crashed()?, agent.log_tail())))
+    fn crash_report(&mut self, host: u8) -> Option<(u8, String)> {
+        let agent = &mut self.inner.agents[usize::from(host)];
+        Some((host, format!("exited with {}\n{}", agent.crashed()?, agent.log_tail())))
     }
 
-    /// Starts an agent, again or for the first time, unless it runs already.
-    ///
-    /// # Errors
-    /// It ended instead, with the end of its log.
-    pub async fn start_agent(&mut self, number: u8) -> Result<()> {
-        let agent = &mut self.inner.agents[usize::from(number)];
+    /// Starts an agent unless it is already running.
+    pub async fn start_agent(&mut self, host: u8) -> Result<()> {
+        let agent = &mut self.inner.agents[usize::from(host)];
         if agent.process().is_some() {
             return Ok(());
         }
-        agent.start().await.with_context(|| format!("start host {number}"))
+        agent.start().await.with_context(|| format!("start host {host}"))
     }
 
-    /// kill -9.
-    ///
-    /// # Errors
-    /// It does not end.
-    pub async fn kill_agent(&mut self, number: u8) -> Result<()> {
-        let ended = self.has_ended(number);
-        self.broken.extend(ended);
-        let agent = &mut self.inner.agents[usize::from(number)];
+    /// Kills an agent with SIGKILL.
+    pub async fn kill_agent(&mut self, host: u8) -> Result<()> {
+        let crash = self.crash_report(host);
+        self.crashed.extend(crash);
+        let agent = &mut self.inner.agents[usize::from(host)];
         if agent.process().is_none() {
             return Ok(());
         }
-        agent.kill().await.with_context(|| format!("kill host {number}"))
+        agent.kill().await.with_context(|| format!("kill host {host}"))
     }
 
-    /// Ends an agent and throws away all that its host had.
-    ///
-    /// # Errors
-    /// It does not end, or a file cannot be removed.
-    pub async fn wipe(&mut self, number: u8) -> Result<()> {
-        self.kill_agent(number).await?;
-        let state = self.agent(number).state();
+    /// Kills an agent and empties its state directory.
+    pub async fn wipe(&mut self, host: u8) -> Result<()> {
+        self.kill_agent(host).await?;
+        let state = self.agent(host).state();
         for entry in std::fs::read_dir(state)? {
             let path = entry?.path();
             match path.is_dir() {
@@ -200,23 +179,17 @@ impl Fleet {
         Ok(())
     }
 
-    /// Freezes an agent, or lets it go on.
-    ///
-    /// # Errors
-    /// It does not run.
-    pub async fn freeze(&self, number: u8, is_frozen: bool) -> Result<()> {
-        // Killed in the meantime.
-        let Some(process) = self.agent(number).process() else { return Ok(()) };
+    /// Suspends (SIGSTOP) or resumes (SIGCONT) an agent.
+    pub async fn freeze(&self, host: u8, is_frozen: bool) -> Result<()> {
+        // The agent may have been killed in the meantime.
+        let Some(process) = self.agent(host).process() else { return Ok(()) };
         let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
-        signal::send(process, signal).with_context(|| format!("send {signal:?} to host {number}"))
+        signal::send(process, signal).with_context(|| format!("send {signal:?} to host {host}"))
     }
 
-    /// Fills the disk of a host, or makes room again.
-    ///
-    /// # Errors
-    /// The host has no small disk, or the file cannot be made or removed.
-    pub fn fill(&self, number: u8, is_full: bool) -> Result<()> {
-        let file = self.agent(number).state().join("somebody-elses-file");
+    /// Fills a host's disk, or frees the space again. The host must have a small disk.
+    pub fn fill(&self, host: u8, is_full: bool) -> Result<()> {
+        let file = self.agent(host).state().join("filler");
         if !is_full {
             return match std::fs::remove_file(&file) {
                 // The host was replaced in the meantime.
@@ -224,35 +197,29 @@ impl Fleet {
                 removed => removed.with_context(|| file.display().to_string()),
             };
         }
-        ensure!(self.small_disks.contains(&number), "host {number} has no small disk");
-        let (mut file, some) = (std::fs::File::create(&file)?, vec![1; FILL_BYTES]);
-        while file.write_all(&some).is_ok() {}
+        ensure!(self.small_disks.contains(&host), "host {host} has no small disk");
+        let (mut file, chunk) = (std::fs::File::create(&file)?, vec![1; FILL_BYTES]);
+        while file.write_all(&chunk).is_ok() {}
         Ok(())
     }
 
-    /// Says for each host whose words it loses: `lost` gives the others, the coordinator's included.
-    ///
-    /// # Errors
-    /// What `ip` says.
-    pub fn hear(&self, lost: impl Fn(u8) -> BTreeSet<u8>) -> Result<()> {
-        // The network counts from 1.
-        for number in 0..=self.count() {
-            let lost = lost(number).into_iter().map(|other| other + 1).collect();
-            self.network.hear(number + 1, &lost)?;
+    /// Drops the packets from each host, including etcd's, to the hosts that `blocked` returns for it.
+    pub fn block_traffic(&self, blocked: impl Fn(u8) -> BTreeSet<u8>) -> Result<()> {
+        // `Network` numbers hosts from 1.
+        for host in 0..=self.count() {
+            let blocked = blocked(host).into_iter().map(|other| other + 1).collect();
+            self.network.block_traffic(host + 1, &blocked)?;
         }
         Ok(())
     }
 
-    /// Ends all connections of a host.
-    ///
-    /// # Errors
-    /// What `ss` says.
-    pub fn cut(&self, number: u8) -> Result<usize> {
-        self.network.cut(number + 1)
+    /// Closes all connections of a host, and returns their number.
+    pub fn cut(&self, host: u8) -> Result<usize> {
+        self.network.cut(host + 1)
     }
 
-    pub(super) fn agent(&self, number: u8) -> &Agent {
-        &self.inner.agents[usize::from(number)]
+    pub(super) fn agent(&self, host: u8) -> &Agent {
+        &self.inner.agents[usize::from(host)]
     }
 }
 
@@ -262,10 +229,11 @@ impl Drop for Fleet {
         for agent in &self.inner.agents {
             let _ = agent.process.as_ref().map(|process| process.signal(Signal::KILL));
         }
-        for &number in &self.small_disks {
-            // Lazily: the agent may take a moment to end. A second Ctrl-C must not reach it.
+        for &host in &self.small_disks {
+            // Unmount lazily, since the agent may still be exiting. The process group shields `umount` from
+            // Ctrl-C.
             let mut unmount = std::process::Command::new("umount");
-            let _ = unmount.arg("--lazy").arg(self.agent(number).state()).process_group(0).status();
+            let _ = unmount.arg("--lazy").arg(self.agent(host).state()).process_group(0).status();
         }
     }
 }

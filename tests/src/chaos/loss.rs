@@ -1,4 +1,4 @@
-//! The events that a `lose` step destroys. Only these are exempt from I2.
+//! The events that a `lose` step destroys. Only these are exempt from the delivery invariant (I2).
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ pub(super) struct Loss {
 }
 
 impl Loss {
-    /// Reads the state of the other agents, after those of `hosts` were killed.
+    /// Reads the state of the surviving agents after `hosts` were killed.
     pub(super) async fn observe(
         fleet: &Fleet,
         hosts: &BTreeSet<u8>,

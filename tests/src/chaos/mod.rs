@@ -1,6 +1,6 @@
 //! Fault scenarios on real processes, in a fleet of private hosts, checked like the simulation.
 //!
-//! `cairn-chaos` runs them; `docs/chaos.md` says how to write one.
+//! The `cairn-chaos` binary runs the scenarios; `docs/chaos.md` describes their format.
 
 mod commands;
 pub mod fleet;

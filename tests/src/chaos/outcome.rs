@@ -9,20 +9,20 @@ use cairn_gossip::{Dot, Time};
 
 use super::scenario::Scenario;
 
-/// What can be judged from outside of real processes, with the invariant's number.
-pub const PROMISES: [(&str, &str); 8] = [
+/// The invariants that can be checked from outside the processes, as id and description.
+pub const INVARIANTS: [(&str, &str); 8] = [
     ("I1", "no consumer gets an event twice"),
     ("I2", "every accepted event reaches every consumer"),
-    ("I3", "events come in their publisher's order, and after what they follow from"),
-    ("I4", "one id stands for one payload"),
-    ("I5", "a repeated publication gets its first id"),
+    ("I3", "events arrive in publisher order and in causal order"),
+    ("I4", "an id identifies exactly one payload"),
+    ("I5", "a retried publish returns the original id"),
     ("I9", "the generation of a channel never decreases"),
-    ("I10", "when faults are over, all nodes agree within 30 s"),
-    ("I16", "no agent ends by itself"),
+    ("I10", "all nodes converge within 30 s of the last fault"),
+    ("I16", "no agent exits unexpectedly"),
 ];
-/// For what games and operators asked for in vain. No invariant: they may try again.
+/// The check for failed requests of games and operators. Not an invariant, because clients may retry.
 pub const REQUESTS: (&str, &str) =
-    ("requests", "every event and every command is accepted in the end");
+    ("requests", "every event and every command is eventually accepted");
 /// Checked in scenarios that have a staged rollout.
 pub const ROLLOUTS: (&str, &str) =
     ("rollouts", "every staged rollout ends, and its exit code agrees with what every host serves");
@@ -30,128 +30,117 @@ pub const ROLLOUTS: (&str, &str) =
 /// One run of a scenario.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The scenario.
     pub scenario: Scenario,
-    /// What drew the hosts that are named by `any`.
+    /// Seed for the `any` host selectors.
     pub seed: u64,
-    /// What repeats it.
+    /// Command line that reproduces the run.
     pub command: String,
-    /// What was done, in order.
-    pub marks: Vec<Mark>,
-    /// How events spread.
-    pub spread: Vec<Spread>,
-    /// Events that were accepted.
+    /// The executed steps, in order.
+    pub timeline: Vec<StepRecord>,
+    pub latencies: Vec<Latency>,
+    /// Number of accepted events.
     pub published: usize,
-    /// Events that consumers were given, together.
+    /// Number of deliveries, over all consumers.
     pub delivered: usize,
-    /// Bytes a second that a host sent at rest, when that was measured.
-    pub rest_bytes: Option<f64>,
-    /// Broken promises.
+    /// Bytes per second sent by an idle host, if measured.
+    pub idle_bytes: Option<f64>,
     pub findings: Vec<Finding>,
 }
 
-/// A scenario that could not be run to its end.
+/// A scenario that did not run to completion.
 #[derive(Debug)]
 pub struct Unfinished {
-    /// The scenario.
     pub scenario: Scenario,
-    /// What repeats it.
+    /// Command line that reproduces the run.
     pub command: String,
-    /// What went wrong.
-    pub why: String,
+    pub reason: String,
 }
 
-/// Something that was done. Times are since the load began.
+/// An executed step. Times are relative to the start of the load.
 #[derive(Clone, Debug)]
-pub struct Mark {
-    /// What, in words.
-    pub what: String,
-    /// To whom, where the seed drew the hosts or the step names a role.
-    pub drawn: Vec<u8>,
-    /// When it began.
+pub struct StepRecord {
+    pub description: String,
+    /// The affected hosts, if they were selected at random or by role.
+    pub hosts: Vec<u8>,
     pub from: Duration,
-    /// When it was over.
     pub to: Duration,
-    /// What came of it.
-    pub came: String,
-    /// Whether it was a fault, which nodes must recover from.
+    pub result: String,
+    /// Whether the step is a fault, which nodes must recover from.
     pub is_fault: bool,
 }
 
-/// One event. Times are since the load began.
+/// The delivery latency of one event.
 #[derive(Clone, Copy, Debug)]
-pub struct Spread {
-    /// When its game wanted to publish it.
-    pub asked: Duration,
-    /// Until half of the consumers had it.
+pub struct Latency {
+    /// Time of the first publish attempt, relative to the start of the load.
+    pub requested: Duration,
+    /// Latency to the median consumer.
     pub median: Duration,
-    /// Until all had it that ever got it.
+    /// Latency to the last consumer that received the event.
     pub last: Duration,
 }
 
-/// A broken promise.
+/// An invariant violation.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// Which one.
-    pub promise: String,
-    /// How that showed.
+    pub invariant: String,
     pub message: String,
 }
 
 impl Outcome {
-    /// Whether everything held.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn passed(&self) -> bool {
         self.findings.is_empty()
     }
 
-    /// After the end of a fault: until every consumer had all events from before.
+    /// Returns the time from the end of a fault until every consumer had all earlier events.
     #[must_use]
-    pub fn recovery(&self, fault: &Mark) -> Duration {
-        let before = self.spread.iter().filter(|event| event.asked <= fault.to);
-        let last = before.map(|event| event.asked + event.last).max().unwrap_or_default();
+    pub fn recovery(&self, fault: &StepRecord) -> Duration {
+        let before = self.latencies.iter().filter(|event| event.requested <= fault.to);
+        let last = before.map(|event| event.requested + event.last).max().unwrap_or_default();
         last.saturating_sub(fault.to)
     }
 
-    /// A share of the events' times to their last consumer: 0.5 for the median.
+    /// Returns a quantile of the latency to the last consumer, such as 0.5 for the median.
     #[must_use]
-    pub fn last_consumer(&self, share: f64) -> Option<Duration> {
-        let mut times: Vec<_> = self.spread.iter().map(|event| event.last).collect();
+    pub fn latency_quantile(&self, quantile: f64) -> Option<Duration> {
+        let mut times: Vec<_> = self.latencies.iter().map(|event| event.last).collect();
         times.sort();
-        // An index below the length, as the share is below 1.
-        times.get((times.len() as f64 * share) as usize).copied()
+        // The index is in range for any quantile below 1.
+        times.get((times.len() as f64 * quantile) as usize).copied()
     }
 }
 
-/// A length of time for people.
+/// Formats a duration for display.
 #[must_use]
-pub fn show(time: Duration) -> String {
+pub fn format_time(time: Duration) -> String {
     match time.as_millis() {
         ms @ 0..1_000 => format!("{ms} ms"),
         _ => format!("{:.1} s", time.as_secs_f64()),
     }
 }
 
-/// Judges a history by every invariant.
 #[must_use]
-pub fn judge(history: &History) -> Vec<Finding> {
+pub fn check_invariants(history: &History) -> Vec<Finding> {
     let found = invariant::check(history).into_iter();
     found
         .map(|violation| Finding {
-            promise: violation.invariant.to_owned(),
+            invariant: violation.invariant.to_owned(),
             message: violation.to_string(),
         })
         .collect()
 }
 
-/// How each accepted event spread, in the order in which games asked for them.
+/// Returns the latency of each accepted event, ordered by first publish attempt.
 #[must_use]
-pub fn spread(history: &History, asked: &BTreeMap<u128, Time>, began: Time) -> Vec<Spread> {
-    let mut given: BTreeMap<Dot, Vec<Time>> = BTreeMap::new();
+pub fn latencies(history: &History, requested: &BTreeMap<u128, Time>, start: Time) -> Vec<Latency> {
+    let mut deliveries: BTreeMap<Dot, Vec<Time>> = BTreeMap::new();
     let mut attempts: BTreeMap<u128, Dot> = BTreeMap::new();
     for entry in history.entries() {
         match &entry.observation {
-            Observation::Delivered { dot, .. } => given.entry(*dot).or_default().push(entry.at),
+            Observation::Delivered { dot, .. } => {
+                deliveries.entry(*dot).or_default().push(entry.at)
+            }
             Observation::Published { attempt, dot, .. } => {
                 attempts.insert(*attempt, *dot);
             }
@@ -159,16 +148,16 @@ pub fn spread(history: &History, asked: &BTreeMap<u128, Time>, began: Time) -> V
         }
     }
     let events = attempts.iter().filter_map(|(attempt, dot)| {
-        let (asked, given) = (*asked.get(attempt)?, given.get(dot)?);
-        // Deliveries are in the order of their times.
-        let (median, last) = (given[given.len() / 2], *given.last()?);
-        Some(Spread {
-            asked: asked.since(began),
-            median: median.since(asked),
-            last: last.since(asked),
+        let (requested, deliveries) = (*requested.get(attempt)?, deliveries.get(dot)?);
+        // Deliveries are in chronological order.
+        let (median, last) = (deliveries[deliveries.len() / 2], *deliveries.last()?);
+        Some(Latency {
+            requested: requested.since(start),
+            median: median.since(requested),
+            last: last.since(requested),
         })
     });
     let mut events: Vec<_> = events.collect();
-    events.sort_by_key(|event| event.asked);
+    events.sort_by_key(|event| event.requested);
     events
 }

@@ -4,20 +4,22 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::outcome::{Mark, Outcome, PROMISES, REQUESTS, ROLLOUTS, Spread, Unfinished, show};
+use super::outcome::{
+    INVARIANTS, Latency, Outcome, REQUESTS, ROLLOUTS, StepRecord, Unfinished, format_time,
+};
 
 const STYLE: &str = include_str!("report.css");
-/// Nothing is fetched, whatever somebody wrote into a scenario.
+/// Content security policy that blocks all fetches, whatever a scenario contains.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
-/// Of one kind on the page; the rest is counted.
+/// Maximum number of findings listed per invariant. The rest are only counted.
 const FINDINGS_SHOWN: usize = 12;
 
-/// The chart's own units.
+/// Chart size, in SVG user units.
 const WIDTH: f64 = 1_000.0;
 const HEIGHT: f64 = 300.0;
-/// Points of a line.
-const STEPS: usize = 240;
-/// Its scale is logarithmic, from the first of these to the last.
+/// Number of time buckets, and thus of points per line.
+const BUCKETS: usize = 240;
+/// Ticks of the logarithmic latency axis.
 const SCALE: [(f64, &str); 6] = [
     (0.001, "1 ms"),
     (0.01, "10 ms"),
@@ -27,7 +29,7 @@ const SCALE: [(f64, &str); 6] = [
     (100.0, "100 s"),
 ];
 
-/// The page.
+/// Renders the report as HTML.
 #[must_use]
 pub fn page(runs: &[Result<Outcome, Unfinished>]) -> String {
     html! {
@@ -62,32 +64,32 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     let scenarios =
         |count| if count == 1 { "1 scenario".to_owned() } else { format!("{count} scenarios") };
     let finished = runs.iter().flatten().count();
-    let broken = runs.iter().flatten().filter(|outcome| !outcome.holds()).count();
+    let violated = runs.iter().flatten().filter(|outcome| !outcome.passed()).count();
     html! {
         p {
-            @if broken > 0 {
-                strong class="bad" { "✗ Promises were broken" }
-                " in " (broken) " of " (scenarios(finished)) ". "
+            @if violated > 0 {
+                strong class="bad" { "✗ Invariants were violated" }
+                " in " (violated) " of " (scenarios(finished)) ". "
             } @else if finished > 0 {
-                strong class="good" { "✓ All promises held" } " in " (scenarios(finished)) ". "
+                strong class="good" { "✓ All invariants held" } " in " (scenarios(finished)) ". "
             }
             @if finished < runs.len() {
-                strong class="bad" { "✗ " (scenarios(runs.len() - finished)) " could not be run to the end" } "."
+                strong class="bad" { "✗ " (scenarios(runs.len() - finished)) " did not complete" } "."
             }
         }
     }
 }
 
-fn verdict(holds: bool) -> Markup {
+fn verdict(passed: bool) -> Markup {
     html! {
-        @if holds { span class="good" { "✓ held" } } @else { span class="bad" { "✗ broken" } }
+        @if passed { span class="good" { "✓ held" } } @else { span class="bad" { "✗ violated" } }
     }
 }
 
 fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     html! {
         table {
-            tr { th { "scenario" } th { "hosts" } th { "slowest recovery" } th { "promises" } }
+            tr { th { "scenario" } th { "hosts" } th { "slowest recovery" } th { "invariants" } }
             @for (number, run) in runs.iter().enumerate() {
                 @let scenario = run.as_ref().map_or_else(|run| &run.scenario, |run| &run.scenario);
                 tr {
@@ -95,10 +97,10 @@ fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
                     td { (scenario.hosts) }
                     @match run {
                         Ok(outcome) => {
-                            @let faults = outcome.marks.iter().filter(|mark| mark.is_fault);
+                            @let faults = outcome.timeline.iter().filter(|record| record.is_fault);
                             @let slowest = faults.map(|fault| outcome.recovery(fault)).max();
-                            td { (slowest.map_or_else(|| "–".to_owned(), show)) }
-                            td { (verdict(outcome.holds())) }
+                            td { (slowest.map_or_else(|| "–".to_owned(), format_time)) }
+                            td { (verdict(outcome.passed())) }
                         }
                         Err(_) => { td { "–" } td { span class="bad" { "✗ not finished" } } }
                     }
@@ -112,99 +114,100 @@ fn unfinished(run: &Unfinished) -> Markup {
     html! {
         h2 { (run.scenario.name) }
         p { (run.scenario.about) }
-        p { span class="bad" { "✗ It could not be run to the end." } }
-        pre { (run.why) }
-        h3 { "The same again" }
+        p { span class="bad" { "✗ The scenario did not complete." } }
+        pre { (run.reason) }
+        h3 { "Reproduce" }
         pre { (run.command) }
     }
 }
 
 fn finished(outcome: &Outcome) -> Markup {
-    let of = |share| outcome.last_consumer(share).map_or_else(|| "–".to_owned(), show);
+    let latency =
+        |quantile| outcome.latency_quantile(quantile).map_or_else(|| "–".to_owned(), format_time);
     html! {
         h2 { (outcome.scenario.name) }
         p { (outcome.scenario.about) }
         p class="soft" {
             (outcome.scenario.hosts) " hosts, " (outcome.published) " events, "
-            (outcome.delivered) " deliveries. An event was at its last consumer after "
-            (of(0.5)) " in the median, " (of(0.99)) " at the 99th percentile."
-            @if let Some(bytes) = outcome.rest_bytes {
-                " At rest a host sent " (format!("{bytes:.0}")) " bytes a second."
+            (outcome.delivered) " deliveries. Latency to the last consumer: "
+            (latency(0.5)) " at the median, " (latency(0.99)) " at the 99th percentile."
+            @if let Some(bytes) = outcome.idle_bytes {
+                " An idle host sent " (format!("{bytes:.0}")) " bytes per second."
             }
         }
-        h3 { "Promises" }
-        (promises(outcome))
-        h3 { "What happened" }
+        h3 { "Invariants" }
+        (invariants(outcome))
+        h3 { "Timeline" }
         (timeline(outcome))
-        h3 { "How long events took, by the time at which games published them" }
+        h3 { "Event latency by publish time" }
         (chart(outcome))
-        h3 { "The same again" }
+        h3 { "Reproduce" }
         pre { (outcome.command) }
     }
 }
 
-fn promises(outcome: &Outcome) -> Markup {
+fn invariants(outcome: &Outcome) -> Markup {
     let rollouts = outcome.scenario.has_staged_rollout().then_some(ROLLOUTS);
     html! {
         table {
-            @for (name, promise) in PROMISES.into_iter().chain([REQUESTS]).chain(rollouts) {
-                @let broken = outcome.findings.iter().filter(|found| found.promise == name);
-                @let broken: Vec<_> = broken.collect();
+            @for (name, description) in INVARIANTS.into_iter().chain([REQUESTS]).chain(rollouts) {
+                @let violated = outcome.findings.iter().filter(|found| found.invariant == name);
+                @let violated: Vec<_> = violated.collect();
                 tr {
                     td { (name) }
                     td {
-                        (promise)
-                        @for found in broken.iter().take(FINDINGS_SHOWN) { pre { (found.message) } }
-                        @if broken.len() > FINDINGS_SHOWN {
-                            p { "and " (broken.len() - FINDINGS_SHOWN) " more" }
+                        (description)
+                        @for found in violated.iter().take(FINDINGS_SHOWN) { pre { (found.message) } }
+                        @if violated.len() > FINDINGS_SHOWN {
+                            p { "and " (violated.len() - FINDINGS_SHOWN) " more" }
                         }
                     }
-                    td { (verdict(broken.is_empty())) }
+                    td { (verdict(violated.is_empty())) }
                 }
             }
         }
     }
 }
 
-/// When the page's time axis ends.
+/// Returns the end of the time axis.
 fn end(outcome: &Outcome) -> Duration {
-    outcome.marks.iter().map(|mark| mark.to).fold(outcome.scenario.end(), Duration::max)
+    outcome.timeline.iter().map(|record| record.to).fold(outcome.scenario.end(), Duration::max)
 }
 
 fn timeline(outcome: &Outcome) -> Markup {
     let end = end(outcome).as_secs_f64();
-    let place = |mark: &Mark| {
-        let (from, to) = (mark.from.as_secs_f64(), mark.to.as_secs_f64());
+    let position = |record: &StepRecord| {
+        let (from, to) = (record.from.as_secs_f64(), record.to.as_secs_f64());
         format!("left:{:.2}%;width:{:.2}%", from / end * 100.0, (to - from).max(0.0) / end * 100.0)
     };
     html! {
-        @if outcome.marks.is_empty() { p { "Nothing but the load." } }
-        @for mark in &outcome.marks {
+        @if outcome.timeline.is_empty() { p { "Load only, no steps." } }
+        @for record in &outcome.timeline {
             div {
-                b { (mark.what) } " "
+                b { (record.description) } " "
                 span class="soft" {
-                    (format!("{:.1} s to {:.1} s", mark.from.as_secs_f64(), mark.to.as_secs_f64()))
-                    @if !mark.drawn.is_empty() { "; " (hosts(&mark.drawn)) }
-                    @if !mark.came.is_empty() { "; " (mark.came) }
-                    @if mark.is_fault {
-                        @match outcome.recovery(mark) {
-                            Duration::ZERO => { "; no consumer lacked anything after it" }
-                            recovery => { "; every consumer had everything " (show(recovery)) " after it" }
+                    (format!("{:.1} s to {:.1} s", record.from.as_secs_f64(), record.to.as_secs_f64()))
+                    @if !record.hosts.is_empty() { "; " (hosts(&record.hosts)) }
+                    @if !record.result.is_empty() { "; " (record.result) }
+                    @if record.is_fault {
+                        @match outcome.recovery(record) {
+                            Duration::ZERO => { "; no consumer was behind afterwards" }
+                            recovery => { "; all consumers caught up " (format_time(recovery)) " later" }
                         }
                     }
                 }
-                div class="track" { i class=[mark.is_fault.then_some("is-fault")] style=(place(mark)) {} }
+                div class="track" { i class=[record.is_fault.then_some("is-fault")] style=(position(record)) {} }
             }
         }
     }
 }
 
-fn hosts(drawn: &[u8]) -> String {
-    let numbers: Vec<_> = drawn.iter().map(ToString::to_string).collect();
-    format!("{} {}", if drawn.len() == 1 { "host" } else { "hosts" }, numbers.join(", "))
+fn hosts(selected: &[u8]) -> String {
+    let numbers: Vec<_> = selected.iter().map(ToString::to_string).collect();
+    format!("{} {}", if selected.len() == 1 { "host" } else { "hosts" }, numbers.join(", "))
 }
 
-/// Where a time lies on the scale, from 0 at the bottom to 1.
+/// Maps seconds to a position on the latency axis, from 0 (bottom) to 1.
 fn height(time: f64) -> f64 {
     let [low, .., high] = SCALE.map(|(time, _)| time.log10());
     ((time.max(SCALE[0].0).log10() - low) / (high - low)).min(1.0)
@@ -213,11 +216,11 @@ fn height(time: f64) -> f64 {
 fn chart(outcome: &Outcome) -> Markup {
     let end = end(outcome).as_secs_f64();
     let at = |time: Duration| format!("{:.1}", time.as_secs_f64() / end * WIDTH);
-    let faults = outcome.marks.iter().filter(|mark| mark.is_fault);
+    let faults = outcome.timeline.iter().filter(|record| record.is_fault);
     html! {
         div class="chart" {
             svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none"
-                role="img" aria-label="Time of events until half and until all consumers had them" {
+                role="img" aria-label="Event latency to half and to all of the consumers" {
                 @for fault in faults {
                     @let width = fault.to.saturating_sub(fault.from).max(Duration::from_millis(100));
                     rect class="fault" x=(at(fault.from)) width=(at(width)) y="0" height=(HEIGHT) {}
@@ -226,8 +229,8 @@ fn chart(outcome: &Outcome) -> Markup {
                     @let y = format!("{:.1}", (1.0 - height(time)) * HEIGHT);
                     line class="grid" x1="0" x2=(WIDTH) y1=(y) y2=(y) {}
                 }
-                polyline class="half" points=(line(&outcome.spread, end, |event| event.median)) {}
-                polyline class="last" points=(line(&outcome.spread, end, |event| event.last)) {}
+                polyline class="half" points=(line(&outcome.latencies, end, |event| event.median)) {}
+                polyline class="last" points=(line(&outcome.latencies, end, |event| event.last)) {}
             }
             @for (time, name) in SCALE {
                 span style=(format!("bottom:{:.1}%", height(time) * 100.0)) { (name) }
@@ -236,22 +239,22 @@ fn chart(outcome: &Outcome) -> Markup {
         div class="axis" { span { "0 s" } span { (format!("{end:.0} s")) } }
         p class="key" {
             span class="half" { "Half" } " and " span class="last" { "all" }
-            " of the consumers had it after this long; faults are shaded."
+            " of the consumers had received an event after this long; faults are shaded."
         }
     }
 }
 
-/// The slowest event of each step, so that none is left out.
-fn line(events: &[Spread], end: f64, time: impl Fn(&Spread) -> Duration) -> String {
-    let mut slowest = vec![None; STEPS];
+/// Returns polyline points for the slowest event in each bucket, so that no outlier is hidden.
+fn line(events: &[Latency], end: f64, time: impl Fn(&Latency) -> Duration) -> String {
+    let mut slowest = vec![None; BUCKETS];
     for event in events {
-        // Within the steps, as no event is asked for after the end.
-        let step = (event.asked.as_secs_f64() / end * STEPS as f64) as usize;
-        let step = &mut slowest[step.min(STEPS - 1)];
-        *step = (*step).max(Some(time(event)));
+        // In range, because no event is published after the end.
+        let bucket = (event.requested.as_secs_f64() / end * BUCKETS as f64) as usize;
+        let bucket = &mut slowest[bucket.min(BUCKETS - 1)];
+        *bucket = (*bucket).max(Some(time(event)));
     }
-    let points = slowest.iter().enumerate().filter_map(|(step, time)| {
-        let x = (step as f64 + 0.5) / STEPS as f64 * WIDTH;
+    let points = slowest.iter().enumerate().filter_map(|(bucket, time)| {
+        let x = (bucket as f64 + 0.5) / BUCKETS as f64 * WIDTH;
         let y = (1.0 - height((*time)?.as_secs_f64())) * HEIGHT;
         Some(format!("{x:.1},{y:.1}"))
     });
@@ -269,62 +272,62 @@ mod tests {
         let mut scenario = Scenario::parse(about.to_owned(), text).unwrap();
         about.clone_into(&mut scenario.about);
         let second = Duration::from_secs(1);
-        let mark = Mark {
-            what: about.to_owned(),
-            drawn: vec![3],
+        let record = StepRecord {
+            description: about.to_owned(),
+            hosts: vec![3],
             from: second,
             to: second * 4,
-            came: String::new(),
+            result: String::new(),
             is_fault: true,
         };
-        let event = Spread { asked: second * 2, median: second, last: second * 5 };
+        let event = Latency { requested: second * 2, median: second, last: second * 5 };
         Outcome {
             scenario,
             seed: 1,
             command: format!("cairn-chaos run '{about}'"),
-            marks: vec![mark],
-            spread: vec![event],
+            timeline: vec![record],
+            latencies: vec![event],
             published: 1,
             delivered: 5,
-            rest_bytes: Some(100.0),
+            idle_bytes: Some(100.0),
             findings,
         }
     }
 
     #[test]
-    fn what_people_wrote_stays_text() {
+    fn user_text_is_escaped() {
         let hostile = "</style><script>alert(1)</script><img src=//example.com>\" onload=x";
-        let found = Finding { promise: "I1".to_owned(), message: hostile.to_owned() };
+        let found = Finding { invariant: "I1".to_owned(), message: hostile.to_owned() };
         let good = outcome(hostile, Vec::new());
         let (scenario, command) = (good.scenario, good.command);
-        let stopped = Unfinished { scenario, command, why: hostile.to_owned() };
+        let stopped = Unfinished { scenario, command, reason: hostile.to_owned() };
         let page = page(&[Ok(outcome(hostile, vec![found])), Err(stopped)]);
         assert!(!page.contains("<script") && !page.contains("<img"), "{page}");
-        assert!(page.contains("&lt;script&gt;") && page.contains("Promises were broken"));
+        assert!(page.contains("&lt;script&gt;") && page.contains("Invariants were violated"));
         assert!(page.contains("default-src 'none'"));
     }
 
     #[test]
-    fn tells_how_long_the_fleet_took_to_recover() {
-        let good = outcome("calm", Vec::new());
-        // Asked for at 2 s, everywhere at 7 s; the fault was over at 4 s.
-        assert_eq!(good.recovery(&good.marks[0]), Duration::from_secs(3));
+    fn reports_recovery_time() {
+        let good = outcome("idle", Vec::new());
+        // Published at 2 s and delivered everywhere at 7 s; the fault ended at 4 s.
+        assert_eq!(good.recovery(&good.timeline[0]), Duration::from_secs(3));
         let page = page(&[Ok(good)]);
-        assert!(page.contains("All promises held") && page.contains("3.0 s after it"), "{page}");
+        assert!(page.contains("All invariants held") && page.contains("3.0 s later"), "{page}");
     }
 
     #[test]
-    fn says_what_could_not_be_run() {
-        let good = outcome("calm", Vec::new());
+    fn reports_incomplete_scenarios() {
+        let good = outcome("idle", Vec::new());
         let (scenario, command) = (good.scenario, good.command);
-        let why = "host 3 is gone".to_owned();
-        let page = page(&[Err(Unfinished { scenario, command, why })]);
-        assert!(page.contains("1 scenario could not be run to the end"), "{page}");
+        let reason = "host 3 is gone".to_owned();
+        let page = page(&[Err(Unfinished { scenario, command, reason })]);
+        assert!(page.contains("1 scenario did not complete"), "{page}");
         assert!(page.contains("host 3 is gone") && !page.contains("held"), "{page}");
     }
 
     #[test]
-    fn the_scale_holds_what_is_beyond_it() {
+    fn scale_clamps_out_of_range_values() {
         assert_eq!((height(0.0), height(1e9)), (0.0, 1.0));
         assert!((height(0.1) - 0.4).abs() < 1e-9);
     }

@@ -15,7 +15,7 @@ use super::fleet::Fleet;
 use crate::consumer::Consumer;
 use crate::recorder::{Recorder, payload_hash};
 
-/// For the first event after a move. It is well below the time that an agent waits for lost events.
+/// Timeout for the first event after a move. Well below the time that an agent waits for lost events.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC: &str = "test.moved";
 
@@ -49,7 +49,7 @@ impl Roaming {
         });
         self.move_count += 1;
         let event = self.publish(fleet, host).await?;
-        let received = timeout(TIMEOUT, self.consumer.has(&event)).await;
+        let received = timeout(TIMEOUT, self.consumer.await_event(&event)).await;
         received.with_context(|| format!("the consumer stalled before {event}"))?
     }
 
@@ -59,7 +59,7 @@ impl Roaming {
         let dot = accepted["id"].as_str().context("a response without an id")?.parse()?;
         self.recorder.record(Observation::Published {
             node: host.into(),
-            // The load numbers its attempts from the other end.
+            // Count down, to avoid the attempt ids of the load.
             attempt: u128::MAX - self.move_count,
             dot,
             id: dot,

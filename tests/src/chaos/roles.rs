@@ -8,12 +8,12 @@ use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::fleet::{ASK_AGAIN, Fleet};
+use super::fleet::{Fleet, POLL_INTERVAL};
 use super::scenario::Role;
 
-/// For a role to be filled: an election, or the rollouts that are ahead in the queue.
+/// Timeout for a role to be filled. Covers an election, or the rollouts that are ahead in the queue.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(180);
-/// For one status. An agent that is frozen never answers, and has no role then.
+/// Timeout for one status request. A suspended agent never responds, and so gets no role.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits until every role is filled, and returns the hosts. `version` is that of the latest release.
@@ -29,7 +29,7 @@ pub(super) async fn resolve(fleet: &Fleet, roles: &[Role], version: &str) -> Res
             {
                 return hosts;
             }
-            sleep(ASK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     let filled = timeout(ROLE_TIMEOUT, filled).await;
@@ -37,16 +37,16 @@ pub(super) async fn resolve(fleet: &Fleet, roles: &[Role], version: &str) -> Res
 }
 
 fn find(role: Role, statuses: &[(u8, Value)], version: &str) -> Option<u8> {
-    let leads = |status: &Value| status["coordinator"]["leader"] == status["node"];
+    let is_leader = |status: &Value| status["coordinator"]["leader"] == status["node"];
     let has_role = |status: &Value| match role {
-        Role::Leader => leads(status),
+        Role::Leader => is_leader(status),
         Role::Canary => {
             status["channels"][0]["active"] == version && status["trials"][0]["included"] == true
         }
     };
     let candidates = statuses.iter().filter(|(_, status)| has_role(status));
     // The leader is the last choice for a canary, so that both roles together name two hosts.
-    candidates.min_by_key(|(_, status)| leads(status)).map(|(host, _)| *host)
+    candidates.min_by_key(|(_, status)| is_leader(status)).map(|(host, _)| *host)
 }
 
 #[cfg(test)]
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_canary_serves_the_new_version_and_is_the_leader_only_if_no_other_does() {
+    fn canary_role_prefers_a_non_leader() {
         let status = |host: u8, active: &str| {
             let (channels, trials) = (json!([{ "active": active }]), json!([{ "included": true }]));
             let coordinator = json!({ "leader": 1 });

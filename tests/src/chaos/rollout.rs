@@ -8,21 +8,21 @@ use serde::Deserialize;
 use super::fleet::Fleet;
 use crate::fleet::CHANNEL;
 
-/// How a release ended.
+/// The final state of a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Ending {
+pub enum EndState {
     /// The version is live on every host: exit code 0.
     Completed,
-    /// The leader rolled it back: exit code 4.
+    /// The leader rolled the version back: exit code 4.
     RolledBack,
 }
 
-impl fmt::Display for Ending {
+impl fmt::Display for EndState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Ending::Completed => "completed",
-            Ending::RolledBack => "rolled back",
+            EndState::Completed => "completed",
+            EndState::RolledBack => "rolled back",
         })
     }
 }
@@ -31,19 +31,19 @@ impl fmt::Display for Ending {
 #[derive(Debug)]
 pub(super) struct Rollout {
     pub(super) version: String,
-    /// According to the exit code.
-    pub(super) reported: Ending,
-    /// According to the scenario.
-    pub(super) expected: Option<Ending>,
+    /// The state that the exit code implies.
+    pub(super) reported: EndState,
+    /// The state that the scenario expects.
+    pub(super) expected: Option<EndState>,
 }
 
-/// The channel as one host has it.
+/// One host's view of the channel.
 #[derive(Debug)]
 pub(super) struct Observed {
-    /// The version that answers evaluations.
+    /// The active version.
     served: String,
     has_rollout: bool,
-    /// The versions that some generation in its history made live on the whole channel.
+    /// The versions in the host's history that went live on the whole channel.
     completed: Vec<String>,
 }
 
@@ -53,15 +53,17 @@ impl Observed {
         let channel = fleet.get(host, &format!("/v1/channels/{CHANNEL}")).await?;
         let history = fleet.get(host, &format!("/v1/channels/{CHANNEL}/history")).await?;
         let generations = history["generations"].as_array().context("no generations")?;
-        let whole = generations.iter().filter(|generation| generation["step"].is_null());
+        let unstaged = generations.iter().filter(|generation| generation["step"].is_null());
         Ok(Observed {
             served: ruleset["version"].as_str().context("no version")?.to_owned(),
             has_rollout: !channel["rollout"].is_null(),
-            completed: whole.filter_map(|one| Some(one["version"].as_str()?.to_owned())).collect(),
+            completed: unstaged
+                .filter_map(|one| Some(one["version"].as_str()?.to_owned()))
+                .collect(),
         })
     }
 
-    /// How this host contradicts the exit codes, according to which `live` is live.
+    /// Lists this host's contradictions of the exit codes, which imply that version `live` is active.
     pub(super) fn contradictions(&self, live: &str, rollouts: &[Rollout]) -> Vec<String> {
         let mut found = Vec::new();
         if self.has_rollout {
@@ -71,7 +73,8 @@ impl Observed {
             found.push(format!("it serves {}, but the exit codes report {live}", self.served));
         }
         // A host that was down may have skipped generations, so a missing one proves nothing.
-        let rolled_back = rollouts.iter().filter(|rollout| rollout.reported == Ending::RolledBack);
+        let rolled_back =
+            rollouts.iter().filter(|rollout| rollout.reported == EndState::RolledBack);
         for Rollout { version, .. } in rolled_back {
             if self.completed.contains(version) {
                 found.push(format!("{version} went live, but its exit code reports a rollback"));
@@ -82,8 +85,8 @@ impl Observed {
 }
 
 impl Rollout {
-    /// How it differs from what the scenario expects, if it does.
-    pub(super) fn surprise(&self) -> Option<String> {
+    /// Describes the mismatch with the scenario's expectation, if any.
+    pub(super) fn mismatch(&self) -> Option<String> {
         let Rollout { version, reported, expected } = self;
         let expected = expected.filter(|expected| expected != reported)?;
         Some(format!("the rollout of {version} was {reported}; the scenario expects it {expected}"))
@@ -92,15 +95,15 @@ impl Rollout {
 
 #[cfg(test)]
 mod tests {
-    use super::Ending::{Completed, RolledBack};
+    use super::EndState::{Completed, RolledBack};
     use super::*;
 
-    fn rollout(reported: Ending, expected: Option<Ending>) -> Rollout {
+    fn rollout(reported: EndState, expected: Option<EndState>) -> Rollout {
         Rollout { version: "2".to_owned(), reported, expected }
     }
 
     #[test]
-    fn a_host_must_agree_with_the_exit_code() {
+    fn host_must_agree_with_exit_code() {
         let check = |reported, served: &str, has_rollout, completed: &str, expected: &[&str]| {
             let (served, completed) = (served.to_owned(), vec![completed.to_owned()]);
             let live = if reported == Completed { "2" } else { "1" };
@@ -116,9 +119,9 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_must_end_as_the_scenario_expects() {
-        assert_eq!(rollout(Completed, None).surprise(), None);
-        assert_eq!(rollout(RolledBack, Some(RolledBack)).surprise(), None);
-        assert!(rollout(Completed, Some(RolledBack)).surprise().is_some());
+    fn rollout_must_end_as_expected() {
+        assert_eq!(rollout(Completed, None).mismatch(), None);
+        assert_eq!(rollout(RolledBack, Some(RolledBack)).mismatch(), None);
+        assert!(rollout(Completed, Some(RolledBack)).mismatch().is_some());
     }
 }

@@ -19,12 +19,14 @@ use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::commands::{FIRST, Reported};
-use super::fleet::{ASK_AGAIN, Fleet};
+use super::fleet::{Fleet, POLL_INTERVAL};
 use super::loss::{self, Loss};
-use super::outcome::{Finding, Mark, Outcome, REQUESTS, ROLLOUTS, judge, show, spread};
+use super::outcome::{
+    Finding, Outcome, REQUESTS, ROLLOUTS, StepRecord, check_invariants, format_time, latencies,
+};
 use super::roaming::Roaming;
 use super::roles;
-use super::rollout::{Ending, Observed, Rollout};
+use super::rollout::{EndState, Observed, Rollout};
 use super::scenario::{Action, Scenario, Staged, Step};
 use crate::consumer::Consumer;
 use crate::fleet::CHANNEL;
@@ -33,75 +35,74 @@ use crate::reader::{Served, read_versions};
 use crate::recorder::{Recorder, vector};
 use crate::rules::Rules;
 
-/// All hosts compile the first version, on the processors of one machine.
-const FIRST_WITHIN: &str = "4m";
-/// What the fleet may need to agree once faults are over (I10).
-const AGREE_WITHIN: Duration = Duration::from_secs(30);
-/// After the last fault, for games and operators that still wait.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// After the start, until the hosts know each other and nothing more comes of it.
+/// Timeout for the first rollout, during which all hosts compile on one machine's CPUs.
+const FIRST_TIMEOUT: &str = "4m";
+/// Time allowed for the fleet to converge after the last fault (invariant I10).
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for publishes and commands that are still pending after the last fault.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Delay after startup for membership gossip to settle.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// Between two looks at how it goes, when nothing else is to be told.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What comes again and again is left out when it is later than this.
-const LATE: Duration = Duration::from_millis(100);
+/// A repetition of a step is skipped if it is later than this.
+const DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// Of games and operators whose patience ended.
-const STILL_WAITS: &str = "still waits, long after all faults";
+/// Message for publishes and commands that timed out.
+const TIMED_OUT: &str = "timed out after the last fault";
 
-/// How to run scenarios.
+/// Options for running scenarios.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The `cairn` under test.
     pub binary: PathBuf,
-    /// Draws the hosts that a scenario does not name.
+    /// Seed for random host selection.
     pub seed: u64,
 }
 
-/// What happens to a step, in the order in which it does when times are equal.
+/// A step's phase. The variant order breaks ties between equal times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Moment {
-    Begins,
-    Again,
-    Ends,
+enum Phase {
+    Begin,
+    Repeat,
+    End,
 }
 
 struct Run<'a> {
     scenario: &'a Scenario,
-    tell: &'a dyn Fn(&str),
+    log: &'a dyn Fn(&str),
     fleet: Fleet,
-    /// For each step, whom it names.
+    /// The selected host groups of each step.
     chosen: Vec<Vec<BTreeSet<u8>>>,
-    /// Steps under way that keep hosts from hearing each other.
-    losing: BTreeSet<usize>,
-    began: Instant,
-    marks: Vec<Mark>,
-    /// For each step, how many connections it ended.
-    cut: Vec<usize>,
-    /// For each command its step, when it ended, and how.
-    operators: JoinSet<(usize, Instant, Result<Ending>)>,
-    /// Held by the command that runs: the next one wants to see what came of it.
-    turn: Arc<Mutex<Reported>>,
-    /// How many versions were published.
+    /// The active `partition` and `mute` steps.
+    partitions: BTreeSet<usize>,
+    started: Instant,
+    timeline: Vec<StepRecord>,
+    /// Number of connections that each step closed.
+    cut_counts: Vec<usize>,
+    /// Running commands. Each yields its step, end time and result.
+    operators: JoinSet<(usize, Instant, Result<EndState>)>,
+    /// Locked by the running command, so that the next command sees its result.
+    reported: Arc<Mutex<Reported>>,
+    /// Number of versions published after the first.
     versions: usize,
-    /// For each host, which node it is: a replaced one is another.
+    /// Current node number of each host. Replacing a host changes its number.
     nodes: Vec<Arc<AtomicU32>>,
     recorder: Recorder,
     /// The publishers of the first hosts.
     publishing: Vec<AbortHandle>,
-    /// Exists from the first `roam` step.
+    /// Created by the first `roam` step.
     roaming: Option<Roaming>,
-    /// The `lose` steps so far, by number.
+    /// The `apply_partitions` steps so far, by number.
     losses: Vec<(usize, Loss)>,
 }
 
-/// Runs a scenario to its end. `tell` gets a line for everything that happens.
+/// Runs a scenario to completion, passing progress lines to `log`.
 ///
 /// # Errors
-/// The fleet cannot be made, or something that is no finding about it went wrong.
-pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) -> Result<Outcome> {
+/// Fails if the fleet cannot start or the harness fails. Invariant violations are returned as findings.
+pub async fn run(scenario: &Scenario, settings: &Settings, log: &dyn Fn(&str)) -> Result<Outcome> {
     let rng = &mut StdRng::seed_from_u64(settings.seed);
     let choose = |step: &Step| step.choose(scenario, rng);
     let chosen = scenario.steps.iter().map(choose).collect::<Result<Vec<_>>>()?;
@@ -109,7 +110,7 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
     let fills = fills.filter(|(step, _)| matches!(step.action, Action::Fill { .. }));
     let small_disks = fills.flat_map(|(_, hosts)| hosts.iter().flatten().copied()).collect();
 
-    tell(&format!("starting {} hosts", scenario.hosts));
+    log(&format!("starting {} hosts", scenario.hosts));
     let mut fleet = Fleet::start(&settings.binary, scenario.hosts, &small_disks).await?;
     if scenario.steps.iter().any(|step| matches!(step.action, Action::Lose { .. })) {
         // A timer's event has a key, so consumers of lost events would wait minutes before it.
@@ -117,14 +118,14 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
     }
     let run = Run {
         scenario,
-        tell,
+        log,
         chosen,
-        losing: BTreeSet::new(),
-        began: Instant::now(),
-        marks: Vec::new(),
-        cut: vec![0; scenario.steps.len()],
+        partitions: BTreeSet::new(),
+        started: Instant::now(),
+        timeline: Vec::new(),
+        cut_counts: vec![0; scenario.steps.len()],
         operators: JoinSet::new(),
-        turn: Arc::default(),
+        reported: Arc::default(),
         versions: 0,
         nodes: (0..u32::from(fleet.count())).map(|node| Arc::new(AtomicU32::new(node))).collect(),
         recorder: Recorder::default(),
@@ -133,93 +134,93 @@ pub async fn run(scenario: &Scenario, settings: &Settings, tell: &dyn Fn(&str)) 
         losses: Vec::new(),
         fleet,
     };
-    run.first_version().await?;
-    let rest_bytes = run.rest().await?;
-    run.play(settings, rest_bytes).await
+    run.deploy_first_version().await?;
+    let idle_bytes = run.idle_traffic().await?;
+    run.execute(settings, idle_bytes).await
 }
 
 impl Run<'_> {
-    /// As soon as the fleet has its coordinator, and until every host has it.
-    async fn first_version(&self) -> Result<()> {
+    /// Deploys the first version once the coordinator is up, and waits until every host serves it.
+    async fn deploy_first_version(&self) -> Result<()> {
         let operator = self.fleet.operator(0);
         let folder = self.fleet.rules.folder().to_str().context("a path")?;
-        let began = Instant::now();
+        let started = Instant::now();
         let publish = ["publish", folder, "--version", FIRST];
-        eventually_within(PATIENCE, async || operator.ok(&publish).await).await?;
+        eventually_within(TIMEOUT, async || operator.ok(&publish).await).await?;
         let rollout = ["rollout", FIRST, "--channel", CHANNEL, "--reason", "first"];
-        operator.ok(&[&rollout[..], &["--timeout", FIRST_WITHIN]].concat()).await?;
-        // It waited for the hosts that its own one knew of.
+        operator.ok(&[&rollout[..], &["--timeout", FIRST_TIMEOUT]].concat()).await?;
+        // The rollout waited only for the members that host 0 knew.
         for host in 0..self.fleet.count() {
             while self.fleet.status(host).await?["channels"][0]["active"] != FIRST {
-                ensure!(began.elapsed() < 2 * PATIENCE, "host {host} does not get {FIRST}");
-                sleep(ASK_AGAIN).await;
+                ensure!(started.elapsed() < 2 * TIMEOUT, "host {host} did not activate {FIRST}");
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    /// Bytes a second that a host sends when nobody wants anything.
-    async fn rest(&self) -> Result<Option<f64>> {
+    /// Measures the bytes per second that an idle host sends.
+    async fn idle_traffic(&self) -> Result<Option<f64>> {
         sleep(SETTLE).await;
-        let length = self.scenario.rest;
-        if length.is_zero() {
+        let duration = self.scenario.rest;
+        if duration.is_zero() {
             return Ok(None);
         }
-        (self.tell)("at rest");
-        // Links of the time when all joined stay for most of a minute, and are no part of rest.
-        sleep(length * 3).await;
-        let (before, began) = (self.fleet.sent_bytes()?, Instant::now());
-        sleep(length).await;
+        (self.log)("measuring idle traffic");
+        // Connections opened while joining linger for almost a minute, and must not count as idle traffic.
+        sleep(duration * 3).await;
+        let (before, started) = (self.fleet.sent_bytes()?, Instant::now());
+        sleep(duration).await;
         let sent = (self.fleet.sent_bytes()? - before) as f64;
-        Ok(Some(sent / began.elapsed().as_secs_f64() / f64::from(self.fleet.count())))
+        Ok(Some(sent / started.elapsed().as_secs_f64() / f64::from(self.fleet.count())))
     }
 
-    async fn play(mut self, settings: &Settings, rest_bytes: Option<f64>) -> Result<Outcome> {
+    async fn execute(mut self, settings: &Settings, idle_bytes: Option<f64>) -> Result<Outcome> {
         let hosts = 0..self.fleet.count();
         let mut readers = JoinSet::<()>::new();
-        hosts.clone().for_each(|host| drop(readers.spawn(self.read(host))));
+        hosts.clone().for_each(|host| drop(readers.spawn(self.record_versions(host))));
         let consumer = |host: u8| {
             Consumer::start(host.into(), self.fleet.api_watch(host), self.recorder.clone())
         };
         let mut consumers: Vec<_> = hosts.map(consumer).collect();
-        self.began = Instant::now();
+        self.started = Instant::now();
         let since = self.recorder.now();
         let done = Arc::new(AtomicUsize::new(0));
-        let mut publishers = self.publishers(&consumers, &done)?;
-        let mut findings = self.act(&done).await?;
+        let mut publishers = self.start_publishers(&consumers, &done)?;
+        let mut findings = self.run_steps(&done).await?;
 
-        let end = Instant::now() + PATIENCE;
-        findings.extend(games(&mut publishers, end).await);
-        findings.extend(self.commands(end).await);
+        let end = Instant::now() + TIMEOUT;
+        findings.extend(await_publishers(&mut publishers, end).await);
+        findings.extend(self.await_commands(end).await);
         self.recorder.record(Observation::FaultsEnded);
-        (self.tell)("all is over: waiting until the hosts agree");
+        (self.log)("all steps done: waiting for the hosts to converge");
         let settled = self.settle(&mut consumers).await?;
         self.record_losses(&settled);
         if self.scenario.has_staged_rollout() {
-            findings.extend(self.rollouts().await);
+            findings.extend(self.check_rollouts().await);
         }
 
         let history = self.recorder.history_until(&settled);
-        findings.extend(judge(&history));
-        let delivered = |happened: &Observation| matches!(happened, Observation::Delivered { .. });
+        findings.extend(check_invariants(&history));
+        let delivered = |event: &Observation| matches!(event, Observation::Delivered { .. });
         let delivered = history.entries().iter().filter(|entry| delivered(&entry.observation));
         let delivered = delivered.count();
-        let spread = spread(&history, &self.recorder.asked(), since);
+        let latencies = latencies(&history, &self.recorder.requested(), since);
         Ok(Outcome {
             scenario: self.scenario.clone(),
             seed: settings.seed,
             command: String::new(),
-            marks: std::mem::take(&mut self.marks),
-            published: spread.len(),
-            spread,
+            timeline: std::mem::take(&mut self.timeline),
+            published: latencies.len(),
+            latencies,
             delivered,
-            rest_bytes,
+            idle_bytes,
             findings,
         })
     }
 
-    /// Writes down which versions a host serves, for as long as it lives.
-    fn read(&self, host: u8) -> impl Future<Output = ()> + Send + use<> {
+    /// Records every version that a host activates, across restarts.
+    fn record_versions(&self, host: u8) -> impl Future<Output = ()> + Send + use<> {
         let mut api = self.fleet.api_watch(host);
         let node = Arc::clone(&self.nodes[usize::from(host)]);
         let recorder = self.recorder.clone();
@@ -227,7 +228,7 @@ impl Run<'_> {
             loop {
                 let now = api.wait_for(Option::is_some).await.map(|now| now.clone());
                 let Ok(Some(endpoint)) = now else { return };
-                let tell = |now: Served| {
+                let record = |now: Served| {
                     recorder.record(Observation::Activated {
                         node: node.load(Ordering::Relaxed),
                         channel: CHANNEL.to_owned(),
@@ -237,27 +238,27 @@ impl Run<'_> {
                     });
                     Ok(())
                 };
-                // It ends with the agent, whose next life has another socket.
-                let _ = read_versions(endpoint, tell).await;
-                sleep(ASK_AGAIN).await;
+                // Returns when the agent exits. The loop then reconnects to the restarted agent.
+                let _ = read_versions(endpoint, record).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    fn publishers(
+    fn start_publishers(
         &mut self,
         consumers: &[Consumer],
         done: &Arc<AtomicUsize>,
     ) -> Result<JoinSet<Result<()>>> {
         let load = &self.scenario.load;
-        let gap = Duration::from_secs(load.publishers.into()).checked_div(load.events);
+        let interval = Duration::from_secs(load.publishers.into()).checked_div(load.events);
         let mut publishers = JoinSet::new();
-        let Some(gap) = gap else { return Ok(publishers) };
+        let Some(interval) = interval else { return Ok(publishers) };
         for (host, consumer) in (0..load.publishers).zip(consumers) {
             let plan = Plan {
                 node: host.into(),
-                event_count: usize::try_from(load.length.as_nanos() / gap.as_nanos())?,
-                gap,
+                event_count: usize::try_from(load.duration.as_nanos() / interval.as_nanos())?,
+                interval,
                 filler_bytes: load.bytes,
                 seen: consumer.effects.clone(),
                 recorder: self.recorder.clone(),
@@ -268,74 +269,77 @@ impl Run<'_> {
         Ok(publishers)
     }
 
-    /// Does everything when its time has come. Returns the failures of `roam` steps.
-    async fn act(&mut self, done: &AtomicUsize) -> Result<Vec<Finding>> {
+    /// Executes each step at its scheduled time. Returns the failures of `roam` steps.
+    async fn run_steps(&mut self, done: &AtomicUsize) -> Result<Vec<Finding>> {
         let scenario = self.scenario;
         let mut times = Vec::new();
         for (number, step) in scenario.steps.iter().enumerate() {
-            times.push((step.at, number, Moment::Begins));
+            times.push((step.at, number, Phase::Begin));
             if let Action::Cut { every, .. } = step.action
                 && !every.is_zero()
             {
-                let again = (1..).map(|count| step.at + every * count);
-                let again = again.take_while(|at| *at < step.at + step.length);
-                times.extend(again.map(|at| (at, number, Moment::Again)));
+                let repeats = (1..).map(|count| step.at + every * count);
+                let repeats = repeats.take_while(|at| *at < step.at + step.duration);
+                times.extend(repeats.map(|at| (at, number, Phase::Repeat)));
             }
-            times.push((step.at + step.length, number, Moment::Ends));
-            self.marks.push(Mark {
-                what: step.to_string(),
-                drawn: match step.is_drawn() {
+            times.push((step.at + step.duration, number, Phase::End));
+            self.timeline.push(StepRecord {
+                description: step.to_string(),
+                hosts: match step.is_random() {
                     true => self.hosts(number).into_iter().collect(),
                     false => Vec::new(),
                 },
                 from: step.at,
-                to: step.at + step.length,
-                came: String::new(),
+                to: step.at + step.duration,
+                result: String::new(),
                 is_fault: !matches!(step.action, Action::Release { .. } | Action::Back { .. }),
             });
         }
-        // No step has this number: a look at how it goes.
-        let looks = (1..).map(|count| TELL_EVERY * count).take_while(|at| *at < scenario.end());
-        times.extend(looks.chain([scenario.end()]).map(|at| (at, usize::MAX, Moment::Ends)));
+        // The step number `usize::MAX` marks a progress report.
+        let ticks =
+            (1..).map(|count| PROGRESS_INTERVAL * count).take_while(|at| *at < scenario.end());
+        times.extend(ticks.chain([scenario.end()]).map(|at| (at, usize::MAX, Phase::End)));
         times.sort();
         // Time spent waiting in a step postpones all later steps, so that faults keep their length.
         let (mut postponed, mut findings) = (Duration::ZERO, Vec::new());
-        for (at, number, moment) in times {
+        for (at, number, phase) in times {
             let at = at + postponed;
-            sleep_until(self.began + at).await;
-            let now = self.began.elapsed();
+            sleep_until(self.started + at).await;
+            let now = self.started.elapsed();
             let Some(step) = scenario.steps.get(number) else {
                 let count = done.load(Ordering::Relaxed);
-                (self.tell)(&format!("{:5.1} s: {count} events accepted", now.as_secs_f64()));
+                (self.log)(&format!("{:5.1} s: {count} events accepted", now.as_secs_f64()));
                 continue;
             };
-            match moment {
-                Moment::Begins => {
+            match phase {
+                Phase::Begin => {
                     let waited = self.resolve_roles(number, step).await?;
                     postponed += waited;
                     let now = now + waited;
-                    (self.tell)(&format!("{:5.1} s: {step}", now.as_secs_f64()));
-                    self.marks[number].from = now;
+                    (self.log)(&format!("{:5.1} s: {step}", now.as_secs_f64()));
+                    self.timeline[number].from = now;
                     self.begin(number, step).await?;
                     if let Action::Roam { host } = step.action {
                         let failure = self.roam(host).await.err();
-                        findings.extend(failure.map(|error| in_vain(format!("{step}: {error:#}"))));
-                        postponed += self.began.elapsed().saturating_sub(now);
+                        findings.extend(
+                            failure.map(|error| failed_request(format!("{step}: {error:#}"))),
+                        );
+                        postponed += self.started.elapsed().saturating_sub(now);
                     }
                 }
-                // On a slow machine not all at once afterwards.
-                Moment::Again if now > at + LATE => {}
-                Moment::Again => self.cut(number)?,
-                Moment::Ends => {
+                // Skip missed repetitions, so that a slow machine does not run them in a burst.
+                Phase::Repeat if now > at + DELAY_MAX => {}
+                Phase::Repeat => self.cut(number)?,
+                Phase::End => {
                     if let Action::Kill { until_detected: true, .. } = step.action {
                         self.fleet.await_detection(&self.hosts(number)).await?;
-                        postponed += self.began.elapsed().saturating_sub(now);
+                        postponed += self.started.elapsed().saturating_sub(now);
                     }
                     self.end(number, step).await?;
                 }
             }
-            if self.marks[number].is_fault {
-                self.marks[number].to = self.began.elapsed();
+            if self.timeline[number].is_fault {
+                self.timeline[number].to = self.started.elapsed();
             }
         }
         Ok(findings)
@@ -346,7 +350,7 @@ impl Run<'_> {
         self.roaming.get_or_insert_with(start).move_to(&self.fleet, host).await
     }
 
-    /// Kills the agents and the publishers of a `lose` step.
+    /// Kills the agents and the publishers of a `apply_partitions` step.
     async fn destroy(&mut self, number: usize) -> Result<()> {
         let hosts = self.hosts(number);
         for &host in &hosts {
@@ -364,7 +368,7 @@ impl Run<'_> {
         let last = self.roaming.as_ref().and_then(|roaming| roaming.consumer.effects.last());
         for (number, loss) in self.losses.drain(..) {
             let events = loss.destroyed(&self.recorder.history(), settled);
-            self.marks[number].came =
+            self.timeline[number].result =
                 loss::describe(&events, last.as_ref().map(|seen| &seen.known));
             self.recorder.record(Observation::Destroyed { events });
         }
@@ -374,16 +378,16 @@ impl Run<'_> {
         self.chosen[step].iter().flatten().copied().collect()
     }
 
-    /// Adds the hosts that have the step's roles to those that it names. Returns how long that took.
+    /// Resolves the step's roles and adds those hosts to its selection. Returns the time spent waiting.
     async fn resolve_roles(&mut self, number: usize, step: &Step) -> Result<Duration> {
-        let (named, began) = (step.roles(), Instant::now());
+        let (named, started) = (step.roles(), Instant::now());
         if named.is_empty() {
             return Ok(Duration::ZERO);
         }
         let hosts = roles::resolve(&self.fleet, &named, &self.latest_version()).await;
         self.chosen[number][0].extend(hosts.with_context(|| step.to_string())?);
-        self.marks[number].drawn = self.hosts(number).into_iter().collect();
-        Ok(began.elapsed())
+        self.timeline[number].hosts = self.hosts(number).into_iter().collect();
+        Ok(started.elapsed())
     }
 
     fn latest_version(&self) -> String {
@@ -393,12 +397,12 @@ impl Run<'_> {
     async fn begin(&mut self, number: usize, step: &Step) -> Result<()> {
         match step.action {
             Action::Partition { .. } | Action::Mute { .. } => {
-                self.losing.insert(number);
-                self.lose()?;
+                self.partitions.insert(number);
+                self.apply_partitions()?;
             }
             Action::Cut { .. } => self.cut(number)?,
             Action::Release { host, .. } => self.release(number, host, step.action.staged())?,
-            Action::Back { host } => self.go_back(number, host),
+            Action::Back { host } => self.roll_back(number, host),
             Action::Lose { .. } => self.destroy(number).await?,
             _ => {
                 for host in self.hosts(number) {
@@ -416,8 +420,8 @@ impl Run<'_> {
     async fn end(&mut self, number: usize, step: &Step) -> Result<()> {
         match step.action {
             Action::Partition { .. } | Action::Mute { .. } => {
-                self.losing.remove(&number);
-                self.lose()?;
+                self.partitions.remove(&number);
+                self.apply_partitions()?;
             }
             Action::Cut { .. } | Action::Release { .. } | Action::Back { .. } => {}
             _ => {
@@ -441,19 +445,19 @@ impl Run<'_> {
 
     fn cut(&mut self, number: usize) -> Result<()> {
         for host in self.hosts(number) {
-            self.cut[number] += self.fleet.cut(host)?;
+            self.cut_counts[number] += self.fleet.cut(host)?;
         }
-        self.marks[number].came = format!("{} connections ended", self.cut[number]);
+        self.timeline[number].result = format!("{} connections closed", self.cut_counts[number]);
         Ok(())
     }
 
-    /// Has every host hear what the steps under way let it hear.
-    fn lose(&self) -> Result<()> {
-        self.fleet.hear(|host| {
+    /// Blocks traffic according to the active `partition` and `mute` steps.
+    fn apply_partitions(&self) -> Result<()> {
+        self.fleet.block_traffic(|host| {
             let others = (0..=self.fleet.count()).filter(|other| *other != host);
             others
                 .filter(|other| {
-                    self.losing.iter().any(|step| match self.scenario.steps[*step].action {
+                    self.partitions.iter().any(|step| match self.scenario.steps[*step].action {
                         Action::Mute { .. } => self.chosen[*step][0].contains(&host),
                         _ => !self.chosen[*step]
                             .iter()
@@ -464,58 +468,58 @@ impl Run<'_> {
         })
     }
 
-    /// Operators wait for the nodes that they know of: faults go on meanwhile.
+    /// Starts a release in the background, so that faults continue while the command waits for nodes.
     fn release(&mut self, number: usize, host: u8, staged: Option<Staged>) -> Result<()> {
         self.versions += 1;
         let version = self.latest_version();
         let rules = self.fleet.rules.with_weight(400 + self.versions)?;
-        let (operator, turn) = (self.fleet.operator(host), Arc::clone(&self.turn));
+        let (operator, reported) = (self.fleet.operator(host), Arc::clone(&self.reported));
         self.operators.spawn(async move {
-            let outcome = turn.lock().await.release(&operator, &rules, version, staged).await;
+            let outcome = reported.lock().await.release(&operator, &rules, version, staged).await;
             (number, Instant::now(), outcome)
         });
         Ok(())
     }
 
-    fn go_back(&mut self, number: usize, host: u8) {
-        let (operator, turn) = (self.fleet.operator(host), Arc::clone(&self.turn));
+    fn roll_back(&mut self, number: usize, host: u8) {
+        let (operator, reported) = (self.fleet.operator(host), Arc::clone(&self.reported));
         self.operators.spawn(async move {
-            let outcome = turn.lock().await.roll_back(&operator).await;
+            let outcome = reported.lock().await.roll_back(&operator).await;
             (number, Instant::now(), outcome)
         });
     }
 
-    /// Waits for the operators; what they did in vain is a finding.
-    async fn commands(&mut self, end: Instant) -> Vec<Finding> {
+    /// Waits for the operator commands, and returns a finding for each failure.
+    async fn await_commands(&mut self, end: Instant) -> Vec<Finding> {
         let mut findings = Vec::new();
         while let Ok(Some(finished)) = timeout_at(end, self.operators.join_next()).await {
             let Ok((number, at, outcome)) = finished else { continue };
-            let mark = &mut self.marks[number];
-            mark.to = at - self.began;
-            let took = show(mark.to.saturating_sub(mark.from));
-            mark.came = match outcome {
-                Ok(Ending::Completed) => format!("live everywhere after {took}"),
-                Ok(Ending::RolledBack) => format!("rolled back after {took}"),
+            let record = &mut self.timeline[number];
+            record.to = at - self.started;
+            let took = format_time(record.to.saturating_sub(record.from));
+            record.result = match outcome {
+                Ok(EndState::Completed) => format!("live everywhere after {took}"),
+                Ok(EndState::RolledBack) => format!("rolled back after {took}"),
                 Err(failure) => {
-                    findings.push(in_vain(format!("{}: {failure:#}", mark.what)));
-                    format!("given up after {took}")
+                    findings.push(failed_request(format!("{}: {failure:#}", record.description)));
+                    format!("failed after {took}")
                 }
             };
         }
-        let waiting = |mark: &&mut Mark| !mark.is_fault && mark.came.is_empty();
-        for mark in self.marks.iter_mut().filter(waiting) {
-            mark.to = self.began.elapsed();
-            mark.came = "never ended".to_owned();
-            findings.push(in_vain(format!("{}: {STILL_WAITS}", mark.what)));
+        let waiting = |record: &&mut StepRecord| !record.is_fault && record.result.is_empty();
+        for record in self.timeline.iter_mut().filter(waiting) {
+            record.to = self.started.elapsed();
+            record.result = "timed out".to_owned();
+            findings.push(failed_request(format!("{}: {TIMED_OUT}", record.description)));
         }
         self.operators.shutdown().await;
         findings
     }
 
     /// Compares the exit codes of staged rollouts with the scenario and with every host.
-    async fn rollouts(&self) -> Vec<Finding> {
-        let Reported { live, rollouts, .. } = &*self.turn.lock().await;
-        let mut found: Vec<_> = rollouts.iter().filter_map(Rollout::surprise).collect();
+    async fn check_rollouts(&self) -> Vec<Finding> {
+        let Reported { live, rollouts, .. } = &*self.reported.lock().await;
+        let mut found: Vec<_> = rollouts.iter().filter_map(Rollout::mismatch).collect();
         for host in 0..self.fleet.count() {
             let contradictions = match Observed::read(&self.fleet, host).await {
                 Ok(observed) => observed.contradictions(live, rollouts),
@@ -523,14 +527,14 @@ impl Run<'_> {
             };
             found.extend(contradictions.iter().map(|message| format!("host {host}: {message}")));
         }
-        let finding = |message| Finding { promise: ROLLOUTS.0.to_owned(), message };
+        let finding = |message| Finding { invariant: ROLLOUTS.0.to_owned(), message };
         found.into_iter().map(finding).collect()
     }
 
-    /// Waits until all hosts are in one state, records what they are in, and lets consumers have all of
-    /// it. If they never agree, or one does not answer, the verdict says so.
+    /// Waits for the hosts to converge, records their final state, and lets the consumers catch up. The
+    /// invariant check later reports diverged or unresponsive hosts.
     async fn settle(&mut self, consumers: &mut [Consumer]) -> Result<VersionVector> {
-        let end = Instant::now() + AGREE_WITHIN;
+        let end = Instant::now() + CONVERGE_TIMEOUT;
         let state = |status: &Value| {
             let channel = &status["channels"][0];
             let (newest, live) = (&channel["generation"], &channel["active_generation"]);
@@ -544,54 +548,54 @@ impl Run<'_> {
             if distinct.len() == 1 && !distinct.contains(&None) || Instant::now() >= end {
                 break states;
             }
-            sleep(ASK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         };
         let mut all = VersionVector::default();
-        let mut broken = self.fleet.ended();
+        let mut crashed = self.fleet.crashes();
         for (host, status) in (0..).zip(&states) {
             match status {
                 Ok(status) => {
                     self.recorder.settle(host.into(), status)?;
                     all.join(&vector(status)?);
                 }
-                Err(_) if broken.iter().any(|(ended, _)| *ended == host) => {}
-                Err(error) => broken.push((host, format!("{error:#}"))),
+                Err(_) if crashed.iter().any(|(ended, _)| *ended == host) => {}
+                Err(error) => crashed.push((host, format!("{error:#}"))),
             }
         }
-        for (host, symptom) in broken {
-            self.recorder.record(Observation::Failed { node: host.into(), symptom });
+        for (host, reason) in crashed {
+            self.recorder.record(Observation::Failed { node: host.into(), symptom: reason });
         }
-        let given = async {
+        let caught_up = async {
             let roaming = self.roaming.as_mut().map(|roaming| &mut roaming.consumer);
             for consumer in consumers.iter_mut().chain(roaming) {
-                consumer.covers(&all).await?;
+                consumer.await_all(&all).await?;
             }
             Ok::<_, anyhow::Error>(())
         };
-        // Who lacks something by then never gets it, and the verdict says what.
-        if let Ok(ended) = timeout(AGREE_WITHIN, given).await {
+        // On a timeout, the invariant check reports the missing events.
+        if let Ok(ended) = timeout(CONVERGE_TIMEOUT, caught_up).await {
             ended?;
         }
         Ok(all)
     }
 }
 
-/// Waits for the games that publish; what they did in vain is a finding.
-async fn games(publishers: &mut JoinSet<Result<()>>, end: Instant) -> Vec<Finding> {
+/// Waits for the publishers, and returns a finding for each failure.
+async fn await_publishers(publishers: &mut JoinSet<Result<()>>, end: Instant) -> Vec<Finding> {
     let mut findings = Vec::new();
     while let Ok(Some(finished)) = timeout_at(end, publishers.join_next()).await {
-        // Its host was lost.
+        // A `apply_partitions` step destroyed this publisher's host.
         if finished.as_ref().is_err_and(JoinError::is_cancelled) {
             continue;
         }
         let published = finished.context("a game").flatten();
-        findings.extend(published.err().map(|failure| in_vain(format!("{failure:#}"))));
+        findings.extend(published.err().map(|failure| failed_request(format!("{failure:#}"))));
     }
-    findings.extend((0..publishers.len()).map(|_| in_vain(format!("a game {STILL_WAITS}"))));
+    findings.extend((0..publishers.len()).map(|_| failed_request(format!("a game {TIMED_OUT}"))));
     publishers.abort_all();
     findings
 }
 
-fn in_vain(message: String) -> Finding {
-    Finding { promise: REQUESTS.0.to_owned(), message }
+fn failed_request(message: String) -> Finding {
+    Finding { invariant: REQUESTS.0.to_owned(), message }
 }

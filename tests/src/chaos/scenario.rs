@@ -13,154 +13,128 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use toml::de::{DeTable, DeValue};
 
-use super::rollout::Ending;
+use super::rollout::EndState;
 
-/// So many hosts fit the network of one scenario, the coordinator's beside them.
+/// Maximum number of agent hosts. They share one subnet with the coordinator's host.
 pub const HOSTS_MAX: u8 = 250;
-/// A fleet has at least so many, or nobody is there to agree with.
+/// Convergence is meaningless with fewer hosts.
 const HOSTS_MIN: u8 = 2;
-/// A [`Scenario::small`] one has at most so many hosts.
+/// Maximum number of hosts after [`Scenario::small`].
 const SMALL_HOSTS: u8 = 8;
-/// It takes the so manieth part of the time.
-const SMALL_TIMES: u32 = 4;
-/// What a scenario may last at most, so that a typing error shows.
-const LENGTH_MAX: Duration = Duration::from_secs(3_600);
-/// More events a second than this are a load test.
+/// Divisor that [`Scenario::small`] applies to all times.
+const SMALL_DIVISOR: u32 = 4;
+/// Maximum duration of a scenario, to catch typos.
+const DURATION_MAX: Duration = Duration::from_secs(3_600);
+/// Maximum events per second. Higher rates belong in a load test.
 const RATE_MAX: u32 = 10_000;
-/// Largest payload of an event here.
+/// Maximum size of an event payload.
 const BYTES_MAX: usize = 16 * 1024;
 
-/// Before a number or a share of hosts that the seed draws.
+/// Prefix of a selector for a random count or percentage of hosts.
 const ANY: &str = "any ";
 
-/// A file below `scenarios/`.
+/// A scenario file, as in `scenarios/`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The file's name without its ending.
+    /// The file name without its extension.
     #[serde(skip)]
     pub name: String,
-    /// What it shows, for the report.
+    /// Description for the report.
     pub about: String,
-    /// How many agents, each on a host of its own.
+    /// Number of agents, each on its own host.
     pub hosts: u8,
-    /// How long to measure the fleet at rest before anything happens, after three times as long to calm down.
+    /// Duration of the idle traffic measurement before the load. A settling period three times as long
+    /// precedes it.
     #[serde(default, deserialize_with = "length")]
     pub rest: Duration,
-    /// What games publish meanwhile.
     pub load: Load,
-    /// What happens, in any order.
+    /// The steps, in any order.
     #[serde(default, rename = "step")]
     pub steps: Vec<Step>,
 }
 
-/// Events that are published while things happen.
+/// The background event load.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Load {
-    /// Events a second, of all publishers together.
+    /// Events per second, over all publishers.
     pub events: u32,
-    /// How many hosts publish: the first ones.
+    /// Number of hosts that publish, starting at host 0.
     pub publishers: u8,
-    /// Length of a payload.
+    /// Payload size.
     #[serde(default = "payload_bytes")]
     pub bytes: usize,
-    /// For how long.
     #[serde(rename = "for", deserialize_with = "length")]
-    pub length: Duration,
+    pub duration: Duration,
 }
 
 fn payload_bytes() -> usize {
     200
 }
 
-/// Something that happens.
+/// A scheduled action.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Step {
-    /// When, since the load began.
+    /// Start time, relative to the start of the load.
     #[serde(deserialize_with = "length")]
     pub at: Duration,
-    /// How long until it is undone, of what can be undone.
+    /// Duration of the fault, if the action is reversible.
     #[serde(default, rename = "for", deserialize_with = "length")]
-    pub length: Duration,
-    /// What.
+    pub duration: Duration,
     #[serde(flatten)]
     pub action: Action,
 }
 
-/// What can happen to a fleet.
+/// A fault or an operator command.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Action {
-    /// Hosts hear each other only where they share a group. Groups may overlap.
-    Partition {
-        /// Who is in which.
-        groups: Vec<Hosts>,
-    },
-    /// What these hosts say is lost; they hear everybody.
-    Mute {
-        /// Who.
-        hosts: Hosts,
-    },
-    /// Kills the connections of these hosts, again and again with `every`.
+    /// Hosts can communicate only if they share a group. Groups may overlap.
+    Partition { groups: Vec<Hosts> },
+    /// Drops the hosts' outgoing traffic. They still receive.
+    Mute { hosts: Hosts },
+    /// Closes the hosts' connections, repeatedly if `every` is set.
     Cut {
-        /// Whose.
         hosts: Hosts,
-        /// Between two times.
         #[serde(default, deserialize_with = "length")]
         every: Duration,
     },
-    /// Freezes the agents (SIGSTOP).
-    Pause {
-        /// Whose.
-        hosts: Hosts,
-    },
-    /// kill -9, and a new start afterwards.
+    /// Suspends the agents (SIGSTOP).
+    Pause { hosts: Hosts },
+    /// Kills the agents (SIGKILL), and restarts them when the step ends.
     Kill {
-        /// Whose.
         hosts: Hosts,
-        /// Delays the restart until all running hosts have declared them down.
+        /// Delays the restart until all running hosts have declared the killed hosts down.
         #[serde(default)]
         until_detected: bool,
     },
-    /// The hosts are gone with their disks, and new ones come instead.
-    Replace {
-        /// Which.
-        hosts: Hosts,
-    },
+    /// Replaces the hosts with new ones that have empty disks.
+    Replace { hosts: Hosts },
     /// Like `Replace`, but also for publishers. They stop, and events that no other host has are destroyed.
-    Lose {
-        /// The lost hosts.
-        hosts: Hosts,
-    },
-    /// Moves the roaming consumer, and waits until it receives an event that is published there.
-    Roam {
-        /// The destination.
-        host: u8,
-    },
-    /// Their disks are full.
-    Fill {
-        /// Whose.
-        hosts: Hosts,
-    },
+    Lose { hosts: Hosts },
+    /// Moves the roaming consumer to `host`, and waits until it receives an event published there.
+    Roam { host: u8 },
+    /// Fills the hosts' disks.
+    Fill { hosts: Hosts },
     /// Publishes a version with another loot weight and makes it live.
     Release {
-        /// Where the operator sits.
+        /// The host on which the command runs.
         #[serde(default)]
         host: u8,
-        /// Makes it a staged rollout, as `--steps` does.
+        /// Makes the release a staged rollout, as `--steps` does.
         steps: Option<String>,
         /// `--bake`; required with `steps`.
         #[serde(default, deserialize_with = "length")]
         bake: Duration,
         /// `--max-failing`.
         max_failing: Option<u16>,
-        /// How the staged rollout must end; by default either way is correct.
-        expect: Option<Ending>,
+        /// Required end state of the staged rollout. By default, either is accepted.
+        expect: Option<EndState>,
     },
-    /// Goes back to the version before.
+    /// Rolls back to the previous version.
     Back {
-        /// Where the operator sits.
+        /// The host on which the command runs.
         #[serde(default)]
         host: u8,
     },
@@ -172,7 +146,7 @@ pub(super) struct Staged {
     pub(super) steps: String,
     pub(super) bake: Duration,
     pub(super) max_failing: u16,
-    pub(super) expect: Option<Ending>,
+    pub(super) expect: Option<EndState>,
 }
 
 /// A host name that is resolved when its step begins.
@@ -194,7 +168,7 @@ impl Role {
     }
 }
 
-/// Names of hosts, as in `["0%-50%", "etcd"]`.
+/// Host selectors, such as `["0%-50%", "etcd"]`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "OneOrMore")]
 pub struct Hosts(Vec<String>);
@@ -215,7 +189,7 @@ impl From<OneOrMore> for Hosts {
     }
 }
 
-/// What a scenario has: texts, whole numbers, and lists and tables of them.
+/// Converts TOML to JSON. Supports only strings, integers, booleans, arrays and tables.
 fn json(value: DeValue<'_>) -> Result<Value> {
     Ok(match value {
         DeValue::String(text) => Value::String(text.into_owned()),
@@ -231,7 +205,7 @@ fn json(value: DeValue<'_>) -> Result<Value> {
             });
             Value::Object(entries.collect::<Result<_>>()?)
         }
-        other => bail!("a scenario has no {}", other.type_str()),
+        other => bail!("unsupported value type: {}", other.type_str()),
     })
 }
 
@@ -241,20 +215,14 @@ fn length<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
 }
 
 impl Scenario {
-    /// Reads a file and checks it whole, so that nothing starts for a typing error.
-    ///
-    /// # Errors
-    /// The file's name, the place and what is wrong there.
+    /// Reads and validates a file, so that a typo fails before anything starts.
     pub fn read(file: &Path) -> Result<Scenario> {
         let text = std::fs::read_to_string(file).with_context(|| file.display().to_string())?;
         let name = file.file_stem().context("a file")?.to_string_lossy().into_owned();
         Scenario::parse(name, &text).with_context(|| file.display().to_string())
     }
 
-    /// Reads a scenario from its text.
-    ///
-    /// # Errors
-    /// What is wrong with it.
+    /// Parses and validates a scenario.
     pub fn parse(name: String, text: &str) -> Result<Scenario> {
         let document = DeTable::parse(text).map_err(|error| anyhow!("{error}"))?;
         let document = json(DeValue::Table(document.into_inner()))?;
@@ -269,26 +237,26 @@ impl Scenario {
         let hosts = self.hosts;
         ensure!(
             (HOSTS_MIN..=HOSTS_MAX).contains(&hosts),
-            "hosts = {hosts}: {HOSTS_MIN} to {HOSTS_MAX} can be had"
+            "hosts = {hosts}: {HOSTS_MIN} to {HOSTS_MAX} are supported"
         );
-        ensure!(events <= RATE_MAX, "load.events = {events}: at most {RATE_MAX} a second");
+        ensure!(events <= RATE_MAX, "load.events = {events}: at most {RATE_MAX} per second");
         ensure!(bytes <= BYTES_MAX, "load.bytes = {bytes}: at most {BYTES_MAX}");
         ensure!(
             (1..=hosts).contains(&publishers),
             "load.publishers = {publishers}: 1 to {hosts}, as there are {hosts} hosts"
         );
-        ensure!(self.end() <= LENGTH_MAX, "it lasts longer than an hour");
+        ensure!(self.end() <= DURATION_MAX, "the scenario lasts longer than an hour");
         for (number, step) in (1..).zip(&self.steps) {
             step.check(self).with_context(|| format!("step {number}"))?;
         }
         Ok(())
     }
 
-    /// When the last thing is over, since the load began.
+    /// Returns the time at which the load and all steps have ended, relative to the start of the load.
     #[must_use]
     pub fn end(&self) -> Duration {
-        let steps = self.steps.iter().map(|step| step.at + step.length);
-        steps.fold(self.load.length, Duration::max)
+        let steps = self.steps.iter().map(|step| step.at + step.duration);
+        steps.fold(self.load.duration, Duration::max)
     }
 
     /// Whether any release is staged.
@@ -297,33 +265,33 @@ impl Scenario {
         self.steps.iter().any(|step| step.action.staged().is_some())
     }
 
-    /// The same with few hosts and in a quarter of the time, to see whether it works.
+    /// Scales the scenario down for a smoke test: few hosts and a quarter of the time.
     ///
     /// # Errors
-    /// It names hosts that are not there then.
+    /// Fails if a step selects a host that no longer exists.
     pub fn small(mut self) -> Result<Scenario> {
-        let whole = u32::from(self.hosts);
+        let total = u32::from(self.hosts);
         self.hosts = self.hosts.min(SMALL_HOSTS);
-        self.rest /= SMALL_TIMES;
-        // The same part of them: hosts that publish are never replaced.
-        let publishers = u32::from(self.load.publishers) * u32::from(self.hosts) / whole;
+        self.rest /= SMALL_DIVISOR;
+        // Keep the proportion of publishers, because `replace` needs hosts that do not publish.
+        let publishers = u32::from(self.load.publishers) * u32::from(self.hosts) / total;
         self.load.publishers = u8::try_from(publishers.max(1))?;
-        self.load.length /= SMALL_TIMES;
+        self.load.duration /= SMALL_DIVISOR;
         for step in &mut self.steps {
-            step.at /= SMALL_TIMES;
-            step.length /= SMALL_TIMES;
+            step.at /= SMALL_DIVISOR;
+            step.duration /= SMALL_DIVISOR;
             if let Action::Release { host, .. } | Action::Back { host } | Action::Roam { host } =
                 &mut step.action
             {
                 *host = (*host).min(self.hosts - 1);
             }
             if let Action::Release { bake, expect, .. } = &mut step.action {
-                *bake /= SMALL_TIMES;
+                *bake /= SMALL_DIVISOR;
                 // Failure detection and leases do not shrink, so a shorter fault may go unnoticed.
                 *expect = None;
             }
         }
-        self.check().context("in small")?;
+        self.check().context("with --small")?;
         Ok(self)
     }
 }
@@ -334,24 +302,27 @@ impl Step {
         if let Action::Release { host, .. } | Action::Back { host } | Action::Roam { host } =
             self.action
         {
-            ensure!(host < hosts, "host = {host}: the last one is {}", hosts - 1);
+            ensure!(host < hosts, "host = {host}: the last host is {}", hosts - 1);
         }
         if matches!(self.action, Action::Back { .. }) {
             let releases = |step: &Step| matches!(step.action, Action::Release { .. });
             let mut before = scenario.steps.iter().filter(|step| step.at <= self.at);
-            ensure!(before.any(releases), "no release comes before this way back");
+            ensure!(before.any(releases), "no release comes before this rollback");
         }
         self.check_rollout()?;
         self.check_roles(scenario)?;
-        let lasts = matches!(
+        let needs_duration = matches!(
             self.action,
             Action::Partition { .. }
                 | Action::Mute { .. }
                 | Action::Pause { .. }
                 | Action::Fill { .. }
         );
-        ensure!(!lasts || !self.length.is_zero(), "for = \"…\" is missing: when does it end?");
-        // Any seed will do: it draws other hosts, not more of them.
+        ensure!(
+            !needs_duration || !self.duration.is_zero(),
+            "for = \"…\" is missing: this fault needs a duration"
+        );
+        // Any seed works, because the seed does not affect the number of hosts selected.
         self.choose(scenario, &mut StdRng::seed_from_u64(0)).map(drop)
     }
 
@@ -364,7 +335,7 @@ impl Step {
             ensure!(!has_options, "bake, max_failing and expect need steps = \"…\"");
             return Ok(());
         };
-        ensure!(!bake.is_zero(), "bake = \"…\" is missing: how long does each step bake?");
+        ensure!(!bake.is_zero(), "bake = \"…\" is missing: a staged rollout needs a bake time");
         for step in steps.split(',') {
             let is_share = matches!(step.parse(), Ok(cairn_gossip::Step::Part(_)));
             ensure!(is_share, "steps: `{step}` is not a percentage; write them as in 10%,50%,100%");
@@ -392,23 +363,23 @@ impl Step {
         Ok(())
     }
 
-    /// The roles that it names.
+    /// Returns the roles among the step's selectors.
     pub(super) fn roles(&self) -> Vec<Role> {
         let names = self.action.hosts().iter().flat_map(|hosts| &hosts.0);
         names.filter_map(|name| Role::named(name)).collect()
     }
 
-    /// The hosts of each group or list that it names, in order. Roles are left out.
+    /// Resolves each of the step's host groups, in order. Roles are skipped.
     ///
-    /// Who publishes is never replaced: what only such a host had is lost, as it was promised.
+    /// `replace` never selects a publisher, whose unreplicated events would legitimately be lost.
     ///
     /// # Errors
-    /// A name that means no host, or one to which this cannot be done.
+    /// Fails if a selector matches no host, or a host that the action does not support.
     pub fn choose(&self, scenario: &Scenario, rng: &mut StdRng) -> Result<Vec<BTreeSet<u8>>> {
         let (hosts, publishers) = (scenario.hosts, scenario.load.publishers);
         let replaces = matches!(self.action, Action::Replace { .. });
-        let among = if replaces { publishers..hosts } else { 0..hosts };
-        let chosen = self.action.hosts().iter().map(|named| named.choose(&among, rng));
+        let eligible = if replaces { publishers..hosts } else { 0..hosts };
+        let chosen = self.action.hosts().iter().map(|named| named.choose(&eligible, rng));
         let chosen = chosen.collect::<Result<Vec<_>>>();
         let chosen = match replaces {
             true => {
@@ -422,22 +393,22 @@ impl Step {
         );
         ensure!(
             on_network || !chosen.iter().any(|group| group.contains(&hosts)),
-            "etcd can be in a partition, mute or cut, and nothing else"
+            "etcd can be selected only by partition, mute and cut"
         );
         Ok(chosen)
     }
 
-    /// Whether a seed draws hosts for it.
+    /// Returns whether the step selects hosts at random.
     #[must_use]
-    pub fn is_drawn(&self) -> bool {
+    pub fn is_random(&self) -> bool {
         self.action.hosts().iter().flat_map(|hosts| &hosts.0).any(|name| name.starts_with(ANY))
     }
 }
 
-/// As the report and the terminal say it.
+/// Formats the step for the report and the terminal.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match &self.action {
+        let label = match &self.action {
             Action::Partition { .. } => "partition",
             Action::Mute { .. } => "mute",
             Action::Cut { .. } => "cut connections",
@@ -451,10 +422,10 @@ impl fmt::Display for Step {
                 return write!(f, "staged rollout ({steps}) at host {host}");
             }
             Action::Release { host, .. } => return write!(f, "release at host {host}"),
-            Action::Back { host } => return write!(f, "way back at host {host}"),
+            Action::Back { host } => return write!(f, "rollback at host {host}"),
         };
         let groups = self.action.hosts().iter().map(|hosts| hosts.0.join(", "));
-        write!(f, "{what}: {}", groups.collect::<Vec<_>>().join(" | "))
+        write!(f, "{label}: {}", groups.collect::<Vec<_>>().join(" | "))
     }
 }
 
@@ -466,7 +437,7 @@ impl Action {
         Some(Staged { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
     }
 
-    /// All that it names.
+    /// Returns the action's host selectors.
     fn hosts(&self) -> &[Hosts] {
         match self {
             Action::Partition { groups } => groups,
@@ -483,19 +454,16 @@ impl Action {
 }
 
 impl Hosts {
-    /// The hosts that are meant, `among` those that may be; the coordinator's comes after the last.
-    ///
-    /// # Errors
-    /// A name that means none, with those that do.
-    fn choose(&self, among: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
+    /// Resolves the selectors within `eligible`. The coordinator's host is `eligible.end`.
+    fn choose(&self, eligible: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
         let mut chosen = BTreeSet::new();
         for name in self.0.iter().filter(|name| Role::named(name).is_none()) {
-            let more = one(name, among, rng);
+            let more = resolve(name, eligible, rng);
             chosen.extend(more.with_context(|| {
                 format!(
-                    "`{name}` names no host: write all, a number below {}, a part as 0%-50%, \
+                    "`{name}` names no host: use all, a number below {}, a range like 0%-50%, \
                      any 3 or any 20%, leader, canary, or etcd",
-                    among.end
+                    eligible.end
                 )
             })?);
         }
@@ -503,21 +471,21 @@ impl Hosts {
     }
 }
 
-fn one(name: &str, among: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
-    let count = among.end;
-    let named: BTreeSet<u8> = if let Some(many) = name.strip_prefix(ANY) {
-        let many = match many.strip_suffix('%') {
-            Some(percent) => share(percent, count)?.max(1),
-            None => many.parse()?,
+fn resolve(name: &str, eligible: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> {
+    let count = eligible.end;
+    let named: BTreeSet<u8> = if let Some(amount) = name.strip_prefix(ANY) {
+        let amount = match amount.strip_suffix('%') {
+            Some(percent) => percent_of(percent, count)?.max(1),
+            None => amount.parse()?,
         };
-        ensure!(usize::from(many) <= among.len(), "{many} of {}", among.len());
-        let mut drawn = BTreeSet::new();
-        while drawn.len() < usize::from(many) {
-            drawn.insert(rng.random_range(among.clone()));
+        ensure!(usize::from(amount) <= eligible.len(), "{amount} of {}", eligible.len());
+        let mut selected = BTreeSet::new();
+        while selected.len() < usize::from(amount) {
+            selected.insert(rng.random_range(eligible.clone()));
         }
-        drawn
+        selected
     } else if let Some((from, to)) = name.split_once('-') {
-        let bound = |text: &str| share(text.strip_suffix('%').context("no %")?, count);
+        let bound = |text: &str| percent_of(text.strip_suffix('%').context("no %")?, count);
         (bound(from)?..bound(to)?).collect()
     } else {
         match name {
@@ -526,13 +494,13 @@ fn one(name: &str, among: &Range<u8>, rng: &mut StdRng) -> Result<BTreeSet<u8>> 
             number => [number.parse()?].into(),
         }
     };
-    let named: BTreeSet<u8> = named.into_iter().filter(|host| among.contains(host)).collect();
-    ensure!(!named.is_empty(), "none of {} to {}", among.start, count - 1);
+    let named: BTreeSet<u8> = named.into_iter().filter(|host| eligible.contains(host)).collect();
+    ensure!(!named.is_empty(), "none of {} to {}", eligible.start, count - 1);
     Ok(named)
 }
 
 /// A percentage of the hosts, rounded down.
-fn share(percent: &str, count: u8) -> Result<u8> {
+fn percent_of(percent: &str, count: u8) -> Result<u8> {
     let percent: u16 = percent.parse()?;
     ensure!(percent <= 100, "{percent} %");
     Ok(u8::try_from(u16::from(count) * percent / 100)?)
@@ -542,7 +510,7 @@ fn share(percent: &str, count: u8) -> Result<u8> {
 mod tests {
     use super::*;
 
-    const WHOLE: &str = r#"
+    const VALID: &str = r#"
 about = "Two halves"
 hosts = 10
 [load]
@@ -560,14 +528,14 @@ do = "release"
 host = 9
 "#;
 
-    fn refused(old: &str, new: &str) -> String {
-        assert!(WHOLE.contains(old));
-        format!("{:#}", Scenario::parse("it".to_owned(), &WHOLE.replace(old, new)).unwrap_err())
+    fn parse_error(old: &str, new: &str) -> String {
+        assert!(VALID.contains(old));
+        format!("{:#}", Scenario::parse("it".to_owned(), &VALID.replace(old, new)).unwrap_err())
     }
 
     #[test]
-    fn reads_what_people_write() {
-        let scenario = Scenario::parse("it".to_owned(), WHOLE).unwrap();
+    fn parses_valid_scenario() {
+        let scenario = Scenario::parse("it".to_owned(), VALID).unwrap();
         assert_eq!(scenario.end(), Duration::from_secs(60));
         let Action::Partition { groups } = &scenario.steps[0].action else { panic!() };
         let rng = &mut StdRng::seed_from_u64(1);
@@ -578,26 +546,27 @@ host = 9
     }
 
     #[test]
-    fn says_where_and_what_is_wrong() {
-        assert!(refused("hosts = 10", "hosts = 251").contains("hosts = 251: 2 to 250"));
-        assert!(refused("publishers = 3", "publishers = 0").contains("1 to 10"));
+    fn errors_include_location_and_cause() {
+        assert!(parse_error("hosts = 10", "hosts = 251").contains("hosts = 251: 2 to 250"));
+        assert!(parse_error("publishers = 3", "publishers = 0").contains("1 to 10"));
         assert!(
-            refused("\"50%-100%\"", "\"50%-120%\"").contains("step 1: `50%-120%` names no host")
+            parse_error("\"50%-100%\"", "\"50%-120%\"")
+                .contains("step 1: `50%-120%` names no host")
         );
-        assert!(refused("\"partition\"", "\"storm\"").contains("storm"));
-        assert!(refused("for = \"8s\"\n", "").contains("when does it end"));
-        assert!(refused("for = \"8s\"", "for = \"8\"").contains("`8` is not a duration"));
-        assert!(refused("host = 9", "host = 10").contains("the last one is 9"));
-        assert!(refused("events = 20", "event = 20").contains("event"));
-        assert!(refused("host = 9", "hots = 9").contains("hots"));
+        assert!(parse_error("\"partition\"", "\"storm\"").contains("storm"));
+        assert!(parse_error("for = \"8s\"\n", "").contains("needs a duration"));
+        assert!(parse_error("for = \"8s\"", "for = \"8\"").contains("`8` is not a duration"));
+        assert!(parse_error("host = 9", "host = 10").contains("the last host is 9"));
+        assert!(parse_error("events = 20", "event = 20").contains("event"));
+        assert!(parse_error("host = 9", "hots = 9").contains("hots"));
         let pause = "\"pause\"\nhosts = [\"any 20%\", \"etcd\"]";
         assert!(
-            refused("\"release\"\nhost = 9", &format!("{pause}\nfor = \"1s\""))
+            parse_error("\"release\"\nhost = 9", &format!("{pause}\nfor = \"1s\""))
                 .contains("etcd can")
         );
-        assert!(refused("\"release\"", "\"back\"").contains("no release comes before"));
+        assert!(parse_error("\"release\"", "\"back\"").contains("no release comes before"));
         let replace = "\"replace\"\nhosts = \"0%-30%\"";
-        assert!(refused("\"release\"\nhost = 9", replace).contains("the first 3 publish"));
+        assert!(parse_error("\"release\"\nhost = 9", replace).contains("the first 3 publish"));
     }
 
     #[test]
@@ -605,31 +574,31 @@ host = 9
         let staged = "host = 9\nsteps = \"10%,100%\"\nbake = \"8s\"\nexpect = \"rolled_back\"";
         let kill =
             "\n[[step]]\nat = \"61s\"\ndo = \"kill\"\nhosts = [\"leader\", \"canary\", \"3\"]";
-        let whole = format!("{staged}{kill}");
+        let combined = format!("{staged}{kill}");
         let scenario =
-            Scenario::parse("it".to_owned(), &WHOLE.replace("host = 9", &whole)).unwrap();
-        assert_eq!(scenario.steps[1].action.staged().unwrap().expect, Some(Ending::RolledBack));
+            Scenario::parse("it".to_owned(), &VALID.replace("host = 9", &combined)).unwrap();
+        assert_eq!(scenario.steps[1].action.staged().unwrap().expect, Some(EndState::RolledBack));
         assert_eq!(scenario.steps[2].roles(), [Role::Leader, Role::Canary]);
         let small = scenario.small().unwrap().steps[1].action.staged().unwrap();
         assert_eq!((small.bake, small.expect), (Duration::from_secs(2), None));
 
         for (old, new, message) in [
             ("10%", "ten", "`ten` is not a percentage"),
-            ("bake = \"8s\"", "", "how long does each step bake"),
+            ("bake = \"8s\"", "", "needs a bake time"),
             ("steps = \"10%,100%\"", "", "need steps"),
             ("\"kill\"", "\"replace\"", "only kill, pause, mute and cut"),
             ("61s", "59s", "there is no canary"),
             (staged, "", "there is no canary"),
         ] {
-            let error = refused("host = 9", &whole.replace(old, new));
+            let error = parse_error("host = 9", &combined.replace(old, new));
             assert!(error.contains(message), "{error}");
         }
     }
 
     #[test]
-    fn whoever_publishes_is_never_replaced() {
+    fn publishers_are_never_replaced() {
         let replace = "\"replace\"\nhosts = [\"any 70%\", \"0%-50%\"]";
-        let text = WHOLE.replace("\"release\"\nhost = 9", replace);
+        let text = VALID.replace("\"release\"\nhost = 9", replace);
         let scenario = Scenario::parse("it".to_owned(), &text).unwrap();
         for scenario in [scenario.clone(), scenario.small().unwrap()] {
             let chosen =
@@ -640,13 +609,13 @@ host = 9
     }
 
     #[test]
-    fn draws_the_same_hosts_for_the_same_seed() {
-        let drawn = |seed| {
+    fn same_seed_selects_same_hosts() {
+        let selected = |seed| {
             let hosts = Hosts(vec!["any 20%".to_owned()]);
             hosts.choose(&(0..100), &mut StdRng::seed_from_u64(seed)).unwrap()
         };
-        assert_eq!(drawn(1).len(), 20);
-        assert_eq!(drawn(1), drawn(1));
-        assert_ne!(drawn(1), drawn(2));
+        assert_eq!(selected(1).len(), 20);
+        assert_eq!(selected(1), selected(1));
+        assert_ne!(selected(1), selected(2));
     }
 }

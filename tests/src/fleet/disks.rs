@@ -27,8 +27,8 @@ impl Fleet {
         self.start_together().await
     }
 
-    /// Empties a stopped controller's census, so that it does not wait for members that stay away.
-    pub fn forget_members(&self, agent: usize) -> Result<()> {
+    /// Clears a stopped controller's saved membership, so that it does not wait for offline members.
+    pub fn clear_members(&self, agent: usize) -> Result<()> {
         Ok(std::fs::write(self.state(agent).join("census"), "")?)
     }
 

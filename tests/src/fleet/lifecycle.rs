@@ -23,7 +23,7 @@ impl Fleet {
         let seeds: Vec<_> = self.agents.iter().take(SEED_COUNT).map(Agent::gossip).collect();
         for agent in &mut self.agents {
             let own = agent.gossip();
-            agent.seed_with(seeds.iter().copied().filter(|seed| *seed != own).collect());
+            agent.set_seeds(seeds.iter().copied().filter(|seed| *seed != own).collect());
         }
     }
 
@@ -48,7 +48,7 @@ impl Fleet {
     pub async fn launch(&mut self, agent: usize) -> Result<()> {
         let others = self.running().filter(|&other| other != agent);
         let seeds = others.map(|other| self.agents[other].gossip()).collect();
-        self.agents[agent].seed_with(seeds);
+        self.agents[agent].set_seeds(seeds);
         self.agents[agent].start().await
     }
 

@@ -18,20 +18,20 @@ impl Fleet {
         self.get(agent, "/v1/status").await
     }
 
-    /// Waits until the numbered statuses of the running agents are `wanted`, and returns them.
-    /// Every request must succeed.
+    /// Waits until the running agents' `(index, status)` pairs satisfy `predicate`, and returns them. Every
+    /// request must succeed.
     pub async fn until(
         &self,
-        what: &str,
-        wanted: impl Fn(&[(usize, Value)]) -> bool,
+        goal: &str,
+        predicate: impl Fn(&[(usize, Value)]) -> bool,
     ) -> Result<Vec<(usize, Value)>> {
         let mut statuses = Vec::new();
-        let reached = until(what, async || {
+        let reached = until(goal, async || {
             statuses.clear();
             for agent in self.running() {
                 statuses.push((agent, self.status(agent).await?));
             }
-            Ok(wanted(&statuses))
+            Ok(predicate(&statuses))
         });
         let summary = |(agent, status): &(usize, Value)| {
             format!("{agent}: {} {}\n", status["coordinator"], status["channels"][0]["active"])
@@ -128,7 +128,7 @@ impl Fleet {
         .await
     }
 
-    /// Everything that an agent has logged, over all its starts.
+    /// Returns an agent's complete log, across restarts.
     pub fn log(&self, agent: usize) -> Result<String> {
         Ok(std::fs::read_to_string(self.agents[agent].log())?)
     }

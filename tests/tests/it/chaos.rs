@@ -1,4 +1,4 @@
-//! `cairn-chaos`: a small scenario on real processes holds, and one with a planted bug does not.
+//! `cairn-chaos`: small scenarios pass on real processes, and fail with a seeded defect.
 
 use std::path::Path;
 use std::process::Output;
@@ -83,64 +83,66 @@ async fn run(dir: &Path, text: &str, defect: Option<&str>) -> Result<(Output, St
     Ok((output, std::fs::read_to_string(report)?))
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     let text = [&output.stdout[..], &output.stderr].concat();
     String::from_utf8_lossy(&text).into_owned()
 }
 
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
-async fn a_small_scenario_holds_and_its_report_says_so() -> Result<()> {
+async fn small_scenario_passes_and_writes_report() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), SCENARIO, None).await?;
-    let said = said(&output);
-    ensure!(output.status.code() == Some(0), "{said}");
-    ensure!(said.contains("small: held; 320 events"), "{said}");
-    ensure!(report.contains("All promises held"), "{report}");
+    let text = output_text(&output);
+    ensure!(output.status.code() == Some(0), "{text}");
+    ensure!(text.contains("small: held; 320 events"), "{text}");
+    ensure!(report.contains("All invariants held"), "{report}");
     ensure!(report.contains("A bit of everything &lt;in small&gt;"), "{report}");
-    let cut = report.split(" connections ended").next().context("the cuts")?;
+    let cut = report.split(" connections closed").next().context("the cuts")?;
     let count: usize = cut.rsplit(' ').next().context("a number")?.parse()?;
-    ensure!(count > 5, "{count} connections ended: nothing was survived");
+    ensure!(count > 5, "only {count} connections were closed");
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
-async fn a_planted_bug_is_found_by_a_scenario() -> Result<()> {
+async fn scenario_detects_seeded_defect() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let (output, report) = run(dir.path(), SCENARIO, Some("dedupe-per-connection")).await?;
-    let said = said(&output);
-    ensure!(output.status.code() == Some(3), "{said}");
-    ensure!(said.contains("I1 at ") && said.contains("again: cairn-chaos run "), "{said}");
-    ensure!(report.contains("Promises were broken"), "{report}");
+    let text = output_text(&output);
+    ensure!(output.status.code() == Some(3), "{text}");
+    ensure!(text.contains("I1 at ") && text.contains("again: cairn-chaos run "), "{text}");
+    ensure!(report.contains("Invariants were violated"), "{report}");
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
-async fn a_staged_rollout_tolerates_the_loss_of_its_leader_and_a_canary() -> Result<()> {
+async fn staged_rollout_tolerates_loss_of_leader_and_canary() -> Result<()> {
     let _serial = deadline::lock();
     let options = "bake = \"3s\"\nmax_failing = 2\nexpect = \"completed\"";
-    canary_scenario_holds(options, "for = \"8s\"", "live everywhere after").await
+    check_canary_scenario(options, "for = \"8s\"", "live everywhere after").await
 }
 
 /// The canary stays down until the others have noticed, and the bake time outlasts that.
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
-async fn a_new_leader_rolls_back_when_a_canary_was_killed_with_the_old_one() -> Result<()> {
+async fn new_leader_rolls_back_after_leader_and_canary_are_killed() -> Result<()> {
     let _serial = deadline::lock();
     let options = "bake = \"1m\"\nexpect = \"rolled_back\"";
-    canary_scenario_holds(options, "until_detected = true", "rolled back after").await
+    check_canary_scenario(options, "until_detected = true", "rolled back after").await
 }
 
-async fn canary_scenario_holds(options: &str, down: &str, ending: &str) -> Result<()> {
+async fn check_canary_scenario(options: &str, down: &str, expected: &str) -> Result<()> {
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let scenario = CANARY.replace("OPTIONS", options).replace("DOWN", down);
     let (output, report) = run(dir.path(), &scenario, None).await?;
-    ensure!(output.status.code() == Some(0), "{}", said(&output));
-    for part in ["All promises held", "every staged rollout ends", "kill: leader, canary", ending] {
+    ensure!(output.status.code() == Some(0), "{}", output_text(&output));
+    for part in
+        ["All invariants held", "every staged rollout ends", "kill: leader, canary", expected]
+    {
         ensure!(report.contains(part), "no {part:?} in {report}");
     }
     Ok(())
@@ -148,12 +150,12 @@ async fn canary_scenario_holds(options: &str, down: &str, ending: &str) -> Resul
 
 #[tokio::test]
 #[ignore = "needs root, etcd and ip"]
-async fn a_roaming_consumer_survives_a_lost_zone_and_replaced_hosts() -> Result<()> {
+async fn roaming_consumer_survives_lost_zone_and_replaced_hosts() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let scenario = include_str!("../../../scenarios/lost-zone.toml");
     let (output, report) = run(dir.path(), scenario, None).await?;
-    ensure!(output.status.code() == Some(0), "{}", said(&output));
+    ensure!(output.status.code() == Some(0), "{}", output_text(&output));
     let (_, count) =
         report.split_once("lost incarnations seen while roaming: ").context("no loss")?;
     ensure!(!count.starts_with('0'), "the consumer saw no lost incarnation: {report}");
@@ -161,22 +163,21 @@ async fn a_roaming_consumer_survives_a_lost_zone_and_replaced_hosts() -> Result<
 }
 
 #[tokio::test]
-async fn a_wrong_scenario_starts_nothing() -> Result<()> {
+async fn invalid_scenario_starts_nothing() -> Result<()> {
     let dir = TempDir::with_prefix("cairn-chaos-")?;
     let file = dir.path().join("wrong.toml");
     std::fs::write(&file, SCENARIO.replace("\"all\"", "\"7\""))?;
     let mut command = Command::new(env!("CARGO_BIN_EXE_cairn-chaos"));
     let output = command.arg("run").arg(&file).current_dir(dir.path()).output().await?;
-    let said = said(&output);
-    ensure!(output.status.code() == Some(2), "{said}");
-    ensure!(said.contains("wrong.toml: step 3: `7` names no host"), "{said}");
-    ensure!(!dir.path().join("chaos.html").exists(), "a report of nothing");
+    let text = output_text(&output);
+    ensure!(output.status.code() == Some(2), "{text}");
+    ensure!(text.contains("wrong.toml: step 3: `7` names no host"), "{text}");
+    ensure!(!dir.path().join("chaos.html").exists(), "a report was written");
     Ok(())
 }
 
-/// Also in small, as `--small` has them.
 #[test]
-fn the_scenarios_of_the_repository_can_be_read() -> Result<()> {
+fn bundled_scenarios_parse_and_scale_down() -> Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let mut count = 0;
     for entry in std::fs::read_dir(folder)? {

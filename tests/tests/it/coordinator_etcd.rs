@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 const CHANNEL: &str = "hunt/prod";
 
-fn at(endpoint: String, prefix: &str) -> Arc<Etcd> {
+fn connect(endpoint: String, prefix: &str) -> Arc<Etcd> {
     let config = EtcdConfig { prefix: prefix.to_owned(), ..EtcdConfig::new(vec![endpoint]) };
     Etcd::new(config).expect("valid settings")
 }
@@ -33,15 +33,19 @@ fn generation(event: &WatchEvent) -> Option<u64> {
     }
 }
 
-async fn until_generation(watch: &mut BoxStream<'static, WatchEvent>, wanted: u64) {
-    until(watch, &format!("generation {wanted}"), |event| {
-        (generation(&event) == Some(wanted)).then_some(())
+async fn until_generation(watch: &mut BoxStream<'static, WatchEvent>, expected: u64) {
+    until(watch, &format!("generation {expected}"), |event| {
+        (generation(&event) == Some(expected)).then_some(())
     })
     .await;
 }
 
-async fn until_event(watch: &mut BoxStream<'static, WatchEvent>, what: &str, wanted: WatchEvent) {
-    until(watch, what, |event| (event == wanted).then_some(())).await;
+async fn until_event(
+    watch: &mut BoxStream<'static, WatchEvent>,
+    label: &str,
+    expected: WatchEvent,
+) {
+    until(watch, label, |event| (event == expected).then_some(())).await;
 }
 
 async fn until_unreachable(watch: &mut BoxStream<'static, WatchEvent>) {
@@ -51,7 +55,7 @@ async fn until_unreachable(watch: &mut BoxStream<'static, WatchEvent>) {
     .await;
 }
 
-fn led(event: Leadership) -> Option<u64> {
+fn leader_term(event: Leadership) -> Option<u64> {
     match event {
         Leadership::Leader { term } => Some(term),
         _ => None,
@@ -60,35 +64,35 @@ fn led(event: Leadership) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn passes_the_suite() -> Result<()> {
+async fn passes_conformance_suite() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
-    suite(&|space| at(server.endpoint(), &format!("/suite/{space}"))).await;
+    suite(&|space| connect(server.endpoint(), &format!("/suite/{space}"))).await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_watch_survives_a_restart_of_etcd() -> Result<()> {
+async fn watch_survives_etcd_restart() -> Result<()> {
     let _serial = deadline::lock();
     let mut server = EtcdServer::start().await?;
-    let store = at(server.endpoint(), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
     let mut watch = store.watch();
     until_generation(&mut watch, 1).await;
-    until_event(&mut watch, "the snapshot's end", WatchEvent::Synced { restored: false }).await;
+    until_event(&mut watch, "initial sync", WatchEvent::Synced { restored: false }).await;
 
     server.stop().await?;
     until_unreachable(&mut watch).await;
     let started = Instant::now();
-    let away = store.propose(CHANNEL, Some(first), record(2, "x")).await;
-    assert!(matches!(away, Err(CoordinatorError::Unreachable { .. })), "{away:?}");
+    let offline = store.propose(CHANNEL, Some(first), record(2, "x")).await;
+    assert!(matches!(offline, Err(CoordinatorError::Unreachable { .. })), "{offline:?}");
     assert!(started.elapsed() < Duration::from_secs(9), "{:?}", started.elapsed());
 
     server.start_again().await?;
     until_event(&mut watch, "reachable", WatchEvent::Reachable).await;
-    // Nothing changed, so nothing is told twice.
-    let next = with_timeout("the comparison's end", watch.next()).await;
+    // Nothing changed, so no event is repeated.
+    let next = with_timeout("resync", watch.next()).await;
     assert_eq!(next, Some(WatchEvent::Synced { restored: false }));
     let second = store.propose(CHANNEL, Some(first), record(2, "x")).await?;
     until_generation(&mut watch, 2).await;
@@ -98,14 +102,14 @@ async fn a_watch_survives_a_restart_of_etcd() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_watch_survives_a_compaction_that_it_slept_through() -> Result<()> {
+async fn watch_survives_compaction_while_disconnected() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 7).await?;
-    let store = at(server.endpoint(), "/cairn");
-    let behind = at(format!("http://{}", proxy.address()), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
+    let proxied = connect(format!("http://{}", proxy.address()), "/cairn");
     let mut revision = store.propose(CHANNEL, None, record(1, "x")).await?;
-    let mut watch = behind.watch();
+    let mut watch = proxied.watch();
     until_generation(&mut watch, 1).await;
 
     proxy.pause();
@@ -121,7 +125,7 @@ async fn a_watch_survives_a_compaction_that_it_slept_through() -> Result<()> {
     until_generation(&mut watch, 30).await;
     until_event(&mut watch, "the version", WatchEvent::Version(version("hunt", "1.0.0", b"a")))
         .await;
-    until_event(&mut watch, "no alarm", WatchEvent::Synced { restored: false }).await;
+    until_event(&mut watch, "resync", WatchEvent::Synced { restored: false }).await;
     store.propose(CHANNEL, Some(revision), record(31, "x")).await?;
     until_generation(&mut watch, 31).await;
     Ok(())
@@ -129,10 +133,10 @@ async fn a_watch_survives_a_compaction_that_it_slept_through() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn an_etcd_that_forgot_is_noticed_and_written_back_to() -> Result<()> {
+async fn data_loss_is_detected_and_records_can_be_rewritten() -> Result<()> {
     let _serial = deadline::lock();
     let mut server = EtcdServer::start().await?;
-    let store = at(server.endpoint(), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
     let mut revision = None;
     for generation in 1..=5 {
         revision = Some(store.propose(CHANNEL, revision, record(generation, "x")).await?);
@@ -141,8 +145,8 @@ async fn an_etcd_that_forgot_is_noticed_and_written_back_to() -> Result<()> {
     until_generation(&mut watch, 5).await;
     server.restart_empty().await?;
     until_event(&mut watch, "gone", WatchEvent::ChannelGone { channel: CHANNEL.to_owned() }).await;
-    until_event(&mut watch, "the alarm", WatchEvent::Synced { restored: true }).await;
-    // What is expected names content that is not there: no accidental success.
+    until_event(&mut watch, "restore detected", WatchEvent::Synced { restored: true }).await;
+    // The expected revision refers to lost content, so the compare-and-swap must fail.
     let stale = store.propose(CHANNEL, revision, record(6, "x")).await;
     assert!(matches!(stale, Err(CoordinatorError::Conflict { actual: None, .. })), "{stale:?}");
     store.propose(CHANNEL, None, record(5, "x")).await?;
@@ -152,15 +156,15 @@ async fn an_etcd_that_forgot_is_noticed_and_written_back_to() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
+async fn suspended_etcd_is_unreachable_in_bounded_time() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
-    let store = at(server.endpoint(), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
     let mut watch = store.watch();
     until_generation(&mut watch, 1).await;
     let mut campaign = store.campaign("one".to_owned());
-    until(&mut campaign, "leads", led).await;
+    until(&mut campaign, "elected", leader_term).await;
 
     server.freeze()?;
     let started = Instant::now();
@@ -172,13 +176,13 @@ async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
         other => panic!("{other:?} on a frozen etcd"),
     })
     .await;
-    // Six seconds to the next ping, and two for its answer and for the next attempt.
+    // Allows 6 s until the next ping, and 2 s each for its response and the next attempt.
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 
     server.thaw()?;
     until_event(&mut watch, "reachable", WatchEvent::Reachable).await;
-    until(&mut campaign, "leads again", led).await;
-    // The frozen proposal may have been carried out after all; asking again settles it.
+    until(&mut campaign, "re-elected", leader_term).await;
+    // The timed-out proposal may have been applied. A retry succeeds either way.
     let second = store.propose(CHANNEL, Some(first), record(2, "x")).await?;
     assert_eq!(store.channel(CHANNEL).await?, Some((record(2, "x"), second)));
     Ok(())
@@ -186,10 +190,10 @@ async fn a_frozen_etcd_is_unreachable_in_bounded_time() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
+async fn corrupt_values_are_reported_and_skipped() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
-    let store = at(server.endpoint(), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
     let mut raw = server.client().await?;
     let first = store.propose(CHANNEL, None, record(1, "x")).await?;
     raw.put("/cairn/v1/version/hunt/0.0.1", vec![0xff; 100], None).await?;
@@ -198,7 +202,7 @@ async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
     raw.put("/cairn/v1/channel/hunt/large", vec![1; 1_000_000], None).await?;
     let mut watch = store.watch();
     let mut corrupt = Vec::new();
-    until(&mut watch, "the snapshot's end", |event| match event {
+    until(&mut watch, "initial sync", |event| match event {
         WatchEvent::Corrupt { key, reason } => {
             corrupt.push((key, reason));
             None
@@ -214,11 +218,15 @@ async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
         ("/cairn/v1/channel/hunt/large", "1000000 bytes, limit 65536"),
     ];
     assert_eq!(corrupt.len(), expected.len(), "{corrupt:?}");
-    for ((key, reason), (wanted_key, wanted_reason)) in corrupt.iter().zip(expected) {
-        assert!(key.starts_with(wanted_key) && reason.contains(wanted_reason), "{key}: {reason}");
+    for ((key, reason), (expected_key, expected_reason)) in corrupt.iter().zip(expected) {
+        assert!(
+            key.starts_with(expected_key) && reason.contains(expected_reason),
+            "{key}: {reason}"
+        );
     }
 
-    // Over a good value: named, the last good one stands, and a proposal can replace it.
+    // Overwrite a valid value: the key is reported, the last valid value stays in effect, and a proposal can
+    // repair it.
     raw.put(format!("/cairn/v1/channel/{CHANNEL}"), "garbage", None).await?;
     let key = until(&mut watch, "corrupt", |event| match event {
         WatchEvent::Corrupt { key, .. } => Some(key),
@@ -238,40 +246,42 @@ async fn garbage_under_our_prefix_is_named_and_skipped() -> Result<()> {
 
     // A leader key that no controller wrote does not block elections.
     raw.put("/cairn/v1/leader", "nobody", None).await?;
-    until(&mut store.campaign("one".to_owned()), "leads", led).await;
+    until(&mut store.campaign("one".to_owned()), "elected", leader_term).await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_leader_that_is_cut_off_stops_before_the_next_one_begins() -> Result<()> {
+async fn partitioned_leader_steps_down_before_successor_is_elected() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let proxy = Proxy::start(server.address(), 11).await?;
-    let behind = at(format!("http://{}", proxy.address()), "/cairn");
-    let store = at(server.endpoint(), "/cairn");
-    let mut cut = behind.campaign("cut".to_owned());
-    let term = until(&mut cut, "the one behind leads", led).await;
+    let proxied = connect(format!("http://{}", proxy.address()), "/cairn");
+    let store = connect(server.endpoint(), "/cairn");
+    let mut isolated = proxied.campaign("cut".to_owned());
+    let term = until(&mut isolated, "proxied node elected", leader_term).await;
     let mut other = store.campaign("other".to_owned());
-    until(&mut other, "the other follows", |event| {
+    until(&mut other, "other node follows", |event| {
         matches!(event, Leadership::Follower { .. }).then_some(())
     })
     .await;
     let node =
         NodeRecord { id: NodeId([1; 16]), name: "cut".to_owned(), addr: "127.0.0.1:1".to_owned() };
-    let _registration = behind.register_node(node.clone()).await?;
+    let _registration = proxied.register_node(node.clone()).await?;
     let mut watch = store.watch();
     until_event(&mut watch, "registered", WatchEvent::Node(node.clone())).await;
 
-    // Silence, as when a machine dies: nobody is told, only time passes.
+    // Drop traffic without closing connections, as when a machine dies.
     proxy.pause();
     let lost = async {
-        until(&mut cut, "lost", |event| matches!(event, Leadership::Lost { .. }).then_some(()))
-            .await;
+        until(&mut isolated, "lost", |event| {
+            matches!(event, Leadership::Lost { .. }).then_some(())
+        })
+        .await;
         Instant::now()
     };
     let takes_over = async {
-        let next = until(&mut other, "the other leads", led).await;
+        let next = until(&mut other, "other node elected", leader_term).await;
         (Instant::now(), next)
     };
     let (stopped, (began, next)) = tokio::join!(lost, takes_over);
@@ -280,7 +290,7 @@ async fn a_leader_that_is_cut_off_stops_before_the_next_one_begins() -> Result<(
     until_event(&mut watch, "unregistered", WatchEvent::NodeGone { id: node.id }).await;
 
     proxy.resume();
-    until(&mut cut, "follows", |event| match event {
+    until(&mut isolated, "follows", |event| match event {
         Leadership::Follower { leader } => {
             assert_eq!(leader, "other");
             Some(())
@@ -288,14 +298,14 @@ async fn a_leader_that_is_cut_off_stops_before_the_next_one_begins() -> Result<(
         _ => None,
     })
     .await;
-    // Registered again by itself.
+    // The node re-registers automatically.
     until_event(&mut watch, "registered again", WatchEvent::Node(node)).await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_dead_endpoint_beside_a_good_one_costs_no_request() -> Result<()> {
+async fn dead_endpoint_fails_no_request() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let dead = {
@@ -313,14 +323,14 @@ async fn a_dead_endpoint_beside_a_good_one_costs_no_request() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<()> {
+async fn agent_needs_only_permissions_on_its_prefix() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
     // As docs/install.md specifies.
     raw.role_add("cairn").await?;
-    let below = Permission::read_write("/cairn/").with_prefix();
-    raw.role_grant_permission("cairn", below).await?;
+    let permission = Permission::read_write("/cairn/").with_prefix();
+    raw.role_grant_permission("cairn", permission).await?;
     for (user, role) in [("root", "root"), ("cairn", "cairn")] {
         raw.user_add(user, "secret", None).await?;
         if user == "root" {
@@ -329,7 +339,7 @@ async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<(
         raw.user_grant_role(user, role).await?;
     }
     raw.auth_enable().await?;
-    let with = |prefix: &str| {
+    let client = |prefix: &str| {
         Etcd::new(EtcdConfig {
             prefix: prefix.to_owned(),
             user: Some("cairn".to_owned()),
@@ -337,7 +347,7 @@ async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<(
             ..EtcdConfig::new(vec![server.endpoint()])
         })
     };
-    let store = with("/cairn")?;
+    let store = client("/cairn")?;
     let mut watch = store.watch();
     let node = NodeRecord { id: NodeId([1; 16]), name: "a".to_owned(), addr: "a:1".to_owned() };
     let _registration = store.register_node(node.clone()).await?;
@@ -347,16 +357,16 @@ async fn an_agent_needs_no_more_rights_than_those_below_its_prefix() -> Result<(
     assert_eq!(store.versions("hunt").await?.len(), 1);
     store.propose(CHANNEL, None, record(1, "x")).await?;
     until_generation(&mut watch, 1).await;
-    until(&mut store.campaign("one".to_owned()), "leads", led).await;
+    until(&mut store.campaign("one".to_owned()), "elected", leader_term).await;
 
-    let elsewhere = with("/other")?.channel(CHANNEL).await;
+    let elsewhere = client("/other")?.channel(CHANNEL).await;
     assert!(matches!(elsewhere, Err(CoordinatorError::Refused { .. })), "{elsewhere:?}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn users_are_checked_and_a_wrong_password_is_a_refusal() -> Result<()> {
+async fn missing_or_wrong_credentials_are_refused() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
     let mut raw = server.client().await?;
@@ -364,25 +374,25 @@ async fn users_are_checked_and_a_wrong_password_is_a_refusal() -> Result<()> {
     raw.role_add("root").await?;
     raw.user_grant_role("root", "root").await?;
     raw.auth_enable().await?;
-    let with = |user: Option<&str>, password: Option<&str>| {
+    let client = |user: Option<&str>, password: Option<&str>| {
         Etcd::new(EtcdConfig {
             user: user.map(str::to_owned),
             password: password.map(|password| password.to_owned().into()),
             ..EtcdConfig::new(vec![server.endpoint()])
         })
     };
-    let good = with(Some("root"), Some("secret"))?;
+    let good = client(Some("root"), Some("secret"))?;
     let mut watch = good.watch();
     good.propose(CHANNEL, None, record(1, "x")).await?;
     until_generation(&mut watch, 1).await;
-    for refused in [with(None, None)?, with(Some("root"), Some("wrong"))?] {
+    for refused in [client(None, None)?, client(Some("root"), Some("wrong"))?] {
         let result = refused.channel(CHANNEL).await;
         assert!(matches!(result, Err(CoordinatorError::Refused { .. })), "{result:?}");
-        // A watch says so as well, instead of being silent.
+        // A watch must report the failure too.
         until_unreachable(&mut refused.watch()).await;
     }
-    // Agents start without etcd: settings are checked, nothing is dialled.
-    let quick = timeout(Duration::from_secs(1), async { with(Some("root"), None).err() }).await?;
-    assert!(matches!(quick, Some(CoordinatorError::Setting { .. })), "{quick:?}");
+    // Agents start without etcd, so the settings are validated without connecting.
+    let error = timeout(Duration::from_secs(1), async { client(Some("root"), None).err() }).await?;
+    assert!(matches!(error, Some(CoordinatorError::Setting { .. })), "{error:?}");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! What happens to real etcds of three members, and to backups of them: agents serve through all of it, no
-//! version gets a second content, and everything goes on without hands.
+//! Failures and restores of a real three-member etcd. Agents keep serving, no version number is rebound to
+//! other content, and recovery is automatic.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::path::{Path, PathBuf};
@@ -25,15 +25,15 @@ use crate::BINARY;
 
 type Watch = BoxStream<'static, WatchEvent>;
 
-async fn until_generation(watch: &mut Watch, wanted: u64) {
-    until(watch, &format!("generation {wanted}"), |event| match event {
-        WatchEvent::Channel { record, .. } => (generation_of(&record) == wanted).then_some(()),
+async fn until_generation(watch: &mut Watch, expected: u64) {
+    until(watch, &format!("generation {expected}"), |event| match event {
+        WatchEvent::Channel { record, .. } => (generation_of(&record) == expected).then_some(()),
         _ => None,
     })
     .await;
 }
 
-/// Why the watch has no etcd.
+/// Waits until the watch reports etcd as unreachable, and returns the reason.
 async fn until_unreachable(watch: &mut Watch) -> String {
     until(watch, "unreachable", |event| match event {
         WatchEvent::Unreachable { reason } => Some(reason),
@@ -47,7 +47,7 @@ async fn until_synced(watch: &mut Watch) {
     until(watch, "synced", |event| (event == synced).then_some(())).await;
 }
 
-/// A rule set whose content is told apart by `coins`.
+/// Writes a rule set whose content depends on `coins`.
 fn rules(fleet: &Fleet, coins: u32) -> Result<PathBuf> {
     let folder = fleet.path(format!("rules-{coins}"));
     std::fs::create_dir_all(&folder)?;
@@ -69,20 +69,20 @@ rule "pay" {{
     Ok(folder)
 }
 
-/// Publishing these rules as `version` ends with this exit code. Returns what it says.
-async fn refused(
+/// Checks that publishing `rules` as `version` exits with `code`, and returns the standard error.
+async fn publish_error(
     fleet: &Fleet,
-    through: usize,
+    agent: usize,
     rules: &Path,
     version: &str,
     code: i32,
 ) -> Result<String> {
-    fleet.cli(through)?.arg("publish").arg(rules).stderr(code, &["--version", version]).await
+    fleet.cli(agent)?.arg("publish").arg(rules).stderr(code, &["--version", version]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Result<()> {
+async fn fleet_survives_etcd_leader_quorum_and_data_loss() -> Result<()> {
     let _serial = deadline::lock();
     let [first, second, third] = EtcdServer::start_three(&[]).await?;
     let endpoints = [&first, &second, &third].map(EtcdServer::endpoint).join(",");
@@ -92,21 +92,21 @@ async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Re
     fleet.deploy(&rules(&fleet, 1)?, "1.0.0").await?;
 
     for other in &mut others {
-        if other.leads().await? {
+        if other.is_leader().await? {
             std::mem::swap(&mut member, other);
         }
     }
-    ensure!(member.leads().await?, "no member leads");
+    ensure!(member.is_leader().await?, "etcd has no leader");
     member.stop().await?;
     fleet.deploy(&rules(&fleet, 2)?, "1.1.0").await?;
     fleet.assert_live(CHANNEL, "1.1.0").await?;
 
-    // One of three is no quorum.
+    // One member of three is not a quorum.
     others[0].stop().await?;
-    let said = refused(&fleet, 1, &rules(&fleet, 3)?, "1.2.0", 6).await?;
-    ensure!(said.contains("http://127.0.0.1:"), "no endpoint is named: {said}");
+    let stderr = publish_error(&fleet, 1, &rules(&fleet, 3)?, "1.2.0", 6).await?;
+    ensure!(stderr.contains("http://127.0.0.1:"), "no endpoint is named: {stderr}");
     for noise in ["transport", "grpc", "os error"] {
-        ensure!(!said.contains(noise), "{said}");
+        ensure!(!stderr.contains(noise), "{stderr}");
     }
     fleet.assert_live(CHANNEL, "1.1.0").await?;
     let event = r#"{"topic":"test.event","payload":1}"#;
@@ -114,27 +114,27 @@ async fn a_fleet_outlives_the_leader_the_quorum_and_the_data_of_its_etcd() -> Re
     tokio::try_join!(member.start_again(), others[0].start_again())?;
     fleet.deploy(&rules(&fleet, 3)?, "1.2.0").await?;
 
-    // Its data is gone. Somebody takes an old number at that very moment.
+    // etcd loses its data, and a publisher immediately tries to reuse an old version number.
     for server in std::iter::once(&mut member).chain(&mut others) {
         server.lose_data().await?;
     }
     let [one, two] = &mut others;
     tokio::try_join!(member.start_again(), one.start_again(), two.start_again())?;
-    for through in [0, 1] {
-        refused(&fleet, through, &rules(&fleet, 4)?, "1.0.0", 7).await?;
+    for agent in [0, 1] {
+        publish_error(&fleet, agent, &rules(&fleet, 4)?, "1.0.0", 7).await?;
     }
     fleet.assert_live(CHANNEL, "1.2.0").await?;
     fleet.deploy(&rules(&fleet, 4)?, "1.3.0").await?;
     fleet.assert_live(CHANNEL, "1.3.0").await?;
     let history = fleet.cli(0)?.json("history").await?;
     let newest = &history["generations"][0]["generation"];
-    ensure!(newest == 4, "the generations began anew: {history:#}");
+    ensure!(newest == 4, "the generation was reset: {history:#}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()> {
+async fn fleet_updates_etcd_restored_from_old_backup() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(72).start(2).await?;
     fleet.deploy(&rules(&fleet, 1)?, "1.0.0").await?;
@@ -146,7 +146,7 @@ async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()
 
     fleet.etcd()?.stop().await?;
     fleet.etcd()?.start_from_backup().await?;
-    refused(&fleet, 1, &rules(&fleet, 4)?, "1.1.0", 7).await?;
+    publish_error(&fleet, 1, &rules(&fleet, 4)?, "1.1.0", 7).await?;
     fleet.assert_live(CHANNEL, "1.2.0").await?;
     fleet.cli(1)?.ok(&["rollback", "--channel", CHANNEL, "--reason", "test"]).await?;
     fleet.assert_live(CHANNEL, "1.1.0").await
@@ -154,11 +154,11 @@ async fn a_fleet_tells_an_etcd_from_last_week_what_happened_since() -> Result<()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_watch_on_a_member_without_a_leader_says_so_and_goes_on_later() -> Result<()> {
+async fn watch_reports_leaderless_member_and_recovers() -> Result<()> {
     let _serial = deadline::lock();
     let [mut first, mut second, third] = EtcdServer::start_three(&[]).await?;
     let store = Etcd::new(EtcdConfig::new(vec![third.endpoint()]))?;
-    let at = store.propose(CHANNEL, None, record(1, "x")).await?;
+    let revision = store.propose(CHANNEL, None, record(1, "x")).await?;
     let mut watch = store.watch();
     until_synced(&mut watch).await;
     tokio::try_join!(first.stop(), second.stop())?;
@@ -167,32 +167,32 @@ async fn a_watch_on_a_member_without_a_leader_says_so_and_goes_on_later() -> Res
     tokio::try_join!(first.start_again(), second.start_again())?;
     until_synced(&mut watch).await;
 
-    // What it would go on from is compacted away before it is back.
+    // The revision to resume from is compacted while this watch is disconnected.
     let proxy = Proxy::start(third.address(), 7).await?;
-    let behind = Etcd::new(EtcdConfig::new(vec![format!("http://{}", proxy.address())]))?;
-    let mut behind = behind.watch();
-    until_synced(&mut behind).await;
+    let proxied = Etcd::new(EtcdConfig::new(vec![format!("http://{}", proxy.address())]))?;
+    let mut proxied = proxied.watch();
+    until_synced(&mut proxied).await;
     proxy.pause();
     proxy.cut_all();
-    until_unreachable(&mut behind).await;
-    let at = store.propose(CHANNEL, Some(at), record(2, "x")).await?;
-    store.propose(CHANNEL, Some(at), record(3, "x")).await?;
+    until_unreachable(&mut proxied).await;
+    let revision = store.propose(CHANNEL, Some(revision), record(2, "x")).await?;
+    store.propose(CHANNEL, Some(revision), record(3, "x")).await?;
     first.compact().await?;
     proxy.resume();
-    until_generation(&mut behind, 3).await;
+    until_generation(&mut proxied, 3).await;
     until_generation(&mut watch, 3).await;
     Ok(())
 }
 
-/// Two endpoints that lead to one server.
-async fn two_ways(server: &EtcdServer) -> Result<([Proxy; 2], Vec<String>)> {
+/// Starts two proxies for one server, and returns them with their endpoints.
+async fn two_endpoints(server: &EtcdServer) -> Result<([Proxy; 2], Vec<String>)> {
     let proxies =
         [Proxy::start(server.address(), 1).await?, Proxy::start(server.address(), 2).await?];
     let endpoints = proxies.each_ref().map(|proxy| format!("http://{}", proxy.address()));
     Ok((proxies, endpoints.into()))
 }
 
-/// The one of them that was ever used.
+/// Returns the only proxy that has accepted a connection.
 fn used(proxies: &[Proxy; 2]) -> Result<&Proxy> {
     let used: Vec<_> = proxies.iter().filter(|proxy| proxy.accepted_count() > 0).collect();
     ensure!(used.len() == 1, "{} endpoints were used", used.len());
@@ -201,19 +201,19 @@ fn used(proxies: &[Proxy; 2]) -> Result<&Proxy> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_silent_endpoint_costs_one_request_its_patience_and_no_other() -> Result<()> {
+async fn unresponsive_endpoint_delays_only_one_request() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
-    let (proxies, endpoints) = two_ways(&server).await?;
+    let (proxies, endpoints) = two_endpoints(&server).await?;
     let store = Etcd::new(EtcdConfig {
-        // Thirty requests of which every second one waited so long would end after the test.
+        // If every other one of the thirty requests hit this timeout, the test would time out.
         attempt_timeout: Duration::from_secs(3),
         request_timeout: Duration::from_secs(10),
         ..EtcdConfig::new(endpoints)
     })?;
     store.register_version(version("hunt", "1.0.0", b"a")).await?;
     used(&proxies)?.pause();
-    with_timeout("thirty requests beside a silent endpoint", async {
+    with_timeout("thirty requests with a hung endpoint", async {
         for patch in 1..=30 {
             store.register_version(version("hunt", &format!("1.0.{patch}"), b"a")).await?;
         }
@@ -224,30 +224,30 @@ async fn a_silent_endpoint_costs_one_request_its_patience_and_no_other() -> Resu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_quiet_watch_is_left_alone_by_etcd_and_moves_on_without_alarm() -> Result<()> {
+async fn idle_watch_stays_connected_and_fails_over_silently() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start().await?;
-    let (proxies, endpoints) = two_ways(&server).await?;
+    let (proxies, endpoints) = two_endpoints(&server).await?;
     let mut watch = Etcd::new(EtcdConfig::new(endpoints))?.watch();
     until_synced(&mut watch).await;
-    // It hangs up at the third ping that comes too early.
-    let told = timeout(Duration::from_secs(16), watch.next()).await;
-    ensure!(told.is_err(), "{told:?}");
+    // etcd closes a connection after three keepalive pings that come too early.
+    let event = timeout(Duration::from_secs(16), watch.next()).await;
+    ensure!(event.is_err(), "{event:?}");
 
-    // Where it was is gone, and the other endpoint answers.
-    let gone = used(&proxies)?;
-    gone.pause();
-    gone.cut_all();
-    let told = with_timeout("the other endpoint", watch.next()).await;
-    ensure!(told == Some(WatchEvent::Synced { restored: false }), "{told:?}");
+    // The current endpoint fails, and the other is still available.
+    let failed = used(&proxies)?;
+    failed.pause();
+    failed.cut_all();
+    let event = with_timeout("the other endpoint", watch.next()).await;
+    ensure!(event == Some(WatchEvent::Synced { restored: false }), "{event:?}");
     Ok(())
 }
 
-/// A user `cairn` who may do what agents do, with this password, and `root`.
+/// Enables authentication with two users: `root`, and `cairn` with an agent's permissions.
 async fn add_users(raw: &mut Client, password: &str) -> Result<()> {
     raw.role_add("cairn").await?;
-    let below = Permission::read_write("/cairn/v1/").with_prefix();
-    raw.role_grant_permission("cairn", below).await?;
+    let permission = Permission::read_write("/cairn/v1/").with_prefix();
+    raw.role_grant_permission("cairn", permission).await?;
     raw.role_add("root").await?;
     for user in ["root", "cairn"] {
         raw.user_add(user, password, None).await?;
@@ -259,7 +259,7 @@ async fn add_users(raw: &mut Client, password: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn logins_renew_themselves() -> Result<()> {
+async fn auth_tokens_are_renewed() -> Result<()> {
     let _serial = deadline::lock();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
@@ -274,49 +274,51 @@ async fn logins_renew_themselves() -> Result<()> {
         ..EtcdConfig::new(vec![server.endpoint()])
     })?;
 
-    // The agents have their user before etcd asks for one.
-    let mut at = store.propose(CHANNEL, None, record(1, "x")).await?;
+    // The client has credentials before etcd requires them.
+    let mut revision = store.propose(CHANNEL, None, record(1, "x")).await?;
     let mut watch = store.watch();
     let mut campaign = store.campaign("one".to_owned());
     until_generation(&mut watch, 1).await;
     add_users(&mut server.client().await?, "first").await?;
-    at = store.propose(CHANNEL, Some(at), record(2, "x")).await?;
+    revision = store.propose(CHANNEL, Some(revision), record(2, "x")).await?;
     until_generation(&mut watch, 2).await;
 
-    // The users change: every login from before is refused, as an invalid argument.
+    // After a change of roles, etcd rejects all earlier tokens as an invalid argument.
     let options = ConnectOptions::new().with_user("root", "first");
     let mut root = Client::connect([server.endpoint()], Some(options)).await?;
     root.role_add("another").await?;
-    at = store.propose(CHANNEL, Some(at), record(3, "x")).await?;
+    revision = store.propose(CHANNEL, Some(revision), record(3, "x")).await?;
     until_generation(&mut watch, 3).await;
 
-    // Time passes: logins of now are refused.
+    // Wait until the current tokens expire.
     let options = ConnectOptions::new().with_user("root", "first");
     let mut root = Client::connect([server.endpoint()], Some(options)).await?;
-    with_timeout("an expired login", async { while root.get("any", None).await.is_ok() {} }).await;
-    at = store.propose(CHANNEL, Some(at), record(4, "x")).await?;
+    with_timeout("an expired token", async { while root.get("any", None).await.is_ok() {} }).await;
+    revision = store.propose(CHANNEL, Some(revision), record(4, "x")).await?;
     until_generation(&mut watch, 4).await;
 
-    // The password is changed, in the file too.
+    // Change the password in both etcd and the file.
     std::fs::write(path("password"), "second\n")?;
     let options = ConnectOptions::new().with_user("root", "first");
     let mut root = Client::connect([server.endpoint()], Some(options)).await?;
     root.user_change_password("cairn", "second").await?;
-    store.propose(CHANNEL, Some(at), record(5, "x")).await?;
+    store.propose(CHANNEL, Some(revision), record(5, "x")).await?;
     until_generation(&mut watch, 5).await;
-    until(&mut campaign, "leads", |event| matches!(event, Leadership::Leader { .. }).then_some(()))
-        .await;
+    until(&mut campaign, "elected", |event| {
+        matches!(event, Leadership::Leader { .. }).then_some(())
+    })
+    .await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_registration_that_was_refused_is_tried_again() -> Result<()> {
+async fn refused_registration_is_retried() -> Result<()> {
     let _serial = deadline::lock();
     let server = EtcdServer::start_with(&["--bcrypt-cost", "4"]).await?;
     let mut raw = server.client().await?;
     add_users(&mut raw, "secret").await?;
-    let with = |user: &str, prefix: &str| {
+    let client = |user: &str, prefix: &str| {
         Etcd::new(EtcdConfig {
             prefix: prefix.to_owned(),
             user: Some(user.to_owned()),
@@ -325,60 +327,60 @@ async fn a_registration_that_was_refused_is_tried_again() -> Result<()> {
         })
     };
     let node = NodeRecord { id: NodeId([1; 16]), name: "a".to_owned(), addr: "a:1".to_owned() };
-    let _registration = with("cairn", "/other")?.register_node(node.clone()).await?;
-    let watcher = with("root", "/other")?;
-    ensure!(watcher.nodes().await?.is_empty(), "it was not refused");
+    let _registration = client("cairn", "/other")?.register_node(node.clone()).await?;
+    let watcher = client("root", "/other")?;
+    ensure!(watcher.nodes().await?.is_empty(), "the registration was not refused");
 
     let options = ConnectOptions::new().with_user("root", "secret");
     let mut root = Client::connect([server.endpoint()], Some(options)).await?;
-    let below = Permission::read_write("/other/v1/").with_prefix();
-    root.role_grant_permission("cairn", below).await?;
+    let permission = Permission::read_write("/other/v1/").with_prefix();
+    root.role_grant_permission("cairn", permission).await?;
     let registered = WatchEvent::Node(node);
     until(&mut watcher.watch(), "the node", |event| (event == registered).then_some(())).await;
     Ok(())
 }
 
-/// An authority and what it signed, as PEM files.
-struct Authority {
+/// A test certificate authority that issues PEM files.
+struct Ca {
     issuer: Issuer<'static, KeyPair>,
     certificate: String,
 }
 
-impl Authority {
-    fn new() -> Result<Authority> {
+impl Ca {
+    fn new() -> Result<Ca> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key)?.pem();
-        Ok(Authority { issuer: Issuer::new(params, key), certificate })
+        Ok(Ca { issuer: Issuer::new(params, key), certificate })
     }
 
     /// Writes a certificate for 127.0.0.1 and its key.
-    fn certify(&self, certificate: &Path, key: &Path) -> Result<()> {
-        let own = KeyPair::generate()?;
-        let signed = CertificateParams::new(vec!["127.0.0.1".to_owned()])?;
-        std::fs::write(certificate, signed.signed_by(&own, &self.issuer)?.pem())?;
-        std::fs::write(key, own.serialize_pem())?;
+    fn issue(&self, certificate: &Path, key: &Path) -> Result<()> {
+        let key_pair = KeyPair::generate()?;
+        let params = CertificateParams::new(vec!["127.0.0.1".to_owned()])?;
+        std::fs::write(certificate, params.signed_by(&key_pair, &self.issuer)?.pem())?;
+        std::fs::write(key, key_pair.serialize_pem())?;
         Ok(())
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn certificates_for_etcd_are_read_again() -> Result<()> {
+async fn client_certificates_are_reloaded() -> Result<()> {
     let _serial = deadline::lock();
     let files = tempfile::tempdir()?;
     let path = |name: &str| files.path().join(name);
     let text = |name: &str| path(name).display().to_string();
-    let (authority, stranger) = (Authority::new()?, Authority::new()?);
-    std::fs::write(path("ca.pem"), &authority.certificate)?;
-    authority.certify(&path("etcd.pem"), &path("etcd.key"))?;
+    let (trusted, untrusted) = (Ca::new()?, Ca::new()?);
+    std::fs::write(path("ca.pem"), &trusted.certificate)?;
+    trusted.issue(&path("etcd.pem"), &path("etcd.key"))?;
     let [ca, certificate, key] = ["ca.pem", "etcd.pem", "etcd.key"].map(text);
     let arguments = ["--cert-file", &certificate, "--key-file", &key, "--trusted-ca-file", &ca];
     let server =
         EtcdServer::start_with(&[&arguments[..], &["--client-cert-auth"]].concat()).await?;
 
-    stranger.certify(&path("own.pem"), &path("own.key"))?;
+    untrusted.issue(&path("own.pem"), &path("own.key"))?;
     let store: Arc<Etcd> = Etcd::new(EtcdConfig {
         ca_file: Some(path("ca.pem")),
         cert_file: Some(path("own.pem")),
@@ -386,9 +388,9 @@ async fn certificates_for_etcd_are_read_again() -> Result<()> {
         request_timeout: Duration::from_secs(1),
         ..EtcdConfig::new(vec![server.secure_endpoint()])
     })?;
-    let unknown = store.channel(CHANNEL).await;
-    ensure!(matches!(unknown, Err(CoordinatorError::Unreachable { .. })), "{unknown:?}");
-    authority.certify(&path("own.pem"), &path("own.key"))?;
+    let result = store.channel(CHANNEL).await;
+    ensure!(matches!(result, Err(CoordinatorError::Unreachable { .. })), "{result:?}");
+    trusted.issue(&path("own.pem"), &path("own.key"))?;
     store.propose(CHANNEL, None, record(1, "x")).await?;
     Ok(())
 }

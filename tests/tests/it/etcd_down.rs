@@ -1,4 +1,4 @@
-//! etcd decides, and nothing that serves a game waits for it: what works while it is gone.
+//! Behavior during an etcd outage. Only changes need etcd; serving games never waits for it.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 use std::time::Duration;
@@ -20,10 +20,10 @@ use crate::BINARY;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> {
+async fn agent_restarted_without_etcd_serves_and_gossips() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(6).start(3).await?;
-    // Something to go back to.
+    // The rollback target.
     fleet.deploy(&example(), "0.9.0").await?;
     fleet.deploy(&example(), "1.0.0").await?;
     let digest = fleet.ruleset(1, CHANNEL).await?["digest"].clone();
@@ -32,16 +32,19 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
     fleet.agents[1].kill().await?;
     fleet.agents[1].start().await?;
 
-    // Ready means that a last-good rule set is loaded; the first question is answered from it.
+    // Readiness means that the last good rule set is loaded, so the first request must succeed.
     let ready = http::send(fleet.agents[1].api()?, "GET", "/readyz?verbose", &[], "").await?;
     let text = String::from_utf8_lossy(&ready.body).into_owned();
     ensure!(ready.status == 200, "readyz: {} {text}", ready.status);
     ensure!(text.contains("1.0.0"), "readyz does not name the version that it serves: {text}");
-    ensure!(text.contains("unreachable"), "readyz does not say that etcd is unreachable: {text}");
+    ensure!(
+        text.contains("unreachable"),
+        "readyz does not report that etcd is unreachable: {text}"
+    );
     let served = fleet.ruleset(1, CHANNEL).await?;
     ensure!(served["version"] == "1.0.0" && served["digest"] == digest, "serves {served}");
 
-    // Publishing a bundle needs the one who decides: refused, in words, with its own exit code.
+    // Publishing a bundle needs the coordinator, and fails with a clear message and a distinct exit code.
     let rules = example();
     let publish = fleet.cli(1)?.arg("publish").arg(&rules);
     let message = publish.stderr(exit::UNAVAILABLE, "--version 1.0.1").await?;
@@ -50,16 +53,16 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
         "the message does not name etcd's address: {message}"
     );
 
-    // Somebody in a hurry hears the reason too, not only that time ran out, and what works now.
-    let hasty = ["rollback", "--reason", "hurry", "--timeout", "200ms"];
-    let message = fleet.cli(1)?.stderr(exit::UNAVAILABLE, &hasty).await?;
+    // Even with a short timeout, the error gives the cause and the workaround.
+    let rollback = ["rollback", "--reason", "hurry", "--timeout", "200ms"];
+    let message = fleet.cli(1)?.stderr(exit::UNAVAILABLE, &rollback).await?;
     for part in ["coordinator is unreachable", "--break-glass --reason"] {
         ensure!(message.contains(part), "no {part:?} in: {message}");
     }
 
-    // Publishing an event does not.
+    // Publishing an event does not need the coordinator.
     let mut consumer = Consumer::start(2, fleet.agents[2].api_watch(), Recorder::default());
-    let answer = http::send(
+    let response = http::send(
         fleet.agents[1].api()?,
         "POST",
         "/v1/events",
@@ -68,14 +71,14 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
     )
     .await?
     .ok()?;
-    consumer.has(&answer["id"].as_str().context("an ack without id")?.parse()?).await?;
+    consumer.await_event(&response["id"].as_str().context("an ack without id")?.parse()?).await?;
 
-    // Back again: the refused bundle can be published now.
+    // Once etcd is back, the refused bundle can be published.
     fleet.etcd()?.start_again().await?;
     fleet.deploy(&rules, "1.0.1").await?;
     ensure!(fleet.ruleset(1, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
 
-    // It lost everything: the fleet tells it which content its version numbers have.
+    // After etcd loses its data, the fleet restores the version records.
     fleet.etcd()?.restart_empty().await?;
     let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?;
     let mut watch = etcd.watch();
@@ -89,16 +92,17 @@ async fn an_agent_that_restarts_without_etcd_serves_and_gossips() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_later() -> Result<()> {
+async fn break_glass_rollback_at_non_watcher_reaches_etcd_later() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(60).start(WATCHERS + 2).await?;
     fleet.deploy(&example(), "0.9.0").await?;
     fleet.deploy(&example(), "1.0.0").await?;
-    let through = bystander(&fleet).await?;
+    let agent = non_watcher(&fleet).await?;
 
     fleet.etcd()?.stop().await?;
-    let broken = ["rollback", "--break-glass", "--reason", "drops too high", "--channel", CHANNEL];
-    fleet.cli(through)?.ok(&broken).await?;
+    let break_glass =
+        ["rollback", "--break-glass", "--reason", "drops too high", "--channel", CHANNEL];
+    fleet.cli(agent)?.ok(&break_glass).await?;
     for index in 0..fleet.agents.len() {
         let live = fleet.ruleset(index, CHANNEL).await?;
         ensure!(
@@ -107,11 +111,11 @@ async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_late
         );
     }
 
-    // Whoever watches by then writes it to etcd, where the next release finds it.
+    // A watcher writes the rollback to etcd, where the next release finds it.
     fleet.etcd()?.start_again().await?;
     let etcd = Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?;
     let mut watch = etcd.watch();
-    until(&mut watch, "the broken glass in etcd", |event| match event {
+    until(&mut watch, "the rollback in etcd", |event| match event {
         WatchEvent::Channel { record, .. } => {
             let newest = Directive::decode(&record.newest()?.body).ok()?;
             (newest.generation == 3 && newest.break_glass).then_some(())
@@ -119,20 +123,20 @@ async fn an_agent_that_never_watched_etcd_breaks_the_glass_and_etcd_is_told_late
         _ => None,
     })
     .await;
-    // Whatever brought the bad version must not bring it again.
-    let frozen = ["rollout", "unfreeze", "--reason", "mended", "--channel", CHANNEL];
-    fleet.cli(through)?.ok(&frozen).await?;
+    // A break-glass rollback freezes the channel, so that automation cannot redeploy the bad version.
+    let unfreeze = ["rollout", "unfreeze", "--reason", "fixed", "--channel", CHANNEL];
+    fleet.cli(agent)?.ok(&unfreeze).await?;
     fleet.deploy(&example(), "1.0.1").await?;
-    ensure!(fleet.ruleset(through, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
+    ensure!(fleet.ruleset(agent, CHANNEL).await?["version"] == "1.0.1", "1.0.1 is not live");
     Ok(())
 }
 
-/// An agent that leaves etcd to others, once five watch it.
-async fn bystander(fleet: &Fleet) -> Result<usize> {
-    let is_bystander = |(_, status): &&(usize, Value)| status["coordinator"]["watches"] == false;
+/// Waits until five agents watch etcd, and returns an agent that does not.
+async fn non_watcher(fleet: &Fleet) -> Result<usize> {
+    let is_non_watcher = |(_, status): &&(usize, Value)| status["coordinator"]["watches"] == false;
     let settled =
-        fleet.until("five watch etcd", |all| all.iter().filter(is_bystander).count() == 2);
+        fleet.until("etcd has five watchers", |all| all.iter().filter(is_non_watcher).count() == 2);
     let statuses =
-        timeout(Duration::from_secs(30), settled).await.context("not five watch etcd")??;
-    Ok(statuses.iter().find(is_bystander).context("every agent watches")?.0)
+        timeout(Duration::from_secs(30), settled).await.context("expected five watchers")??;
+    Ok(statuses.iter().find(is_non_watcher).context("every agent watches")?.0)
 }

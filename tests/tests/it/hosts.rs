@@ -19,10 +19,10 @@ use crate::BINARY;
 
 const HOSTS: u8 = 5;
 const ETCD_HOSTS: u8 = 3;
-/// One more that was given everything but the secret.
-const STRANGER: u8 = 6;
-/// Random bytes have a run of so many letters once in 10^10 bytes.
-const READABLE_MAX: usize = 24;
+/// An extra host that has everything except the cluster secret.
+const OUTSIDER: u8 = 6;
+/// Threshold for plaintext. A printable run of this length occurs once in 10^10 random bytes.
+const PRINTABLE_MAX: usize = 24;
 
 /// Hosts are numbered from 1, so host N runs agent N - 1.
 struct Hosts {
@@ -32,7 +32,7 @@ struct Hosts {
 
 impl Hosts {
     async fn new() -> Result<Hosts> {
-        let (network, directory) = (Network::new(STRANGER)?, TempDir::with_prefix("cairn-hosts-")?);
+        let (network, directory) = (Network::new(OUTSIDER)?, TempDir::with_prefix("cairn-hosts-")?);
         let endpoint = |host| format!("https://{}:2379", network.address(host));
         let endpoints: Vec<_> = (1..=ETCD_HOSTS).map(endpoint).collect();
         let tls =
@@ -52,12 +52,12 @@ impl Hosts {
         self.cli(host)?.json("status").await
     }
 
-    /// Waits until the status of a host satisfies `holds`.
-    async fn until(&self, host: u8, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
+    /// Waits until a host's status satisfies `predicate`.
+    async fn until(&self, host: u8, goal: &str, predicate: impl Fn(&Value) -> bool) -> Result<()> {
         let mut status = Value::Null;
-        let reached = until(what, async || {
+        let reached = until(goal, async || {
             status = self.status(host).await?;
-            Ok(holds(&status))
+            Ok(predicate(&status))
         });
         reached.await.with_context(|| format!("host {host}: {status:#}"))
     }
@@ -70,22 +70,22 @@ impl Hosts {
         let node = Node::new(Role::Controller, &[CHANNEL]).name(&format!("host-{host}"));
         let node = node.trust(&trust).on_host(self.network.enter(Some(host)), gossip(host));
         let agent = self.fleet.prepare(node).await?;
-        self.fleet.agents[agent].seed_with(vec![gossip(1)]);
+        self.fleet.agents[agent].set_seeds(vec![gossip(1)]);
         Ok(&mut self.fleet.agents[agent])
     }
 
-    /// A certificate for whoever speaks to etcd, or is one.
-    fn certify(&self) -> Result<()> {
-        let (authority, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    /// Writes a CA and one certificate, which etcd's servers and clients share.
+    fn issue_etcd_cert(&self) -> Result<()> {
+        let (ca_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
         let mut issuer = CertificateParams::new(Vec::new())?;
         issuer.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        std::fs::write(self.fleet.path("ca.pem"), issuer.self_signed(&authority)?.pem())?;
+        std::fs::write(self.fleet.path("ca.pem"), issuer.self_signed(&ca_key)?.pem())?;
         let names: Vec<_> =
             (1..=ETCD_HOSTS).map(|host| self.network.address(host).to_string()).collect();
         let mut params = CertificateParams::new(names)?;
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let certificate = params.signed_by(&key, &Issuer::new(issuer, authority))?;
+        let certificate = params.signed_by(&key, &Issuer::new(issuer, ca_key))?;
         std::fs::write(self.fleet.path("etcd.pem"), certificate.pem())?;
         std::fs::write(self.fleet.path("etcd.key"), key.serialize_pem())?;
         Ok(())
@@ -122,13 +122,13 @@ fn covers(vector: &Value, seen: &Value) -> bool {
     seen.into_iter().all(|(stream, count)| vector[stream].as_u64() >= count.as_u64())
 }
 
-/// The longest run of letters in `bytes`.
-fn readable(bytes: &[u8]) -> &[u8] {
+/// Returns the longest run of printable ASCII in `bytes`.
+fn longest_printable(bytes: &[u8]) -> &[u8] {
     let runs = bytes.split(|byte| !byte.is_ascii_graphic() && *byte != b' ');
     runs.max_by_key(|run| run.len()).unwrap_or_default()
 }
 
-/// The program as packages bring it.
+/// Packages the binary under test, and returns the path of the packaged copy.
 fn packaged(into: &Path) -> Result<PathBuf> {
     let mut package = std::process::Command::new(env!("CARGO"));
     package.current_dir(env!("CARGO_MANIFEST_DIR")).args(["xtask", "package", "tar"]);
@@ -139,13 +139,13 @@ fn packaged(into: &Path) -> Result<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root, etcd and ip"]
-async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<()> {
+async fn hosts_with_secret_join_and_outsider_receives_nothing() -> Result<()> {
     let _serial = deadline::lock();
     let mut hosts = Hosts::new().await?;
     let capture = hosts.network.enter(None).arg(env!("CARGO_BIN_EXE_capture"));
     let mut capture = capture.spawn(&[hosts.fleet.path("captured")])?;
     capture.line(|_| true).await?;
-    hosts.certify()?;
+    hosts.issue_etcd_cert()?;
     let _etcd = (1..=ETCD_HOSTS).map(|host| hosts.start_etcd(host)).collect::<Result<Vec<_>>>()?;
     for host in 1..=HOSTS {
         hosts.prepare(host, &["cluster.key"]).await?.start().await?;
@@ -159,7 +159,7 @@ async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<(
             .await?;
     }
 
-    // A release, a changed weight, and the way back.
+    // Release, change a weight, and roll back.
     let release = async |hosts: &Hosts, rules: &Path, version: &str| {
         let rules = rules.to_str().context("a path")?;
         hosts.cli(2)?.ok(&["publish", rules, "--version", version]).await?;
@@ -173,19 +173,19 @@ async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<(
         hosts.until(host, "it has rolled back", serves("1.0.0")).await?;
     }
 
-    // One host is cut off, misses a release and an event, and serves what it had.
-    hosts.network.plug(HOSTS, false)?;
+    // A partitioned host misses a release and an event, and keeps serving its version.
+    hosts.network.set_link(HOSTS, false)?;
     hosts
         .cli(1)?
         .ok(&["events", "publish", "dragon.spawn", r#"{"name":"Ancalagon the Black"}"#])
         .await?;
-    // It was gone back from.
+    // The rollback quarantined 1.0.1, so `--override` is needed.
     hosts.cli(2)?.ok("rollout 1.0.1 --reason test --override").await?;
     for host in 1..HOSTS {
         hosts.until(host, "it serves the release", serves("1.0.1")).await?;
     }
-    ensure!(serves("1.0.0")(&hosts.status(HOSTS).await?), "it serves what it has");
-    hosts.network.plug(HOSTS, true)?;
+    ensure!(serves("1.0.0")(&hosts.status(HOSTS).await?), "the partitioned host changed version");
+    hosts.network.set_link(HOSTS, true)?;
     let seen = hosts.status(1).await?["vector"].clone();
     hosts
         .until(HOSTS, "it has caught up", |status| {
@@ -193,23 +193,23 @@ async fn five_hosts_join_with_one_secret_and_a_sixth_hears_nothing() -> Result<(
         })
         .await?;
 
-    // Public keys alone open nothing, and another cluster's secret neither.
-    let refusal = hosts.prepare(STRANGER, &[]).await?.command().stderr(exit::USAGE, "").await?;
+    // Neither the public keys alone nor another cluster's secret grant access.
+    let refusal = hosts.prepare(OUTSIDER, &[]).await?.command().stderr(exit::USAGE, "").await?;
     ensure!(refusal.contains("cluster.key"), "{refusal}");
-    let (fleet, stranger) = (&mut hosts.fleet, usize::from(STRANGER - 1));
+    let (fleet, outsider) = (&mut hosts.fleet, usize::from(OUTSIDER - 1));
     fleet.offline_cli().ok("keys new other").await?;
-    let secret = fleet.path(format!("{STRANGER}.trust/cluster.key"));
+    let secret = fleet.path(format!("{OUTSIDER}.trust/cluster.key"));
     std::fs::copy(fleet.path("other/cluster.key"), secret)?;
-    fleet.agents[stranger].start().await?;
-    until("the stranger is rejected", async || Ok(fleet.log(stranger)?.contains("reject"))).await?;
-    let status = hosts.status(STRANGER).await?;
+    fleet.agents[outsider].start().await?;
+    until("the outsider is rejected", async || Ok(fleet.log(outsider)?.contains("reject"))).await?;
+    let status = hosts.status(OUTSIDER).await?;
     ensure!(status["members"].as_array().is_some_and(Vec::is_empty), "{status:#}");
     ensure!(status["channels"][0]["active"].is_null(), "{status:#}");
 
     drop(capture);
     let captured = std::fs::read(hosts.fleet.path("captured"))?;
     ensure!(captured.len() > 500_000, "{} bytes were captured", captured.len());
-    let words = readable(&captured);
-    ensure!(words.len() < READABLE_MAX, "readable: {}", String::from_utf8_lossy(words));
+    let text = longest_printable(&captured);
+    ensure!(text.len() < PRINTABLE_MAX, "readable: {}", String::from_utf8_lossy(text));
     Ok(())
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::BINARY;
 
-/// One rule that is bad, and another one to tell the versions apart.
+/// Returns a rule set with one common rule and one rule that is specific to version `number`.
 fn rules(number: usize) -> String {
     format!(
         "ruleset \"treasure_hunt\" {{\n  dialect = 1\n  context = \"hunt@1\"\n}}\n\
@@ -26,15 +26,15 @@ fn tail(log: &Path, after: usize) -> Result<String> {
     Ok(String::from_utf8_lossy(text.get(after..).unwrap_or_default()).into_owned())
 }
 
-/// Waits until an agent has heard that all three obey so many kills. Nothing tells when it has.
-async fn obeyed(fleet: &Fleet, agent: usize, kills: usize) -> Result<()> {
+/// Polls until an agent reports `kills` kill switches as confirmed by all three nodes.
+async fn await_confirmed(fleet: &Fleet, agent: usize, kills: usize) -> Result<()> {
     let cli = fleet.cli(agent)?;
-    until("all obey", async || Ok(cli.ok("kill").await?.matches("3/3").count() == kills)).await
+    until("confirmed", async || Ok(cli.ok("kill").await?.matches("3/3").count() == kills)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
+async fn rejoining_agent_applies_kill_switches_before_new_version() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(3).await?;
     let folder = fleet.path("rules");
@@ -46,14 +46,14 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
     }
     fleet.cli(0)?.ok("rollout 1.0.0 --reason first").await?;
 
-    // To a version that the agent lacks, and back to the one that it has: then etcd alone could make
-    // it live, and is faster than the peers.
+    // Roll out a version that the agent must fetch, then one that it already has. In the second case etcd,
+    // which is faster than gossip, would suffice to activate the version.
     for (generation, number) in [(2, 1), (3, 0)] {
         fleet.agents[2].kill().await?;
         let (rule, version) = (format!("drop_{number}"), format!("1.0.{number}"));
         let kill = ["kill", &rule, "--unchecked", "--reason", "bad", "-o", "json"];
-        let said: Value = serde_json::from_str(&fleet.cli(0)?.ok(&kill).await?)?;
-        ensure!(said["confirmed"] == 2 && said["off"] == true, "{said}");
+        let report: Value = serde_json::from_str(&fleet.cli(0)?.ok(&kill).await?)?;
+        ensure!(report["confirmed"] == 2 && report["off"] == true, "{report}");
         let rollout = ["rollout", &version, "--reason", "next"];
         fleet.cli(0)?.ok(&rollout).await?;
 
@@ -67,30 +67,30 @@ async fn an_agent_that_was_away_obeys_before_it_follows() -> Result<()> {
         until("the directive is logged", async || Ok(tail(&log, before)?.contains(&accepted)))
             .await?;
         fleet.agents.iter().for_each(|agent| agent.proxy().resume());
-        // It is live already: this waits until it is so everywhere.
+        // Repeating the rollout only waits until the version is live everywhere.
         fleet.cli(2)?.ok(&rollout).await?;
         let text = tail(&log, before)?;
         let line = |parts: &[&str]| {
             let mut lines = text.lines();
             lines.position(|line| parts.iter().all(|part| line.contains(part)))
         };
-        let switched = line(&["kill switch changed"]).context("the kill is not in the log")?;
+        let killed = line(&["kill switch changed"]).context("the kill is not in the log")?;
         let active = line(&[" active ", &format!("generation={generation}")]);
         let active = active.context("no activation is in the log")?;
-        ensure!(switched < active, "{version} was live first:\n{text}");
+        ensure!(killed < active, "{version} was live first:\n{text}");
 
         let body = r#"{"requests":[{"trigger":"kill","context":{}}]}"#;
         for agent in &fleet.agents {
             let path = format!("/v1/evaluate?channel={CHANNEL}");
-            let answer = agent.post(&path, body).await?;
-            let result = &answer["results"][0];
-            ensure!(result["fired"] == serde_json::json!(["drop"]), "{}: {answer}", agent.name());
-            ensure!(result["off"] == serde_json::json!([rule]), "{}: {answer}", agent.name());
+            let response = agent.post(&path, body).await?;
+            let result = &response["results"][0];
+            ensure!(result["fired"] == serde_json::json!(["drop"]), "{}: {response}", agent.name());
+            ensure!(result["off"] == serde_json::json!([rule]), "{}: {response}", agent.name());
         }
     }
-    obeyed(&fleet, 1, 2).await?;
-    // Nobody waits for etcd.
+    await_confirmed(&fleet, 1, 2).await?;
+    // Kill switches do not depend on etcd.
     fleet.etcd()?.stop().await?;
     fleet.cli(1)?.ok("unkill drop_1 --reason fixed").await?;
-    obeyed(&fleet, 0, 1).await
+    await_confirmed(&fleet, 0, 1).await
 }

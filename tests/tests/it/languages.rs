@@ -1,5 +1,5 @@
-//! The packages for other languages, each built as people get it, installed into an empty project, and held
-//! against the shared cases and the manual.
+//! Builds each language's SDK package, installs it into an empty project, and tests it against the shared
+//! conformance cases and the documentation's examples.
 #![allow(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod cross;
@@ -24,9 +24,9 @@ use crate::BINARY;
 
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const MANUAL: &str = include_str!("../../../docs/games.md");
-/// How long a change may take to be seen.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// What the C++ header has to live with: warnings as errors, no exceptions, no RTTI.
+/// Timeout for a change to become visible.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Flags under which the C++ header must compile: warnings as errors, no exceptions, no RTTI.
 const STRICT: [&str; 8] = [
     "-std=c++17",
     "-fno-exceptions",
@@ -38,17 +38,17 @@ const STRICT: [&str; 8] = [
     "-Werror",
 ];
 
-/// What stands behind each fence, and the text inside.
+/// Returns the info string and the body of each fenced code block.
 fn blocks(section: &str) -> Vec<(String, String)> {
     let parts: Vec<&str> = section.split("```").collect();
     let inside = parts.iter().skip(1).step_by(2);
     inside
         .filter_map(|block| block.split_once('\n'))
-        .map(|(about, text)| (about.to_owned(), text.to_owned()))
+        .map(|(info, text)| (info.to_owned(), text.to_owned()))
         .collect()
 }
 
-/// Each command with what it prints.
+/// Splits a console block into commands and their expected output.
 fn commands(text: &str) -> Vec<(String, String)> {
     let mut commands: Vec<(String, String)> = Vec::new();
     for line in text.lines() {
@@ -68,46 +68,50 @@ fn cases() -> PathBuf {
     Path::new(WORKSPACE).join("sdk/cases")
 }
 
-/// Runs to the end: standard output, or an error with all that was said.
+/// Runs a command and returns its standard output. On failure, the error includes all output.
 fn run(command: &mut Command) -> Result<String> {
     let output = command.stdin(Stdio::null()).output().with_context(|| format!("{command:?}"))?;
-    let (said, errors) =
+    let (stdout, stderr) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "{command:?} ended with {}:\n{said}{errors}", output.status);
-    Ok(said.into_owned())
+    ensure!(
+        output.status.success(),
+        "{command:?} exited with {}:\n{stdout}{stderr}",
+        output.status
+    );
+    Ok(stdout.into_owned())
 }
 
-/// A folder of what `cargo xtask tools` fetched.
+/// Returns the directory of a tool that `cargo xtask tools` fetched.
 fn tools(folder: &str) -> PathBuf {
     Path::new(WORKSPACE).join("target/tools").join(folder)
 }
 
-/// A program by its variable, on `PATH`, or as `cargo xtask tools` fetched it.
+/// Finds a program in `variable`, then on `PATH`, then among the fetched tools.
 fn program(variable: &str, name: &str, package: &str) -> Result<PathBuf> {
-    if let Some(named) = std::env::var_os(variable) {
-        return Ok(named.into());
+    if let Some(configured) = std::env::var_os(variable) {
+        return Ok(configured.into());
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut folders = std::env::split_paths(&path).chain([tools(package).join("bin")]);
-    folders.find_map(|folder| Some(folder.join(name)).filter(|file| file.is_file())).with_context(
-        || format!("there is no {name}: `cargo xtask tools` fetches it, or set {variable} to one"),
-    )
+    folders
+        .find_map(|folder| Some(folder.join(name)).filter(|file| file.is_file()))
+        .with_context(|| format!("{name} not found: run `cargo xtask tools`, or set {variable}"))
 }
 
-/// The rule set that the manual begins with.
+/// Creates the starter rule set that the manual uses.
 fn my_game(folder: &Path) -> Result<PathBuf> {
     Cli::new(BINARY).dir(folder).ok("init my-game");
     Ok(folder.join("my-game"))
 }
 
-/// That of the shared cases.
+/// Returns the rule set of the shared cases.
 fn shared(_: &Path) -> Result<PathBuf> {
     Ok(cases().join("rules"))
 }
 
 #[test]
 #[ignore = "needs c++ and tar"]
-fn cpp_answers_the_shared_cases() -> Result<()> {
+fn cpp_passes_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("c")?;
     let package = project.unpack("cairn-c-")?;
@@ -116,7 +120,7 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
     project.write("driver.cpp", include_str!("languages/driver.cpp"))?;
     let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
     let mut compile = project.command(compiler)?;
-    // The driver's own reading of numbers throws; the headers have to do without.
+    // The driver uses exceptions to parse numbers, so check the headers separately without exceptions.
     project.write("unreal.cpp", include_str!("languages/unreal.cpp"))?;
     compile.args(STRICT).args(["-fsyntax-only", "unreal.cpp", "-I"]).arg(package.join("include"));
     run(&mut compile)?;
@@ -134,7 +138,7 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
         Ok(driver)
     })?;
-    project.answers(&|| {
+    project.run_cases(&|| {
         let mut driver = project.command(project.path().join("driver"))?;
         driver.env("LD_LIBRARY_PATH", package.join("lib"));
         Ok(driver)
@@ -143,7 +147,7 @@ fn cpp_answers_the_shared_cases() -> Result<()> {
 
 #[test]
 #[ignore = "needs mono and tar"]
-fn csharp_answers_the_shared_cases() -> Result<()> {
+fn csharp_passes_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("csharp")?;
     let package = project.unpack("cairn-csharp-")?;
@@ -155,7 +159,7 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
     compile.args(["Driver.cs", "ContentDriver.cs", "Cases.cs", "Earlier.cs"]);
     run(compile.arg(package.join("Cairn.cs")))?;
     let mono = program("CAIRN_MONO", "mono", "mono")?;
-    // It looks beside the program.
+    // Mono loads native libraries from the executable's directory.
     std::fs::copy(package.join("libcairn.so"), project.path().join("libcairn.so"))?;
     project.write("EventsDriver.cs", include_str!("languages/EventsDriver.cs"))?;
     let mut compile = project.command(compile.get_program())?;
@@ -166,7 +170,7 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
         driver.arg("EventsDriver.exe");
         Ok(driver)
     })?;
-    project.answers(&|| {
+    project.run_cases(&|| {
         let mut driver = project.command(&mono)?;
         driver.arg("driver.exe");
         Ok(driver)
@@ -175,7 +179,7 @@ fn csharp_answers_the_shared_cases() -> Result<()> {
 
 #[test]
 #[ignore = "needs python3"]
-fn python_answers_the_shared_cases() -> Result<()> {
+fn python_passes_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("wheel")?;
     let wheel = project.file("cairn_game-", ".whl")?;
@@ -186,7 +190,7 @@ fn python_answers_the_shared_cases() -> Result<()> {
     project.write("driver.py", include_str!("languages/driver.py"))?;
     project.write("content.py", include_str!("languages/content.py"))?;
     project.write("events.py", include_str!("languages/events.py"))?;
-    // Its types are those that the driver relies on, and the sources are as their linter wants them.
+    // Type-check the drivers against the package, and lint the sources.
     let tool = |arguments: &[&str]| -> Result<()> {
         let mut check = project.command("python3")?;
         let paths = std::env::join_paths([tools("python"), site.clone()])?;
@@ -198,9 +202,9 @@ fn python_answers_the_shared_cases() -> Result<()> {
     let (sources, config) = (sources.to_string_lossy(), config.to_string_lossy());
     let package = format!("{sources}/src/cairn_game");
     tool(&["mypy", "--strict", "--cache-dir=/dev/null", "driver.py", "events.py", &package])?;
-    for verb in [&["check"][..], &["format", "--check"]] {
+    for subcommand in [&["check"][..], &["format", "--check"]] {
         let files = ["driver.py", "content.py", "events.py", &sources];
-        let ruff = [&["ruff"], verb, &["--no-cache", "--config", &config], &files];
+        let ruff = [&["ruff"], subcommand, &["--no-cache", "--config", &config], &files];
         tool(&ruff.concat())?;
     }
     events::check_wrapper(&project, &|| {
@@ -214,17 +218,17 @@ fn python_answers_the_shared_cases() -> Result<()> {
         Ok(driver)
     };
     // Python has no generated code.
-    project.answers_if(|ask| !ask.starts_with("typed "), &driver)?;
-    let endings = [
+    project.run_cases_if(|request| !request.starts_with("typed "), &driver)?;
+    let exit_cases = [
         ("fail finally", false),
         ("recover interrupt", true),
         ("recover finish", true),
         ("recover with", true),
     ];
-    exits::check_endings(&project, &driver, &endings)
+    exits::check_cases(&project, &driver, &exit_cases)
 }
 
-/// Go without the network, in the project.
+/// Runs `go` offline in the project.
 fn go(project: &Project, arguments: &[&str]) -> Result<()> {
     let mut command = project.command(program("CAIRN_GO", "go", "golang")?)?;
     command.envs(GO.iter().copied()).args(arguments);
@@ -240,7 +244,7 @@ const GO: [(&str, &str); 4] = [
 
 #[test]
 #[ignore = "needs go and tar"]
-fn go_answers_the_shared_cases() -> Result<()> {
+fn go_passes_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("go")?;
     let module = project.unpack("cairn-go-")?;
@@ -265,8 +269,8 @@ fn go_answers_the_shared_cases() -> Result<()> {
     go(&project, &["vet", ".", "./cases", "./earlier", "cairn.example/cairn"])?;
     go(&project, &["build", "-o", "driver", "."])?;
     let driver = || project.command(project.path().join("driver"));
-    project.answers(&driver)?;
-    exits::check_endings(&project, &driver, &[("fail returning", false), ("outlive rules", true)])?;
+    project.run_cases(&driver)?;
+    exits::check_cases(&project, &driver, &[("fail returning", false), ("outlive rules", true)])?;
 
     std::fs::create_dir(project.path().join("events"))?;
     project.write("events/main.go", include_str!("languages/events.go"))?;
@@ -280,7 +284,7 @@ fn go_answers_the_shared_cases() -> Result<()> {
 
 #[test]
 #[ignore = "needs node and npm"]
-fn typescript_answers_the_shared_cases() -> Result<()> {
+fn typescript_passes_shared_cases() -> Result<()> {
     let project = Project::start(shared)?;
     project.package("npm")?;
     project.write("package.json", "{\"type\": \"module\"}")?;
@@ -306,9 +310,9 @@ fn typescript_answers_the_shared_cases() -> Result<()> {
         command.arg(file);
         Ok(command)
     };
-    project.answers(&|| script("driver.js"))?;
-    let endings = [("fail slowly", false), ("outlive rules", true)];
-    exits::check_endings(&project, &|| script("driver.js"), &endings)?;
+    project.run_cases(&|| script("driver.js"))?;
+    let exit_cases = [("fail slowly", false), ("outlive rules", true)];
+    exits::check_cases(&project, &|| script("driver.js"), &exit_cases)?;
     run(&mut script("events.test.js")?)?;
     events::check(&|| script("events.js"))?;
     events::check_discovery(&|| script("events.js"))
@@ -332,26 +336,26 @@ fn node() -> OsString {
 
 #[test]
 #[ignore = "needs go and tar"]
-fn the_manual_works_in_go() -> Result<()> {
+fn go_doc_examples_work() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("go")?;
     let go = program("CAIRN_GO", "go", "golang")?;
     let environment = GO.map(|(name, value)| (name, value.into()));
     let folders = [go.parent().context("a folder")?];
-    project.follow("Go", &environment, &folders)?;
-    project.follow_in(events::MANUAL, "Go", &environment, &folders)
+    project.run_docs("Go", &environment, &folders)?;
+    project.run_docs_in(events::MANUAL, "Go", &environment, &folders)
 }
 
 #[test]
 #[ignore = "needs node and npm"]
-fn the_manual_works_in_node() -> Result<()> {
+fn node_doc_examples_work() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("npm")?;
-    project.follow("Node", &[], &[])?;
-    project.follow_in(events::MANUAL, "Node", &[], &[])
+    project.run_docs("Node", &[], &[])?;
+    project.run_docs_in(events::MANUAL, "Node", &[], &[])
 }
 
-/// OpenFeature's own providers know nothing of Cairn, and see what is live.
+/// Unmodified OpenFeature providers read the live version.
 #[test]
 #[ignore = "needs node and python3"]
 fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
@@ -366,24 +370,24 @@ fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
         let mut client = project.command(program)?;
         client.arg(script).env("PYTHONPATH", tools("openfeature"));
         let mut client = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let answers = BufReader::new(client.stdout.take().context("its output")?).lines();
-        clients.push((script, client, answers));
+        let responses = BufReader::new(client.stdout.take().context("no stdout")?).lines();
+        clients.push((script, client, responses));
     }
     let rules = project.path().join("my-game/spawns.rules.hcl");
     let before = std::fs::read_to_string(&rules)?;
     for (default, spawned) in [(3, 12), (5, 20)] {
         std::fs::write(&rules, before.replace("default = 3", &format!("default = {default}")))?;
-        let (began, expected) =
+        let (started, expected) =
             (Instant::now(), format!("{default} STATIC true {spawned} true FLAG_NOT_FOUND"));
-        for (script, client, answers) in &mut clients {
-            // Until the change is live they go on to get what was.
+        for (script, client, responses) in &mut clients {
+            // Clients get the old values until the change is live.
             loop {
-                writeln!(client.stdin.as_mut().context("its input")?, "again")?;
-                let answer = answers.next().context("it ended")??;
-                if answer == expected {
+                writeln!(client.stdin.as_mut().context("no stdin")?, "again")?;
+                let response = responses.next().context("the client exited")??;
+                if response == expected {
                     break;
                 }
-                ensure!(began.elapsed() < PATIENCE, "{script} says {answer}, not {expected}");
+                ensure!(started.elapsed() < TIMEOUT, "{script} printed {response}, not {expected}");
             }
         }
     }
@@ -396,49 +400,48 @@ fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
 
 #[test]
 #[ignore = "needs c++ and tar"]
-fn the_manual_works_in_c_and_cpp() -> Result<()> {
+fn c_and_cpp_doc_examples_work() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("c")?;
-    project.follow("C", &[], &[])?;
-    project.follow("C++", &[], &[])?;
-    project.follow_in(events::MANUAL, "C", &[], &[])?;
-    project.follow_in(events::MANUAL, "C++", &[], &[])
+    project.run_docs("C", &[], &[])?;
+    project.run_docs("C++", &[], &[])?;
+    project.run_docs_in(events::MANUAL, "C", &[], &[])?;
+    project.run_docs_in(events::MANUAL, "C++", &[], &[])
 }
 
 #[test]
 #[ignore = "needs mono and tar"]
-fn the_manual_works_in_csharp() -> Result<()> {
+fn csharp_doc_examples_work() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("csharp")?;
     let programs = [program("CAIRN_MCS", "mcs", "mono")?, program("CAIRN_MONO", "mono", "mono")?];
     let folders: Vec<_> = programs.iter().filter_map(|program| program.parent()).collect();
-    project.follow("C#", &[], &folders)?;
-    project.follow_in(events::MANUAL, "C#", &[], &folders)
+    project.run_docs("C#", &[], &folders)?;
+    project.run_docs_in(events::MANUAL, "C#", &[], &folders)
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn the_manual_works_in_python() -> Result<()> {
+fn python_doc_examples_work() -> Result<()> {
     let project = Project::start(my_game)?;
     project.package("wheel")?;
     let site = project.path().join("site").into_os_string();
     let environment = [("PIP_TARGET", site.clone()), ("PYTHONPATH", site)];
-    project.follow("Python", &environment, &[])?;
-    project.follow_in(events::MANUAL, "Python", &environment, &[])
+    project.run_docs("Python", &environment, &[])?;
+    project.run_docs_in(events::MANUAL, "Python", &environment, &[])
 }
 
-/// What is compiled here stands in the manual, word for word.
+/// The manual must contain the `game-in-rust` binary verbatim.
 #[test]
-fn the_manual_works_in_rust() -> Result<()> {
+fn rust_doc_example_works() -> Result<()> {
     let section = MANUAL.split("\n## ").find(|text| text.starts_with("Rust\n"));
     let blocks = blocks(section.context("no section Rust")?);
-    let program = blocks.iter().find(|(about, _)| about == "rust src/main.rs");
+    let program = blocks.iter().find(|(info, _)| info == "rust src/main.rs");
     let (_, program) = program.context("no program in Rust")?;
-    ensure!(program == include_str!("../../src/bin/game-in-rust.rs"), "the manual has another one");
-    let (_, console) =
-        blocks.iter().find(|(about, _)| about == "console").context("no commands")?;
+    ensure!(program == include_str!("../../src/bin/game-in-rust.rs"), "the manual differs");
+    let (_, console) = blocks.iter().find(|(info, _)| info == "console").context("no commands")?;
     let project = Project::start(my_game)?;
-    let said = run(&mut project.command(env!("CARGO_BIN_EXE_game-in-rust"))?)?;
-    ensure!(commands(console).iter().any(|(_, expected)| *expected == said), "it says {said}");
+    let stdout = run(&mut project.command(env!("CARGO_BIN_EXE_game-in-rust"))?)?;
+    ensure!(commands(console).iter().any(|(_, expected)| *expected == stdout), "got {stdout}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The integration tests: one binary, because every further one is linked with all it depends on.
+//! The integration tests. They form one binary, because each extra binary would link all dependencies again.
 
 mod chaos;
 mod content_api;

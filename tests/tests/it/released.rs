@@ -1,7 +1,7 @@
-//! What a release stored opens whole in the binary under test: state directories, keys, etcd's
-//! data, consumers and cursors. `tests/samples` holds it, with what a reader must find.
+//! The binary under test reads everything that earlier releases stored: state directories, keys, etcd data,
+//! consumers and cursors. `tests/samples` has the data and the expected results.
 //!
-//! Only the command line and HTTP are spoken here, as by those who have the release.
+//! These tests use only the CLI and HTTP, like users of those releases.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::BINARY;
 
-/// `expected.json`, as far as a later version promises it. Ids of nodes are not promised.
+/// The parts of `expected.json` that later versions guarantee. Node ids are not guaranteed.
 #[derive(Deserialize)]
 struct Expected {
     channel: String,
@@ -24,12 +24,12 @@ struct Expected {
     history: Vec<Value>,
     versions: Vec<Value>,
     evaluation: Evaluation,
-    agents: Vec<Named>,
-    /// Everything that is delivered; those of one agent in the order in which it took them.
+    agents: Vec<StoredAgent>,
+    /// All delivered events. Each agent's events are in publish order.
     events: Vec<Event>,
-    /// Events whose key another event had first: they have an id, and nobody receives them.
+    /// Events with a duplicate key. They have an id but are never delivered.
     copies: Vec<Event>,
-    consumers: Vec<Reader>,
+    consumers: Vec<StoredConsumer>,
     cursor: Cursor,
 }
 
@@ -40,7 +40,7 @@ struct Evaluation {
 }
 
 #[derive(Deserialize)]
-struct Named {
+struct StoredAgent {
     name: String,
 }
 
@@ -54,148 +54,146 @@ struct Event {
     #[serde(default)]
     key: Value,
     idempotency_key: Option<String>,
-    /// The event that its publisher named as its cause.
+    /// The id of the causal predecessor.
     after: Option<String>,
 }
 
 #[derive(Deserialize)]
-struct Reader {
+struct StoredConsumer {
     name: String,
     agent: String,
     topic: Option<String>,
     unread: Vec<String>,
 }
 
-/// A cursor that a client kept, and what comes after it.
+/// A client's saved cursor, and the events that follow it.
 #[derive(Deserialize)]
 struct Cursor {
     text: String,
     unread: Vec<String>,
 }
 
-/// The sample, opened. Dropping it ends every process and removes every file.
-struct Opened {
+/// A fleet running on an unpacked sample. Dropping it kills all processes and removes all files.
+struct Fixture {
     expected: Expected,
     fleet: Fleet,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
-async fn what_1947fc9_stored_opens_whole() -> Result<()> {
+async fn initial_build_state_is_readable() -> Result<()> {
     let _serial = deadline::lock();
-    opens_whole("1947fc9").await
+    check_sample("1947fc9").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
-async fn what_has_format_2_opens_whole() -> Result<()> {
+async fn format_2_state_is_readable() -> Result<()> {
     let _serial = deadline::lock();
-    opens_whole("2").await
+    check_sample("2").await
 }
 
-async fn opens_whole(sample: &str) -> Result<()> {
+async fn check_sample(sample: &str) -> Result<()> {
     let expected: Expected = sample::expected(sample)?;
     let names = expected.agents.iter().map(|agent| agent.name.as_str());
     let (fleet, coordinator) = sample::fleet(BINARY, sample, names, &[&expected.channel]).await?;
-    let mut opened = Opened { expected, fleet };
-    // Nobody has etcd yet, and the first has no peer: what was live is served all the same.
-    for agent in &mut opened.fleet.agents {
-        // Its first start, the one that converts everything, is cut short.
+    let mut fixture = Fixture { expected, fleet };
+    // etcd is down and the first agent has no peer, but the live version must still be served.
+    for agent in &mut fixture.fleet.agents {
+        // Interrupt the first start, which migrates the stored data.
         agent.start().await?;
         agent.kill().await?;
         agent.start().await?;
         agent.ready().await?;
-        serves(agent, &opened.expected).await?;
+        check_served(agent, &fixture.expected).await?;
     }
-    let _etcd = sample::start_etcd(&opened.fleet, &coordinator).await?;
+    let _etcd = sample::start_etcd(&fixture.fleet, &coordinator).await?;
 
-    for agent in &opened.fleet.agents {
-        remembers(agent, &opened.expected).await?;
+    for agent in &fixture.fleet.agents {
+        check_history(agent, &fixture.expected).await?;
     }
-    opened.unread_events_arrive_once().await?;
-    opened.a_kept_cursor_goes_on().await?;
-    opened.old_keys_count().await?;
-    opened.new_events_arrive_once().await?;
-    opened.versions_go_live().await
+    fixture.unread_events_arrive_once().await?;
+    fixture.saved_cursor_resumes().await?;
+    fixture.old_keys_deduplicate().await?;
+    fixture.new_events_arrive_once().await?;
+    fixture.versions_go_live().await
 }
 
-impl Opened {
+impl Fixture {
     fn api(&self, agent: &str) -> Result<SocketAddr> {
         let found = self.fleet.agents.iter().find(|one| one.name() == agent);
         found.with_context(|| format!("no agent {agent}"))?.api()
     }
 
-    /// Each consumer goes on where its last ack left it, also past what its agent never had.
+    /// Checks that each consumer resumes after its last ack, and also gets events that its agent had not
+    /// stored.
     async fn unread_events_arrive_once(&self) -> Result<()> {
         for consumer in &self.expected.consumers {
             let mut session = Session::new(self.api(&consumer.agent)?, &consumer.name);
             session.topic.clone_from(&consumer.topic);
             let received = session.read(consumer.unread.len()).await?;
-            self.judge(&consumer.unread, &received)
+            self.check_received(&consumer.unread, &received)
                 .with_context(|| format!("consumer {} at {}", consumer.name, consumer.agent))?;
         }
         Ok(())
     }
 
-    /// The cursor is from one agent and works at all of them.
-    async fn a_kept_cursor_goes_on(&self) -> Result<()> {
+    /// Checks that a cursor issued by one agent works at all agents.
+    async fn saved_cursor_resumes(&self) -> Result<()> {
         let Cursor { text, unread } = &self.expected.cursor;
         for agent in &self.fleet.agents {
             let name = agent.name();
             let mut session = Session::new(agent.api()?, "keeps-its-cursor");
             session.cursor = Some(text.clone());
             let received = session.read(unread.len()).await?;
-            self.judge(unread, &received).with_context(|| format!("a kept cursor at {name}"))?;
+            self.check_received(unread, &received)
+                .with_context(|| format!("saved cursor at {name}"))?;
         }
         Ok(())
     }
 
-    /// Received are exactly the unread, once each and as they were published, causes first.
-    fn judge(&self, unread: &[String], received: &[Value]) -> Result<()> {
+    /// Checks that exactly the `unread` events were received, once each, unmodified and in causal order.
+    fn check_received(&self, unread: &[String], received: &[Value]) -> Result<()> {
         let ids = received.iter().map(id).collect::<Result<Vec<_>>>()?;
         let mut sorted = ids.clone();
         sorted.sort_unstable();
-        let mut wanted: Vec<_> = unread.iter().map(String::as_str).collect();
-        wanted.sort_unstable();
-        ensure!(sorted == wanted, "received {ids:?} instead of {unread:?}");
+        let mut expected: Vec<_> = unread.iter().map(String::as_str).collect();
+        expected.sort_unstable();
+        ensure!(sorted == expected, "received {ids:?} instead of {unread:?}");
 
-        let place = |id: &str| ids.iter().position(|received| *received == id);
+        let position = |id: &str| ids.iter().position(|received| *received == id);
         let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
         for event in &self.expected.events {
-            let Some(at) = place(&event.id) else { continue };
-            for part in ["topic", "payload", "key"] {
-                let (found, published) = (&received[at][part], event.part(part));
-                ensure!(*found == published, "{}: {part} is {found}, not {published}", event.id);
+            let Some(at) = position(&event.id) else { continue };
+            for field in ["topic", "payload", "key"] {
+                let (found, published) = (&received[at][field], event.field(field));
+                ensure!(*found == published, "{}: {field} is {found}, not {published}", event.id);
             }
-            if let Some(cause) = event.after.as_deref().and_then(place) {
+            if let Some(cause) = event.after.as_deref().and_then(position) {
                 ensure!(cause < at, "{} came before its cause", event.id);
             }
             if let Some(before) = latest.insert(&event.agent, at) {
-                ensure!(
-                    before < at,
-                    "{} came before one that {} took earlier",
-                    event.id,
-                    event.agent
-                );
+                ensure!(before < at, "{} overtook an earlier event from {}", event.id, event.agent);
             }
         }
         Ok(())
     }
 
-    /// A retry gets the first id, and what happened once does not happen again.
-    async fn old_keys_count(&self) -> Result<()> {
+    /// Checks that a retry returns the original id, and that stored event keys still deduplicate.
+    async fn old_keys_deduplicate(&self) -> Result<()> {
         for event in self.expected.events.iter().chain(&self.expected.copies) {
             let body = json!({ "topic": event.topic, "payload": event.payload, "key": event.key });
             if let Some(key) = &event.idempotency_key {
-                let answer = publish(self.api(&event.agent)?, &body, Some(key)).await?;
+                let response = publish(self.api(&event.agent)?, &body, Some(key)).await?;
                 ensure!(
-                    answer["id"] == event.id.as_str() && answer["repeated"] == true,
-                    "a retry of {} with {key:?} got {answer}",
+                    response["id"] == event.id.as_str() && response["repeated"] == true,
+                    "a retry of {} with {key:?} got {response}",
                     event.id
                 );
             }
             if !event.key.is_null() {
-                // By another agent, as after a fail-over. That no consumer receives it shows later.
+                // Republish at another agent, as after a failover. A later check shows that it is not
+                // delivered.
                 let other = self.fleet.agents.iter().find(|agent| agent.name() != event.agent);
                 publish(other.context("another agent")?.api()?, &body, None).await?;
             }
@@ -208,7 +206,7 @@ impl Opened {
         let mut published = Vec::new();
         for agent in &self.fleet.agents {
             let body = json!({
-                // All consumers want this topic.
+                // All consumers subscribe to this topic.
                 "topic": "raid.start",
                 "payload": { "from": agent.name() },
                 "level": format!("replicated:{}", self.fleet.agents.len() - 1),
@@ -227,19 +225,19 @@ impl Opened {
         Ok(())
     }
 
-    /// A new release, one that was published and never live, and the oldest.
+    /// Deploys a new version, a stored version that was never live, and the oldest version.
     async fn versions_go_live(&self) -> Result<()> {
         let publish = self.fleet.cli(0)?.arg("publish").arg(sample::folder("rules"));
         publish.exits(exit::CONFLICT, "--version 1.1.0").await?;
         publish.ok("--version 2.0.0").await?;
-        for (verb, version) in [("rollout", "2.0.0"), ("rollout", "1.3.0")] {
-            self.goes_live(&[verb, version], version).await?;
+        for (command, version) in [("rollout", "2.0.0"), ("rollout", "1.3.0")] {
+            self.deploy(&[command, version], version).await?;
         }
-        self.goes_live(&["rollback", "--to", "1.0.0"], "1.0.0").await
+        self.deploy(&["rollback", "--to", "1.0.0"], "1.0.0").await
     }
 
-    async fn goes_live(&self, verb: &[&str], version: &str) -> Result<()> {
-        self.fleet.cli(0)?.args(verb).ok("--reason test").await?;
+    async fn deploy(&self, command: &[&str], version: &str) -> Result<()> {
+        self.fleet.cli(0)?.args(command).ok("--reason test").await?;
         for agent in &self.fleet.agents {
             let served = agent.get("/v1/ruleset").await?;
             ensure!(served["version"] == version, "{} serves {served}", agent.name());
@@ -253,7 +251,7 @@ impl Opened {
 }
 
 impl Event {
-    fn part(&self, name: &str) -> Value {
+    fn field(&self, name: &str) -> Value {
         match name {
             "topic" => self.topic.clone().into(),
             "payload" => self.payload.clone(),
@@ -267,7 +265,7 @@ struct Session {
     api: SocketAddr,
     name: String,
     topic: Option<String>,
-    /// What it presents, as a client that keeps its own cursor.
+    /// The cursor to resume from, if the client stores its own.
     cursor: Option<String>,
 }
 
@@ -276,7 +274,7 @@ impl Session {
         Session { api, name: name.to_owned(), topic: None, cursor: None }
     }
 
-    /// Reads until there are `count` events, or none comes for a while.
+    /// Reads until `count` events have arrived or a long poll times out.
     async fn read(&mut self, count: usize) -> Result<Vec<Value>> {
         let mut received = Vec::new();
         while received.len() < count {
@@ -286,41 +284,41 @@ impl Session {
                     path.push_str(&format!("&{parameter}={value}"));
                 }
             }
-            let mut answer = http::send(self.api, "GET", &path, &[], "").await?.ok()?;
-            let Value::Array(events) = answer["events"].take() else {
-                bail!("no events: {answer}")
+            let mut response = http::send(self.api, "GET", &path, &[], "").await?.ok()?;
+            let Value::Array(events) = response["events"].take() else {
+                bail!("no events: {response}")
             };
             if events.is_empty() {
                 break;
             }
             received.extend(events);
             if self.cursor.is_some() {
-                self.cursor = answer["cursor"].as_str().map(str::to_owned);
+                self.cursor = response["cursor"].as_str().map(str::to_owned);
             }
             let path = format!("/v1/consumers/{}/ack", self.name);
-            let body = json!({ "cursor": answer["cursor"] }).to_string();
+            let body = json!({ "cursor": response["cursor"] }).to_string();
             http::send(self.api, "POST", &path, &[], body).await?.ok()?;
         }
         Ok(received)
     }
 }
 
-/// What was live answers reads, as it did.
-async fn serves(agent: &Agent, expected: &Expected) -> Result<()> {
+/// Checks that the agent serves the stored live version, with the same evaluation results.
+async fn check_served(agent: &Agent, expected: &Expected) -> Result<()> {
     contains(&agent.get("/v1/ruleset").await?, &expected.live)
-        .with_context(|| format!("what {} serves", agent.name()))?;
+        .with_context(|| format!("the live version at {}", agent.name()))?;
     let request = expected.evaluation.request.to_string();
-    let answer = agent.post("/v1/evaluate", request).await?;
+    let response = agent.post("/v1/evaluate", request).await?;
     ensure!(
-        answer["results"] == expected.evaluation.results,
-        "{} evaluates otherwise: {answer}",
+        response["results"] == expected.evaluation.results,
+        "{} evaluates differently: {response}",
         agent.name()
     );
     Ok(())
 }
 
-/// The channel's history and the published versions are all there.
-async fn remembers(agent: &Agent, expected: &Expected) -> Result<()> {
+/// Checks that the channel's history and the published versions are complete.
+async fn check_history(agent: &Agent, expected: &Expected) -> Result<()> {
     let channel = agent.get(&format!("/v1/channels/{}", expected.channel)).await?;
     let versions = agent.get("/v1/versions").await?;
     for (found, expected) in
@@ -335,7 +333,7 @@ async fn remembers(agent: &Agent, expected: &Expected) -> Result<()> {
     Ok(())
 }
 
-/// Every field that is expected is there; a later version may add others.
+/// Checks that `found` has every expected field. A later version may add others.
 fn contains(found: &Value, expected: &Value) -> Result<()> {
     for (name, value) in expected.as_object().context("an object")? {
         ensure!(found[name] == *value, "{name} is {}, not {value}", found[name]);

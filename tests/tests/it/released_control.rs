@@ -1,6 +1,5 @@
-//! The control-plane state that release 0.1.0 (`712008a`) stored works in the binary under test: a paused
-//! staged rollout, kill switches, a bridge's directives and a revoked key. `tests/samples/README.md`
-//! describes the sample.
+//! The binary under test reads the control-plane state of release 0.1.0: a paused staged rollout, kill
+//! switches, a bridge's directives and a revoked key. `tests/samples/README.md` describes the sample.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +62,7 @@ struct Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and tar"]
-async fn control_plane_state_of_712008a_opens_whole() -> Result<()> {
+async fn control_plane_state_of_0_1_0_is_readable() -> Result<()> {
     let _serial = deadline::lock();
     let expected: Expected = sample::expected(SAMPLE)?;
     let channels: Vec<_> = expected.channels.keys().collect();
@@ -146,7 +145,7 @@ impl Cluster {
             self.succeeds(BRIDGE, agent, KUBE, command).await?;
             self.all_serve(KUBE, version).await?;
         }
-        // Its policy names one channel.
+        // The bridge's policy covers only one channel.
         self.is_refused(BRIDGE, LEGACY, "rollout 1.3.0 --reason test", "policy").await
     }
 
@@ -188,11 +187,16 @@ impl Cluster {
         self.until(&path, version, |served| served["digest"] == stored["digest"]).await
     }
 
-    /// Waits until every agent's response to `GET path` satisfies `wanted`.
-    async fn until(&self, path: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> Result<()> {
+    /// Waits until every agent's response to `GET path` satisfies `predicate`.
+    async fn until(
+        &self,
+        path: &str,
+        goal: &str,
+        predicate: impl Fn(&Value) -> bool,
+    ) -> Result<()> {
         for agent in &self.fleet.agents {
-            let what = format!("{} {path}: {what}", agent.name());
-            until(&what, async || Ok(wanted(&agent.get(path).await?))).await?;
+            let goal = format!("{} {path}: {goal}", agent.name());
+            until(&goal, async || Ok(predicate(&agent.get(path).await?))).await?;
         }
         Ok(())
     }
@@ -217,14 +221,14 @@ impl Cluster {
 /// On every channel the agent serves the stored version, with the same kill switches and results.
 async fn serves_as_stored(agent: &Agent, expected: &Expected) -> Result<()> {
     for (name, channel) in &expected.channels {
-        let (stored, place) =
+        let (stored, label) =
             (&channel.served[agent.name()], format!("{name} at {}", agent.name()));
         let ruleset = agent.get(&format!("/v1/ruleset?channel={name}")).await?;
-        includes(&ruleset, &stored.ruleset).context(place.clone())?;
+        includes(&ruleset, &stored.ruleset).context(label.clone())?;
         let off = ruleset.get("off").cloned().unwrap_or_else(|| json!([]));
-        ensure!(off == stored.off, "{place}: {off} are disabled, not {}", stored.off);
+        ensure!(off == stored.off, "{label}: {off} are disabled, not {}", stored.off);
         let results = evaluate(agent, name, &expected.request).await?;
-        ensure!(results == stored.results, "{place} evaluates differently: {results}");
+        ensure!(results == stored.results, "{label} evaluates differently: {results}");
     }
     Ok(())
 }

@@ -20,10 +20,9 @@ use tokio::time::sleep;
 use crate::BINARY;
 
 const AGENTS: usize = 8;
-/// Long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two events of a game.
-const PACE: Duration = Duration::from_millis(20);
+/// Long enough that only a bug reaches it.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const EVAL_INTERVAL: Duration = Duration::from_millis(20);
 
 const RULES: &str = r#"
 ruleset "treasure_hunt" {
@@ -41,37 +40,37 @@ rule "reward" {
 }
 "#;
 
-/// A game beside each agent: it sends the level of whoever was killed, and nothing else.
+/// One simulated game per agent. Each evaluates the `kill` trigger with only the `level` field.
 struct Games {
-    playing: JoinSet<Result<()>>,
-    answered: Arc<AtomicU64>,
+    tasks: JoinSet<Result<()>>,
+    successes: Arc<AtomicU64>,
 }
 
 impl Games {
     fn start(fleet: &Fleet) -> Result<Games> {
-        let (mut playing, answered) = (JoinSet::new(), Arc::new(AtomicU64::new(0)));
+        let (mut tasks, successes) = (JoinSet::new(), Arc::new(AtomicU64::new(0)));
         for agent in &fleet.agents {
-            playing.spawn(play(agent.api()?, answered.clone()));
+            tasks.spawn(play(agent.api()?, successes.clone()));
         }
-        Ok(Games { playing, answered })
+        Ok(Games { tasks, successes })
     }
 
     async fn stop(mut self) -> Result<u64> {
-        while let Some(ended) = self.playing.try_join_next() {
-            ended??;
+        while let Some(result) = self.tasks.try_join_next() {
+            result??;
         }
-        self.playing.shutdown().await;
-        Ok(self.answered.load(Ordering::Relaxed))
+        self.tasks.shutdown().await;
+        Ok(self.successes.load(Ordering::Relaxed))
     }
 }
 
-async fn play(agent: SocketAddr, answered: Arc<AtomicU64>) -> Result<()> {
+async fn play(agent: SocketAddr, successes: Arc<AtomicU64>) -> Result<()> {
     let mut connection = Connection::new(agent);
     let body = r#"{"requests":[{"trigger":"kill","context":{"level":7}}]}"#;
     loop {
-        let answer = connection.send("POST", "/v1/evaluate", &[], body).await?;
-        answered.fetch_add(u64::from(answer.status == 200), Ordering::Relaxed);
-        sleep(PACE).await;
+        let response = connection.send("POST", "/v1/evaluate", &[], body).await?;
+        successes.fetch_add(u64::from(response.status == 200), Ordering::Relaxed);
+        sleep(EVAL_INTERVAL).await;
     }
 }
 
@@ -89,7 +88,8 @@ async fn publish(fleet: &Fleet, rules: &Path, version: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until every agent that runs serves a version, all by the same directive: some may never have left it.
+/// Waits until all running agents serve `version` at the newest generation. The version alone is not enough,
+/// because some agents may never have left it.
 async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
     let served = |all: &[(usize, Value)]| {
         let channels = || all.iter().map(|(_, status)| &status["channels"][0]);
@@ -100,18 +100,19 @@ async fn all_serve(fleet: &Fleet, version: &str) -> Result<()> {
     fleet.until(&format!("{version} is everywhere"), served).await.map(drop)
 }
 
-/// Waits until every agent has heard from all others what they serve: who goes first is drawn among those.
-async fn all_have_met(fleet: &Fleet) -> Result<()> {
-    let is_met = |member: &&Value| member["alive"] == true && member["channels"][0].is_object();
+/// Waits until every agent has the status of all others, since canaries are selected among known members.
+async fn await_members(fleet: &Fleet) -> Result<()> {
+    let has_reported =
+        |member: &&Value| member["alive"] == true && member["channels"][0].is_object();
     let knows_all = |(_, status): &(usize, Value)| {
         let members = status["members"].as_array().into_iter().flatten();
-        members.filter(is_met).count() == fleet.agents.len() - 1
+        members.filter(has_reported).count() == fleet.agents.len() - 1
     };
     fleet.until("all agents know each other", |all| all.iter().all(knows_all)).await.map(drop)
 }
 
-/// The agent that gathers what all say about themselves: the one with the lowest id.
-async fn teller(fleet: &Fleet) -> Result<usize> {
+/// Returns the agent that aggregates the status reports, which is the agent with the lowest id.
+async fn aggregator(fleet: &Fleet) -> Result<usize> {
     let mut ids = Vec::new();
     for (index, agent) in fleet.agents.iter().enumerate() {
         ids.push((agent.status().await?["node"].as_str().context("no id")?.to_owned(), index));
@@ -119,14 +120,14 @@ async fn teller(fleet: &Fleet) -> Result<usize> {
     Ok(ids.into_iter().min().context("no agents")?.1)
 }
 
-/// The agents that ever answered reads from a version: their logs say so.
+/// Returns the agents whose logs show that they activated `version`.
 fn ever_served(fleet: &Fleet, version: &str) -> Result<Vec<usize>> {
     let mut found = Vec::new();
     for (index, agent) in fleet.agents.iter().enumerate() {
         let log = std::fs::read_to_string(agent.log())?;
-        let became =
+        let is_activation =
             |line: &str| line.contains(": active ") && line.contains(&format!("\"{version}\""));
-        found.extend(log.lines().any(became).then_some(index));
+        found.extend(log.lines().any(is_activation).then_some(index));
     }
     Ok(found)
 }
@@ -137,15 +138,15 @@ async fn history(fleet: &Fleet) -> Result<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step() -> Result<()> {
+async fn incompatible_version_rolls_back_in_first_step() -> Result<()> {
     let _serial = deadline::lock();
     let fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
-    all_have_met(&fleet).await?;
+    await_members(&fleet).await?;
     let games = Games::start(&fleet)?;
 
-    // Wants a field that no game sends yet.
+    // This version requires a field that no game sends yet.
     let luck =
         rules(&fleet, "luck", ("level = int(1, 100)", "level = int(1, 100), luck = int(0, 9)"))?;
     let text = std::fs::read_to_string(luck.join("game.rules.hcl"))?;
@@ -156,75 +157,75 @@ async fn a_version_that_running_games_do_not_fit_goes_back_from_its_first_step()
     publish(&fleet, &luck, "2.0.0").await?;
     let rollout =
         "rollout 2.0.0 --steps 10%,50%,100% --bake 30s --watch --reason luck --allow-breaking";
-    let said = fleet.cli(2)?.timeout(PATIENCE).stderr(exit::ROLLED_BACK, rollout).await?;
+    let stderr = fleet.cli(2)?.timeout(TIMEOUT).stderr(exit::ROLLED_BACK, rollout).await?;
     for part in ["2.0.0 was rolled back to 1.0.0", "`luck` is missing", "step 1 of 3 (10%)"] {
-        ensure!(said.contains(part), "no {part:?} in: {said}");
+        ensure!(stderr.contains(part), "no {part:?} in: {stderr}");
     }
     all_serve(&fleet, "1.0.0").await?;
-    let tried = ever_served(&fleet, "2.0.0")?;
-    ensure!(tried.len() == 1, "one of {AGENTS} agents was to try it, {tried:?} did");
+    let canaries = ever_served(&fleet, "2.0.0")?;
+    ensure!(canaries.len() == 1, "expected one canary, got {canaries:?}");
 
-    // Nobody rolls it out again by mistake, and the record says why.
-    let said = fleet.cli(3)?.stderr(exit::USAGE, "rollout 2.0.0 --reason again").await?;
-    ensure!(said.contains("--override"), "{said}");
+    // The version is quarantined, and the history records the automatic rollback.
+    let stderr = fleet.cli(3)?.stderr(exit::USAGE, "rollout 2.0.0 --reason again").await?;
+    ensure!(stderr.contains("--override"), "{stderr}");
     let newest = history(&fleet).await?["generations"][0].clone();
     ensure!(newest["version"] == "1.0.0" && newest["writer"] == "controller", "{newest}");
 
-    // The same when a game says that something is wrong.
+    // A game's failure signal also causes a rollback.
     publish(&fleet, &rules(&fleet, "dull", ("+ 1", "+ 0"))?, "1.1.0").await?;
     fleet.cli(0)?.ok("rollout 1.1.0 --steps 10%,100% --reason dull").await?;
     let mut signalled = false;
     for agent in &fleet.agents {
         let signal = r#"{"ok":false,"reason":"players leave","version":"1.1.0"}"#;
-        let answer = http::send(agent.api()?, "POST", "/v1/signals", &[], signal).await?;
-        match answer.status {
+        let response = http::send(agent.api()?, "POST", "/v1/signals", &[], signal).await?;
+        match response.status {
             200 => signalled = true,
             409 => {}
-            status => bail!("{status}: {}", String::from_utf8_lossy(&answer.body)),
+            status => bail!("{status}: {}", String::from_utf8_lossy(&response.body)),
         }
     }
     ensure!(signalled, "no agent is in the first step");
-    let is_back = async || Ok(history(&fleet).await?["generations"][0]["version"] == "1.0.0");
-    until("the signal causes a rollback", is_back).await?;
+    let is_rolled_back =
+        async || Ok(history(&fleet).await?["generations"][0]["version"] == "1.0.0");
+    until("the signal causes a rollback", is_rolled_back).await?;
     let reason = history(&fleet).await?["generations"][0]["reason"].to_string();
     ensure!(reason.contains("players leave"), "{reason}");
-    ensure!(ever_served(&fleet, "1.1.0")?.len() == 1, "one agent was to try it");
-    ensure!(games.stop().await? > 0, "no game was ever answered");
+    ensure!(ever_served(&fleet, "1.1.0")?.len() == 1, "expected one canary");
+    ensure!(games.stop().await? > 0, "no evaluation succeeded");
     Ok(())
 }
 
-/// At the worst moment: the canary is the one that tells of all others, and it has not told anything yet.
+/// The worst case: the canary is also the status aggregator, and dies before its first report.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_canary_that_dies_takes_the_release_back() -> Result<()> {
+async fn dead_canary_triggers_rollback() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(20).start(3).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
-    all_have_met(&fleet).await?;
-    let canary = teller(&fleet).await?;
+    await_members(&fleet).await?;
+    let canary = aggregator(&fleet).await?;
     let steps = format!("label={},100%", fleet.agents[canary].name());
     let steps = ["--steps", &steps, "--bake", "10m", "--reason", "more"];
     fleet.cli(canary)?.ok(&[&["rollout", "1.1.0"][..], &steps].concat()).await?;
     fleet.agents[canary].kill().await?;
-    let tried = ever_served(&fleet, "1.1.0")?;
-    ensure!(tried == [canary], "agent {canary} was to try it, {tried:?} did");
+    let canaries = ever_served(&fleet, "1.1.0")?;
+    ensure!(canaries == [canary], "expected canary {canary}, got {canaries:?}");
     let other = usize::from(canary == 0);
-    let cli = fleet.cli(other)?.timeout(PATIENCE);
-    let said = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
-    ensure!(said.contains("has been down"), "{said}");
-    // Whoever asks afterwards is told the same.
-    let said = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
-    ensure!(said.contains("has been down"), "{said}");
+    let cli = fleet.cli(other)?.timeout(TIMEOUT);
+    let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    ensure!(stderr.contains("has been down"), "{stderr}");
+    // A later query reports the same result.
+    let stderr = cli.stderr(exit::ROLLED_BACK, "rollout status --watch").await?;
+    ensure!(stderr.contains("has been down"), "{stderr}");
     all_serve(&fleet, "1.0.0").await
 }
 
-/// An operator went back past etcd, alone; the others heard nothing of it and went on.
+/// An isolated agent makes a break-glass rollback, and the other agent releases without having seen it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_channel()
--> Result<()> {
+async fn superseded_break_glass_is_reapplied_and_freezes_channel() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(21).start(2).await?;
     for (amount, version) in [("+ 2", "1.0.0"), ("+ 3", "1.1.0")] {
@@ -234,13 +235,13 @@ async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_
     fleet.agents[0].kill().await?;
     fleet.etcd()?.stop().await?;
     fleet.cli(1)?.ok(&["rollback", "--break-glass", "--reason", "drops twice"]).await?;
-    let told = fleet.cli(1)?.ok("history").await?;
-    ensure!(told.contains("1.0.0, break-glass, frozen"), "{told}");
+    let table = fleet.cli(1)?.ok("history").await?;
+    ensure!(table.contains("1.0.0, break-glass, frozen"), "{table}");
     fleet.agents[1].kill().await?;
 
     fleet.etcd()?.start_again().await?;
     fleet.etcd_delete("/cairn/v2/census").await?;
-    fleet.forget_members(0)?;
+    fleet.clear_members(0)?;
     fleet.agents[0].start().await?;
     for (amount, version) in [("+ 4", "1.2.0"), ("+ 5", "1.3.0")] {
         fleet.deploy(&rules(&fleet, version, ("+ 1", amount))?, version).await?;
@@ -248,44 +249,47 @@ async fn a_broken_glass_that_others_overlooked_is_written_again_and_freezes_the_
     fleet.agents[1].start().await?;
     all_serve(&fleet, "1.0.0").await?;
     let newest = history(&fleet).await?["generations"][0].clone();
-    let is_again = newest["writer"] == "controller" && newest["reason"] == "drops twice";
-    ensure!(is_again && newest["plan"].is_string(), "{newest}");
+    let is_reapplied = newest["writer"] == "controller" && newest["reason"] == "drops twice";
+    ensure!(is_reapplied && newest["plan"].is_string(), "{newest}");
     fleet.cli(0)?.exits(exit::CONFLICT, "rollout 1.2.0 --override --reason no").await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
+async fn rollout_continues_after_leader_dies() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(19).start(4).await?;
     fleet.deploy(&rules(&fleet, "first", ("", ""))?, "1.0.0").await?;
     all_serve(&fleet, "1.0.0").await?;
     publish(&fleet, &rules(&fleet, "next", ("+ 1", "+ 2"))?, "1.1.0").await?;
-    all_have_met(&fleet).await?;
-    // The leader may be in the step in force: then its death is one failure, and another node is left in that step.
+    await_members(&fleet).await?;
+    // The leader may be in the current step. Its death then counts as one failure, and one canary remains.
     let steps = ["--steps", "50%,75%,100%", "--max-failing", "1", "--bake", "2s"];
     fleet.cli(0)?.ok(&[&["rollout", "1.1.0", "--reason", "more"][..], &steps].concat()).await?;
 
     let leader = fleet.leader().await?;
     fleet.agents[leader].kill().await?;
     let other = usize::from(leader == 0);
-    fleet.cli(other)?.timeout(PATIENCE).ok("rollout status --watch").await?;
+    fleet.cli(other)?.timeout(TIMEOUT).ok("rollout status --watch").await?;
     all_serve(&fleet, "1.1.0").await?;
     fleet.agents[leader].start().await?;
     all_serve(&fleet, "1.1.0").await?;
-    all_have_met(&fleet).await?;
+    await_members(&fleet).await?;
 
-    // By hand: paused, promoted, aborted; then frozen.
+    // A manual rollout starts paused, is promoted and is aborted. Then the channel is frozen.
     publish(&fleet, &rules(&fleet, "third", ("+ 1", "+ 3"))?, "1.2.0").await?;
-    let by_hand = ["--steps", "25%,50%,100%", "--manual", "--bake", "1ms", "--reason", "by hand"];
-    fleet.cli(0)?.ok(&[&["rollout", "1.2.0"][..], &by_hand].concat()).await?;
+    let manual = ["--steps", "25%,50%,100%", "--manual", "--bake", "1ms", "--reason", "by hand"];
+    fleet.cli(0)?.ok(&[&["rollout", "1.2.0"][..], &manual].concat()).await?;
     fleet.cli(1)?.ok("rollout promote --reason fine").await?;
-    let now = fleet.cli(2)?.json("rollout status").await?;
-    ensure!(now["rollout"]["step"] == 2 && now["rollout"]["paused"] == true, "{now}");
+    let progress = fleet.cli(2)?.json("rollout status").await?;
+    ensure!(
+        progress["rollout"]["step"] == 2 && progress["rollout"]["paused"] == true,
+        "{progress}"
+    );
     fleet.cli(1)?.ok("rollout abort --reason no").await?;
     all_serve(&fleet, "1.1.0").await?;
-    ensure!(ever_served(&fleet, "1.2.0")?.len() == 2, "half of the agents were to try it");
+    ensure!(ever_served(&fleet, "1.2.0")?.len() == 2, "expected two canaries");
     fleet.cli(1)?.ok("rollout freeze --reason tournament").await?;
     let status = fleet.cli(1)?.ok("status").await?;
     ensure!(status.contains(&format!("{CHANNEL} is frozen")), "{status}");
@@ -293,7 +297,7 @@ async fn a_release_goes_on_when_its_leader_dies() -> Result<()> {
     fleet.cli(1)?.ok(&["rollback", "--reason", "still works"]).await?;
     all_serve(&fleet, "1.0.0").await?;
     let history = history(&fleet).await?;
-    let actors = history["generations"].as_array().context("generations")?;
-    ensure!(actors.len() > 8, "{CHANNEL} has a longer history: {history}");
+    let generations = history["generations"].as_array().context("generations")?;
+    ensure!(generations.len() > 8, "{CHANNEL} has too few generations: {history}");
     Ok(())
 }

@@ -31,7 +31,7 @@ async fn release(cluster: &Cluster, catalog: &mut Catalog, version: &str) -> Res
 }
 
 /// Checks that a node serves the fragments of this bundle file.
-async fn assert_holds(cluster: &Cluster, agent: usize, file: &str) -> Result<()> {
+async fn assert_content(cluster: &Cluster, agent: usize, file: &str) -> Result<()> {
     let served = http::send(cluster.api(agent)?, "GET", "/v1/bundle", &[], "").await?.body;
     let published = Upload::decode(&std::fs::read(cluster.path(file))?)?;
     ensure!(Upload::decode(&served)?.blobs == published.blobs, "node-{agent} has other content");
@@ -54,7 +54,7 @@ async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> 
     catalog.edit(ROWS / 2);
     let [_, uploaded, gossiped] = release(&cluster, &mut catalog, "1.0.1").await?;
     ensure!(uploaded.max(gossiped) < 128 << 10, "{uploaded} uploaded, {gossiped} gossiped");
-    assert_holds(&cluster, 1, "1.0.1").await?;
+    assert_content(&cluster, 1, "1.0.1").await?;
 
     // A version number that is taken is refused, and publishing again repairs a damaged chunk.
     catalog.edit(0);
@@ -64,8 +64,8 @@ async fn content_travels_compressed_and_an_edit_costs_one_chunk() -> Result<()> 
     let (largest, _) = blobs.iter().max_by_key(|(_, bytes)| bytes.len()).context("no fragment")?;
     std::fs::write(cluster.path(format!("node-0/fragments/{largest}")), "damaged")?;
     assert_contains(&cluster.cli(0)?.ok("publish 1.0.1").await?, &["already published"])?;
-    assert_holds(&cluster, 0, "1.0.1").await?;
-    // The swap file of the event log's indexes has no name.
+    assert_content(&cluster, 0, "1.0.1").await?;
+    // The swap file of the event log's indexes is unlinked, so it is not listed.
     let left = std::fs::read_dir(cluster.path("node-0/tmp"))?.collect::<Vec<_>>();
     ensure!(left.is_empty(), "temporary files are left: {left:?}");
     Ok(())
@@ -91,5 +91,5 @@ async fn edits_of_a_version_that_nearly_fills_the_etcd_budget_fit_and_are_restor
 
     cluster.lose_all_disks().await?;
     cluster.await_live(PROD, "1.0.2").await?;
-    assert_holds(&cluster, 0, "1.0.2").await
+    assert_content(&cluster, 0, "1.0.2").await
 }

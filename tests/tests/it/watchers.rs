@@ -20,12 +20,12 @@ fn watching(statuses: &[(usize, Value)]) -> Vec<usize> {
     statuses.iter().filter(|(_, status)| watches(status)).map(|(index, _)| *index).collect()
 }
 
-/// Waits until five agents watch, and everybody knows that etcd is there and who leads.
-async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
+/// Waits until five agents watch etcd, and all agents report etcd as reachable and agree on the leader.
+async fn await_watchers(fleet: &Fleet) -> Result<Vec<usize>> {
     let statuses = fleet
-        .until("five watch and all know the leader", |statuses| {
+        .until("there are five watchers and a known leader", |statuses| {
             let leader = &statuses[0].1["coordinator"]["leader"];
-            let knows = |status: &Value| {
+            let is_current = |status: &Value| {
                 let own = &status["coordinator"];
                 let others = status["members"]
                     .as_array()
@@ -34,18 +34,18 @@ async fn five_watch(fleet: &Fleet) -> Result<Vec<usize>> {
                     && own["leader"] == *leader
                     && others + usize::from(own["watches"] == true) == WATCHERS
             };
-            let leads = statuses
+            let has_leader = statuses
                 .iter()
                 .any(|(_, one)| one["node"] == *leader && one["coordinator"]["watches"] == true);
-            leads
+            has_leader
                 && watching(statuses).len() == WATCHERS
-                && statuses.iter().all(|(_, status)| knows(status))
+                && statuses.iter().all(|(_, status)| is_current(status))
         })
         .await?;
     Ok(watching(&statuses))
 }
 
-async fn everywhere(fleet: &Fleet, version: &str) -> Result<()> {
+async fn await_live(fleet: &Fleet, version: &str) -> Result<()> {
     fleet
         .until(&format!("{version} is live everywhere"), |statuses| {
             statuses.iter().all(|(_, status)| status["channels"][0]["active"] == version)
@@ -54,28 +54,28 @@ async fn everywhere(fleet: &Fleet, version: &str) -> Result<()> {
         .map(drop)
 }
 
-/// An agent that runs and does not watch.
-fn other(fleet: &Fleet, watchers: &[usize]) -> Result<usize> {
+/// Returns a running agent that does not watch etcd.
+fn non_watcher(fleet: &Fleet, watchers: &[usize]) -> Result<usize> {
     fleet.running().find(|index| !watchers.contains(index)).context("every agent watches")
 }
 
-async fn roll_out(fleet: &Fleet, through: usize, version: &str) -> Result<()> {
-    // What is down is named and not waited for.
+async fn roll_out(fleet: &Fleet, agent: usize, version: &str) -> Result<()> {
+    // The command lists nodes that are down instead of waiting for them.
     let arguments =
         ["rollout", version, "--channel", CHANNEL, "--reason", "test", "--timeout", "2m"];
-    fleet.cli(through)?.ok(&arguments).await?;
-    everywhere(fleet, version).await
+    fleet.cli(agent)?.ok(&arguments).await?;
+    await_live(fleet, version).await
 }
 
 fn etcd(fleet: &Fleet) -> Result<std::sync::Arc<Etcd>> {
     Ok(Etcd::new(EtcdConfig::new(vec![fleet.etcd_server()?.endpoint()]))?)
 }
 
-/// The directive after the newest one, signed by the operator: back to what was live before.
-fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)> {
+/// Appends an operator-signed rollback directive to `record`. Also returns the target version.
+fn rollback_record(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)> {
     let newest = record.newest().context("an empty record")?;
     let before = Directive::decode(&newest.body)?;
-    let target = before.prior.first().cloned().context("nothing to go back to")?;
+    let target = before.prior.first().cloned().context("no rollback target")?;
     let directive = Directive {
         generation: before.generation + 1,
         previous: Some(newest.digest()),
@@ -90,58 +90,60 @@ fn back(fleet: &Fleet, record: &ChannelRecord) -> Result<(ChannelRecord, String)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and twelve agents"]
-async fn of_twelve_agents_five_watch_etcd_and_their_loss_stops_no_release() -> Result<()> {
+async fn five_of_twelve_agents_watch_etcd_and_releases_survive_their_loss() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(BINARY).etcd(&[]).seed(18).start(AGENTS).await?;
-    let watchers = five_watch(&fleet).await?;
+    let watchers = await_watchers(&fleet).await?;
 
-    // What etcd has of the fleet: five in its registry, and for each two watches at most, of the
-    // records and of who leads.
+    // etcd has five registered nodes, each with at most two watches: the records and the leader key.
     let etcd = etcd(&fleet)?;
     ensure!(etcd.nodes().await?.len() == WATCHERS, "{:?}", etcd.nodes().await?);
-    let figures = http::send(fleet.etcd_server()?.address(), "GET", "/metrics", &[], "").await?;
-    let figures = String::from_utf8_lossy(&figures.body).into_owned();
-    let watches = figures
+    let metrics = http::send(fleet.etcd_server()?.address(), "GET", "/metrics", &[], "").await?;
+    let metrics = String::from_utf8_lossy(&metrics.body).into_owned();
+    let watches = metrics
         .lines()
         .find_map(|line| line.strip_prefix("etcd_debugging_mvcc_watcher_total "))
-        .context("etcd does not tell how many watch it")?;
+        .context("etcd exports no watcher count")?;
     ensure!(watches.parse::<usize>()? <= 2 * WATCHERS, "{watches} watches");
 
     // Publishing and releasing work at an agent that does not watch.
-    let through = other(&fleet, &watchers)?;
-    let status = fleet.agents[through].status().await?;
-    let told = |member: &Value| member["clock_ahead_ms"].is_i64();
-    ensure!(status["members"].as_array().is_some_and(|all| all.iter().any(told)), "{status:#}");
+    let agent = non_watcher(&fleet, &watchers)?;
+    let status = fleet.agents[agent].status().await?;
+    let has_clock_skew = |member: &Value| member["clock_ahead_ms"].is_i64();
+    ensure!(
+        status["members"].as_array().is_some_and(|all| all.iter().any(has_clock_skew)),
+        "{status:#}"
+    );
     let rules = example();
     let rules = rules.to_str().context("a path in UTF-8")?;
     for version in ["1.0.0", "1.1.0"] {
-        fleet.cli(through)?.ok(&["publish", rules, "--version", version]).await?;
-        roll_out(&fleet, through, version).await?;
+        fleet.cli(agent)?.ok(&["publish", rules, "--version", version]).await?;
+        roll_out(&fleet, agent, version).await?;
     }
 
-    // What stands in etcd alone is told to everybody by those who watch.
+    // The watchers gossip a record that was written directly to etcd.
     let (record, revision) = etcd.channel(CHANNEL).await?.context("no record in etcd")?;
-    let (next, version) = back(&fleet, &record)?;
+    let (next, version) = rollback_record(&fleet, &record)?;
     etcd.propose(CHANNEL, Some(revision), next).await?;
-    everywhere(&fleet, &version).await?;
+    await_live(&fleet, &version).await?;
 
-    // One after the other: each is replaced, and a release does not wait for that.
+    // Kill watchers one at a time. Each is replaced, and a release does not wait for the replacement.
     for (lost, version) in watchers.iter().zip(["1.1.0", "1.0.0"]) {
         fleet.agents[*lost].kill().await?;
-        roll_out(&fleet, through, version).await?;
-        five_watch(&fleet).await?;
+        roll_out(&fleet, agent, version).await?;
+        await_watchers(&fleet).await?;
     }
 
-    // All five at once.
-    let watchers = five_watch(&fleet).await?;
+    // Kill all five at once.
+    let watchers = await_watchers(&fleet).await?;
     for lost in &watchers {
         fleet.agents[*lost].kill().await?;
     }
-    roll_out(&fleet, other(&fleet, &watchers)?, "1.1.0").await?;
-    let next = five_watch(&fleet).await?;
+    roll_out(&fleet, non_watcher(&fleet, &watchers)?, "1.1.0").await?;
+    let next = await_watchers(&fleet).await?;
     ensure!(next.iter().all(|index| !watchers.contains(index)), "{next:?} after {watchers:?}");
     let (record, revision) = etcd.channel(CHANNEL).await?.context("no record in etcd")?;
-    let (next, version) = back(&fleet, &record)?;
+    let (next, version) = rollback_record(&fleet, &record)?;
     etcd.propose(CHANNEL, Some(revision), next).await?;
-    everywhere(&fleet, &version).await
+    await_live(&fleet, &version).await
 }

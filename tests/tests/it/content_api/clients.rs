@@ -1,4 +1,4 @@
-//! The Go and Node packages read content, and a snapshot keeps its own while versions change.
+//! The Go and Node packages read content, and a snapshot's content is unaffected by later versions.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -35,7 +35,7 @@ fn snapshot(version: &str, damage: i64, file: &str) -> String {
 async fn check(served: &Served, mut reader: Command) -> Result<()> {
     reader.env("CAIRN_ADDR", format!("http://{}", served.fleet.agents[0].api()?));
     let mut reader = reader.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-    let mut lines = BufReader::new(reader.stdout.take().context("its output")?).lines();
+    let mut lines = BufReader::new(reader.stdout.take().context("no stdout")?).lines();
     ensure!(lines.next_line().await?.as_deref() == Some("ready"), "the reader did not start");
     served.write_weapons(8)?;
     served.write("config/server.txt", "second")?;
@@ -62,7 +62,7 @@ fn program(variable: &str, name: &str) -> Command {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs go"]
-async fn go_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
+async fn go_snapshot_keeps_its_content() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let project = served.fleet.path("game");
@@ -84,7 +84,7 @@ async fn go_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs node, and the TypeScript compiler that `cargo xtask tools` fetches"]
-async fn node_reads_the_content_of_the_version_that_it_holds() -> Result<()> {
+async fn node_snapshot_keeps_its_content() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let project = served.fleet.path("game");

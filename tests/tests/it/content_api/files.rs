@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{PAGE, Served, header, map};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_are_served_byte_for_byte_and_never_as_a_page() -> Result<()> {
+async fn files_are_served_verbatim_and_never_as_html() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let files = [
@@ -47,7 +47,7 @@ async fn files_are_served_byte_for_byte_and_never_as_a_page() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_poll_ends_only_when_its_own_file_changes() -> Result<()> {
+async fn long_poll_returns_only_when_its_file_changes() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let first = served.get("/v1/files/config/server.txt", &[]).await?;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::BINARY;
 
-/// The keys of the table `levels`. With [`STORY_BYTES`] it takes more than one page and one piece.
+/// The keys of the table `levels`. With [`STORY_BYTES`], the table spans several pages and socket frames.
 const LEVELS: std::ops::Range<i64> = -100..2_400;
 const STORY_BYTES: usize = 500;
 const PAGE: &str = "<script>fetch('/v1/status')</script>";
@@ -90,11 +90,11 @@ impl Served {
     }
 }
 
-/// A file that is not UTF-8 and takes several pieces.
+/// A binary file that spans several socket frames.
 fn map() -> Vec<u8> {
     (0..200_000_u32).map(|at| (at % 251) as u8).collect()
 }
 
-fn header<'a>(answer: &'a HttpResponse, name: &str) -> Result<&'a str> {
-    Ok(answer.headers.get(name).with_context(|| format!("no header {name}"))?.to_str()?)
+fn header<'a>(response: &'a HttpResponse, name: &str) -> Result<&'a str> {
+    Ok(response.headers.get(name).with_context(|| format!("no header {name}"))?.to_str()?)
 }

@@ -49,7 +49,7 @@ async fn text_and_lists_are_resolved_by_scope_over_http_and_ofrep() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn text_stays_text_in_a_terminal_and_in_a_sheet() -> Result<()> {
+async fn text_is_escaped_for_terminals_and_spreadsheets() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let rules = served.rules();

@@ -57,7 +57,7 @@ async fn next(stream: &mut TcpStream) -> Result<(Value, Vec<String>)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_receives_only_the_content_that_it_selected_and_lacks() -> Result<()> {
+async fn client_receives_only_selected_and_missing_content() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     // Released clients send no such header, and fail on a frame or a parameter type that they do not know.

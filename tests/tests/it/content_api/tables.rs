@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{LEVELS, Served, header};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_are_read_by_key_and_spelled_like_parameters() -> Result<()> {
+async fn rows_are_read_by_key_and_encoded_like_parameters() -> Result<()> {
     let _serial = deadline::lock();
     let served = Served::start().await?;
     let weapons = &served.read("/v1/tables", "Tables").await?["tables"]["weapons"];
@@ -31,10 +31,10 @@ async fn rows_are_read_by_key_and_spelled_like_parameters() -> Result<()> {
     ] {
         let path = format!("/v1/tables/{path}");
         served.read(&path, "KeyedRow").await?;
-        let answer = served.get(&path, &[]).await?;
-        let body = String::from_utf8_lossy(&answer.body);
+        let response = served.get(&path, &[]).await?;
+        let body = String::from_utf8_lossy(&response.body);
         assert!(body.ends_with(&format!("\"row\":{row}}}")), "{body}");
-        let again = served.get(&path, &[("if-none-match", header(&answer, "etag")?)]).await?;
+        let again = served.get(&path, &[("if-none-match", header(&response, "etag")?)]).await?;
         assert_eq!(again.status, 304);
     }
     assert_eq!(served.read("/v1/tables/levels/-100", "KeyedRow").await?["row"]["level"], -100);

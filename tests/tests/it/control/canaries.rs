@@ -1,4 +1,4 @@
-//! Which nodes are canaries, and what happens when one is scaled away or crashes.
+//! Canary selection, and the handling of canaries that are scaled down or crash.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
@@ -76,13 +76,13 @@ async fn canary_is_not_replaced_until_a_paused_rollout_resumes() -> Result<()> {
     await_replacement(&cluster, spare).await
 }
 
-/// Starts a canary again, and waits until the leader has the report of its new run.
+/// Restarts a canary, and waits until the leader has a report from the new process.
 async fn rejoin(cluster: &mut Cluster, canary: usize) -> Result<()> {
     cluster.start(canary).await?;
     eventually(async || {
         let status = cluster.status(0).await?;
         let member = find(&status["members"], "name", &format!("node-{canary}"))?;
-        // The leader has no connection to the previous run.
+        // The leader has no connection to the previous process.
         ensure!(member["connected"] == true && member["trials"][0]["included"] == true, "{member}");
         Ok(())
     })
@@ -124,7 +124,7 @@ async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Resul
     let node = find(&progress["nodes"], "name", cluster.agents[canary].name())?;
     ensure!(node["reason"] == "it went down and restarted (node.down)", "{progress}");
 
-    // Its exit code depends on whether the rollback overtakes its wait for the nodes.
+    // The exit code is racy: the rollback may complete while the command still waits for the nodes.
     let _unfreeze = cli.spawn("rollout unfreeze --reason test")?;
     cluster.await_live(PROD, "1.0.0").await
 }
@@ -195,7 +195,7 @@ async fn agent_without_games_stays_on_the_baseline_until_the_rollout_completes()
     cluster.release(PROD, "1.0.0").await?;
     let cli = cluster.cli(0)?;
 
-    // Neither the first step nor the last, which has all other nodes, includes it.
+    // Agent 0 is in neither the first step nor the last, which has all other nodes.
     for command in ["rollout 2.0.0 --steps 1%,100% --manual", "rollout promote"] {
         cli.ok(&format!("{command} --reason test")).await?;
         cluster.assert_serves(1, PROD, "2.0.0").await?;

@@ -1,4 +1,4 @@
-//! Only an unkill that has seen a kill enables the rule again.
+//! An unkill re-enables a rule only if it causally follows the kill.
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
@@ -12,7 +12,7 @@ async fn assert_fired(cluster: &Cluster, agent: usize, expected: &[&str]) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kill_wins_over_an_unkill_that_never_saw_it() -> Result<()> {
+async fn kill_wins_over_concurrent_unkill() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(2).await?;
     cluster.publish_files("hunt", "1.0.0", &[("rewards", "pay"), ("chat", "greet")]).await?;
@@ -23,7 +23,7 @@ async fn kill_wins_over_an_unkill_that_never_saw_it() -> Result<()> {
     cluster.cli(0)?.ok("kill pay --reason suspected").await?;
     cluster.cli(0)?.ok("unkill pay --reason cleared").await?;
     cluster.stop(0).await?;
-    cluster.forget_members(1)?;
+    cluster.clear_members(1)?;
     cluster.start(1).await?;
     cluster.await_version(1, PROD, "1.0.0").await?;
     cluster.cli(1)?.ok("kill pay --reason confirmed").await?;

@@ -17,7 +17,7 @@ async fn step_is_reported_as_stalled_after_its_progress_deadline() -> Result<()>
     let _serial = deadline::lock();
     let mut cluster = baseline(2).await?;
     let cli = cluster.cli(0)?;
-    // It starts paused, so that the step cannot pass before its only node has stopped.
+    // The rollout starts paused, so that the step cannot pass before its only node has stopped.
     let rollout = "rollout 2.0.0 --steps label=node-1,100% --bake 1s --progress-deadline 2s \
         --manual --reason test";
     cli.ok(rollout).await?;
@@ -54,7 +54,7 @@ async fn max_failing_percentage_is_a_share_of_the_step_rounded_down() -> Result<
     let cli = cluster.cli(0)?;
     let gates = "--max-failing 50% --bake 10m --reason test";
 
-    // Half of a step of one node is none, although half of the channel would be one.
+    // 50% of a one-node step rounds down to 0, although 50% of the channel would be 1.
     cli.ok(&format!("rollout 2.0.0 --steps label=node-1,100% {gates}")).await?;
     cluster.signal_failure(1, PROD).await?;
     cluster.await_live(PROD, "1.0.0").await?;

@@ -24,14 +24,14 @@ async fn status_shows_the_version_of_each_member_during_a_canary() -> Result<()>
         })
         .await?;
         let table = cluster.cli(0)?.ok("status").await?;
-        let shown = table.lines().any(|row| row.starts_with(name) && row.contains(version));
-        ensure!(shown, "no row for {name} with {version} in:\n{table}");
+        let has_row = table.lines().any(|row| row.starts_with(name) && row.contains(version));
+        ensure!(has_row, "no row for {name} with {version} in:\n{table}");
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn history_names_the_signing_key_beside_the_actor() -> Result<()> {
+async fn history_shows_signing_key_and_actor() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("alice", "operator", "").await?;

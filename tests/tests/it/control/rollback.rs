@@ -61,7 +61,7 @@ async fn rollback_to_the_baseline_aborts_a_running_rollout() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollback_abandons_later_versions_and_a_frozen_channel_only_moves_back() -> Result<()> {
+async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = releases(1, 4).await?;
     let cli = cluster.cli(0)?;
@@ -93,7 +93,7 @@ async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_retry_completes_a_rollback_but_a_second_rollback_goes_further() -> Result<()> {
+async fn retry_completes_rollback_but_second_rollback_goes_further() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = releases(2, 4).await?;
     cluster.start_canary(1, "5.0.0").await?;
@@ -107,7 +107,7 @@ async fn a_retry_completes_a_rollback_but_a_second_rollback_goes_further() -> Re
         cluster.assert_live(PROD, target).await?;
     }
 
-    // The receipt reaches the other node, and its disk.
+    // The rollback receipt must be replicated to the other node and persisted.
     eventually(async || {
         let record = cluster.record(PROD).await?;
         ensure!(record["rollbacks"][0]["reported"] == true, "{record}");

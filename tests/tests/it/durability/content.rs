@@ -22,7 +22,7 @@ async fn await_usage(cluster: &Cluster, agent: usize, stored: u32, over: u32) ->
 #[ignore = "needs etcd"]
 async fn large_fragment_is_stored_once_and_read_only_when_no_peer_has_it() -> Result<()> {
     let _serial = deadline::lock();
-    // More than etcd takes in one request.
+    // Exceeds etcd's request size limit.
     const KIB: usize = 1_600;
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[]).await?;
@@ -65,7 +65,7 @@ async fn version_over_budget_needs_two_controllers_or_the_only_one() -> Result<(
     const BUDGET: &str = "CAIRN_ETCD_BUDGET=64KiB";
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &[PROD], &[BUDGET]).await?;
-    // Its disk does not count.
+    // A non-controller's disk does not count as a replica.
     cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
     let cli = cluster.cli(0)?;
     let storage = cli.json(&cluster.write_large("1.0.0", 8)?).await?["storage"].take();
@@ -110,9 +110,12 @@ async fn switching_between_two_large_versions_keeps_both_in_etcd() -> Result<()>
     await_usage(&cluster, 0, 1, 1).await?;
     for (version, publish) in [&old, &new, &old] {
         cli.ok(&format!("rollback --to {version} --reason test")).await?;
-        // Publishing waits for a pass over the content.
+        // Publishing waits for a content sync with etcd.
         cli.ok(publish).await?;
-        ensure!(cluster.etcd_entries("/cairn/v2/bundle/").await?.len() == 2, "one was evicted");
+        ensure!(
+            cluster.etcd_entries("/cairn/v2/bundle/").await?.len() == 2,
+            "a version was evicted"
+        );
     }
     Ok(())
 }

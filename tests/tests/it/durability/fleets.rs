@@ -13,7 +13,7 @@ async fn fleet(cluster: &Cluster, agent: usize) -> Result<String> {
     Ok(status["fleet"].as_str().with_context(|| format!("node-{agent} has no fleet id"))?.into())
 }
 
-/// Checks that agent 0 is alone in its fleet and in the registry, leads, and still serves 1.0.0.
+/// Checks that agent 0 is alone in its fleet and in the registry, is the leader, and still serves 1.0.0.
 async fn assert_undisturbed(cluster: &Cluster) -> Result<()> {
     cluster.assert_serves(0, PROD, "1.0.0").await?;
     ensure!(cluster.generation(PROD).await? == 1, "the channel has changed");
@@ -67,7 +67,7 @@ async fn host_moved_from_staging_is_refused_by_gossip_and_by_etcd() -> Result<()
     assert_undisturbed(&prod).await?;
     prod.stop(moved).await?;
 
-    // An agent without etcd settings has only gossip to learn it from.
+    // An agent without etcd settings can detect the mismatch only through gossip.
     let agent = prod.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     prod.copy(staging.state(0), "node-2").await?;
     prod.launch(agent).await?;
@@ -106,9 +106,9 @@ async fn second_cluster_on_a_prefix_is_refused() -> Result<()> {
     let error = second.cli(0)?.stderr(exit::UNAVAILABLE, &second.write_large("2.0.0", 1)?).await?;
     assert_contains(&error, &["belongs to cluster", "--etcd-prefix"])?;
 
-    ensure!(second.status(0).await?["fleet"].is_null(), "it has adopted the other's id");
-    ensure!(first.etcd_entries("/cairn/v2/notice/").await? == stored, "it has written a notice");
-    ensure!(first.etcd_entries("/cairn/v1/version/").await?.len() == 1, "it has added a version");
+    ensure!(second.status(0).await?["fleet"].is_null(), "the fleet id was adopted");
+    ensure!(first.etcd_entries("/cairn/v2/notice/").await? == stored, "a notice was written");
+    ensure!(first.etcd_entries("/cairn/v1/version/").await?.len() == 1, "a version was added");
     assert_undisturbed(&first).await?;
     first.await_unblocked(0).await
 }

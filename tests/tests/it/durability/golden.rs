@@ -37,13 +37,13 @@ async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     cluster.await_version(0, PROD, "1.3.0").await?;
     let request = expected["request"].to_string();
-    let answer = http::send(cluster.api(0)?, "POST", "/v1/evaluate", &[], request).await?.ok()?;
+    let response = http::send(cluster.api(0)?, "POST", "/v1/evaluate", &[], request).await?.ok()?;
     let (status, cli) = (cluster.status(0).await?, cluster.cli(0)?);
     let found = json!({
         "fleet": status["fleet"],
         "serial": status["keys"]["serial"],
         "request": expected["request"],
-        "results": answer["results"],
+        "results": response["results"],
         "versions": cluster.get(0, "/v1/versions").await?["versions"],
         "record": cluster.record(PROD).await?,
         "history": cli.json("history").await?["generations"],

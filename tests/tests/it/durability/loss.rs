@@ -35,7 +35,7 @@ async fn rollback_works_as_soon_as_a_controller_with_an_empty_disk_listens() -> 
     cluster.assert_serves(0, PROD, "1.0.0").await
 }
 
-/// The keys of what a fleet stores, without those of its running processes.
+/// Returns the etcd keys of a fleet's persistent data, without those tied to running processes.
 async fn stored_keys(cluster: &Cluster) -> Result<Vec<String>> {
     let mut keys = Vec::new();
     for part in [

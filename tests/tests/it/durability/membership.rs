@@ -25,12 +25,12 @@ async fn publish(cluster: &Cluster, version: &str, fields: &str) -> Result<()> {
 async fn replace_controller(cluster: &mut Cluster) -> Result<()> {
     cluster.agents[0].kill().await?;
     std::fs::remove_dir_all(cluster.state(0))?;
-    cluster.agents[0].seed_with(Vec::new());
+    cluster.agents[0].set_seeds(Vec::new());
     cluster.agents[0].start().await
 }
 
-/// A controller, and a game host that is in the census.
-async fn counted() -> Result<Cluster> {
+/// Starts a controller and a game host, and waits until the membership is stored in etcd.
+async fn start_cluster() -> Result<Cluster> {
     let cluster = decisions::start(Cluster::with_etcd(&[]).await?, 1, 1).await?;
     publish(&cluster, "1.0.0", "").await?;
     publish(&cluster, "2.0.0", "party = int(1, 5)").await?;
@@ -48,7 +48,7 @@ async fn counted() -> Result<Cluster> {
 #[ignore = "needs etcd"]
 async fn replaced_controller_checks_for_breaking_changes() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = counted().await?;
+    let mut cluster = start_cluster().await?;
     let request = json!({"requests": [{"trigger": "kill", "context": {}}]});
     cluster.agents[1].post("/v1/evaluate", request).await?;
     eventually(async || {
@@ -65,7 +65,7 @@ async fn replaced_controller_checks_for_breaking_changes() -> Result<()> {
 #[ignore = "long: needs etcd, and waits for the redial period"]
 async fn replaced_controller_reports_absent_hosts_as_down() -> Result<()> {
     let _serial = deadline::lock();
-    let mut cluster = counted().await?;
+    let mut cluster = start_cluster().await?;
     cluster.release(PROD, "2.0.0").await?;
     cluster.await_durable().await?;
     cluster.agents[1].kill().await?;
@@ -82,8 +82,8 @@ async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet()
     let mut cluster = decisions::start(Cluster::embedded().await?, 1, 1).await?;
     decisions::release(&cluster, "1.0.0").await?;
     let fleet = cluster.status(1).await?["fleet"].as_str().context("no fleet")?.to_owned();
-    let shown = &fleet[..12];
-    assert_contains(&cluster.cli(1)?.ok("status").await?, &[&format!("fleet {shown};")])?;
+    let short_id = &fleet[..12];
+    assert_contains(&cluster.cli(1)?.ok("status").await?, &[&format!("fleet {short_id};")])?;
     cluster.agents[1].kill().await?;
 
     replace_controller(&mut cluster).await?;
@@ -98,7 +98,7 @@ async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet()
 
     let added = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
     let seeds = vec![cluster.agents[0].gossip()];
-    cluster.agents[added].seed_with(seeds);
+    cluster.agents[added].set_seeds(seeds);
     cluster.agents[added].start().await?;
     eventually(async || {
         let warning = cluster.cli(0)?.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
@@ -109,18 +109,18 @@ async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet()
         agent.kill().await?;
     }
 
-    let conflicting = cluster.agents[0].command().env("CAIRN_FLEET", shown);
+    let conflicting = cluster.agents[0].command().env("CAIRN_FLEET", short_id);
     let error = conflicting.stderr(exit::USAGE, "").await?;
-    assert_contains(&error, &["the state directory belongs to fleet", shown])?;
+    assert_contains(&error, &["the state directory belongs to fleet", short_id])?;
 
-    let settings = ["--embedded", NO_GAMES, &format!("CAIRN_FLEET={shown}")];
+    let settings = ["--embedded", NO_GAMES, &format!("CAIRN_FLEET={short_id}")];
     let node = Node::new(Role::SeedsOnly, &[PROD]).trust("trust-controller").settings(&settings);
     let rebuilt = cluster.prepare(node).await?;
     cluster.launch(rebuilt).await?;
     let cli = cluster.cli(rebuilt)?;
     cli.ok(&cluster.write_large("4.0.0", 1)?).await?;
     let error = cli.stderr(exit::UNAVAILABLE, "rollout 4.0.0 --reason test").await?;
-    assert_contains(&error, &["no member of fleet", shown])?;
+    assert_contains(&error, &["no member of fleet", short_id])?;
     cluster.start(1).await?;
     cluster.await_version(rebuilt, PROD, "1.0.0").await?;
     eventually(async || cli.ok("rollout 1.0.0 --reason test").await).await?;

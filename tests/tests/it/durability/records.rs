@@ -108,7 +108,7 @@ async fn junk_oversized_and_foreign_records_are_skipped_reported_and_kept() -> R
         cluster.etcd_put(key, value).await?;
     }
 
-    // They block neither storing nor restoring, and none of them is applied.
+    // The invalid records block neither storing nor restoring, and none is applied.
     let decided = Decisions::make(&cluster).await?;
     cluster.lose_all_disks().await?;
     decided.await_restored(&cluster).await?;

@@ -6,10 +6,10 @@ use serde_json::json;
 
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit, items};
 
-/// How many versions of each rule set are retained.
+/// Number of versions retained per rule set.
 const RETAINED: usize = 16;
 
-/// A command must be refused for lack of content, and leave the channel as it is.
+/// Checks that a command is refused because content is missing, and leaves the channel unchanged.
 async fn assert_refused(cluster: &Cluster, channel: &str, command: &str) -> Result<()> {
     let before = cluster.record(channel).await?;
     let cli = cluster.cli(0)?.channel(channel);

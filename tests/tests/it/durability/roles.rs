@@ -1,4 +1,4 @@
-//! Controllers, and agents that have nothing but seeds.
+//! Controllers and seeds-only agents.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,8 @@ use crate::control::fixture::{Cluster, NO_GAMES, Node, PROD, Role, assert_contai
 #[ignore = "needs etcd"]
 async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() -> Result<()> {
     let _serial = deadline::lock();
-    // A node has eight neighbours at most, so some agents are not next to the controller. No other node
-    // has their version, because each agent has its own.
+    // A node has at most eight neighbors, so some agents are not connected to the controller. Each agent
+    // serves a different version, so no other agent can supply it.
     const AGENTS: usize = 10;
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.prepare(Node::new(Role::Controller, &[PROD]).settings(&[NO_GAMES])).await?;
@@ -40,8 +40,7 @@ async fn agents_fetch_only_their_own_channels_even_if_no_neighbour_has_them() ->
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn agent_names_the_controller_which_operates_a_channel_that_it_does_not_serve() -> Result<()>
-{
+async fn agent_refers_to_controller_that_operates_unserved_channel() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::with_etcd(&[]).await?;
     cluster.add(Role::Controller, &["hunt/control"], &[NO_GAMES]).await?;

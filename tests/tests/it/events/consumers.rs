@@ -27,7 +27,7 @@ async fn names_are_flagged_when_new_and_can_be_listed_and_deleted() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_host_refuses_new_consumers_until_a_peer_answers_and_replays_nothing() -> Result<()> {
+async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.emit(0, "old").await?;

@@ -18,7 +18,7 @@ async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once(
     cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;
     cluster.subscribe(SIDECAR, "game").await?;
     let publish = async |cluster: &Cluster, payload: &str| {
-        // Replicated, so that no event waits for one that only a killed controller has.
+        // Replicate, so that no event depends on an event that only a killed controller has.
         let event = json!({"topic": "t", "payload": payload, "level": "replicated:1"});
         cluster.post(SIDECAR, "/v1/events", Some(payload), &event).await
     };
@@ -48,12 +48,12 @@ async fn publishes_survive_the_loss_of_either_controller_and_are_delivered_once(
     );
     let status = cluster.status(SIDECAR).await?;
     let own = status["node"].as_str().expect("a status has the node's id");
-    assert!(!status["vector"].to_string().contains(&own[..8]), "it has a stream: {status}");
+    assert!(!status["vector"].to_string().contains(&own[..8]), "sidecar has a stream: {status}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_that_needs_many_frames_arrives_whole_and_in_order() -> Result<()> {
+async fn multi_frame_batch_arrives_complete_and_in_order() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral"]).await?;

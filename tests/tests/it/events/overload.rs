@@ -1,4 +1,4 @@
-//! Streams: beyond their limit, and through a proxy.
+//! Event streams: the connection limit, and delivery through a reverse proxy.
 
 use std::fs;
 use std::process::Stdio;
@@ -34,7 +34,7 @@ async fn stream<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_stream_beyond_the_limit_is_refused_while_short_requests_are_served() -> Result<()> {
+async fn stream_limit_does_not_block_short_requests() -> Result<()> {
     let _serial = deadline::lock();
     cairn_harness::descriptors::raise_limit()?;
     let cluster = Cluster::of(1).await?;
@@ -56,7 +56,7 @@ async fn the_stream_beyond_the_limit_is_refused_while_short_requests_are_served(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs nginx"]
-async fn a_stream_passes_through_nginx_with_its_default_buffering() -> Result<()> {
+async fn stream_works_through_nginx_with_default_buffering() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = Cluster::of(1).await?;
     let (home, api) = (cluster.path("nginx"), cluster.api(0)?);

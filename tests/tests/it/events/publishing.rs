@@ -11,7 +11,7 @@ fn batch(payloads: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_is_stored_once_and_in_order_or_refused_as_a_whole() -> Result<()> {
+async fn batch_is_idempotent_ordered_and_atomic() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = Cluster::of(1).await?;
     cluster.subscribe(0, "game").await?;
@@ -36,7 +36,7 @@ async fn a_batch_is_stored_once_and_in_order_or_refused_as_a_whole() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_event_of_a_channel_reaches_only_its_consumers() -> Result<()> {
+async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD, "hunt/staging"], &[]).await?;
@@ -54,8 +54,8 @@ async fn an_event_of_a_channel_reaches_only_its_consumers() -> Result<()> {
         let event = json!({"topic": "t", "channel": channel, "payload": channel, "key": {"scope": "s", "n": 1}});
         // Until the agent has compared records with its peer, an unknown channel gets 503.
         eventually(async || {
-            let answer = cluster.post(0, "/v1/events", None, &event).await?;
-            ensure!(answer.status == status, "{channel}: {}", answer.json()?);
+            let response = cluster.post(0, "/v1/events", None, &event).await?;
+            ensure!(response.status == status, "{channel}: {}", response.json()?);
             Ok(())
         })
         .await?;
@@ -68,7 +68,7 @@ async fn an_event_of_a_channel_reaches_only_its_consumers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_publish_whose_cursor_is_ahead_can_be_retried() -> Result<()> {
+async fn publish_with_cursor_ahead_is_retryable() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     let behind = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;

@@ -87,7 +87,7 @@ async fn timers_neither_repeat_nor_drop_instants_when_every_disk_is_lost() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_sidecar_knows_the_keys_and_topics_of_evicted_events() -> Result<()> {
+async fn new_sidecar_knows_keys_and_topics_of_evicted_events() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[PROD], &["CAIRN_EVENT_LOG=1MiB"]).await?;
@@ -122,7 +122,7 @@ async fn a_new_sidecar_knows_the_keys_and_topics_of_evicted_events() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_started_alone_delivers_only_events_since_the_subscription() -> Result<()> {
+async fn agent_started_alone_delivers_only_events_since_subscription() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.emit(0, "history").await?;
@@ -130,7 +130,7 @@ async fn an_agent_that_started_alone_delivers_only_events_since_the_subscription
     until("a later era can start", async || Ok(now_ms()? / 1_000 > second)).await?;
     let alone = Node::new(Role::SeedsOnly, &[PROD]).trust("keys").settings(&["--embedded"]);
     let new = cluster.prepare(alone).await?;
-    cluster.agents[new].seed_with(Vec::new());
+    cluster.agents[new].set_seeds(Vec::new());
     cluster.agents[new].start().await?;
     let mut game = Subscriber::new(&cluster.agents[new], "game").await?;
     cluster.emit(new, "local").await?;

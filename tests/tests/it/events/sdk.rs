@@ -45,7 +45,7 @@ fn outcome(publisher: &Publisher) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_full_queue_refuses_events_and_drains_when_the_agent_starts() -> Result<()> {
+async fn full_queue_refuses_events_and_drains_when_agent_starts() -> Result<()> {
     let mut cluster = Cluster::embedded().await?;
     let agent = cluster.path("node-0").display().to_string();
     let publisher = Publisher::open(&agent)?;
@@ -54,7 +54,7 @@ async fn a_full_queue_refuses_events_and_drains_when_the_agent_starts() -> Resul
         assert!(matches!(publisher.publish(Event::new(topic, payload)), Err(Error::Invalid(_))));
     }
     for ticket in 1..=4_096 {
-        // Together the large ones exceed the limit of one request.
+        // The large payloads together exceed the size limit of one request.
         let payload = if ticket < 100 { &long[1..] } else { "1" };
         assert_eq!(publisher.publish(Event::new("t", payload))?, ticket);
     }
@@ -62,9 +62,9 @@ async fn a_full_queue_refuses_events_and_drains_when_the_agent_starts() -> Resul
     assert!(matches!(publisher.flush(Duration::ZERO), Err(Error::Timeout(_))));
     assert_eq!((publisher.poll(), publisher.health().pending), (None, 4_096));
 
-    let impatient = Publisher::open_with(&agent, 0, Duration::from_millis(100))?;
-    impatient.publish(Event::new("t", "1"))?;
-    assert!(outcome(&impatient)?.starts_with("failed"));
+    let short_timeout = Publisher::open_with(&agent, 0, Duration::from_millis(100))?;
+    short_timeout.publish(Event::new("t", "1"))?;
+    assert!(outcome(&short_timeout)?.starts_with("failed"));
 
     cluster.add_agent(&[PROD], &[]).await?;
     publisher.close(TIMEOUT)?;
@@ -99,7 +99,7 @@ async fn every_publish_has_its_own_result() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_successor_gets_the_events_that_were_taken_but_not_acknowledged() -> Result<()> {
+async fn successor_receives_unacked_events() -> Result<()> {
     let (mut cluster, agent) = start(&[]).await?;
     let (consumer, publisher) = (subscribe(&agent)?, Publisher::open(&agent)?);
     let mut sequences = Vec::new();
@@ -112,26 +112,26 @@ async fn a_successor_gets_the_events_that_were_taken_but_not_acknowledged() -> R
     cluster.agents[0].kill().await?;
     cluster.launch(0).await?;
     assert_eq!(next(&consumer)?.kind, Kind::Subscribed { new_consumer: false });
-    // In the new session, the agent would take this for an acknowledgement of all three.
+    // In the new session, the agent would misread this as an ack of all three events.
     consumer.ack(sequences[1])?;
     assert!(matches!(consumer.close(Duration::from_millis(200)), Err(Error::Timeout(_))));
 
     let successor = subscribe(&agent)?;
     expect(&successor, "2")?;
     expect(&successor, "3")?;
-    let _rival = subscribe(&agent)?;
-    let Err(Error::Ended(problem)) = successor.wait(TIMEOUT) else { bail!("it has not ended") };
+    let _replacement = subscribe(&agent)?;
+    let Err(Error::Ended(problem)) = successor.wait(TIMEOUT) else { bail!("still subscribed") };
     assert_eq!(problem.code, "consumer-replaced");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_game_that_saves_its_cursor_periodically_loses_and_repeats_nothing() -> Result<()> {
+async fn periodic_cursor_saves_lose_and_repeat_nothing() -> Result<()> {
     let (_cluster, agent) = start(&[]).await?;
     let publisher = Publisher::open(&agent)?;
     let payloads: Vec<String> = (0..20).map(|n| n.to_string()).collect();
     let mut saved = (Vec::new(), String::new());
-    // It saves after every fifth event, so the first crash precedes the first periodic save.
+    // The game saves after every fifth event, so the first crash precedes the first periodic save.
     for crash_at in [3, 7, 14, 20] {
         let (mut effects, cursor) = saved.clone();
         let consumer = Consumer::open(&agent, Subscription::new("game").cursor(&cursor))?;
@@ -159,8 +159,7 @@ async fn a_game_that_saves_its_cursor_periodically_loses_and_repeats_nothing() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_directory_at_another_path_leads_to_the_socket_unless_others_can_write_it() -> Result<()>
-{
+async fn remounted_directory_resolves_socket_unless_world_writable() -> Result<()> {
     use std::fs;
     use std::os::unix::fs::PermissionsExt as _;
 
@@ -177,7 +176,7 @@ async fn a_directory_at_another_path_leads_to_the_socket_unless_others_can_write
     fs::set_permissions(&file, fs::Permissions::from_mode(0o666))?;
     let consumer = Consumer::open(&path("pod/games"), Subscription::new("game"))?;
     eventually(async || {
-        let problem = consumer.health().problem.context("it has connected")?;
+        let problem = consumer.health().problem.context("the consumer connected")?;
         ensure!(problem.detail.contains("666"), "{problem}");
         Ok(())
     })
@@ -186,7 +185,7 @@ async fn a_directory_at_another_path_leads_to_the_socket_unless_others_can_write
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "slow: the agent keeps every event for ten seconds"]
-async fn a_full_log_delays_the_publisher_and_a_late_consumer_gets_a_gap() -> Result<()> {
+async fn full_log_delays_publisher_and_late_consumer_gets_gap() -> Result<()> {
     const COUNT: u64 = 100;
     let (_cluster, agent) = start(&["--event-log", "1MiB"]).await?;
     let cursor = next(&Consumer::open(&agent, Subscription::new("early"))?)?.cursor;

@@ -1,4 +1,4 @@
-//! The broadcasts of timers, and the leader's memory.
+//! Timer broadcasts, and the leader's memory usage.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -28,7 +28,7 @@ pub(super) fn instant_ms(event: &Value) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_timer_of_staging_does_not_reach_production() -> Result<()> {
+async fn staging_timer_does_not_reach_production() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[STAGING], &[]).await?;
@@ -54,9 +54,9 @@ async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<
     cluster.subscribe(2, "game").await?;
     release_timer(&cluster, PROD, "").await?;
     cluster.stop(0).await?;
-    let stand_in = cluster.status(1).await?["node"].clone();
-    let stand_in = stand_in.as_str().context("a status has the node's id")?;
-    cluster.receive(2, "game", |event| event["id"].to_string().contains(&stand_in[..8])).await?;
+    let fallback = cluster.status(1).await?["node"].clone();
+    let fallback = fallback.as_str().context("a status has the node's id")?;
+    cluster.receive(2, "game", |event| event["id"].to_string().contains(&fallback[..8])).await?;
     Ok(())
 }
 
@@ -83,7 +83,7 @@ async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_needs_no_megabyte_per_fragment() -> Result<()> {
+async fn leader_memory_per_fragment_is_bounded() -> Result<()> {
     const FRAGMENTS: u64 = 300;
     let _serial = deadline::lock();
     let cluster = Cluster::of(1).await?;

@@ -1,4 +1,4 @@
-//! The effect of the two commands on rollouts, rollbacks and the status.
+//! The effect of `--check-files` and `--on-activate` on rollouts, rollbacks and the status.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::deadline;
@@ -20,7 +20,7 @@ async fn cluster(motds: &[&str], timeout: &str) -> Result<Cluster> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Result<()> {
+async fn failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = cluster(&["one", "two", "three"], "1m").await?;
     let cli = cluster.cli(0)?;
@@ -53,7 +53,7 @@ async fn a_failed_reload_fails_commands_and_canaries_but_reverts_nothing() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_timeout_kills_the_process_group_and_no_step_passes_before_it() -> Result<()> {
+async fn hung_reload_blocks_step_until_timeout_kills_process_group() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = cluster(&["one", "two"], "2s").await?;
     let cli = cluster.cli(0)?;
@@ -71,7 +71,7 @@ async fn a_timeout_kills_the_process_group_and_no_step_passes_before_it() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollback_waits_neither_for_a_reload_nor_for_a_broken_check() -> Result<()> {
+async fn rollback_bypasses_hung_reload_and_broken_check() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = cluster(&["one", "two", "three"], "10m").await?;
     let cli = cluster.cli(0)?;
@@ -92,7 +92,7 @@ async fn a_rollback_waits_neither_for_a_reload_nor_for_a_broken_check() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollback_to_files_that_a_host_never_had_obeys_only_a_working_check() -> Result<()> {
+async fn rollback_to_unchecked_files_obeys_only_a_working_check() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.publish_motds(&["one", "two", "three"]).await?;
@@ -114,7 +114,7 @@ async fn a_rollback_to_files_that_a_host_never_had_obeys_only_a_working_check() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn versions_that_follow_quickly_are_reloaded_once_and_equal_files_not_at_all() -> Result<()> {
+async fn reloads_are_coalesced_and_skipped_for_unchanged_files() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = cluster(&["one", "two", "three", "four", "four"], "10m").await?;
     let cli = cluster.cli(0)?;

@@ -18,7 +18,7 @@ use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 const AGENTS: usize = 3;
 const CANARY: &str = "--steps label=node-1,100% --bake 200ms --watch --reason test";
 
-/// Its paths are relative, so each of the servers on this machine has its own.
+/// The main configuration. Its paths are relative, so that the servers on this machine do not collide.
 const MAIN: &str = "pid nginx.pid;
 events {}
 http {
@@ -80,8 +80,8 @@ fn version_in(folder: &Path) -> Result<String> {
     Ok(version.to_owned())
 }
 
-/// Resolves every link again and again until `stop` is dropped, and reads every folder that it has ever
-/// resolved. Returns the versions that it has seen.
+/// Repeatedly resolves every link and rereads every folder resolved so far, until `stop` disconnects. Returns
+/// the versions seen.
 fn read_until(links: &[PathBuf], stop: &mpsc::Receiver<()>) -> Result<BTreeSet<String>> {
     let (mut folders, mut versions) = (BTreeSet::new(), BTreeSet::new());
     loop {
@@ -95,20 +95,20 @@ fn read_until(links: &[PathBuf], stop: &mpsc::Receiver<()>) -> Result<BTreeSet<S
         if is_last {
             return Ok(versions);
         }
-        // This only leaves the processor to the agents.
+        // Yield the CPU to the agents.
         let _ = stop.recv_timeout(Duration::from_millis(1));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs nginx"]
-async fn nginx_takes_a_good_change_and_a_bad_one_stops_at_the_canary() -> Result<()> {
+async fn nginx_applies_good_config_and_bad_config_stops_at_canary() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::embedded().await?;
     for agent in 0..AGENTS {
-        let [home, trial] = ["nginx", "trial"].map(|name| cluster.host_path(agent, name));
-        [&home, &trial].into_iter().try_for_each(fs::create_dir)?;
-        let check = nginx(&trial, "$CAIRN_FOLDER", "-t")?;
+        let [home, scratch] = ["nginx", "scratch"].map(|name| cluster.host_path(agent, name));
+        [&home, &scratch].into_iter().try_for_each(fs::create_dir)?;
+        let check = nginx(&scratch, "$CAIRN_FOLDER", "-t")?;
         let reload = nginx(&home, "$CAIRN_FOLDER", "-s reload")?;
         let reload = format!("test -e '{}/nginx.pid' || exit 0; {reload}", home.display());
         cluster.add_with_files(agent, [check, reload], "1m").await?;

@@ -8,7 +8,7 @@ use cairn_harness::deadline;
 use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failing_probe_stops_a_canary_unless_the_game_gates_are_off() -> Result<()> {
+async fn failing_probe_stops_canary_unless_game_gates_are_off() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     let files = format!("CAIRN_FILES={}", cluster.host_path(1, "files").display());

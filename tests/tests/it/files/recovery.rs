@@ -8,7 +8,7 @@ use cairn_harness::deadline;
 use crate::control::fixture::{Cluster, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_repairs_the_files_and_reloads_only_if_that_is_due() -> Result<()> {
+async fn startup_repairs_files_and_reloads_only_if_needed() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::of(1).await?;
     cluster.add_scripted(1, "10m").await?;

@@ -1,4 +1,4 @@
-//! The checks before a release, and the gates that use what games report.
+//! Pre-release checks, and the gates based on game reports.
 
 use anyhow::{Result, ensure};
 use cairn_harness::{Output, deadline, http};
@@ -8,7 +8,7 @@ use super::{ADD_FIELD, Game, await_progress, await_users, baseline, publish};
 use crate::control::fixture::{PROD, assert_contains, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced() -> Result<()> {
+async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
@@ -33,7 +33,7 @@ async fn a_break_of_a_trigger_in_use_is_refused_and_fails_its_canary_if_forced()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forced_canary_does_not_exempt_a_release_without_steps() -> Result<()> {
+async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[], &[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 2)?);
@@ -51,7 +51,7 @@ async fn a_forced_canary_does_not_exempt_a_release_without_steps() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn other_breaks_are_warned_of_and_a_rollback_is_never_refused() -> Result<()> {
+async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::at(&cluster, 1)?);
@@ -101,13 +101,13 @@ async fn each_step_waits_for_its_own_traffic() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_alarm_is_cleared_only_by_its_own_game_and_outlives_the_agent() -> Result<()> {
+async fn alarm_is_cleared_only_by_its_game_and_survives_agent_restart() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = baseline(&[&[], &[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     publish(&cluster, "3.0.0", &[]).await?;
 
-    // The leader is away, so that the agent restarts before anything acts on the alarm.
+    // Stop the leader, so that the agent restarts before anything acts on the alarm.
     cluster.start_canary(1, "2.0.0").await?;
     cluster.stop(0).await?;
     let [mut failing, mut healthy] = [Game::at(&cluster, 1)?, Game::at(&cluster, 1)?];

@@ -1,4 +1,4 @@
-//! The gates on games that crash, hang and exit, and the evidence that outlives agents.
+//! The gates on games that crash, hang and exit, and their persistence across agent restarts.
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
@@ -36,8 +36,7 @@ async fn crash_until(cluster: &Cluster, check: impl AsyncFn() -> Result<()>) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_loop_fails_its_canary_through_a_freeze_and_a_restart_of_every_agent() -> Result<()>
-{
+async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
@@ -79,7 +78,7 @@ async fn without_game_gates_a_crash_loop_is_only_a_finding() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_game_that_stops_ticking_holds_the_step_until_it_declares_itself_idle() -> Result<()> {
+async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
@@ -96,7 +95,7 @@ async fn a_game_that_stops_ticking_holds_the_step_until_it_declares_itself_idle(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn matches_that_end_in_order_pass_and_their_evaluations_add_up() -> Result<()> {
+async fn clean_exits_pass_and_evaluations_accumulate() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = baseline(&[&[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;

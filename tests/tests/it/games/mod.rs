@@ -1,4 +1,4 @@
-//! Rollouts that watch games which evaluate in their own process: reports, gates, release checks and previews.
+//! Rollouts with games that evaluate in process: reports, gates, release checks and previews.
 
 mod gates;
 mod health;
@@ -95,7 +95,7 @@ fn level(seed: u64) -> i64 {
     (seed % 100 + 1) as i64
 }
 
-/// The input that [`Game::play`] evaluates, as a request of the API.
+/// The input that [`Game::run_frame`] evaluates, as a request of the API.
 fn request(seed: u64) -> Value {
     json!({"trigger": "open", "context": {"level": level(seed)}, "seed": seed, "player": seed % 7, "now_ms": NOW_MS})
 }
@@ -104,7 +104,7 @@ async fn await_progress(cluster: &Cluster, parts: &[&str]) -> Result<()> {
     eventually(async || assert_contains(&cluster.cli(0)?.ok("rollout status").await?, parts)).await
 }
 
-/// Waits until an agent has counted so many successful evaluations.
+/// Waits until an agent has counted `count` successful evaluations.
 async fn await_evaluations(cluster: &Cluster, agent: usize, count: u32) -> Result<()> {
     eventually(async || {
         let counted = cluster.metric(agent, "cairn_evaluations_total").await?;
@@ -114,7 +114,7 @@ async fn await_evaluations(cluster: &Cluster, agent: usize, count: u32) -> Resul
     .await
 }
 
-/// Waits until the controller knows of so many other nodes on which the trigger `open` is in use.
+/// Waits until the controller knows of `count` other nodes that use the trigger `open`.
 async fn await_users(cluster: &Cluster, count: usize) -> Result<()> {
     eventually(async || {
         let members = &cluster.status(0).await?["members"];

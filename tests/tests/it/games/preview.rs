@@ -22,7 +22,7 @@ fn dropped(outcomes: &Value) -> BTreeSet<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Result<()> {
+async fn preview_totals_match_batch_evaluation() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[&[], &["--no-sampling"]]).await?;
     let cli = cluster.cli(0)?;
@@ -46,8 +46,9 @@ async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Re
 
     write(0..200)?;
     let both = [decisions(&cluster, "1.0.0").await?, decisions(&cluster, "2.0.0").await?];
-    let pair = |is: &dyn Fn(&Value) -> bool| {
-        let [live, candidate] = both.each_ref().map(|all| all.iter().filter(|one| is(one)).count());
+    let pair = |predicate: &dyn Fn(&Value) -> bool| {
+        let [live, candidate] =
+            both.each_ref().map(|all| all.iter().filter(|one| predicate(one)).count());
         json!({"live": live, "candidate": candidate})
     };
     let item = |name| pair(&|outcomes| dropped(outcomes).contains(name));
@@ -67,10 +68,10 @@ async fn the_totals_equal_those_of_a_batch_evaluation_of_the_same_inputs() -> Re
 
     // A kill switch must not hide what the rule will do once it is enabled again.
     cli.ok("kill loot --reason test").await?;
-    let shown = cli.exits(exit::FINDINGS, "preview 2.0.0 --max-odds-change 3x").await?;
-    assert_contains(&shown, &["200 inputs on 2 of 3 nodes", "! crown on open"])?;
-    let shown = cli.exits(exit::FINDINGS, "preview 3.0.0").await?;
-    assert_contains(&shown, &["100 % would be refused", "missing field `luck`"])?;
+    let output = cli.exits(exit::FINDINGS, "preview 2.0.0 --max-odds-change 3x").await?;
+    assert_contains(&output, &["200 inputs on 2 of 3 nodes", "! crown on open"])?;
+    let output = cli.exits(exit::FINDINGS, "preview 3.0.0").await?;
+    assert_contains(&output, &["100 % would be refused", "missing field `luck`"])?;
     cli.ok("preview 1.0.0 --max-differing 0% --max-refused 0% --min-inputs 200").await?;
 
     // No recent input shows a timer that has yet to fire, or a trigger that no game has sent.
@@ -87,9 +88,9 @@ rule "nap" {
 rule "loot""#;
     let edits = [("rule \"loot\"", added), ("count = 1", "count = active(feast) ? 10 : 1")];
     publish(&cluster, "4.0.0", &edits).await?;
-    let shown = cli.exits(exit::FINDINGS, "preview 4.0.0 --max-odds-change 3x").await?;
-    assert_contains(&shown, &["not everything was examined", "without recent inputs: idle"])?;
-    assert_contains(&shown, &["timer feast: its schedule", "10.00x more while timer feast"])?;
+    let output = cli.exits(exit::FINDINGS, "preview 4.0.0 --max-odds-change 3x").await?;
+    assert_contains(&output, &["not everything was examined", "without recent inputs: idle"])?;
+    assert_contains(&output, &["timer feast: its schedule", "10.00x more while timer feast"])?;
     publish(&cluster, "5.0.0", &[("coin", "token")]).await?;
     let preview = cli.json("preview 5.0.0 --max-odds-change 3x").await?;
     ensure!(preview["items_added"] == json!(["token"]), "{preview}");

@@ -1,4 +1,4 @@
-//! What an agent makes of games' reports, including malformed ones.
+//! The agent's handling of game reports, including malformed reports.
 
 use anyhow::{Result, ensure};
 use cairn_harness::{deadline, http};
@@ -13,7 +13,7 @@ use crate::control::fixture::{PROD, assert_contains, eventually};
 async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<()> {
     let _serial = deadline::lock();
     let shared = tempfile::tempdir()?;
-    // Longer than a socket's address may be.
+    // Exceeds the length limit of a Unix socket path.
     let games = shared.path().join("g".repeat(120));
     let cluster = baseline(&[&[&format!("CAIRN_GAMES={}", games.display())]]).await?;
     let mut game = eventually(async || Game::open(&games)).await?;
@@ -49,7 +49,7 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_closes_its_connection_and_invented_names_are_bounded() -> Result<()> {
+async fn garbage_closes_connection_and_label_cardinality_is_bounded() -> Result<()> {
     let _serial = deadline::lock();
     let cluster = baseline(&[]).await?;
     let (socket, mut game) = (socket_path(&cluster.path("node-0")), Game::at(&cluster, 0)?);

@@ -1,4 +1,4 @@
-//! What the charts render, and what they refuse, without a cluster.
+//! Chart rendering and value validation, without a cluster.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
@@ -8,7 +8,7 @@ use cairn_harness::blocking::Cli;
 use super::{HELMS, Helm, charts};
 use crate::BINARY;
 
-/// Settings of `helm/cairn` that are enough.
+/// The minimal values for `helm/cairn`.
 const CAIRN: [&str; 4] = [
     "channels={treasure_hunt/prod}",
     "trust.secret=cairn-trust",
@@ -17,11 +17,15 @@ const CAIRN: [&str; 4] = [
 ];
 const RULESET: [&str; 1] = ["channel=treasure_hunt/prod"];
 
-/// Runs `helm VERB CHART` with these settings, and nothing of this machine's own.
-pub(super) fn helm(helm: Helm, verb: &[&str], chart: &str, settings: &[&str]) -> Output {
+/// Runs `helm SUBCOMMAND CHART` with these values, isolated from the machine's configuration.
+pub(super) fn helm(helm: Helm, subcommand: &[&str], chart: &str, settings: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
     let mut command = Command::new(helm.program());
-    command.env("HOME", home.path()).env_remove("KUBECONFIG").args(verb).arg(charts().join(chart));
+    command
+        .env("HOME", home.path())
+        .env_remove("KUBECONFIG")
+        .args(subcommand)
+        .arg(charts().join(chart));
     for setting in settings {
         command.args(["--set", setting]);
     }
@@ -33,28 +37,28 @@ pub(super) fn text(bytes: &[u8]) -> String {
 }
 
 #[track_caller]
-pub(super) fn rendered(with: Helm, chart: &str, settings: &[&str]) -> String {
-    let output = helm(with, &["template", "one", "--namespace", "games"], chart, settings);
-    assert!(output.status.success(), "{with:?} {chart}: {}", text(&output.stderr));
+pub(super) fn rendered(version: Helm, chart: &str, settings: &[&str]) -> String {
+    let output = helm(version, &["template", "one", "--namespace", "games"], chart, settings);
+    assert!(output.status.success(), "{version:?} {chart}: {}", text(&output.stderr));
     text(&output.stdout)
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn charts_have_nothing_to_complain_about() {
-    for with in HELMS {
+fn charts_pass_strict_lint() {
+    for version in HELMS {
         for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
-            let output = helm(with, &["lint", "--strict"], chart, settings);
-            assert!(output.status.success(), "{with:?} {chart}: {}", text(&output.stdout));
+            let output = helm(version, &["lint", "--strict"], chart, settings);
+            assert!(output.status.success(), "{version:?} {chart}: {}", text(&output.stdout));
         }
     }
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn both_helms_render_the_same_and_no_container_may_anything() {
+fn helm_versions_render_identically_and_containers_are_unprivileged() {
     for (chart, settings) in [("cairn", &CAIRN[..]), ("ruleset", &RULESET)] {
-        let [three, four] = HELMS.map(|with| rendered(with, chart, settings));
+        let [three, four] = HELMS.map(|version| rendered(version, chart, settings));
         // Helm 4.2 keeps the blank line at the end of a document, and Helm 3 drops it.
         let [three, four] =
             [&three, &four].map(|all| all.split("\n---\n").map(str::trim_end).collect::<Vec<_>>());
@@ -71,7 +75,7 @@ fn both_helms_render_the_same_and_no_container_may_anything() {
     ] {
         assert_eq!(count(guard), containers, "{guard}");
     }
-    // A new rule set changes nothing of a pod.
+    // Releasing a rule set must not change any pod spec.
     for absent in ["checksum", "RulesetRelease\n", "treasure_hunt-"] {
         assert_eq!(count(absent), 0, "{absent}");
     }
@@ -82,8 +86,8 @@ fn both_helms_render_the_same_and_no_container_may_anything() {
 
 #[test]
 #[ignore = "needs helm"]
-fn every_variable_of_a_container_is_a_setting() {
-    let everything = [
+fn every_container_variable_is_a_known_setting() {
+    let optional = [
         "etcd.endpoints={https://etcd.cairn:2379}",
         "etcd.secret=etcd",
         "etcd.clientCertificate=true",
@@ -98,22 +102,22 @@ fn every_variable_of_a_container_is_a_setting() {
         "etcd.budget=1GiB",
         "metrics.enabled=true",
     ];
-    let all = rendered(Helm::Four, "cairn", &[&CAIRN[..], &everything].concat());
-    let help = |verb: &str| Cli::new(BINARY).ok(&[verb, "--help"]);
+    let all = rendered(Helm::Four, "cairn", &[&CAIRN[..], &optional].concat());
+    let help = |subcommand: &str| Cli::new(BINARY).ok(&[subcommand, "--help"]);
     let known = help("agent") + &help("bridge");
     let names = all.split(r#"{"name":""#).skip(1).filter_map(|rest| rest.split('"').next());
     let names: BTreeSet<&str> = names.filter(|name| name.starts_with("CAIRN_")).collect();
     assert!(names.len() > 20, "{names:?}");
     for name in names {
         // Values of secrets are not shown.
-        let shown = [format!("[env: {name}="), format!("[env: {name}]")];
-        assert!(shown.iter().any(|shown| known.contains(shown)), "{name}");
+        let patterns = [format!("[env: {name}="), format!("[env: {name}]")];
+        assert!(patterns.iter().any(|pattern| known.contains(pattern)), "{name}");
     }
 }
 
 #[test]
 #[ignore = "needs helm"]
-fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
+fn ruleset_chart_renders_one_object_with_chart_version() {
     let all = rendered(Helm::Three, "ruleset", &RULESET);
     assert_eq!(all.matches("kind: ").count(), 1, "{all}");
     assert!(all.contains("kind: RulesetRelease"));
@@ -123,7 +127,7 @@ fn a_rule_set_is_one_object_whose_version_is_that_of_the_chart() {
 
 #[test]
 #[ignore = "needs helm"]
-fn values_that_are_wrong_or_missing_are_refused_by_name() {
+fn invalid_or_missing_values_are_rejected_by_name() {
     let cairn: [(&str, &str); 19] = [
         ("fleet=prod", "/fleet"),
         ("channels=null", "channels"),
@@ -147,14 +151,15 @@ fn values_that_are_wrong_or_missing_are_refused_by_name() {
     ];
     let ruleset =
         [("channel=", "/channel"), ("version=1.0.0", "version"), ("steps={all}", "/steps/0")];
-    let cairn = cairn.map(|(wrong, named)| ("cairn", &CAIRN[..], wrong, named));
-    let ruleset = ruleset.map(|(wrong, named)| ("ruleset", &RULESET[..], wrong, named));
-    for with in HELMS {
-        for (chart, right, wrong, named) in cairn.iter().chain(&ruleset) {
-            let output = helm(with, &["template", "one"], chart, &[right, &[*wrong][..]].concat());
-            let said = text(&output.stderr);
-            assert!(!output.status.success(), "{with:?} takes {wrong}");
-            assert!(said.contains(named), "{with:?} {wrong}: {said}");
+    let cairn = cairn.map(|(invalid, expected)| ("cairn", &CAIRN[..], invalid, expected));
+    let ruleset = ruleset.map(|(invalid, expected)| ("ruleset", &RULESET[..], invalid, expected));
+    for version in HELMS {
+        for (chart, valid, invalid, expected) in cairn.iter().chain(&ruleset) {
+            let output =
+                helm(version, &["template", "one"], chart, &[valid, &[*invalid][..]].concat());
+            let stderr = text(&output.stderr);
+            assert!(!output.status.success(), "{version:?} accepts {invalid}");
+            assert!(stderr.contains(expected), "{version:?} {invalid}: {stderr}");
         }
     }
 }

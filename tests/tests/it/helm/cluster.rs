@@ -1,4 +1,4 @@
-//! A Kubernetes that is an API server and its etcd: objects are real, and no pod ever runs.
+//! A minimal Kubernetes control plane: a real API server and its etcd, with no running pods.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
@@ -14,16 +14,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Helm, program};
 
-/// Long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions to a process that cannot be waited for otherwise.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
-/// How often a start is repeated with another port when somebody was faster.
+/// Long enough that only a bug reaches it.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum number of start attempts when another process takes the chosen port.
 const PORT_ATTEMPTS_MAX: usize = 10;
-/// Who may everything.
+/// Bearer token of the cluster administrator.
 const ADMIN: &str = "admin-of-this-test";
 
-/// Dropping it ends both processes and removes all data.
+/// An API server and its etcd. Dropping it kills both processes and removes all data.
 pub(super) struct Cluster {
     pub(super) etcd: EtcdServer,
     dir: TempDir,
@@ -47,13 +46,13 @@ impl Cluster {
             cluster.port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
             match cluster.start_server().await {
                 Ok(()) => break,
-                // Somebody took the port between our look and the server's bind.
+                // Another process took the port before the server could bind it.
                 Err(_)
                     if attempt < PORT_ATTEMPTS_MAX && cluster.log().contains("already in use") => {}
                 Err(error) => return Err(error),
             }
         }
-        std::fs::write(cluster.path("config"), cluster.settings())?;
+        std::fs::write(cluster.path("config"), cluster.kubeconfig())?;
         Ok(cluster)
     }
 
@@ -61,13 +60,12 @@ impl Cluster {
         self.dir.path().join(name)
     }
 
-    /// Where the API server is.
     pub(super) fn url(&self) -> String {
         format!("https://127.0.0.1:{}", self.port)
     }
 
-    /// The authority of its certificate.
-    pub(super) fn authority(&self) -> PathBuf {
+    /// Returns the CA file that verifies the API server's certificate.
+    pub(super) fn ca_file(&self) -> PathBuf {
         self.path("certs/apiserver.crt")
     }
 
@@ -75,23 +73,23 @@ impl Cluster {
         std::fs::read_to_string(self.path("server.log")).unwrap_or_default()
     }
 
-    fn settings(&self) -> String {
-        let authority = self.authority();
+    fn kubeconfig(&self) -> String {
+        let ca_file = self.ca_file();
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: it\n\
              contexts: [{{name: it, context: {{cluster: it, user: it}}}}]\n\
              users: [{{name: it, user: {{token: {ADMIN}}}}}]\n\
              clusters: [{{name: it, cluster: {{server: \"{}\", certificate-authority: {}}}}}]\n",
             self.url(),
-            authority.display()
+            ca_file.display()
         )
     }
 
-    /// Starts the API server on its port, with what its etcd holds, and waits until it answers.
+    /// Starts the API server with its existing port and data, and waits until it is ready.
     pub(super) async fn start_server(&mut self) -> Result<()> {
         let log = std::fs::File::create(self.path("server.log"))?;
         let port = self.port;
-        let of = |name: &str| self.path(name).display().to_string();
+        let path = |name: &str| self.path(name).display().to_string();
         let mut command = Command::new(program("CAIRN_KUBE_APISERVER"));
         command
             .arg(format!("--etcd-servers={}", self.etcd.endpoint()))
@@ -99,12 +97,12 @@ impl Cluster {
             // The Endpoints of the `kubernetes` Service cannot hold a loopback address.
             .arg("--endpoint-reconciler-type=none")
             .arg(format!("--secure-port={port}"))
-            .arg(format!("--cert-dir={}", of("certs")))
-            .arg(format!("--token-auth-file={}", of("tokens.csv")))
+            .arg(format!("--cert-dir={}", path("certs")))
+            .arg(format!("--token-auth-file={}", path("tokens.csv")))
             .arg("--authorization-mode=RBAC")
             .arg("--service-account-issuer=https://kubernetes.test")
-            .arg(format!("--service-account-signing-key-file={}", of("account.key")))
-            .arg(format!("--service-account-key-file={}", of("account.pub")))
+            .arg(format!("--service-account-signing-key-file={}", path("account.key")))
+            .arg(format!("--service-account-key-file={}", path("account.pub")))
             .args(["--service-cluster-ip-range=10.0.0.0/24"])
             .arg("--disable-admission-plugins=ServiceAccount")
             .stdin(Stdio::null())
@@ -112,29 +110,29 @@ impl Cluster {
             .stderr(log)
             .kill_on_drop(true);
         let mut server = command.spawn().context("start the API server")?;
-        let begun = Instant::now();
-        std::fs::write(self.path("config"), self.settings())?;
+        let started = Instant::now();
+        std::fs::write(self.path("config"), self.kubeconfig())?;
         loop {
             if let Some(status) = server.try_wait()? {
-                bail!("the API server ended with {status}:\n{}", self.log());
+                bail!("the API server exited with {status}:\n{}", self.log());
             }
             if self.kubectl(&["get", "--raw", "/readyz"]).await?.status.success() {
                 break;
             }
-            ensure!(begun.elapsed() < PATIENCE, "the API server is not ready:\n{}", self.log());
-            sleep(ASK_AGAIN).await;
+            ensure!(started.elapsed() < TIMEOUT, "the API server is not ready:\n{}", self.log());
+            sleep(POLL_INTERVAL).await;
         }
         self.server = Some(server);
         Ok(())
     }
 
-    /// Ends the API server as a crash does. What its etcd holds stays.
+    /// Kills the API server to simulate a crash. The data in etcd is kept.
     pub(super) async fn kill_server(&mut self) -> Result<()> {
-        let mut server = self.server.take().context("the API server does not run")?;
+        let mut server = self.server.take().context("the API server is not running")?;
         Ok(server.kill().await?)
     }
 
-    /// A client of this cluster, not started yet.
+    /// Builds a command that uses this cluster's kubeconfig.
     pub(super) fn command(&self, program: PathBuf, arguments: &[&str]) -> Command {
         let mut command = Command::new(program);
         command.args(arguments).env("KUBECONFIG", self.path("config")).env("HOME", self.dir.path());
@@ -144,27 +142,26 @@ impl Cluster {
 
     async fn kubectl(&self, arguments: &[&str]) -> Result<Output> {
         let output = self.command(program("CAIRN_KUBECTL"), arguments).output();
-        Ok(timeout(PATIENCE, output).await.context("kubectl hangs")??)
+        Ok(timeout(TIMEOUT, output).await.context("kubectl timed out")??)
     }
 
     /// Runs kubectl, which must succeed.
     pub(super) async fn kubectl_ok(&self, arguments: &[&str]) -> Result<String> {
-        said("kubectl", arguments, &self.kubectl(arguments).await?)
+        checked_stdout("kubectl", arguments, &self.kubectl(arguments).await?)
     }
 
-    /// Helm, not started yet.
     pub(super) fn helm(&self, helm: Helm, arguments: &[&str]) -> Command {
         self.command(helm.program(), arguments)
     }
 
     /// Runs Helm, which must succeed.
     pub(super) async fn helm_ok(&self, helm: Helm, arguments: &[&str]) -> Result<String> {
-        let output = timeout(PATIENCE, self.helm(helm, arguments).output()).await;
-        said("helm", arguments, &output.context("Helm hangs")??)
+        let output = timeout(TIMEOUT, self.helm(helm, arguments).output()).await;
+        checked_stdout("helm", arguments, &output.context("Helm timed out")??)
     }
 }
 
-fn said(program: &str, arguments: &[&str], output: &Output) -> Result<String> {
+fn checked_stdout(program: &str, arguments: &[&str], output: &Output) -> Result<String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let line = arguments.join(" ");
     ensure!(output.status.success(), "{program} {line}: {}", text(&output.stderr));

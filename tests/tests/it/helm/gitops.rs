@@ -10,19 +10,19 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::cluster::Cluster;
-use super::scene::{OBJECT, Scene, VERSIONS, condition, current_reason};
+use super::fixture::{OBJECT, TestEnv, VERSIONS, condition, current_reason};
 use super::{HELMS, Helm, charts, program};
 use crate::BINARY;
 
 /// Packages the newer version again with these flags, and returns the command's report.
-async fn package(scene: &Scene, flags: &str) -> Result<Value> {
-    let out = scene.cluster.path("charts").display().to_string();
-    scene.fleet.cli(0)?.args(&["chart", "package", VERSIONS[1], "--out", &out]).json(flags).await
+async fn package(env: &TestEnv, flags: &str) -> Result<Value> {
+    let out = env.cluster.path("charts").display().to_string();
+    env.fleet.cli(0)?.args(&["chart", "package", VERSIONS[1], "--out", &out]).json(flags).await
 }
 
 /// Checks fields of the channel's running rollout.
-async fn check_rollout(scene: &Scene, expected: Value) -> Result<()> {
-    let channel = scene.fleet.record(CHANNEL).await?;
+async fn check_rollout(env: &TestEnv, expected: Value) -> Result<()> {
+    let channel = env.fleet.record(CHANNEL).await?;
     for (name, value) in expected.as_object().context("not an object")? {
         ensure!(channel["rollout"][name] == *value, "{name}: {}", channel["rollout"]);
     }
@@ -41,13 +41,13 @@ fn lua(value: &Value) -> String {
     }
 }
 
-/// Installs the health check as the manual says, and returns the script that Argo CD would read.
-async fn health_check(scene: &Scene) -> Result<String> {
+/// Installs the health check as documented, and returns the script that Argo CD would read.
+async fn health_check(env: &TestEnv) -> Result<String> {
     let file = charts().join("gitops/argocd-cm.yaml").display().to_string();
-    scene.kubectl(&["create", "configmap", "argocd-cm"]).await?;
+    env.kubectl(&["create", "configmap", "argocd-cm"]).await?;
     let patch = ["patch", "configmap", "argocd-cm", "--type", "merge", "--patch-file", &file];
     let map: Value =
-        serde_json::from_str(&scene.kubectl(&[&patch[..], &["-o", "json"]].concat()).await?)?;
+        serde_json::from_str(&env.kubectl(&[&patch[..], &["-o", "json"]].concat()).await?)?;
     let script = &map["data"]["resource.customizations.health.cairn.rules_RulesetRelease"];
     Ok(script.as_str().context("no health check")?.to_owned())
 }
@@ -65,66 +65,66 @@ async fn health(script: &str, object: &Value) -> Result<String> {
 }
 
 /// A version that adds a field to a trigger in use waits for `allowBreaking`.
-async fn break_running_games(scene: &Scene) -> Result<()> {
-    let rules = Rules::at_rest(scene.cluster.path("breaking"))?;
+async fn break_running_games(env: &TestEnv) -> Result<()> {
+    let rules = Rules::idle(env.cluster.path("breaking"))?;
     rules.add_chest_field()?;
     let folder = rules.folder().display().to_string();
-    scene.fleet.cli(0)?.ok(&["publish", &folder, "--version", "2.0.0"]).await?;
+    env.fleet.cli(0)?.ok(&["publish", &folder, "--version", "2.0.0"]).await?;
     let chest = json!({"level": 5, "zone": "crypt", "chest": "crate", "tool": "shovel", "role": "mage",
         "noise": 1, "trapped": false, "opened_today": 1});
     let eval = ["eval", "--trigger", "chest_open", "--context", &chest.to_string()];
-    scene.fleet.cli(0)?.ok(&eval).await?;
+    env.fleet.cli(0)?.ok(&eval).await?;
     let is_used = |all: &[(usize, Value)]| all[0].1["usage"][0]["triggers"][0] == "chest_open";
-    scene.fleet.until("the trigger is in use", is_used).await?;
-    scene.patch(r#"{"spec":{"version":"2.0.0"}}"#).await?;
-    scene.reaches(OBJECT, "Breaking").await?;
-    scene.serves(VERSIONS[0]).await?;
-    scene.patch(r#"{"spec":{"allowBreaking":true}}"#).await?;
-    scene.reaches(OBJECT, "InSteps").await?;
-    scene.patch(r#"{"spec":{"version":"1.0.0","allowBreaking":false}}"#).await?;
-    scene.reaches(OBJECT, "Live").await.map(drop)
+    env.fleet.until("the trigger is in use", is_used).await?;
+    env.patch(r#"{"spec":{"version":"2.0.0"}}"#).await?;
+    env.await_reason(OBJECT, "Breaking").await?;
+    env.await_live(VERSIONS[0]).await?;
+    env.patch(r#"{"spec":{"allowBreaking":true}}"#).await?;
+    env.await_reason(OBJECT, "InSteps").await?;
+    env.patch(r#"{"spec":{"version":"1.0.0","allowBreaking":false}}"#).await?;
+    env.await_reason(OBJECT, "Live").await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver, etcd and lua"]
 async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Result<()> {
     let _serial = deadline::lock();
-    let mut scene = Scene::without_bridge(Helm::Four, true).await?;
+    let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
     let [old, new] = VERSIONS;
-    scene.release(old).await?;
-    let recording = scene.record(OBJECT).await?;
-    scene.start_bridge(0)?;
-    scene.reaches(OBJECT, "Live").await?;
+    env.release(old).await?;
+    let recording = env.record(OBJECT).await?;
+    env.start_bridge(0)?;
+    env.await_reason(OBJECT, "Live").await?;
 
     let gates = "--steps 50% --bake 1h --manual --max-failing 10% --max-refused 0.5% \
                  --max-p99 2s --min-evaluations 500 --no-game-gates --progress-deadline 20m";
-    ensure!(package(&scene, gates).await?.get("helm_timeout") == Some(&Value::Null));
-    scene.fleet.cli(0)?.ok("rollout freeze --reason weekend").await?;
-    scene.release(new).await?;
-    scene.reaches(OBJECT, "Frozen").await?;
-    scene.kill_bridges().await?;
-    scene.start_bridge(0)?;
-    scene.fleet.cli(0)?.ok("rollout unfreeze --reason Monday").await?;
-    scene.reaches(OBJECT, "InSteps").await?;
+    ensure!(package(&env, gates).await?.get("helm_timeout") == Some(&Value::Null));
+    env.fleet.cli(0)?.ok("rollout freeze --reason weekend").await?;
+    env.release(new).await?;
+    env.await_reason(OBJECT, "Frozen").await?;
+    env.kill_bridges().await?;
+    env.start_bridge(0)?;
+    env.fleet.cli(0)?.ok("rollout unfreeze --reason Monday").await?;
+    env.await_reason(OBJECT, "InSteps").await?;
     let expected = json!({"steps": ["50%", "100%"], "bake_ms": 3_600_000, "paused": true,
         "failing_share": 1_000, "refused_max": 50, "p99_us_max": 2_000_000,
         "evaluations_min": 500, "ignores_games": true, "progress_deadline_ms": 1_200_000});
-    check_rollout(&scene, expected).await?;
+    check_rollout(&env, expected).await?;
 
-    scene.fleet.cli(0)?.ok("rollout resume --reason healthy").await?;
+    env.fleet.cli(0)?.ok("rollout resume --reason healthy").await?;
     let resumed = r#"{.status.conditions[?(@.type=="Paused")].status}"#;
-    scene.until("it resumes", async || Ok(scene.status(resumed).await?.is_empty())).await?;
-    scene.reaches(OBJECT, "InSteps").await?;
-    scene.fleet.cli(0)?.ok(&["rollout", "abort", "--reason", "drops twice"]).await?;
-    scene.reaches(OBJECT, "WentBack").await?;
-    break_running_games(&scene).await?;
-    scene.patch(r#"{"spec":{"version":"9.0.0"}}"#).await?;
+    env.until("it resumes", async || Ok(env.status(resumed).await?.is_empty())).await?;
+    env.await_reason(OBJECT, "InSteps").await?;
+    env.fleet.cli(0)?.ok(&["rollout", "abort", "--reason", "drops twice"]).await?;
+    env.await_reason(OBJECT, "WentBack").await?;
+    break_running_games(&env).await?;
+    env.patch(r#"{"spec":{"version":"9.0.0"}}"#).await?;
     let is_recorded = async || {
         Ok(recording.states()?.iter().any(|state| current_reason(state) == Some("NotPublished")))
     };
-    scene.until("NotPublished", is_recorded).await?;
+    env.until("NotPublished", is_recorded).await?;
 
-    let (script, mut covered) = (health_check(&scene).await?, BTreeSet::new());
+    let (script, mut covered) = (health_check(&env).await?, BTreeSet::new());
     for state in recording.states()? {
         let ready = condition(&state, "Ready").context("no Ready condition")?;
         let reason = ready["reason"].as_str().unwrap_or_default();
@@ -156,38 +156,37 @@ async fn argo_cd_follows_a_gated_release_through_a_freeze_and_a_rollback() -> Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn a_gate_that_an_outdated_crd_drops_stops_the_release() -> Result<()> {
+async fn gate_dropped_by_outdated_crd_stops_release() -> Result<()> {
     let _serial = deadline::lock();
-    let scene = Scene::start(Helm::Three, true).await?;
+    let env = TestEnv::start(Helm::Three, true).await?;
     let [old, new] = VERSIONS;
-    scene.brings("helm install", scene.release(old), old).await?;
+    env.apply("helm install", env.release(old), old).await?;
     // The API server applies a new schema asynchronously.
     let keeps_gate = async |expected: bool| {
         let patch = r#"{"spec":{"rollout":{"steps":["1%"],"maxFailing":1}}}"#;
         let dry_run = ["patch", OBJECT, "--type=merge", "--dry-run=server", "-o=json", "-p", patch];
-        Ok(scene.kubectl(&dry_run).await?.contains("maxFailing") == expected)
+        Ok(env.kubectl(&dry_run).await?.contains("maxFailing") == expected)
     };
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/rollout\
                 /properties/maxFailing";
     let outdate = json!([{"op": "remove", "path": path}]).to_string();
-    scene
-        .kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", "-p", &outdate])
+    env.kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", "-p", &outdate])
         .await?;
-    scene.until("the outdated CRD", async || keeps_gate(false).await).await?;
+    env.until("the outdated CRD", async || keeps_gate(false).await).await?;
 
-    let report = package(&scene, "--steps 50% --bake 10m --max-failing 0").await?;
+    let report = package(&env, "--steps 50% --bake 10m --max-failing 0").await?;
     ensure!(report["helm_timeout"] == "45m", "{report}");
-    scene.release(new).await?;
-    let status = scene.reaches(OBJECT, "Refused").await?["status"].to_string();
+    env.release(new).await?;
+    let status = env.await_reason(OBJECT, "Refused").await?["status"].to_string();
     ensure!(status.contains("maxFailing") && status.contains("Stalled"), "{status}");
-    ensure!(scene.history("version").await? == [old]);
+    ensure!(env.history("version").await? == [old]);
 
     let crds = charts().join("cairn/crds").display().to_string();
-    scene.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename", &crds]).await?;
-    scene.until("the current CRD", async || keeps_gate(true).await).await?;
-    scene.helm(&["upgrade", "rules", &scene.chart(new), "--force"]).await?;
-    scene.reaches(OBJECT, "InSteps").await?;
-    check_rollout(&scene, json!({"failing_max": 0, "bake_ms": 600_000})).await
+    env.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename", &crds]).await?;
+    env.until("the current CRD", async || keeps_gate(true).await).await?;
+    env.helm(&["upgrade", "rules", &env.chart(new), "--force"]).await?;
+    env.await_reason(OBJECT, "InSteps").await?;
+    check_rollout(&env, json!({"failing_max": 0, "bake_ms": 600_000})).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

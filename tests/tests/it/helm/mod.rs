@@ -1,20 +1,20 @@
-//! The charts with both Helms, and releases by them through a real API server.
+//! Chart rendering with Helm 3 and 4, and Helm releases through a real API server.
 //!
 //! `cargo xtask tools` fetches the programs; `cargo xtask verify` runs these tests with them.
 
 mod bridges;
 mod charts;
 mod cluster;
+mod fixture;
 mod gitops;
 mod nodes;
 mod pods;
 mod releases;
 mod roles;
-mod scene;
 
 use std::path::{Path, PathBuf};
 
-/// A Helm, by the variable that names it.
+/// A major version of Helm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Helm {
     Three,
@@ -33,8 +33,8 @@ impl Helm {
 }
 
 fn program(variable: &str) -> PathBuf {
-    let named = std::env::var_os(variable).map(PathBuf::from);
-    named.unwrap_or_else(|| panic!("{variable} names no program: `cargo xtask tools` prints one"))
+    let path = std::env::var_os(variable).map(PathBuf::from);
+    path.unwrap_or_else(|| panic!("{variable} is not set: `cargo xtask tools` prints its value"))
 }
 
 fn charts() -> PathBuf {

@@ -15,12 +15,11 @@ use super::{Helm, charts, program};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes/cluster.sh");
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
-/// Long enough that only a bug runs into it.
-const PATIENCE: Duration = Duration::from_secs(240);
-/// Between two queries for a state that has no event to wait for.
-const POLL: Duration = Duration::from_millis(300);
+/// Long enough that only a bug reaches it.
+const TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Dropping it removes the cluster.
+/// A running cluster, which is removed on drop.
 pub(super) struct Nodes {
     /// Removes the cluster when its input closes, so also when the test is killed.
     guard: Child,
@@ -71,7 +70,7 @@ impl Nodes {
         command
     }
 
-    /// Runs a verb of the script, which must succeed.
+    /// Runs a subcommand of the script, which must succeed.
     pub(super) fn cluster(&self, arguments: &[&str]) -> Result<String> {
         succeeded(&arguments.join(" "), &self.script().args(arguments).output()?)
     }
@@ -84,7 +83,7 @@ impl Nodes {
         command.args(["exec", "env", "-i", &format!("PATH={path}")]);
         command.arg(format!("HOME={}", self.dir.path().display()));
         command.arg(format!("KUBECONFIG={}", self.path("cluster/kubeconfig").display()));
-        command.args(["timeout", &PATIENCE.as_secs().to_string()]);
+        command.args(["timeout", &TIMEOUT.as_secs().to_string()]);
         command.args(["bash", "-euo", "pipefail", "-c", &lines]).current_dir(self.dir.path());
         command
     }
@@ -94,17 +93,17 @@ impl Nodes {
         succeeded(lines, &self.shell(lines).output()?)
     }
 
-    /// Repeats a query until its output is this.
-    pub(super) fn until(&self, query: &str, wanted: &str) -> Result<()> {
-        let begun = Instant::now();
+    /// Repeats a query until it prints `expected`.
+    pub(super) fn until(&self, query: &str, expected: &str) -> Result<()> {
+        let started = Instant::now();
         loop {
             let found = self.run(query);
-            if found.as_ref().is_ok_and(|found| found == wanted) {
+            if found.as_ref().is_ok_and(|found| found == expected) {
                 return Ok(());
-            } else if begun.elapsed() > PATIENCE {
-                bail!("`{query}` never gave {wanted:?}, but {found:?}");
+            } else if started.elapsed() > TIMEOUT {
+                bail!("`{query}` never printed {expected:?}; last result: {found:?}");
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -146,9 +145,9 @@ impl Drop for Nodes {
     }
 }
 
-fn succeeded(what: &str, output: &Output) -> Result<String> {
+fn succeeded(command: &str, output: &Output) -> Result<String> {
     let stdout = std::str::from_utf8(&output.stdout).context("the output is not UTF-8")?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{what}\nended with {}:\n{stdout}{stderr}", output.status);
+    ensure!(output.status.success(), "{command}\nexited with {}:\n{stdout}{stderr}", output.status);
     Ok(stdout.trim().to_owned())
 }

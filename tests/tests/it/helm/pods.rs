@@ -31,39 +31,39 @@ const WEB_SERVER: &str = r#"config=/run/cairn/files/web/prod/current/config
     echo listening
     while grep -qx "$port" $config/port; do sleep 1; done"#;
 
-/// An operator who follows the page.
-struct Reader<'a> {
+/// Runs the guide's shell blocks in order, as an operator would.
+struct Guide<'a> {
     nodes: &'a Nodes,
     /// The shell blocks that have not run yet.
     blocks: std::vec::IntoIter<&'static str>,
 }
 
-impl Reader<'_> {
+impl Guide<'_> {
     /// The next block, which must contain `part`.
     fn next(&mut self, part: &str) -> Result<&'static str> {
         let block = self.blocks.next().filter(|block| block.contains(part));
         block.with_context(|| format!("the page's next block does not contain `{part}`"))
     }
 
-    fn follow(&mut self, part: &str) -> Result<String> {
+    fn run_next(&mut self, part: &str) -> Result<String> {
         let block = self.next(part)?;
         self.nodes.run(block)
     }
 
     /// Waits until each game reads this version and these kill switches, and has used its socket.
-    fn games_read(&self, games: &[&str], version: &str, kills: &str) -> Result<()> {
+    fn await_games(&self, games: &[&str], version: &str, kills: &str) -> Result<()> {
         games.iter().try_for_each(|game| {
             let last = format!("kubectl logs {game} --container game | grep kills= | tail -n 1");
             self.nodes.until(&last, &format!("{version} kills={kills} signal=200"))
         })
     }
 
-    fn both_read(&self, version: &str, kills: &str) -> Result<()> {
-        self.games_read(&[SIDECAR, ON_NODE], version, kills)
+    fn await_both(&self, version: &str, kills: &str) -> Result<()> {
+        self.await_games(&[SIDECAR, ON_NODE], version, kills)
     }
 
     /// Waits until the object's current generation has this reason, and returns the message.
-    fn reports(&self, reason: &str) -> Result<String> {
+    fn await_reason(&self, reason: &str) -> Result<String> {
         let get = |path: &str| {
             format!("kubectl get rulesetrelease/rules --namespace cairn --output 'jsonpath={path}'")
         };
@@ -109,23 +109,23 @@ impl Drop for Forward {
     }
 }
 
-fn install(reader: &mut Reader<'_>) -> Result<&'static str> {
-    let nodes = reader.nodes;
+fn install(guide: &mut Guide<'_>) -> Result<&'static str> {
+    let nodes = guide.nodes;
     (1..=3).try_for_each(|node| nodes.add_volume(node))?;
-    reader.follow("helm install cairn")?;
-    let forward = reader.next("kubectl port-forward")?;
+    guide.run_next("helm install cairn")?;
+    let forward = guide.next("kubectl port-forward")?;
     let _forward = Forward::start(nodes, forward)?;
     nodes.until("cairn status -o json | grep treasure_hunt/prod >&2 && echo joined", "joined")?;
-    reader.follow("--version 1.0.0")?;
-    reader.follow("helm install lobby")?;
-    reader.follow("game-on-daemonset.yaml")?;
-    reader.both_read("1.0.0", "")?;
+    guide.run_next("--version 1.0.0")?;
+    guide.run_next("helm install lobby")?;
+    guide.run_next("game-on-daemonset.yaml")?;
+    guide.await_both("1.0.0", "")?;
     Ok(forward)
 }
 
 /// The pod templates of the Agones examples start, and read the live version.
-fn agones_examples(reader: &Reader<'_>) -> Result<()> {
-    let nodes = reader.nodes;
+fn agones_examples(guide: &Guide<'_>) -> Result<()> {
+    let nodes = guide.nodes;
     nodes.run(&format!(
         "echo '{FLEET_CRD}' | sed '1i---' | kubectl create --filename -
         kubectl wait crd/fleets.agones.dev --for condition=Established"
@@ -138,14 +138,14 @@ fn agones_examples(reader: &Reader<'_>) -> Result<()> {
                 kubectl create --namespace {namespace} --filename -"#
         ))?;
     }
-    reader.games_read(&["pod/agones", "pod/agones --namespace games"], "1.0.0", "")?;
+    guide.await_games(&["pod/agones", "pod/agones --namespace games"], "1.0.0", "")?;
     // The sidecar shuts down gracefully, so the fleet does not count it as down.
     let delete = "kubectl delete pods --all-namespaces --field-selector metadata.name=agones";
     nodes.run(&format!("{delete} --grace-period 10")).map(drop)
 }
 
-fn release_and_roll_back(reader: &mut Reader<'_>) -> Result<()> {
-    let nodes = reader.nodes;
+fn release_and_roll_back(guide: &mut Guide<'_>) -> Result<()> {
+    let nodes = guide.nodes;
     nodes.run(
         "helm upgrade cairn helm/cairn --namespace cairn --values values.yaml \
             --set controllers.service.type=NodePort
@@ -155,45 +155,45 @@ fn release_and_roll_back(reader: &mut Reader<'_>) -> Result<()> {
     let address = "${CONTROLLERS#https://}";
     nodes
         .until(&format!("address={address}; : </dev/tcp/${{address/://}} && echo open"), "open")?;
-    reader.follow("cairn token")?;
-    reader.both_read("1.0.1", "")?;
-    reader.follow("helm rollback")?;
-    reader.both_read("1.0.0", "")?;
-    reader.follow(r#""override":{"version":"1.0.1""#)?;
-    reader.both_read("1.0.1", "")?;
-    reader.follow(r#""override":null"#)?;
-    reader.both_read("1.0.0", "")
+    guide.run_next("cairn token")?;
+    guide.await_both("1.0.1", "")?;
+    guide.run_next("helm rollback")?;
+    guide.await_both("1.0.0", "")?;
+    guide.run_next(r#""override":{"version":"1.0.1""#)?;
+    guide.await_both("1.0.1", "")?;
+    guide.run_next(r#""override":null"#)?;
+    guide.await_both("1.0.0", "")
 }
 
-fn failing_canary(reader: &mut Reader<'_>) -> Result<()> {
-    let nodes = reader.nodes;
+fn failing_canary(guide: &mut Guide<'_>) -> Result<()> {
+    let nodes = guide.nodes;
     // Both games report from their own containers.
     let status = "kubectl exec statefulset/cairn-controllers --namespace cairn --container bridge -- cairn status";
     nodes.until(&format!("{status} | grep -c ' rust .* live$'"), "2")?;
-    reader.follow("--steps label=canary,100%")?;
-    reader.reports("WentBack")?;
-    reader.both_read("1.0.0", "")
+    guide.run_next("--steps label=canary,100%")?;
+    guide.await_reason("WentBack")?;
+    guide.await_both("1.0.0", "")
 }
 
 /// Continues after the failed canary: a bad fix, `helm rollback`, a freeze, CI applies again, and a good fix.
-fn incident(reader: &mut Reader<'_>) -> Result<()> {
-    let nodes = reader.nodes;
-    reader.follow("--version 1.1.1")?;
-    reader.games_read(&[SIDECAR], "1.1.1", "")?;
-    reader.follow("helm rollback")?;
-    let message = reader.reports("WentBack")?;
+fn incident(guide: &mut Guide<'_>) -> Result<()> {
+    let nodes = guide.nodes;
+    guide.run_next("--version 1.1.1")?;
+    guide.await_games(&[SIDECAR], "1.1.1", "")?;
+    guide.run_next("helm rollback")?;
+    let message = guide.await_reason("WentBack")?;
     ensure!(message.contains("1.0.0 is live") && message.contains("--version 1.0.0"), "{message}");
-    reader.both_read("1.0.0", "")?;
+    guide.await_both("1.0.0", "")?;
 
-    reader.follow("rollout freeze")?;
+    guide.run_next("rollout freeze")?;
     // 1.0.1 was live on every node until a rollback abandoned it. A quarantined version would be `WentBack`.
     for version in ["1.0.1", "1.1.1"] {
         let chart = format!("treasure_hunt-{version}.tgz");
         nodes.run(&format!("helm upgrade rules {chart} --namespace cairn --reset-values"))?;
-        reader.reports("Frozen")?;
+        guide.await_reason("Frozen")?;
     }
-    reader.follow("rollout unfreeze")?;
-    reader.both_read(FIXED, "")?;
+    guide.run_next("rollout unfreeze")?;
+    guide.await_both(FIXED, "")?;
 
     for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.2")] {
         let read = nodes.run(&format!(
@@ -205,23 +205,23 @@ fn incident(reader: &mut Reader<'_>) -> Result<()> {
 }
 
 /// Replaces every pod of the chart under the running games.
-fn move_to_etcd_and_upgrade(reader: &mut Reader<'_>) -> Result<()> {
-    let nodes = reader.nodes;
+fn move_to_etcd_and_upgrade(guide: &mut Guide<'_>) -> Result<()> {
+    let nodes = guide.nodes;
     nodes.cluster(&["etcd", "cairn"])?;
-    reader.follow("etcd: {endpoints")?;
+    guide.run_next("etcd: {endpoints")?;
     let check = "kubectl exec daemonset/cairn-agents --namespace cairn -- cairn status --check";
     nodes.until(&format!("{check} >&2 && echo healthy"), "healthy")?;
-    let findings = reader.follow("cairn doctor")?;
+    let findings = guide.run_next("cairn doctor")?;
     ensure!(findings.matches("No problems found.").count() == 3, "{findings}");
-    reader.follow("helm show crds")?;
+    guide.run_next("helm show crds")?;
 
     nodes.run(
         r#"kubectl patch rulesetrelease/rules --namespace cairn --type merge \
             --patch '{"spec":{"override":{"version":"1.0.1","reason":"after the upgrade"}}}'"#,
     )?;
-    reader.both_read("1.0.1", "crypt_drop")?;
-    reader.as_bridge("rollback --from 1.0.1 --reason 'drops twice'")?;
-    reader.both_read(FIXED, "crypt_drop")
+    guide.await_both("1.0.1", "crypt_drop")?;
+    guide.as_bridge("rollback --from 1.0.1 --reason 'drops twice'")?;
+    guide.await_both(FIXED, "crypt_drop")
 }
 
 /// Starts [`WEB_SERVER`] in the stock BusyBox image, beside a sidecar that has the label `name`.
@@ -278,25 +278,25 @@ fn crash_loop(nodes: &Nodes) -> Result<()> {
     Ok(())
 }
 
-fn follow_the_page(nodes: &Nodes) -> Result<()> {
+fn follow_guide(nodes: &Nodes) -> Result<()> {
     let blocks = PAGE.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let blocks = blocks.collect::<Vec<_>>().into_iter();
-    let mut reader = Reader { nodes, blocks };
-    let forward = install(&mut reader)?;
+    let mut guide = Guide { nodes, blocks };
+    let forward = install(&mut guide)?;
     let games =
         "kubectl get pods --all-namespaces --selector 'app in (arena, lobby)' --output name";
     let first_games = nodes.run(games)?;
-    agones_examples(&reader)?;
-    release_and_roll_back(&mut reader)?;
+    agones_examples(&guide)?;
+    release_and_roll_back(&mut guide)?;
 
     let forwarding = Forward::start(nodes, forward)?;
-    failing_canary(&mut reader)?;
-    incident(&mut reader)?;
+    failing_canary(&mut guide)?;
+    incident(&mut guide)?;
     nodes.run("cairn kill crypt_drop --reason 'drops twice'")?;
-    reader.both_read(FIXED, "crypt_drop")?;
+    guide.await_both(FIXED, "crypt_drop")?;
     drop(forwarding);
-    move_to_etcd_and_upgrade(&mut reader)?;
-    ensure!(reader.blocks.len() == 0, "these blocks did not run: {:?}", reader.blocks);
+    move_to_etcd_and_upgrade(&mut guide)?;
+    ensure!(guide.blocks.len() == 0, "these blocks did not run: {:?}", guide.blocks);
 
     let restarts = nodes.run(
         "kubectl get pods --all-namespaces --output \
@@ -314,5 +314,5 @@ fn follow_the_page(nodes: &Nodes) -> Result<()> {
 fn the_kubernetes_page_works_on_real_pods() -> Result<()> {
     let _serial = deadline::lock();
     let nodes = Nodes::start()?;
-    follow_the_page(&nodes).inspect_err(|_| eprintln!("{}", nodes.describe()))
+    follow_guide(&nodes).inspect_err(|_| eprintln!("{}", nodes.describe()))
 }

@@ -5,120 +5,116 @@ use cairn_harness::deadline;
 use tokio::process::Command;
 
 use super::Helm;
-use super::scene::{NAMESPACE, OBJECT, Scene, VERSIONS};
+use super::fixture::{NAMESPACE, OBJECT, TestEnv, VERSIONS};
 
-async fn every_way_back(with: Helm) -> Result<()> {
-    let scene = Scene::start(with, true).await?;
+async fn check_rollback_methods(helm: Helm) -> Result<()> {
+    let env = TestEnv::start(helm, true).await?;
     let [old, new] = VERSIONS;
-    scene.brings("helm install", scene.release(old), old).await?;
-    scene.brings("helm upgrade", scene.release(new), new).await?;
-    scene.brings("helm upgrade to the older chart", scene.release(old), old).await?;
-    scene.brings("helm upgrade", scene.release(new), new).await?;
-    scene.brings("helm rollback", scene.helm(&["rollback", "rules"]), old).await?;
-    scene.brings("helm rollback", scene.helm(&["rollback", "rules"]), new).await?;
+    env.apply("helm install", env.release(old), old).await?;
+    env.apply("helm upgrade", env.release(new), new).await?;
+    env.apply("helm upgrade to the older chart", env.release(old), old).await?;
+    env.apply("helm upgrade", env.release(new), new).await?;
+    env.apply("helm rollback", env.helm(&["rollback", "rules"]), old).await?;
+    env.apply("helm rollback", env.helm(&["rollback", "rules"]), new).await?;
     let patch = r#"{"spec":{"override":{"version":"1.0.0","reason":"drops twice"}}}"#;
-    scene.brings("kubectl patch", scene.patch(patch), old).await?;
-    // Helm does not know of it, and leaves it alone.
-    scene.release(new).await?;
-    ensure!(scene.status("{.status.desired}").await? == old, "Helm overruled the override");
-    let held = scene.status(r#"{.status.conditions[?(@.type=="Overridden")].message}"#).await?;
-    ensure!(held.contains("spec.override holds back 1.1.0"), "{held}");
-    scene.brings("kubectl patch back", scene.patch(r#"{"spec":{"override":null}}"#), new).await?;
+    env.apply("kubectl patch", env.patch(patch), old).await?;
+    // Helm does not manage the override field, so an upgrade preserves it.
+    env.release(new).await?;
+    ensure!(env.status("{.status.desired}").await? == old, "Helm overruled the override");
+    let message = env.status(r#"{.status.conditions[?(@.type=="Overridden")].message}"#).await?;
+    ensure!(message.contains("spec.override holds back 1.1.0"), "{message}");
+    env.apply("kubectl patch back", env.patch(r#"{"spec":{"override":null}}"#), new).await?;
 
-    let counts = scene.status("{.status.active} {.status.rejected} {.status.nodes}").await?;
+    let counts = env.status("{.status.active} {.status.rejected} {.status.nodes}").await?;
     ensure!(counts == "3 0 3", "{counts}");
-    // Each change is one generation, with who made it and why.
-    let versions = scene.history("version").await?;
+    // Each change is one generation, with an actor and a reason.
+    let versions = env.history("version").await?;
     ensure!(versions == [new, old, new, old, new, old, new, old], "{versions:?}");
-    let actors = scene.history("actor").await?;
+    let actors = env.history("actor").await?;
     ensure!(actors[1] == "kubectl-patch" && actors[7] == "helm", "{actors:?}");
-    let reasons = scene.history("reason").await?;
+    let reasons = env.history("reason").await?;
     ensure!(reasons[1].starts_with("drops twice [games/rules"), "{reasons:?}");
     Ok(())
 }
 
-async fn whatever_is_broken(with: Helm) -> Result<()> {
-    let mut scene = Scene::start(with, false).await?;
+async fn check_recovery(helm: Helm) -> Result<()> {
+    let mut env = TestEnv::start(helm, false).await?;
     let [old, new] = VERSIONS;
-    scene.brings("helm install", scene.release(old), old).await?;
-    scene.brings("helm upgrade", scene.release(new), new).await?;
+    env.apply("helm install", env.release(old), old).await?;
+    env.apply("helm upgrade", env.release(new), new).await?;
 
-    // A version that a person went back from stays away, whatever asks for it anew.
-    scene.fleet.cli(0)?.ok(&["rollback", "--reason", "drops twice"]).await?;
-    scene.serves(old).await?;
+    // A version that an operator rolled back stays quarantined, even if the object requests it again.
+    env.fleet.cli(0)?.ok(&["rollback", "--reason", "drops twice"]).await?;
+    env.await_live(old).await?;
     let label = ["label", OBJECT, "team=loot"];
-    scene.cluster.kubectl_ok(&[&label, &NAMESPACE[..]].concat()).await?;
+    env.cluster.kubectl_ok(&[&label, &NAMESPACE[..]].concat()).await?;
     let stalled = ["wait", OBJECT, "--for", "condition=Stalled", "--timeout", "30s"];
-    scene.cluster.kubectl_ok(&[&stalled, &NAMESPACE[..]].concat()).await?;
-    scene.brings("helm rollback", scene.helm(&["rollback", "rules"]), old).await?;
-    scene.release(new).await?;
-    scene.cluster.kubectl_ok(&[&stalled, &NAMESPACE[..]].concat()).await?;
-    let why = scene.status(r#"{.status.conditions[?(@.type=="Ready")].message}"#).await?;
-    ensure!(why.contains("drops twice"), "{why}");
-    scene.serves(old).await?;
-    let again = r#"{"spec":{"override":{"version":"1.1.0","reason":"was not it"}}}"#;
-    scene.brings("an override with a reason", scene.patch(again), new).await?;
-    scene.patch(r#"{"spec":{"override":null}}"#).await?;
+    env.cluster.kubectl_ok(&[&stalled, &NAMESPACE[..]].concat()).await?;
+    env.apply("helm rollback", env.helm(&["rollback", "rules"]), old).await?;
+    env.release(new).await?;
+    env.cluster.kubectl_ok(&[&stalled, &NAMESPACE[..]].concat()).await?;
+    let message = env.status(r#"{.status.conditions[?(@.type=="Ready")].message}"#).await?;
+    ensure!(message.contains("drops twice"), "{message}");
+    env.await_live(old).await?;
+    let patch = r#"{"spec":{"override":{"version":"1.1.0","reason":"false alarm"}}}"#;
+    env.apply("an override with a reason", env.patch(patch), new).await?;
+    env.patch(r#"{"spec":{"override":null}}"#).await?;
 
-    // A field of Helm's own that somebody patched: Helm 3 does not see it, Helm 4 refuses to go on.
-    scene.brings("a patched field", scene.patch(r#"{"spec":{"version":"1.0.0"}}"#), old).await?;
-    let force: &[&str] = match with {
+    // Patch a Helm-managed field: Helm 3 misses the change, and Helm 4 reports a conflict.
+    env.apply("a patched field", env.patch(r#"{"spec":{"version":"1.0.0"}}"#), old).await?;
+    let force: &[&str] = match helm {
         Helm::Three => &["--force"],
         Helm::Four => &["--server-side=true", "--force-conflicts"],
     };
-    let chart = scene.chart(new);
+    let chart = env.chart(new);
     let upgrade = [&["upgrade", "rules", &chart], force].concat();
-    scene.brings("helm upgrade by force", scene.helm(&upgrade), new).await?;
+    env.apply("forced helm upgrade", env.helm(&upgrade), new).await?;
 
-    // A Helm that is killed in the middle leaves a release that no upgrade gets past.
-    let hooked = scene.hooked(old).await?;
+    // Killing Helm mid-upgrade leaves a pending release that blocks further upgrades.
+    let hooked = env.chart_with_hook(old).await?;
     let upgrade = ["upgrade", "rules", &hooked];
-    let mut killed = scene.cluster.helm(with, &[&upgrade, &NAMESPACE[..]].concat()).spawn()?;
-    let is_pending =
-        async || Ok(scene.helm(&["status", "rules"]).await?.contains("pending-upgrade"));
-    scene.until("the upgrade is pending", is_pending).await?;
+    let mut killed = env.cluster.helm(helm, &[&upgrade, &NAMESPACE[..]].concat()).spawn()?;
+    let is_pending = async || Ok(env.helm(&["status", "rules"]).await?.contains("pending-upgrade"));
+    env.until("the upgrade is pending", is_pending).await?;
     killed.kill().await?;
-    ensure!(scene.release(old).await.is_err(), "Helm goes on after all");
-    scene.helm(&["rollback", "rules", "--no-hooks"]).await?;
-    scene.brings("helm upgrade after a killed one", scene.release(old), old).await?;
+    ensure!(env.release(old).await.is_err(), "the pending release did not block Helm");
+    env.helm(&["rollback", "rules", "--no-hooks"]).await?;
+    env.apply("helm upgrade after a killed one", env.release(old), old).await?;
 
-    // The API server hangs, then it is gone: the command line works, and is not overruled afterwards.
-    scene.cluster.etcd.freeze()?;
-    let to = async |version: &str| {
-        scene
-            .fleet
-            .cli(0)?
-            .ok(&["rollback", "--to", version, "--reason", "Kubernetes is away"])
-            .await
+    // The API server hangs, then crashes. The CLI still works, and the bridge does not revert its changes
+    // later.
+    env.cluster.etcd.freeze()?;
+    let roll_back_to = async |version: &str| {
+        env.fleet.cli(0)?.ok(&["rollback", "--to", version, "--reason", "Kubernetes is hung"]).await
     };
-    to(new).await?;
-    scene.serves(new).await?;
-    scene.cluster.etcd.thaw()?;
-    scene.brings("helm upgrade after its etcd hung", scene.release(new), new).await?;
-    scene.cluster.kill_server().await?;
-    scene.fleet.cli(0)?.ok(&["rollback", "--to", old, "--reason", "Kubernetes is gone"]).await?;
-    scene.serves(old).await?;
-    scene.cluster.start_server().await?;
-    scene.brings("helm rollback after a restart", scene.helm(&["rollback", "rules"]), old).await?;
+    roll_back_to(new).await?;
+    env.await_live(new).await?;
+    env.cluster.etcd.thaw()?;
+    env.apply("helm upgrade after its etcd hung", env.release(new), new).await?;
+    env.cluster.kill_server().await?;
+    env.fleet.cli(0)?.ok(&["rollback", "--to", old, "--reason", "Kubernetes is down"]).await?;
+    env.await_live(old).await?;
+    env.cluster.start_server().await?;
+    env.apply("helm rollback after a restart", env.helm(&["rollback", "rules"]), old).await?;
 
-    // Nothing was released twice, and nothing that a person decided was undone.
-    let versions = scene.history("version").await?;
+    // No version was released twice, and no operator decision was undone.
+    let versions = env.history("version").await?;
     ensure!(versions == [old, new, old, new, old, new, old, new, old], "{versions:?}");
     Ok(())
 }
 
-impl Scene {
-    /// The chart of a version with a hook, which no pod here ever runs: Helm waits for it.
-    async fn hooked(&self, version: &str) -> Result<String> {
+impl TestEnv {
+    /// Adds a pre-upgrade hook to a version's chart. No pods run here, so Helm blocks on the hook.
+    async fn chart_with_hook(&self, version: &str) -> Result<String> {
         const HOOK: &str = "apiVersion: batch/v1\nkind: Job\nmetadata:\n  name: slow\n  annotations: \
             {helm.sh/hook: pre-upgrade}\nspec: {template: {spec: {restartPolicy: Never, containers: \
             [{name: slow, image: slow}]}}}\n";
-        let into = self.cluster.path("hooked");
-        std::fs::create_dir_all(&into)?;
+        let dir = self.cluster.path("hooked");
+        std::fs::create_dir_all(&dir)?;
         let mut unpack = Command::new("tar");
-        unpack.arg("-xzf").arg(self.chart(version)).arg("-C").arg(&into);
+        unpack.arg("-xzf").arg(self.chart(version)).arg("-C").arg(&dir);
         ensure!(unpack.status().await?.success(), "the chart does not unpack");
-        let chart = into.join("treasure_hunt");
+        let chart = dir.join("treasure_hunt");
         std::fs::write(chart.join("templates/hook.yaml"), HOOK)?;
         Ok(chart.display().to_string())
     }
@@ -126,28 +122,28 @@ impl Scene {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn every_way_back_works_with_helm_3() -> Result<()> {
+async fn all_rollback_methods_work_with_helm_3() -> Result<()> {
     let _serial = deadline::lock();
-    every_way_back(Helm::Three).await
+    check_rollback_methods(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn every_way_back_works_with_helm_4() -> Result<()> {
+async fn all_rollback_methods_work_with_helm_4() -> Result<()> {
     let _serial = deadline::lock();
-    every_way_back(Helm::Four).await
+    check_rollback_methods(Helm::Four).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: repeats the test of Helm 4"]
-async fn helm_3_works_again_whatever_was_broken() -> Result<()> {
+async fn helm_3_recovers_from_failures() -> Result<()> {
     let _serial = deadline::lock();
-    whatever_is_broken(Helm::Three).await
+    check_recovery(Helm::Three).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn helm_4_works_again_whatever_was_broken() -> Result<()> {
+async fn helm_4_recovers_from_failures() -> Result<()> {
     let _serial = deadline::lock();
-    whatever_is_broken(Helm::Four).await
+    check_recovery(Helm::Four).await
 }

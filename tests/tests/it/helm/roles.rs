@@ -28,13 +28,13 @@ fn uses_etcd(pod: &str) -> bool {
 }
 
 /// Renders `helm/game` with the chart of this checkout as its dependency.
-fn game(with: Helm, arguments: &[&str]) -> Output {
+fn game(version: Helm, arguments: &[&str]) -> Output {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("cp").arg("-r").arg(charts()).arg(dir.path()).status().unwrap().success());
-    let run = |verb: &[&str], arguments: &[&str]| {
-        let mut command = Command::new(with.program());
+    let run = |subcommand: &[&str], arguments: &[&str]| {
+        let mut command = Command::new(version.program());
         command.env("HOME", dir.path()).env_remove("KUBECONFIG");
-        command.args(verb).arg(dir.path().join("helm/game")).args(arguments).output().unwrap()
+        command.args(subcommand).arg(dir.path().join("helm/game")).args(arguments).output().unwrap()
     };
     let fetched = run(&["dependency", "update"], &[]);
     assert!(fetched.status.success(), "{}", text(&fetched.stderr));
@@ -43,8 +43,8 @@ fn game(with: Helm, arguments: &[&str]) -> Output {
 }
 
 #[track_caller]
-fn game_with(with: Helm, settings: &str) -> String {
-    let output = game(with, &["--set", settings]);
+fn game_with(version: Helm, settings: &str) -> String {
+    let output = game(version, &["--set", settings]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     text(&output.stdout)
 }
@@ -52,8 +52,8 @@ fn game_with(with: Helm, settings: &str) -> String {
 #[test]
 #[ignore = "needs helm"]
 fn only_controllers_get_the_controller_key_and_etcd() {
-    for with in HELMS {
-        let all = rendered(with, "cairn", &[REQUIRED, ETCD]);
+    for version in HELMS {
+        let all = rendered(version, "cairn", &[REQUIRED, ETCD]);
         let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
         assert!(uses_etcd(controllers) && !uses_etcd(agents));
         assert!(controllers.contains("replicas: 3") && controllers.contains("args: [bridge]"));
@@ -80,15 +80,15 @@ fn controllers_serve_the_channels_unless_that_is_turned_off() {
 fn files_and_health_probes_reach_only_the_agents_of_games() {
     let env = "env[0].name=CAIRN_FILES,env[0].value=/run/cairn/files,\
                env[1].name=CAIRN_ON_ACTIVATE,env[1].value=reload,env[2].name=TZ,env[2].value=UTC";
-    for with in HELMS {
-        let all = rendered(with, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
+    for version in HELMS {
+        let all = rendered(version, "cairn", &[REQUIRED, env, "agents.health.command=check"]);
         let (controllers, agents) = (object(&all, "StatefulSet"), object(&all, "DaemonSet"));
         for name in ["CAIRN_FILES", "CAIRN_ON_ACTIVATE", "CAIRN_HEALTH_COMMAND"] {
             assert!(agents.contains(name) && !controllers.contains(name), "{name}");
         }
         assert!(controllers.contains("CAIRN_NO_GAMES") && controllers.contains("UTC"));
 
-        let pod = game_with(with, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
+        let pod = game_with(version, &format!("{SEEDS},cairn.agents.health.url=tcp://game:1"));
         for part in [r#"HEALTH_URL","value":"tcp://game:1""#, r#"HEALTH_FAILURES","value":"10""#] {
             assert!(pod.contains(part), "{pod}");
         }
@@ -98,22 +98,23 @@ fn files_and_health_probes_reach_only_the_agents_of_games() {
 #[test]
 #[ignore = "needs helm"]
 fn without_etcd_there_is_one_embedded_controller_on_a_volume() {
-    for with in HELMS {
-        let all = rendered(with, "cairn", &[REQUIRED]);
+    for version in HELMS {
+        let all = rendered(version, "cairn", &[REQUIRED]);
         for part in ["replicas: 1", "CAIRN_EMBEDDED", "volumeClaimTemplates"] {
             assert!(object(&all, "StatefulSet").contains(part), "{part}");
         }
         assert!(!object(&all, "DaemonSet").contains("CAIRN_EMBEDDED"));
         assert!(!all.contains("PodDisruptionBudget"), "it would block every node drain");
         let joining = "agents.seeds={other:7601},bridge.enabled=false";
-        assert!(!rendered(with, "cairn", &[REQUIRED, joining]).contains("CAIRN_EMBEDDED"));
-        for (wrong, hint) in [
+        assert!(!rendered(version, "cairn", &[REQUIRED, joining]).contains("CAIRN_EMBEDDED"));
+        for (invalid, hint) in [
             ("controllers.replicas=3", "without etcd there is one embedded controller"),
             ("controllers.replicas=0", "the bridge needs a controller"),
             ("controllers.replicas=0,bridge.enabled=false", "agents.seeds is missing"),
         ] {
-            let said = text(&helm(with, &["template", "one"], "cairn", &[REQUIRED, wrong]).stderr);
-            assert!(said.contains(hint), "{wrong}: {said}");
+            let stderr =
+                text(&helm(version, &["template", "one"], "cairn", &[REQUIRED, invalid]).stderr);
+            assert!(stderr.contains(hint), "{invalid}: {stderr}");
         }
     }
 }
@@ -131,7 +132,7 @@ fn without_controllers_agents_use_etcd_unless_they_have_seeds() {
     let etcd = ETCD.replace("etcd.e", "cairn.etcd.e").replace("etcd.s", "cairn.etcd.s");
     assert!(uses_etcd(&game_with(Helm::Four, &etcd)));
     assert!(!uses_etcd(&game_with(Helm::Four, &format!("{etcd},{SEEDS}"))));
-    // A controller must keep a stream of its own.
+    // A controller needs its own event stream, so it cannot be ephemeral.
     assert!(
         !game_with(Helm::Four, &etcd).contains("CAIRN_EPHEMERAL")
             && !all.contains("CAIRN_EPHEMERAL")
@@ -141,22 +142,22 @@ fn without_controllers_agents_use_etcd_unless_they_have_seeds() {
 
 #[test]
 #[ignore = "needs helm"]
-fn a_game_starts_after_its_sidecar_has_rules_unless_it_opts_out() {
+fn game_waits_for_sidecar_rules_unless_opted_out() {
     let startup = |all: &str| {
         let probe = all.split("startupProbe:").nth(1).and_then(|rest| rest.lines().nth(1));
         probe.unwrap().to_owned()
     };
-    for with in HELMS {
-        let all = game_with(with, SEEDS);
+    for version in HELMS {
+        let all = game_with(version, SEEDS);
         assert_eq!(all.matches("\nkind: ").count(), 1, "the subchart adds no object: {all}");
-        let places =
+        let offsets =
             ["initContainers:", "name: cairn-agent", "restartPolicy: Always", "name: game"];
-        let places = places.map(|part| all.find(part));
-        assert!(places.is_sorted() && places[0].is_some(), "{places:?}\n{all}");
+        let offsets = offsets.map(|part| all.find(part));
+        assert!(offsets.is_sorted() && offsets[0].is_some(), "{offsets:?}\n{all}");
         assert!(startup(&all).contains("/readyz"));
-        let eager = game_with(with, &format!("{SEEDS},cairn.agents.startWithoutRules=true"));
+        let eager = game_with(version, &format!("{SEEDS},cairn.agents.startWithoutRules=true"));
         assert!(!eager.contains("/readyz") && startup(&eager).contains("/livez"));
-        let old = game(with, &["--set", SEEDS, "--kube-version", "1.28"]);
+        let old = game(version, &["--set", SEEDS, "--kube-version", "1.28"]);
         assert!(!old.status.success() && text(&old.stderr).contains("1.29"));
     }
 }
@@ -176,8 +177,8 @@ fn the_common_values_reach_every_pod() {
         &pinned,
     ];
     let all = rendered(Helm::Four, "cairn", &[&[REQUIRED], &values[..]].concat());
-    let of_game = values.map(|value| format!("cairn.{value}")).join(",");
-    let game = game_with(Helm::Four, &format!("{SEEDS},{of_game}"));
+    let game_values = values.map(|value| format!("cairn.{value}")).join(",");
+    let game = game_with(Helm::Four, &format!("{SEEDS},{game_values}"));
     for (pod, containers) in
         [(object(&all, "StatefulSet"), 2), (object(&all, "DaemonSet"), 1), (&game, 1)]
     {

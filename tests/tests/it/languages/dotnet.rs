@@ -22,7 +22,7 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
         ("NUGET_PACKAGES", manual.path().join(".packages").into_os_string()),
         ("TreatWarningsAsErrors", "true".into()),
     ];
-    manual.follow(".NET", &environment, &[dotnet.parent().context("a folder")?])?;
+    manual.run_docs(".NET", &environment, &[dotnet.parent().context("a folder")?])?;
 
     let project = Project::start(shared)?;
     for file in ["Game.csproj", "nuget.config"] {
@@ -46,5 +46,5 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
         anyhow::Ok(driver)
     };
     events::check_wrapper(&project, &|| driver("EventsDriver"))?;
-    project.answers(&|| driver("Driver"))
+    project.run_cases(&|| driver("Driver"))
 }

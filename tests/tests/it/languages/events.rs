@@ -22,7 +22,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout};
 
 use self::proxy::Proxy;
-use super::{PATIENCE, Project, WORKSPACE, blocks, run};
+use super::{Project, TIMEOUT, WORKSPACE, blocks, run};
 use crate::control::fixture::{Cluster, PROD};
 
 pub(super) const MANUAL: &str = include_str!("../../../../docs/sdk-events.md");
@@ -60,8 +60,8 @@ impl Game {
     }
 
     async fn line(&mut self) -> Result<String> {
-        let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
-        let Some(line) = line.context("the driver is silent")?? else {
+        let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await;
+        let Some(line) = line.context("the driver timed out")?? else {
             bail!("the driver has exited: {:?}", self.finish().await);
         };
         Ok(line)
@@ -81,7 +81,7 @@ impl Game {
         }
     }
 
-    /// Ends its input, and requires a successful exit.
+    /// Closes the driver's input, and requires a successful exit.
     async fn finish(&mut self) -> Result<()> {
         drop(self.child.stdin.take());
         let mut errors = Vec::new();
@@ -98,7 +98,7 @@ fn payload(n: usize) -> Value {
 
 fn block_on(test: impl Future<Output = Result<()>>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async { tokio::time::timeout(4 * PATIENCE, test).await? })
+    runtime.block_on(async { tokio::time::timeout(4 * TIMEOUT, test).await? })
 }
 
 /// Sends 1,000 events through a faulty connection, then resumes from both kinds of cursor.
@@ -166,8 +166,8 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
     })
 }
 
-/// A game that knows only the games directory starts before its agent, and follows it to a new port.
-/// [`frozen`] and [`sidecar`] follow. Wrappers of the C library share all this with the Rust SDK.
+/// Checks that a game that knows only the games directory can start before its agent and follow it to a new
+/// port. Then runs [`frozen`] and [`sidecar`]. Wrappers of the C library share this logic with the Rust SDK.
 pub(super) fn check_discovery(driver: Driver<'_>) -> Result<()> {
     block_on(async {
         let mut cluster = Cluster::embedded().await?;
@@ -187,9 +187,10 @@ pub(super) fn check_discovery(driver: Driver<'_>) -> Result<()> {
     })
 }
 
-/// Runs [`check`] on a wrapper of the C library, after the fields and statuses that it does not cover.
+/// Checks a C library wrapper's fields and status codes, which [`check`] does not cover, then runs [`check`].
 pub(super) fn check_wrapper(project: &Project, driver: Driver<'_>) -> Result<()> {
-    let (state, channel) = (project.said("/nodes/0/state")?, project.said("/channel")?);
+    let (state, channel) =
+        (project.ready_field("/nodes/0/state")?, project.ready_field("/channel")?);
     let mut reader = cairn_sdk::Reader::open(state.as_ref(), channel)?;
     let backend = reader.evaluator()?.backend();
     let expected = [
@@ -230,9 +231,9 @@ fn c_delivers_exactly_once() -> Result<()> {
 }
 
 #[test]
-fn the_rust_example_is_the_one_that_rustdoc_compiles() -> Result<()> {
+fn rust_example_matches_doctest() -> Result<()> {
     let (_, example) =
-        blocks(MANUAL).into_iter().find(|(about, _)| about == "rust").context("no example")?;
+        blocks(MANUAL).into_iter().find(|(info, _)| info == "rust").context("no example")?;
     let source = std::fs::read_to_string(Path::new(WORKSPACE).join("sdk/src/events/mod.rs"))?;
     ensure!(source.replace("//! ", "").contains(&example));
     Ok(())

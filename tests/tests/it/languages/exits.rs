@@ -1,4 +1,4 @@
-//! Every SDK reports its failed reads, and an orderly exit only if there was one.
+//! Every SDK reports its failed reads, and reports a clean exit only after a clean exit.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -15,36 +15,36 @@ type Frame = (Option<Activity>, u32);
 
 /// Takes over the report socket of the project's agent, so it must be the last check that needs reports.
 pub(super) fn check(project: &Project, driver: &dyn Fn() -> Result<Command>) -> Result<()> {
-    let endings = [("idle now", true), ("fail unwinding", false), ("fail exiting", false)];
-    check_endings(project, driver, &endings)
+    let cases = [("idle now", true), ("fail unwinding", false), ("fail exiting", false)];
+    check_cases(project, driver, &cases)
 }
 
-/// As [`check`], for pairs of a driver's last request and whether its exit is orderly.
-pub(super) fn check_endings(
+/// Like [`check`], for pairs of a driver's last request and whether its exit is clean.
+pub(super) fn check_cases(
     project: &Project,
     driver: &dyn Fn() -> Result<Command>,
-    endings: &[(&str, bool)],
+    cases: &[(&str, bool)],
 ) -> Result<()> {
-    let state = project.said("/nodes/0/state")?;
+    let state = project.ready_field("/nodes/0/state")?;
     let socket = socket_path(state.as_ref());
     std::fs::remove_file(&socket)?;
     let reports = UnixListener::bind(socket)?;
     reports.set_nonblocking(true)?;
-    for &(last, is_orderly) in endings {
+    for &(last, is_clean) in cases {
         let proxy = TcpListener::bind("127.0.0.1:0")?;
         let (address, accepting) = (proxy.local_addr()?, proxy.try_clone()?);
         let agent =
-            TcpStream::connect(project.said("/nodes/0/api")?.trim_start_matches("http://"))?;
+            TcpStream::connect(project.ready_field("/nodes/0/api")?.trim_start_matches("http://"))?;
         let recording = std::thread::spawn(move || record(accepting.accept()?.0, agent));
 
         let mut game = driver()?;
-        game.args([state, project.said("/channel")?])
+        game.args([state, project.ready_field("/channel")?])
             .env("CAIRN_ADDR", format!("http://{address}"));
         let mut game =
             game.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         writeln!(game.stdin.take().context("no input")?, "param nobody\n{last}")?;
         let output = game.wait_with_output()?;
-        ensure!(output.status.success() == is_orderly, "{last}: {output:?}");
+        ensure!(output.status.success() == is_clean, "{last}: {output:?}");
 
         // Ends the recording if the game did not connect.
         drop(TcpStream::connect(address)?);
@@ -58,9 +58,9 @@ pub(super) fn check_endings(
             None => progress_frames(&requests)?,
         };
         let end = frames.last().and_then(|frame| frame.0).context("no activity was reported")?;
-        ensure!((end == Activity::Closed) == is_orderly, "{last}: {frames:?}");
+        ensure!((end == Activity::Closed) == is_clean, "{last}: {frames:?}");
         let failed: u32 = frames.iter().map(|frame| frame.1).sum();
-        ensure!(!is_orderly || failed == 1, "{frames:?}");
+        ensure!(!is_clean || failed == 1, "{frames:?}");
     }
     Ok(())
 }

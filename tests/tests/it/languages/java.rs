@@ -39,7 +39,7 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     project.cli()?.ok(&["build", &rules, "--version", "1.0.0", "--out", "cases.bundle"]);
     let as_module =
         ["-p", JAR, "--add-modules=cairn.game", "--enable-native-access=cairn.game", "Safety"];
-    run(java(&as_module)?.arg(project.said("/channel")?))?;
+    run(java(&as_module)?.arg(project.ready_field("/channel")?))?;
     for property in ["-Dos.arch=riscv64", "-Dcairn.library=missing.so"] {
         let errors = String::from_utf8(java(&[property, "Events", "publish"])?.output()?.stderr)?;
         ensure!(
@@ -47,13 +47,13 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
             "{errors}"
         );
     }
-    project.answers(&|| java(&["Driver"]))?;
+    project.run_cases(&|| java(&["Driver"]))?;
     ensure!(temporary.read_dir()?.count() == 0, "the extracted library was left behind");
     events::check(&|| java(&["Events"]))?;
 
     let manual = Project::start(my_game)?;
     std::fs::copy(project.path().join(JAR), manual.path().join(JAR))?;
     let environment = [(QUICK.0, QUICK.1.into())];
-    manual.follow("Java", &environment, &[&bin])?;
-    manual.follow_in(events::MANUAL, "Java", &environment, &[&bin])
+    manual.run_docs("Java", &environment, &[&bin])?;
+    manual.run_docs_in(events::MANUAL, "Java", &environment, &[&bin])
 }

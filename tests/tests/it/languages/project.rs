@@ -42,7 +42,7 @@ impl Project {
         self.folder.path()
     }
 
-    pub(super) fn said(&self, pointer: &str) -> Result<&str> {
+    pub(super) fn ready_field(&self, pointer: &str) -> Result<&str> {
         self.ready.pointer(pointer).and_then(Value::as_str).with_context(|| pointer.to_owned())
     }
 
@@ -51,9 +51,9 @@ impl Project {
         let mut command = Command::new(program);
         command
             .current_dir(self.path())
-            .env("CAIRN_ADDR", self.said("/nodes/0/api")?)
-            .env("CAIRN_KEYS", self.said("/keys")?)
-            .env("CAIRN_GAMES", self.said("/nodes/0/state")?);
+            .env("CAIRN_ADDR", self.ready_field("/nodes/0/api")?)
+            .env("CAIRN_KEYS", self.ready_field("/keys")?)
+            .env("CAIRN_GAMES", self.ready_field("/nodes/0/state")?);
         Ok(command)
     }
 
@@ -61,11 +61,11 @@ impl Project {
     pub(super) fn cli(&self) -> Result<Cli> {
         Ok(Cli::new(BINARY)
             .dir(self.path())
-            .agent(self.said("/nodes/0/api")?)
-            .keys(self.said("/keys")?))
+            .agent(self.ready_field("/nodes/0/api")?)
+            .keys(self.ready_field("/keys")?))
     }
 
-    /// Makes a package with the library of these tests, into the project.
+    /// Builds an SDK package from the library under test, in the project's folder.
     pub(super) fn package(&self, kind: &str) -> Result<()> {
         let tests = std::env::current_exe()?;
         let library = tests.parent().context("a folder")?.join("libcairn_c.so");
@@ -74,7 +74,7 @@ impl Project {
         run(package.arg(library).arg("--into").arg(self.path())).map(drop)
     }
 
-    /// Unpacks the archive whose name begins so, and says where.
+    /// Unpacks the archive whose name starts with `name`, and returns the extracted directory.
     pub(super) fn unpack(&self, name: &str) -> Result<PathBuf> {
         let archive = self.file(name, ".tar.gz")?;
         run(self.command("tar")?.arg("xf").arg(&archive))?;
@@ -83,11 +83,11 @@ impl Project {
 
     pub(super) fn file(&self, start: &str, end: &str) -> Result<PathBuf> {
         let files = std::fs::read_dir(self.path())?.filter_map(Result::ok).map(|file| file.path());
-        let fits = |file: &PathBuf| {
+        let is_match = |file: &PathBuf| {
             let name = file.file_name().unwrap_or_default().to_string_lossy();
             name.starts_with(start) && name.ends_with(end)
         };
-        files.into_iter().find(fits).with_context(|| format!("no {start}…{end} was made"))
+        files.into_iter().find(is_match).with_context(|| format!("no {start}…{end} was built"))
     }
 
     pub(super) fn write(&self, file: &str, text: &str) -> Result<()> {
@@ -104,13 +104,13 @@ impl Project {
         Ok(())
     }
 
-    /// Asks all cases of a driver, which gets the state directory and the channel.
-    pub(super) fn answers(&self, driver: &dyn Fn() -> Result<Command>) -> Result<()> {
-        self.answers_if(|_| true, driver)
+    /// Runs all shared cases through a driver, whose arguments are the state directory and the channel.
+    pub(super) fn run_cases(&self, driver: &dyn Fn() -> Result<Command>) -> Result<()> {
+        self.run_cases_if(|_| true, driver)
     }
 
-    /// The same for the asks that `applies` accepts.
-    pub(super) fn answers_if(
+    /// Like [`Project::run_cases`], but only for the requests that `applies` accepts.
+    pub(super) fn run_cases_if(
         &self,
         applies: fn(&str) -> bool,
         driver: &dyn Fn() -> Result<Command>,
@@ -119,16 +119,16 @@ impl Project {
         let cases: Value = serde_json::from_str(&text)?;
         let mut count = 0;
         for group in cases["groups"].as_array().context("groups")? {
-            let off: Vec<&str> =
+            let disabled: Vec<&str> =
                 group["off"].as_array().context("off")?.iter().filter_map(Value::as_str).collect();
-            for name in &off {
+            for name in &disabled {
                 self.cli()?.ok(&["kill", name, "--reason", "a case"]);
             }
             let mut cases = group["cases"].as_array().context("cases")?.clone();
             cases.retain(|case| case["ask"].as_str().is_some_and(applies));
-            self.converse(driver()?, &cases)?;
+            self.run_driver(driver()?, &cases)?;
             count += cases.len();
-            for name in &off {
+            for name in &disabled {
                 self.cli()?.ok(&["unkill", name, "--reason", "over"]);
             }
         }
@@ -137,76 +137,78 @@ impl Project {
         exits::check(self, driver)
     }
 
-    pub(super) fn converse(&self, mut driver: Command, cases: &[Value]) -> Result<()> {
-        let state = self.said("/nodes/0/state")?;
-        let asks: String = cases.iter().filter_map(|case| case["ask"].as_str()).fold(
+    pub(super) fn run_driver(&self, mut driver: Command, cases: &[Value]) -> Result<()> {
+        let state = self.ready_field("/nodes/0/state")?;
+        let requests: String = cases.iter().filter_map(|case| case["ask"].as_str()).fold(
             String::new(),
-            |mut all, ask| {
-                all.push_str(ask);
+            |mut all, request| {
+                all.push_str(request);
                 all.push('\n');
                 all
             },
         );
-        driver.arg(state).arg(self.said("/channel")?).stdin(Stdio::piped());
+        driver.arg(state).arg(self.ready_field("/channel")?).stdin(Stdio::piped());
         let mut child = driver.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let mut stdin = child.stdin.take().context("its input")?;
-        // One that ends early is judged by what it said.
-        let feed = std::thread::spawn(move || drop(stdin.write_all(asks.as_bytes())));
+        let mut stdin = child.stdin.take().context("no stdin")?;
+        // Ignore write errors: if the driver exits early, the output check fails.
+        let feed = std::thread::spawn(move || drop(stdin.write_all(requests.as_bytes())));
         let output = child.wait_with_output()?;
         drop(feed.join());
-        let said = String::from_utf8(output.stdout)?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        for (case, answer) in cases.iter().zip(said.lines()) {
+        let stdout = String::from_utf8(output.stdout)?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        for (case, response) in cases.iter().zip(stdout.lines()) {
             ensure!(
-                case["answer"] == answer,
-                "{}\nsays {answer}\nnot  {}",
+                case["answer"] == response,
+                "{}\nactual:   {response}\nexpected: {}",
                 case["ask"],
                 case["answer"]
             );
         }
-        ensure!(said.lines().count() == cases.len() && output.status.success(), "{said}{errors}");
+        ensure!(
+            stdout.lines().count() == cases.len() && output.status.success(),
+            "{stdout}{stderr}"
+        );
         Ok(())
     }
 
-    /// Does what a section of the manual says: writes its files and runs its commands, each of which must
-    /// print what stands below it.
-    pub(super) fn follow(
+    /// Runs a section of the manual: writes its files, runs its commands and compares their output.
+    pub(super) fn run_docs(
         &self,
         section: &str,
         environment: &[(&str, OsString)],
-        more: &[&Path],
+        bin_dirs: &[&Path],
     ) -> Result<()> {
-        self.follow_in(MANUAL, section, environment, more)
+        self.run_docs_in(MANUAL, section, environment, bin_dirs)
     }
 
-    /// The same for a section of any page.
-    pub(super) fn follow_in(
+    /// Like [`Project::run_docs`], for a section of any page.
+    pub(super) fn run_docs_in(
         &self,
         page: &str,
         section: &str,
         environment: &[(&str, OsString)],
-        more: &[&Path],
+        bin_dirs: &[&Path],
     ) -> Result<()> {
         let rest = std::env::var_os("PATH").unwrap_or_default();
         let own = self.path().join("bin");
-        let first = [own.as_path()].into_iter().chain(more.iter().copied()).map(Path::to_owned);
+        let first = [own.as_path()].into_iter().chain(bin_dirs.iter().copied()).map(Path::to_owned);
         let path = std::env::join_paths(first.chain(std::env::split_paths(&rest)))?;
         let text = page.split("\n## ").find(|text| text.lines().next() == Some(section));
         let mut ran = 0;
-        for (about, body) in blocks(text.with_context(|| format!("no section {section}"))?) {
-            match about.split_once(' ') {
+        for (info, body) in blocks(text.with_context(|| format!("no section {section}"))?) {
+            match info.split_once(' ') {
                 Some((_, file)) => self.write(file, &body)?,
-                None if about == "console" => {
+                None if info == "console" => {
                     for (command, expected) in commands(&body) {
                         let mut shell = self.command("sh")?;
                         shell.args(["-c", &command]).env("PATH", &path);
                         shell.envs(environment.iter().cloned());
-                        let said = run(&mut shell)?;
-                        ensure!(said == expected, "{command}\nsays {said}\nnot  {expected}");
+                        let stdout = run(&mut shell)?;
+                        ensure!(stdout == expected, "{command}\ngot  {stdout}\nwant {expected}");
                         ran += 1;
                     }
                 }
-                None => bail!("{section}: a block of {about} is neither a file nor commands"),
+                None => bail!("{section}: a block of {info} is neither a file nor commands"),
             }
         }
         ensure!(ran > 0, "{section} runs nothing");

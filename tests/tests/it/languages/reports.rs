@@ -1,4 +1,4 @@
-//! Every SDK reports its evaluations and errors, names itself, and can fail a canary.
+//! Every SDK reports its evaluations, errors, name and version, and can fail a canary.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
@@ -12,20 +12,20 @@ use crate::BINARY;
 use crate::control::fixture::eventually;
 
 pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
-    let (api, channel) = (start_canary(project, "10m")?, project.said("/channel")?);
+    let (api, channel) = (start_canary(project, "10m")?, project.ready_field("/channel")?);
 
-    driver.args([project.said("/nodes/0/state")?, channel]);
+    driver.args([project.ready_field("/nodes/0/state")?, channel]);
     let mut game = driver.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    let mut asks = game.stdin.take().context("no input")?;
-    let mut answers = BufReader::new(game.stdout.take().context("no output")?).lines();
-    let mut ask = |line: &str| {
-        writeln!(asks, "{line}")?;
-        anyhow::Ok(answers.next().context("the driver has exited")??)
+    let mut requests = game.stdin.take().context("no input")?;
+    let mut responses = BufReader::new(game.stdout.take().context("no output")?).lines();
+    let mut send = |line: &str| {
+        writeln!(requests, "{line}")?;
+        anyhow::Ok(responses.next().context("the driver has exited")??)
     };
     ensure!(
-        ask("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?.starts_with("fired=")
+        send("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?.starts_with("fired=")
     );
-    ensure!(ask("eval nobody now=1 seed=1 player=1")? == "refused");
+    ensure!(send("eval nobody now=1 seed=1 player=1")? == "refused");
     let get = async |path: &str| http::send(api, "GET", path, &[], "").await?.ok();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(eventually(async || {
@@ -44,8 +44,8 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
         Ok(())
     }))?;
 
-    ensure!(ask("signal chests_are_empty")? == "signalled");
-    drop(asks);
+    ensure!(send("signal chests_are_empty")? == "signalled");
+    drop(requests);
     ensure!(game.wait()?.success());
     expect_rollback(project, "chests_are_empty")
 }
@@ -56,7 +56,7 @@ fn start_canary(project: &Project, bake: &str) -> Result<std::net::SocketAddr> {
     project.cli()?.ok(&["publish", &rules, "--version", "9.0.0"]);
     let rollout = ["rollout", "9.0.0", "--steps", "100%", "--bake", bake, "--reason", "test"];
     project.cli()?.ok(&rollout);
-    Ok(project.said("/nodes/0/api")?.trim_start_matches("http://").parse()?)
+    Ok(project.ready_field("/nodes/0/api")?.trim_start_matches("http://").parse()?)
 }
 
 fn expect_rollback(project: &Project, reason: &str) -> Result<()> {

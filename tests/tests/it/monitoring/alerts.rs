@@ -16,7 +16,7 @@ const FLEET: &[&str] = &["controller", "agent-1", "agent-2"];
 const AGENTS: &[&str] = &["agent-1", "agent-2"];
 /// Another fleet in the same job. It has the same channel, at a higher generation.
 const OTHER: &[&str] = &["other-1", "other-2"];
-/// The minutes of a fault that lasts.
+/// The minutes of a sustained fault.
 const LONG: Range<usize> = 10..30;
 const MINUTES: usize = 60;
 
@@ -29,7 +29,7 @@ const EXPIRING: &str = r#"cairn_blocked{kind="certificate_expiring"}"#;
 const NO_KEY: &str = r#"cairn_blocked{kind="no_controller_key"}"#;
 const REPLACEMENT: &str = r#"cairn_node_info{fleet="a",pod="replacement"}"#;
 const EXPIRY: &str = "cairn_certificate_expiry_timestamp_seconds";
-/// Stands for every series of a node.
+/// Wildcard for every series of a node.
 const ALL: &str = "*";
 /// The sample that ends a series.
 const STALE: &str = "stale";
@@ -158,7 +158,7 @@ fn test((name, faults, alerts): &Case) -> Value {
 
 #[test]
 #[ignore = "needs promtool"]
-fn each_fault_raises_only_its_own_alerts_and_each_of_them_once() -> Result<()> {
+fn each_fault_fires_only_its_alerts_once() -> Result<()> {
     let rules = shipped("alerts.yaml");
     promtool("check rules --lint-fatal input", &std::fs::read_to_string(&rules)?)?;
     let tests: Vec<Value> = cases().iter().map(test).collect();

@@ -75,7 +75,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_follow_the_fleet_and_include_all_that_alerts_and_dashboard_use() -> Result<()> {
+async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = start().await?;
     await_samples(&cluster, AGENT, &["cairn_ready 0"]).await?;

@@ -19,7 +19,7 @@ fn shipped(name: &str) -> PathBuf {
 /// Runs `promtool` with `input` both on its standard input and in the file `input` of its working directory.
 fn promtool(arguments: &str, input: &str) -> Result<()> {
     let program = std::env::var_os("CAIRN_PROMTOOL")
-        .context("CAIRN_PROMTOOL names no program: `cargo xtask tools` prints one")?;
+        .context("CAIRN_PROMTOOL is not set: `cargo xtask tools` prints its value")?;
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("input");
     std::fs::write(&file, input)?;

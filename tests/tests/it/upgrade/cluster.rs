@@ -16,7 +16,7 @@ use crate::BINARY;
 pub(super) const HOSTS: usize = 4;
 /// An evaluation that fires every rule that is enabled.
 pub(super) const REQUEST: &str = r#"{"requests":[{"trigger":"kill","context":{}}]}"#;
-/// Long enough that only a bug runs into it.
+/// Long enough that only a bug reaches it.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Each version replaces `AMOUNT` with its own number.
@@ -45,7 +45,7 @@ pub(super) enum Release {
     Current,
 }
 
-/// Which CLI runs a command, and at which host's agent.
+/// The CLI release that runs a command, and the host whose agent receives it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Via {
     pub(super) cli: Release,
@@ -101,10 +101,10 @@ impl Cluster {
     /// Waits until all running agents agree on a leader among them, and returns its host.
     pub(super) async fn leader(&self) -> Result<usize> {
         let agreed = |statuses: &[(usize, Value)]| {
-            let leads = |node: &Value| {
+            let is_leader = |node: &Value| {
                 statuses.iter().all(|(_, status)| status["coordinator"]["leader"] == *node)
             };
-            statuses.iter().find(|(_, status)| leads(&status["node"])).map(|(host, _)| *host)
+            statuses.iter().find(|(_, status)| is_leader(&status["node"])).map(|(host, _)| *host)
         };
         let elected = self.fleet.until("the agents agree on a leader", |all| agreed(all).is_some());
         agreed(&elected.await?).context("no leader")

@@ -1,4 +1,4 @@
-//! The decisions of a fleet of an old release are durable after the upgrade alone.
+//! Upgrading is enough to make an old fleet's decisions durable.
 
 use anyhow::{Result, ensure};
 use cairn_harness::deadline;
@@ -12,14 +12,14 @@ const CURRENT: Via = Via { cli: Release::Current, host: 0 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
-async fn an_upgraded_fleet_survives_the_loss_of_every_disk() -> Result<()> {
+async fn upgraded_fleet_survives_loss_of_all_disks() -> Result<()> {
     let _serial = deadline::lock();
     upgrade_and_lose_disks(&mut Cluster::start(PREVIOUS).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
-async fn a_fleet_upgraded_from_the_oldest_release_survives_the_loss_of_every_disk() -> Result<()> {
+async fn fleet_upgraded_from_oldest_release_survives_loss_of_all_disks() -> Result<()> {
     let _serial = deadline::lock();
     upgrade_and_lose_disks(&mut Cluster::start(OLDEST).await?).await
 }

@@ -13,15 +13,15 @@ use crate::control::fixture::{assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
-async fn an_event_with_a_channel_is_refused_while_older_agents_would_ignore_it() -> Result<()> {
+async fn channel_event_is_refused_while_old_agents_remain() -> Result<()> {
     let _serial = deadline::lock();
     let mut cluster = Cluster::start(OLDEST).await?;
     cluster.restart(1, Release::Current).await?;
     let api = cluster.fleet.agents[1].api()?;
     let event = json!({"topic": "t", "channel": CHANNEL}).to_string();
     eventually(async || {
-        let answer = http::send(api, "POST", "/v1/events", &[], event.clone()).await?;
-        assert_contains(&answer.json()?.to_string(), &["agents-outdated", cluster.name(0)])
+        let response = http::send(api, "POST", "/v1/events", &[], event.clone()).await?;
+        assert_contains(&response.json()?.to_string(), &["agents-outdated", cluster.name(0)])
     })
     .await?;
     http::send(api, "POST", "/v1/events", &[], r#"{"topic": "t"}"#).await?.ok().map(drop)
@@ -29,7 +29,7 @@ async fn an_event_with_a_channel_is_refused_while_older_agents_would_ignore_it()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release"]
-async fn a_cursor_moves_between_releases_while_publishers_restart() -> Result<()> {
+async fn cursor_moves_between_releases_while_publishers_restart() -> Result<()> {
     let _serial = deadline::lock();
     let mut fleet = Fleet::builder(PREVIOUS.binary().await?).build().await?;
     let old = fleet.prepare(Node::new(Role::AllKeys, &[CHANNEL])).await?;

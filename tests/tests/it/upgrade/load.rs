@@ -20,9 +20,9 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{REQUEST, TIMEOUT};
 
-/// Between two events of a host.
+/// Interval between a host's events.
 const EVENT_INTERVAL: Duration = Duration::from_millis(100);
-/// Between two evaluations of a host.
+/// Interval between a host's evaluations.
 const EVALUATION_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -44,7 +44,7 @@ impl Load {
             let plan = Plan {
                 node,
                 event_count: usize::MAX,
-                gap: EVENT_INTERVAL,
+                interval: EVENT_INTERVAL,
                 filler_bytes: 100,
                 seen: consumer.effects.clone(),
                 recorder: recorder.clone(),
@@ -59,11 +59,11 @@ impl Load {
     }
 
     /// Waits until every publisher, evaluator and consumer has made progress.
-    pub(super) async fn progresses(&mut self) -> Result<()> {
+    pub(super) async fn await_progress(&mut self) -> Result<()> {
         let before = self.counts();
         until("the load makes progress", async || {
-            if let Some(ended) = self.clients.try_join_next() {
-                ended??;
+            if let Some(result) = self.clients.try_join_next() {
+                result??;
                 bail!("a client ended");
             }
             Ok(self.counts().iter().zip(&before).all(|(now, before)| now > before))
@@ -78,7 +78,7 @@ impl Load {
 
     /// Stops the load and checks the simulation's invariants: no event was lost, duplicated or reordered.
     pub(super) async fn verify(mut self, fleet: &Fleet) -> Result<()> {
-        self.progresses().await?;
+        self.await_progress().await?;
         self.clients.shutdown().await;
         self.recorder.record(Observation::FaultsEnded);
         // A request that was in flight may still add an event, so keep the statuses that agreed.
@@ -92,9 +92,9 @@ impl Load {
         }
         let events = vector(&statuses[0].1)?;
         for consumer in &mut self.consumers {
-            timeout(TIMEOUT, consumer.covers(&events))
+            timeout(TIMEOUT, consumer.await_all(&events))
                 .await
-                .context("a consumer lacks events")??;
+                .context("a consumer is missing events")??;
         }
         let violations = invariant::check(&self.recorder.history_until(&events));
         let violations: Vec<_> = violations.iter().map(ToString::to_string).collect();
@@ -103,15 +103,15 @@ impl Load {
     }
 }
 
-/// Evaluates continuously. From when an agent is ready until it is told to stop, no request may fail.
+/// Evaluates continuously. No request may fail between an agent's readiness and its stop signal.
 async fn evaluate(
     node: u32,
     mut api: watch::Receiver<Option<Endpoint>>,
-    answered: Arc<AtomicUsize>,
+    successes: Arc<AtomicUsize>,
 ) -> Result<()> {
     loop {
         let endpoint = api.wait_for(Option::is_some).await?.clone().context("an endpoint")?;
-        let Err(error) = evaluate_at(Connection::new(endpoint), &answered).await;
+        let Err(error) = evaluate_at(Connection::new(endpoint), &successes).await;
         if !api.has_changed()? {
             return Err(error.context(format!("an evaluation at host {node}")));
         }
@@ -120,16 +120,16 @@ async fn evaluate(
 
 async fn evaluate_at(
     mut connection: Connection,
-    answered: &AtomicUsize,
+    successes: &AtomicUsize,
 ) -> Result<std::convert::Infallible> {
     while connection.send("GET", "/readyz", &[], "").await?.status != 200 {
         sleep(POLL_INTERVAL).await;
     }
     loop {
-        let answer = connection.send("POST", "/v1/evaluate", &[], REQUEST).await?.ok()?;
-        let fired = answer["results"][0]["fired"].as_array();
-        ensure!(fired.is_some_and(|rules| rules.contains(&"reward".into())), "{answer}");
-        answered.fetch_add(1, Ordering::Relaxed);
+        let response = connection.send("POST", "/v1/evaluate", &[], REQUEST).await?.ok()?;
+        let fired = response["results"][0]["fired"].as_array();
+        ensure!(fired.is_some_and(|rules| rules.contains(&"reward".into())), "{response}");
+        successes.fetch_add(1, Ordering::Relaxed);
         sleep(EVALUATION_INTERVAL).await;
     }
 }

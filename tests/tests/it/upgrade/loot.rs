@@ -16,7 +16,7 @@ async fn a_loot_chance_is_refused_until_every_agent_is_upgraded() -> Result<()> 
 async fn roll_out(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(1, Release::Current).await?;
     let via = Via { cli: Release::Current, host: 1 };
-    // A version without a chance is released, and shows that this host knows the others.
+    // Releasing a version without `chance` succeeds, and ensures that this host knows the others.
     let before = cluster.release(via).await?;
     let folder = cluster.fleet.path(&before);
     let table = "loot_table \"slime\" {\n  entry \"card\" { chance = 1 / 128 }\n}\n";
@@ -33,6 +33,6 @@ async fn roll_out(cluster: &mut Cluster) -> Result<()> {
     }
     cluster.release(via).await?;
     cluster.change(via, "rollout 2.0.0").await?;
-    // A version is recognised by its rules, and 2.0.0 has those of this one.
+    // `all_serve` identifies a version by its rules, and 2.0.0 has the same rules as `before`.
     cluster.all_serve(&before).await
 }

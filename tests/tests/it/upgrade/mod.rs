@@ -20,14 +20,14 @@ use self::release::{OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
-async fn a_fleet_of_the_previous_release_upgrades_under_load() -> Result<()> {
+async fn previous_release_upgrades_under_load() -> Result<()> {
     let _serial = deadline::lock();
     upgrade_under_load(&mut Cluster::start(PREVIOUS).await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: needs etcd and release 0.1.0"]
-async fn a_fleet_of_the_oldest_release_upgrades_under_load() -> Result<()> {
+async fn oldest_release_upgrades_under_load() -> Result<()> {
     let _serial = deadline::lock();
     upgrade_under_load(&mut Cluster::start(OLDEST).await?).await
 }
@@ -41,7 +41,7 @@ async fn new_rollout_options_are_refused_until_every_agent_is_upgraded() -> Resu
 
 async fn upgrade_under_load(cluster: &mut Cluster) -> Result<()> {
     let mut load = Load::start(&cluster.fleet);
-    load.progresses().await?;
+    load.await_progress().await?;
     // The leader goes last, so that an old leader drives the rollouts of upgraded agents.
     let leader = cluster.leader().await?;
     for host in (0..HOSTS).filter(|host| *host != leader) {
@@ -89,7 +89,7 @@ async fn operate(cluster: &mut Cluster, load: &mut Load, hosts: &[usize]) -> Res
             let undo = Via { cli: other, host: hosts[(index + 1) % hosts.len()] };
             let outcome = release_kill_and_roll_back(cluster, via, undo).await;
             outcome.with_context(|| format!("{via:?}, undone by {undo:?}; {cluster}"))?;
-            load.progresses().await?;
+            load.await_progress().await?;
         }
     }
     Ok(())
@@ -129,12 +129,12 @@ async fn gate_new_options(cluster: &mut Cluster) -> Result<()> {
             let output = cluster.cli(via(host))?.run(&line).await?;
             let message = &output.stderr;
             let names = |other| message.contains(cluster.name(other));
-            let says_why = match host {
+            let has_hint = match host {
                 0 => (0..HOSTS).all(|other| names(other) == (other > last_upgraded)),
                 _ => message.contains("update this node"),
             };
             ensure!(
-                output.status.code() == Some(2) && says_why,
+                output.status.code() == Some(2) && has_hint,
                 "{option} at host {host} must exit 2 and say which agents to upgrade; \
                  {cluster}: {output}"
             );

@@ -22,8 +22,8 @@ async fn large_versions_travel_to_and_from_the_oldest_release() -> Result<()> {
 
 async fn exchange(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(1, Release::Current).await?;
-    let ways = [(Release::Current, 0), (Release::Current, 1), (Release::Old, 1)];
-    for (number, (cli, host)) in (2..).zip(ways) {
+    let routes = [(Release::Current, 0), (Release::Current, 1), (Release::Old, 1)];
+    for (number, (cli, host)) in (2..).zip(routes) {
         // Rules of over 1 MiB, because 0.1.0 rejects files and tables.
         let version = format!("1.0.{number}");
         let folder = cluster.fleet.path(&version);

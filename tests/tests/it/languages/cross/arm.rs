@@ -9,7 +9,7 @@ use cairn_harness::{deadline, http};
 use cairn_tests::fleet::Fleet;
 use serde_json::json;
 
-use super::{VERSION, check_wheel, compile, provided, source, unpack};
+use super::{VERSION, check_wheel, compile, env_path, source, unpack};
 use crate::BINARY;
 use crate::control::fixture::items;
 use crate::languages::{Project, run, shared};
@@ -37,7 +37,7 @@ fn emulate(program: &Path) -> Result<()> {
 
 /// Extracts the Debian package, and returns a launcher for its binary.
 fn install(into: &Path) -> Result<PathBuf> {
-    let package = provided("CAIRN_PACKAGES")?.join(format!("cairn_{VERSION}_arm64.deb"));
+    let package = env_path("CAIRN_PACKAGES")?.join(format!("cairn_{VERSION}_arm64.deb"));
     run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(into))?;
     let binary = into.join("usr/bin/cairn");
     emulate(&binary)?;
@@ -46,11 +46,11 @@ fn install(into: &Path) -> Result<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cross: qemu"]
-async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
+async fn arm_agent_serves_in_x86_fleet() -> Result<()> {
     const X86: usize = 0;
     const ARM: usize = 2;
     let _serial = deadline::lock();
-    let qemu = format!("{QEMU}={}", provided(QEMU)?.display());
+    let qemu = format!("{QEMU}={}", env_path(QEMU)?.display());
     let mut fleet = Fleet::builder(BINARY).settings(&[qemu]).start(3).await?;
     let binary = install(&fleet.path("arm"))?;
     fleet.agents[ARM].stop().await?;
@@ -74,8 +74,8 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
     let (x86, arm) = (digest(X86).await?, digest(ARM).await?);
     ensure!(x86.is_string() && x86 == arm, "{x86} and {arm}");
     let request = json!({"requests": [{"trigger": "kill", "context": {"level": 7}}]});
-    let answer = send(ARM, "POST", "/v1/evaluate", request.to_string()).await?;
-    ensure!(answer["results"][0]["outcomes"][0]["payload"]["amount"] == 21, "{answer}");
+    let response = send(ARM, "POST", "/v1/evaluate", request.to_string()).await?;
+    ensure!(response["results"][0]["outcomes"][0]["payload"]["amount"] == 21, "{response}");
 
     for (from, to) in [(X86, ARM), (ARM, X86)] {
         let consumer = format!("/v1/events?consumer=game-{to}&topics=greeting");
@@ -91,10 +91,10 @@ async fn an_arm_agent_serves_in_an_x86_fleet() -> Result<()> {
 /// The rule compiler, the agent, the library and the game all run on ARM64.
 #[test]
 #[ignore = "cross: qemu"]
-fn an_arm_game_answers_the_shared_cases() -> Result<()> {
+fn arm_game_passes_shared_cases() -> Result<()> {
     let _serial = deadline::lock();
     let installed = tempfile::tempdir()?;
-    let cli = Cli::new(install(installed.path())?).env(QEMU, provided(QEMU)?);
+    let cli = Cli::new(install(installed.path())?).env(QEMU, env_path(QEMU)?);
     let project = Project::start_with(&cli, shared)?;
     let package = unpack("cairn-c", "linux-aarch64.tar.gz", project.path())?;
     project.generate("cpp", ["cases.hpp", "earlier.hpp"])?;
@@ -113,10 +113,10 @@ fn an_arm_game_answers_the_shared_cases() -> Result<()> {
         anyhow::Ok(command)
     };
     // The interpreter would pass the cases too.
-    let channel = [project.said("/nodes/0/state")?, project.said("/channel")?];
+    let channel = [project.ready_field("/nodes/0/state")?, project.ready_field("/channel")?];
     let backend = run(command(&backend)?.args(channel))?;
     ensure!(["machine-code ()", "mixed ()"].contains(&backend.as_str()), "{backend}");
-    project.answers(&|| command(&driver))
+    project.run_cases(&|| command(&driver))
 }
 
 #[test]

@@ -14,9 +14,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
 
-use super::{check_wheel, compile, provided, source, unpack};
+use super::{check_wheel, compile, env_path, source, unpack};
 use crate::BINARY;
-use crate::languages::{PATIENCE, cases, run};
+use crate::languages::{TIMEOUT, cases, run};
 
 const SPAWNS: &str = "my-game/spawns.rules.hcl";
 
@@ -32,7 +32,7 @@ impl Workstation {
         // Home directories on Windows often have spaces and accents.
         let folder = tempfile::Builder::new().prefix("cairn é").tempdir()?;
         let cairn = unpack("cairn", "windows-x86_64.zip", folder.path())?.join("cairn.exe");
-        let windows = Workstation { folder, wine: provided("CAIRN_WINE")?, cairn };
+        let windows = Workstation { folder, wine: env_path("CAIRN_WINE")?, cairn };
         windows.succeeds("init my-game")?;
         Ok(windows)
     }
@@ -55,7 +55,7 @@ impl Workstation {
         let output = self.command(&self.cairn, arguments).output()?;
         let text = String::from_utf8([output.stdout, output.stderr].concat())?;
         let expected = output.status.code() == Some(code) && text.contains(message);
-        ensure!(expected, "cairn {arguments} ended with {}:\n{text}", output.status);
+        ensure!(expected, "cairn {arguments} exited with {}:\n{text}", output.status);
         Ok(())
     }
 
@@ -86,12 +86,12 @@ struct Process {
 impl Process {
     async fn line(&mut self) -> Result<String> {
         let mut line = String::new();
-        ensure!(timeout(PATIENCE, self.output.read_line(&mut line)).await?? > 0, "it has exited");
+        ensure!(timeout(TIMEOUT, self.output.read_line(&mut line)).await?? > 0, "process exited");
         Ok(line.trim_end().to_owned())
     }
 
     async fn exits_cleanly(mut self) -> Result<()> {
-        let status = timeout(PATIENCE, self.child.wait()).await??;
+        let status = timeout(TIMEOUT, self.child.wait()).await??;
         ensure!(status.success(), "{status}");
         Ok(())
     }
@@ -104,15 +104,15 @@ impl Process {
         Ok(self.child.stdin.as_mut().context("no input")?.write_all(frame.as_bytes()).await?)
     }
 
-    /// Returns the next LSP message that is `wanted`.
-    async fn receive(&mut self, wanted: impl Fn(&Value) -> bool) -> Result<Value> {
+    /// Returns the next LSP message that satisfies `predicate`.
+    async fn receive(&mut self, predicate: impl Fn(&Value) -> bool) -> Result<Value> {
         loop {
             let length = self.line().await?.trim_start_matches("Content-Length: ").parse()?;
             self.line().await?;
             let mut body = vec![0; length];
-            timeout(PATIENCE, self.output.read_exact(&mut body)).await??;
+            timeout(TIMEOUT, self.output.read_exact(&mut body)).await??;
             let message = serde_json::from_slice(&body)?;
-            if wanted(&message) {
+            if predicate(&message) {
                 return Ok(message);
             }
         }
@@ -172,7 +172,7 @@ fn windows_builds_the_same_digest_from_crlf_sources() -> Result<()> {
 #[ignore = "cross: Wine"]
 async fn the_language_server_understands_drive_letters() -> Result<()> {
     let windows = Workstation::new()?;
-    // As VS Code spells it.
+    // Encode the URI as VS Code does.
     let root = format!("file:///z%3A{}", windows.path("my-game").display());
     let root = root.replace(" é", "%20%C3%A9");
     let uri = format!("{root}/unsaved.rules.hcl");

@@ -1,4 +1,4 @@
-//! Consumers are frozen with events in their socket buffers, and wake up.
+//! Consumers that are suspended (SIGSTOP) with events in their socket buffers, and then resumed.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::control::fixture::{Cluster, eventually};
 /// Longer than the 2 s that the SDKs tolerate.
 const PAUSE: Duration = Duration::from_millis(2_500);
 
-/// A consumer that was replaced repeats nothing and leaves the name alone. Another loses nothing.
+/// Checks that a replaced consumer neither repeats events nor reclaims its name, and that a consumer that was
+/// not replaced loses no events.
 pub(super) async fn check(driver: Driver<'_>, cluster: &mut Cluster, games: &str) -> Result<()> {
     let start = |arguments: &[&str]| Game::start(driver, ("CAIRN_GAMES", games), arguments);
     let consume = |name| start(&["consume", name, "2"]);
@@ -54,7 +55,7 @@ async fn freeze(game: &mut Game) -> Result<u32> {
     signal::send(process, Signal::STOP)?;
     eventually(async || {
         let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
-        ensure!(stat.contains(") T "), "it still runs: {stat}");
+        ensure!(stat.contains(") T "), "still running: {stat}");
         Ok(process)
     })
     .await

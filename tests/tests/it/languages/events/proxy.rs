@@ -19,7 +19,7 @@ struct State {
     cuts: [usize; 3],
 }
 
-/// It stops with its runtime.
+/// A running proxy, which stops with the Tokio runtime.
 pub(super) struct Proxy {
     pub(super) url: String,
     state: Arc<Mutex<State>>,

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::{Driver, Game};
 
-/// The consumer must subscribe again instead of blaming another instance.
+/// Checks that the consumer resubscribes, instead of concluding that another instance replaced it.
 pub(super) async fn check(driver: Driver<'_>, agent: SocketAddr) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}", listener.local_addr()?);
@@ -23,7 +23,7 @@ pub(super) async fn check(driver: Driver<'_>, agent: SocketAddr) -> Result<()> {
     late.write_all(&abandoned).await?;
     response.extend(read_through(&mut session, "replaced").await?);
     response.extend(read_through(&mut session, "\r\n0\r\n\r\n").await?);
-    // In one piece, so that the result does not depend on this machine's speed.
+    // Use a single write, so that the result does not depend on timing.
     client.write_all(&response).await?;
 
     tokio::select! {

@@ -17,33 +17,31 @@ use super::cluster::Cluster;
 use super::{Helm, charts, program};
 use crate::BINARY;
 
-/// Long enough that only a bug runs into it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions to a process that cannot be waited for otherwise.
-const ASK_AGAIN: Duration = Duration::from_millis(5);
+/// Long enough that only a bug reaches it.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) const VERSIONS: [&str; 2] = ["1.0.0", "1.1.0"];
-/// In which everything is installed.
 pub(super) const NAMESPACE: [&str; 2] = ["--namespace", "games"];
 pub(super) const OBJECT: &str = "rulesetrelease/rules";
 
-/// Three agents with two published versions, and a bridge with exactly the rights that the chart gives it.
-pub(super) struct Scene {
-    with: Helm,
+/// Three agents with two published versions, and a bridge with only the RBAC permissions from the chart.
+pub(super) struct TestEnv {
+    helm: Helm,
     pub(super) cluster: Cluster,
     pub(super) fleet: Fleet,
     keys: PathBuf,
     bridges: Vec<Process>,
 }
 
-impl Scene {
-    /// The bridge has a key and a policy of its own, or else an operator's key.
-    pub(super) async fn start(with: Helm, has_policy: bool) -> Result<Scene> {
-        let mut scene = Scene::without_bridge(with, has_policy).await?;
-        scene.start_bridge(0)?;
-        Ok(scene)
+impl TestEnv {
+    /// With `has_policy`, the bridge gets its own key and policy. Otherwise it uses an operator key.
+    pub(super) async fn start(helm: Helm, has_policy: bool) -> Result<TestEnv> {
+        let mut env = TestEnv::without_bridge(helm, has_policy).await?;
+        env.start_bridge(0)?;
+        Ok(env)
     }
 
-    pub(super) async fn without_bridge(with: Helm, has_policy: bool) -> Result<Scene> {
+    pub(super) async fn without_bridge(helm: Helm, has_policy: bool) -> Result<TestEnv> {
         let (cluster, fleet) =
             tokio::try_join!(Cluster::start(), Fleet::builder(BINARY).etcd(&[]).seed(18).start(3))?;
         let rules = example().display().to_string();
@@ -56,8 +54,8 @@ impl Scene {
 
         let mut keys = (trust.clone(), vec!["operator.key"]);
         if has_policy {
-            let own = fleet.path("bridge");
-            let file = |name: &str| own.join(name).display().to_string();
+            let bridge_dir = fleet.path("bridge");
+            let file = |name: &str| bridge_dir.join(name).display().to_string();
             let (dir, key, policy) =
                 (trust.display().to_string(), file("bridge.key"), file("bridge.policy"));
             fleet
@@ -67,7 +65,7 @@ impl Scene {
             let allow = ["keys", "allow", &dir, "bridge", "--channel", CHANNEL, "--out", &policy];
             fleet.cli(0)?.ok(&[&allow[..], &["--publisher", "publisher"]].concat()).await?;
             fleet.cli(0)?.ok(&["keys", "send", &dir]).await?;
-            keys = (own, vec!["bridge.key", "bridge.policy"]);
+            keys = (bridge_dir, vec!["bridge.key", "bridge.policy"]);
         }
 
         cluster.kubectl_ok(&["create", "namespace", "games"]).await?;
@@ -88,29 +86,29 @@ impl Scene {
         ]
         .join(",");
         let install = [&["install", "cairn", &chart, "--set", &settings], &NAMESPACE[..]].concat();
-        // A secret that is not there is said at once, and not by pods that wait for ever.
-        let of_agents = ["root.pub", "keys.list", "cluster.key", "controller.key"];
-        secret("cairn-trust", &trust, &of_agents).await?;
-        let refused = cluster.helm(with, &install).output().await?;
-        let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-        ensure!(!refused.status.success() && said.contains("\"cairn-bridge\""), "{said}");
+        // A missing secret must fail the installation immediately, instead of leaving pods pending.
+        let agent_files = ["root.pub", "keys.list", "cluster.key", "controller.key"];
+        secret("cairn-trust", &trust, &agent_files).await?;
+        let refused = cluster.helm(helm, &install).output().await?;
+        let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
+        ensure!(!refused.status.success() && stderr.contains("\"cairn-bridge\""), "{stderr}");
         secret("cairn-bridge", &keys.0, &keys.1).await?;
-        cluster.helm_ok(with, &install).await?;
+        cluster.helm_ok(helm, &install).await?;
 
         let token = [&["create", "token", "cairn-bridge"], &NAMESPACE[..]].concat();
         std::fs::write(cluster.path("token"), cluster.kubectl_ok(&token).await?)?;
-        Ok(Scene { with, cluster, fleet, keys: keys.0, bridges: Vec::new() })
+        Ok(TestEnv { helm, cluster, fleet, keys: keys.0, bridges: Vec::new() })
     }
 
     /// Starts a bridge beside the agent with this index.
     pub(super) fn start_bridge(&mut self, agent: usize) -> Result<()> {
-        let Scene { cluster, fleet, keys, .. } = &*self;
+        let TestEnv { cluster, fleet, keys, .. } = &*self;
         let bridge = Cli::new(BINARY)
             .args(&["bridge", "--kube", &cluster.url()])
             .arg("--kube-token")
             .arg(cluster.path("token"))
             .arg("--kube-ca")
-            .arg(cluster.authority())
+            .arg(cluster.ca_file())
             .arg("--keys")
             .arg(keys)
             .agent(fleet.agents[agent].endpoint()?)
@@ -136,16 +134,16 @@ impl Scene {
     /// Polls until `is_reached` returns true.
     pub(super) async fn until(
         &self,
-        what: &str,
+        label: &str,
         is_reached: impl AsyncFn() -> Result<bool>,
     ) -> Result<()> {
-        until(what, is_reached)
+        until(label, is_reached)
             .await
             .with_context(|| format!("the bridges logged:\n{}", self.log()))
     }
 
     /// Waits until the status of an object's current generation has this reason, and returns the object.
-    pub(super) async fn reaches(&self, object: &str, reason: &str) -> Result<Value> {
+    pub(super) async fn await_reason(&self, object: &str, reason: &str) -> Result<Value> {
         let read = async || -> Result<Value> {
             Ok(serde_json::from_str(&self.kubectl(&["get", object, "-o", "json"]).await?)?)
         };
@@ -175,7 +173,7 @@ impl Scene {
     }
 
     pub(super) async fn helm(&self, arguments: &[&str]) -> Result<String> {
-        self.cluster.helm_ok(self.with, &[arguments, &NAMESPACE[..]].concat()).await
+        self.cluster.helm_ok(self.helm, &[arguments, &NAMESPACE[..]].concat()).await
     }
 
     pub(super) async fn release(&self, version: &str) -> Result<String> {
@@ -187,51 +185,51 @@ impl Scene {
         self.cluster.kubectl_ok(&[&arguments, &NAMESPACE[..]].concat()).await
     }
 
-    /// Waits until every agent answers with this version.
-    pub(super) async fn serves(&self, version: &str) -> Result<()> {
+    /// Waits until every agent serves this version.
+    pub(super) async fn await_live(&self, version: &str) -> Result<()> {
         let all = async {
             for agent in &self.fleet.agents {
                 let path = format!("/v1/ruleset?channel={CHANNEL}");
                 loop {
-                    let answer = http::send(agent.api()?, "GET", &path, &[], "").await?;
-                    if answer.status == 200 && answer.json()?["version"] == version {
+                    let response = http::send(agent.api()?, "GET", &path, &[], "").await?;
+                    if response.status == 200 && response.json()?["version"] == version {
                         break;
                     }
-                    sleep(ASK_AGAIN).await;
+                    sleep(POLL_INTERVAL).await;
                 }
             }
             Ok(())
         };
-        timeout(PATIENCE, all).await.with_context(|| {
+        timeout(TIMEOUT, all).await.with_context(|| {
             format!("{version} is not live; the bridges logged:\n{}", self.log())
         })?
     }
 
-    /// Changes something, waits until every agent follows and the object says so.
-    pub(super) async fn brings(
+    /// Applies `change`, then waits until every agent serves `version` and the object is `Ready`.
+    pub(super) async fn apply(
         &self,
-        what: &str,
+        label: &str,
         change: impl Future<Output = Result<String>>,
         version: &str,
     ) -> Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let changed = async {
             change.await?;
-            anyhow::Ok(begun.elapsed())
+            anyhow::Ok(started.elapsed())
         };
         let served = async {
-            self.serves(version).await?;
-            anyhow::Ok(begun.elapsed())
+            self.await_live(version).await?;
+            anyhow::Ok(started.elapsed())
         };
         let (changed, served) =
-            tokio::try_join!(changed, served).with_context(|| what.to_owned())?;
-        // Figures, for who runs it with --nocapture.
-        eprintln!("{:?}: {what}: the command took {changed:?}, all agents {served:?}", self.with);
+            tokio::try_join!(changed, served).with_context(|| label.to_owned())?;
+        // Timings, visible with `--nocapture`.
+        eprintln!("{:?}: {label}: the command took {changed:?}, all agents {served:?}", self.helm);
         let wait = ["wait", OBJECT, "--for", "condition=Ready", "--timeout", "30s"];
         self.cluster.kubectl_ok(&[&wait, &NAMESPACE[..]].concat()).await.map(drop)
     }
 
-    /// One thing about every generation of the channel, newest first.
+    /// Returns one field of every generation of the channel, newest first.
     pub(super) async fn history(&self, name: &str) -> Result<Vec<String>> {
         let history = self.fleet.cli(1)?.json("history").await?;
         let steps = history["generations"].as_array().context("no generations")?;
@@ -251,7 +249,7 @@ pub(super) struct Recording {
 }
 
 impl Recording {
-    /// Oldest first, without one that kubectl is still printing.
+    /// Returns the states, oldest first, omitting a state that kubectl is still printing.
     pub(super) fn states(&self) -> Result<Vec<Value>> {
         let text = std::fs::read(&self.path)?;
         Ok(serde_json::Deserializer::from_slice(&text).into_iter().map_while(Result::ok).collect())
