@@ -1,4 +1,4 @@
-//! One seed's rule set with its inputs, its oracle's answers and what back ends run.
+//! A test case: one seed's rule set, inputs, expected outputs and compiled code.
 
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::emit;
@@ -11,68 +11,63 @@ use cairn_ruleset::scope::Scope;
 use crate::draft::Draft;
 use crate::input::{Input, inputs};
 
-/// The output slots of one evaluation; `None` when it has no result.
-pub type Answer = Option<Vec<i64>>;
+/// The output slots of one evaluation; `None` if it trapped.
+pub type Output = Option<Vec<i64>>;
 
 /// One fragment of a case.
 #[derive(Clone, Debug)]
 pub struct Unit {
-    /// Its name.
     pub name: String,
-    /// What makes it run.
+    /// The trigger or timer that runs the fragment.
     pub on: On,
-    /// Output slots.
+    /// Number of output slots.
     pub slots: usize,
-    /// As WebAssembly.
     pub wasm: Vec<u8>,
-    /// What it is evaluated on.
     pub inputs: Vec<Input>,
-    /// What the reference interpreter says to each input.
-    pub expected: Vec<Answer>,
+    /// The reference interpreter's output for each input.
+    pub expected: Vec<Output>,
 }
 
-/// One rule set.
+/// One generated rule set.
 #[derive(Clone, Debug)]
 pub struct Case {
-    /// Where it comes from.
     pub seed: u64,
     pub(crate) draft: Draft,
-    /// What back ends are made from: the checked program, unless a test planted something.
+    /// The program under test: the checked program, unless a test mutated it.
     pub subject: Program,
-    /// Where its games run.
+    /// The zone and shard that select parameter overrides.
     pub scope: Scope,
-    /// As Rust source.
+    /// The emitted Rust source.
     pub rust: String,
-    /// Its fragments.
     pub units: Vec<Unit>,
-    /// How many inputs each fragment has.
+    /// Number of inputs per fragment.
     pub input_count: usize,
 }
 
 impl Case {
-    /// The rule set of a seed, on so many inputs a fragment.
+    /// Generates the rule set of `seed`, with `input_count` inputs per fragment.
     #[must_use]
     pub fn new(seed: u64, input_count: usize) -> Case {
-        Case::planted(seed, input_count, &|_| {})
+        Case::mutated(seed, input_count, &|_| {})
     }
 
-    /// As [`Case::new`], with the rules repeated until one fragment has `rules` of them: more than 64
-    /// need more than one word of the bit set. `None` when the seed's do not fit that often.
+    /// Like [`Case::new`], but repeats the rules until one fragment has `rules` of them; more than 64 span
+    /// several words of the bit set. Returns `None` if that many do not fit.
     #[must_use]
     pub fn wide(seed: u64, input_count: usize, rules: usize) -> Option<Case> {
         let (draft, program) = Draft::wide(seed, rules)?;
         Some(Case::build(seed, draft, &program, input_count, &|_| {}))
     }
 
-    /// As [`Case::new`], where all back ends but the oracle get a program that `plant` changed: a
-    /// miscompilation.
+    /// Like [`Case::new`], but simulates a miscompilation: `mutate` changes the program for every back end
+    /// except the reference interpreter.
     #[must_use]
-    pub fn planted(seed: u64, input_count: usize, plant: &dyn Fn(&mut Program)) -> Case {
+    pub fn mutated(seed: u64, input_count: usize, mutate: &dyn Fn(&mut Program)) -> Case {
         let (draft, program) = Draft::of(seed);
-        Case::build(seed, draft, &program, input_count, plant)
+        Case::build(seed, draft, &program, input_count, mutate)
     }
 
-    /// A program that was compiled elsewhere, on the inputs of a seed. It has no source and does not shrink.
+    /// Builds a case from a compiled program, with inputs from `seed`. It has no source and cannot shrink.
     #[must_use]
     pub fn of_program(seed: u64, program: &Program, input_count: usize) -> Case {
         Case::build(seed, Draft::default(), program, input_count, &|_| {})
@@ -83,14 +78,14 @@ impl Case {
         draft: Draft,
         program: &Program,
         input_count: usize,
-        plant: &dyn Fn(&mut Program),
+        mutate: &dyn Fn(&mut Program),
     ) -> Case {
-        let scope = Draft::place(seed);
+        let scope = Draft::scope(seed);
         let params = program.page(&scope).values;
         let mut subject = program.clone();
-        plant(&mut subject);
+        mutate(&mut subject);
         let units = program.fragments.iter().zip(&subject.fragments).enumerate().map(
-            |(index, (def, planted))| {
+            |(index, (def, mutated))| {
                 let meta = FragmentMeta::of(program, def);
                 let inputs = inputs(program, index, input_count, seed);
                 let expected = inputs.iter().map(|input| {
@@ -100,7 +95,7 @@ impl Case {
                 });
                 let expected = expected.collect();
                 let slots = OutShape::of(&meta).slots;
-                let wasm = emit::encode(&subject, planted);
+                let wasm = emit::encode(&subject, mutated);
                 Unit { name: def.name.clone(), on: def.on, slots, wasm, inputs, expected }
             },
         );
@@ -109,25 +104,24 @@ impl Case {
         Case { seed, draft, subject, scope, rust, units, input_count }
     }
 
-    /// The source text.
     #[must_use]
     pub fn source(&self) -> String {
         self.draft.text()
     }
 
-    /// Rules that the generator made, and how many of them the compiler accepted.
+    /// Returns the number of rules generated, and the number that the compiler accepted.
     #[must_use]
     pub fn acceptance(&self) -> (usize, usize) {
-        (Draft::wanted(self.seed), self.draft.rule_count())
+        (Draft::generated_count(self.seed), self.draft.rule_count())
     }
 
-    /// How many evaluations it asks for.
+    /// Returns the total number of inputs.
     #[must_use]
     pub fn evaluations(&self) -> usize {
         self.units.iter().map(|unit| unit.inputs.len()).sum()
     }
 
-    /// Values of the parameters where the games run.
+    /// Returns the parameter values in the case's scope.
     #[must_use]
     pub fn params(&self) -> Vec<i64> {
         self.subject.page(&self.scope).values

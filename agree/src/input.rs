@@ -1,12 +1,12 @@
-//! Random inputs of a fragment: ends of ranges, and the constants of its own code with their
-//! neighbours, because that is where a wrong comparison shows.
+//! Random inputs for a fragment. They are biased toward range bounds and values near the fragment's
+//! constants, which expose wrong comparisons.
 
 use std::collections::BTreeSet;
 
 use cairn_ruleset::context;
 use cairn_ruleset::ir::{Expr, FragmentDef, INSTANT_MAX, On, Program};
 
-use crate::stream::Stream;
+use crate::random::Rng;
 
 /// One evaluation's input.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,14 +15,13 @@ pub struct Input {
     pub now_ms: i64,
     /// Seed of the draws.
     pub seed: u64,
-    /// The player.
     pub player: u64,
-    /// Fields, rates, activities.
+    /// Fields, counter rates and timer states.
     pub slots: Vec<i64>,
 }
 
 impl Input {
-    /// As the bytes that a fragment reads.
+    /// Encodes the input as context bytes.
     #[must_use]
     pub fn context(&self, on: On) -> Vec<u8> {
         let (On::Trigger(index) | On::Timer(index)) = on;
@@ -32,7 +31,7 @@ impl Input {
     }
 }
 
-/// So many inputs of one fragment of a seed's program.
+/// Generates `count` inputs for one fragment.
 #[must_use]
 pub fn inputs(program: &Program, fragment: usize, count: usize, seed: u64) -> Vec<Input> {
     let Some(def) = program.fragments.get(fragment) else { return Vec::new() };
@@ -47,25 +46,25 @@ pub fn inputs(program: &Program, fragment: usize, count: usize, seed: u64) -> Ve
     ranges.extend(program.counters.iter().map(|counter| (0, counter.max)));
     ranges.extend(program.timers.iter().map(|_| (0, 1)));
     let constants: Vec<i64> = constants(program, def).into_iter().collect();
-    let mut stream = Stream::new(seed, 2 + fragment as u64);
+    let mut rng = Rng::new(seed, 2 + fragment as u64);
     (0..count)
         .map(|_| {
             let mut value = |min: i64, max: i64| {
-                if !constants.is_empty() && stream.one_in(3) {
-                    let near = stream.of(&constants).saturating_add(stream.below(3) as i64 - 1);
+                if !constants.is_empty() && rng.one_in(3) {
+                    let near = rng.choose(&constants).saturating_add(rng.below(3) as i64 - 1);
                     if (min..=max).contains(&near) {
                         return near;
                     }
                 }
-                stream.within(min, max)
+                rng.within(min, max)
             };
             let slots = ranges.iter().map(|(min, max)| value(*min, *max)).collect();
             let now_ms = value(0, INSTANT_MAX);
-            let mut word = || match stream.below(8) {
+            let mut word = || match rng.below(8) {
                 0 => 0,
                 1 => u64::MAX,
                 2 => 1 << 63,
-                _ => stream.word(),
+                _ => rng.next_u64(),
             };
             Input { now_ms, seed: word(), player: word(), slots }
         })
@@ -75,7 +74,7 @@ pub fn inputs(program: &Program, fragment: usize, count: usize, seed: u64) -> Ve
 /// The constants of a fragment's code and the parameters' values.
 fn constants(program: &Program, def: &FragmentDef) -> BTreeSet<i64> {
     let overrides = program.params.iter().flat_map(|param| &param.overrides);
-    let mut found: BTreeSet<i64> = overrides.map(|known| known.value).collect();
+    let mut found: BTreeSet<i64> = overrides.map(|scoped| scoped.value).collect();
     found.extend(program.params.iter().map(|param| param.value));
     for rule in &def.rules {
         collect(&rule.when, &mut found);

@@ -1,6 +1,6 @@
 //! `cargo xtask agree`: the long run.
 
-#![expect(clippy::disallowed_methods, reason = "a command: it times what it runs")]
+#![expect(clippy::disallowed_methods, reason = "the command measures elapsed time")]
 
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -16,11 +16,11 @@ Usage: cargo xtask agree [options]
   --inputs N       inputs of each fragment (default 50)
   --seed N         seed of the first rule set; the others follow (default 0)
   --backends LIST  of wasmtime,opcodes,rust,node (default: all)
-  --batch N        rule sets of one run of rustc (default 250)
-  --threads N      (default: as many as the machine has)
+  --batch N        rule sets per rustc invocation (default 250)
+  --threads N      (default: the number of CPUs)
 ";
 
-/// Most programs of one run.
+/// Upper limit of `--programs`.
 const PROGRAMS_MAX: usize = 10_000_000;
 
 struct Options {
@@ -42,10 +42,10 @@ fn options() -> Result<Option<Options>, String> {
         if name == "--help" || name == "-h" {
             return Ok(None);
         }
-        let value = args.next().ok_or_else(|| format!("`{name}` wants a value"))?;
+        let value = args.next().ok_or_else(|| format!("`{name}` requires a value"))?;
         let number = |max: usize| match value.parse::<usize>() {
             Ok(number) if (1..=max).contains(&number) => Ok(number),
-            _ => Err(format!("`{name} {value}`: a number from 1 to {max} is wanted")),
+            _ => Err(format!("`{name} {value}`: expected a number from 1 to {max}")),
         };
         match name.as_str() {
             "--programs" => options.programs = number(PROGRAMS_MAX)?,
@@ -59,11 +59,11 @@ fn options() -> Result<Option<Options>, String> {
             "--backends" => {
                 let named = value.split(',').map(|name| {
                     let known = Backend::ALL.into_iter().find(|backend| backend.name() == name);
-                    known.ok_or_else(|| format!("no back end is called `{name}`"))
+                    known.ok_or_else(|| format!("unknown back end `{name}`"))
                 });
                 options.backends = named.collect::<Result<_, _>>()?;
             }
-            other => return Err(format!("no option is called `{other}`")),
+            other => return Err(format!("unknown option `{other}`")),
         }
     }
     Ok(Some(options))
@@ -76,8 +76,8 @@ fn main() -> ExitCode {
             print!("{USAGE}");
             return ExitCode::SUCCESS;
         }
-        Err(mistake) => {
-            eprintln!("agree: {mistake}\n\n{USAGE}");
+        Err(error) => {
+            eprintln!("agree: {error}\n\n{USAGE}");
             return ExitCode::from(2);
         }
     };
@@ -91,7 +91,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs every batch; answers with the number of rule sets that differ.
+/// Runs every batch, and returns the number of rule sets that differ.
 fn agree(options: &Options) -> Result<usize, String> {
     let started = Instant::now();
     let batches = options.programs.div_ceil(options.batch);
@@ -109,11 +109,11 @@ fn agree(options: &Options) -> Result<usize, String> {
             for difference in found {
                 differences.fetch_add(1, Ordering::Relaxed);
                 let case = cases.iter().find(|case| case.seed == difference.seed);
-                let shown = match case {
+                let shrunk = match case {
                     Some(case) => shrink(difference, case, &|_| {}).map_err(|e| e.to_string())?,
                     None => difference,
                 };
-                println!("{shown}\n");
+                println!("{shrunk}\n");
             }
         }
         rules.fetch_add(cases.iter().map(|case| case.acceptance().1).sum(), Ordering::Relaxed);
@@ -147,7 +147,7 @@ fn agree(options: &Options) -> Result<usize, String> {
     let names: Vec<_> = options.backends.iter().map(|backend| backend.name()).collect();
     let differences = differences.into_inner();
     println!(
-        "{} rule sets with {} rules, {} inputs a fragment: {} evaluations, {} differ, in {:.0} s; interpreter = {}",
+        "{} rule sets with {} rules, {} inputs per fragment: {} evaluations, {} differ, in {:.0} s; interpreter = {}",
         options.programs,
         rules.into_inner(),
         options.inputs,

@@ -1,37 +1,34 @@
-//! Compares a back end with the oracle, and makes a difference small.
+//! Compares a back end with the reference interpreter, and shrinks failing cases.
 
 use std::fmt;
 
 use cairn_ruleset::ir::Program;
 
 use crate::backend::{Backend, BackendError};
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 use crate::input::Input;
 
-/// Most tries to make one difference smaller: each may be a run of `rustc`.
+/// Maximum number of shrink attempts per difference. Each may run `rustc`.
 const TRIES_MAX: usize = 300;
 
-/// A back end that answers differently from the reference interpreter.
+/// A mismatch between a back end and the reference interpreter.
 #[derive(Clone, Debug)]
 pub struct Difference {
-    /// Which.
     pub backend: Backend,
     /// The rule set's seed.
     pub seed: u64,
-    /// How many inputs a fragment had.
+    /// Number of inputs per fragment.
     pub input_count: usize,
-    /// The rule set, as small as it was made.
+    /// The rule set's source, after any shrinking.
     pub source: String,
-    /// How many expressions and blocks it has.
+    /// Number of expressions and blocks in `source`.
     pub size: usize,
-    /// The fragment.
     pub fragment: String,
-    /// The input.
     pub input: Input,
-    /// The oracle's answer.
-    pub expected: Answer,
-    /// The back end's.
-    pub actual: Answer,
+    /// The reference interpreter's output.
+    pub expected: Output,
+    /// The back end's output.
+    pub actual: Output,
 }
 
 impl fmt::Display for Difference {
@@ -51,18 +48,15 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Every case whose answers differ, with the first input that shows it.
-///
-/// # Errors
-/// The back end could not run.
+/// Returns the first difference of every failing case.
 pub fn compare(backend: Backend, cases: &[Case]) -> Result<Vec<Difference>, BackendError> {
-    let mut answers = backend.answers(cases)?.into_iter();
+    let mut outputs = backend.evaluate(cases)?.into_iter();
     let mut found = Vec::new();
     for case in cases {
         let mut first = None;
         for unit in &case.units {
             for (input, expected) in unit.inputs.iter().zip(&unit.expected) {
-                let actual = answers.next().flatten();
+                let actual = outputs.next().flatten();
                 if first.is_none() && actual != *expected {
                     first = Some(Difference {
                         backend,
@@ -83,15 +77,12 @@ pub fn compare(backend: Backend, cases: &[Case]) -> Result<Vec<Difference>, Back
     Ok(found)
 }
 
-/// Makes a difference smaller as long as a smaller rule set still shows one. `plant` is what made
-/// the case wrong, when a test did.
-///
-/// # Errors
-/// The back end could not run.
+/// Shrinks a failing case for as long as a smaller rule set still fails. `mutate` is the mutation that a test
+/// applied to the case, if any.
 pub fn shrink(
     difference: Difference,
     case: &Case,
-    plant: &dyn Fn(&mut Program),
+    mutate: &dyn Fn(&mut Program),
 ) -> Result<Difference, BackendError> {
     let mut best = difference;
     let mut draft = case.draft.clone();
@@ -103,9 +94,9 @@ pub fn shrink(
             }
             let Some(program) = smaller.compile() else { continue };
             tries += 1;
-            let case = Case::build(best.seed, smaller.clone(), &program, case.input_count, plant);
-            if let Some(less) = compare(best.backend, &[case])?.pop() {
-                best = less;
+            let case = Case::build(best.seed, smaller.clone(), &program, case.input_count, mutate);
+            if let Some(shrunk) = compare(best.backend, &[case])?.pop() {
+                best = shrunk;
                 draft = smaller;
                 continue 'again;
             }

@@ -1,4 +1,4 @@
-//! What is held against the reference interpreter.
+//! The back ends that are compared with the reference interpreter.
 
 mod node;
 mod process;
@@ -7,14 +7,13 @@ mod sandbox;
 
 use std::path::PathBuf;
 
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 
 /// A back end could not run at all. Nothing was compared.
 #[derive(Debug)]
 pub struct BackendError {
-    /// Which.
     pub backend: &'static str,
-    /// Why, with what to do.
+    /// The cause, with a hint.
     pub reason: String,
 }
 
@@ -26,7 +25,7 @@ impl std::fmt::Display for BackendError {
 
 impl std::error::Error for BackendError {}
 
-/// One way to evaluate a fragment.
+/// An engine that evaluates fragments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backend {
     /// Machine code by wasmtime, in the SDK's configuration.
@@ -40,11 +39,10 @@ pub enum Backend {
 }
 
 impl Backend {
-    /// Every one.
     pub const ALL: [Backend; 4] =
         [Backend::Wasmtime, Backend::Opcodes, Backend::Rust, Backend::Node];
 
-    /// Its name on the command line.
+    /// Returns the name that `--backends` accepts.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -55,36 +53,36 @@ impl Backend {
         }
     }
 
-    /// Evaluates every input of every fragment of some cases, in order.
+    /// Evaluates every input of every fragment of `cases`, in order.
     ///
     /// # Errors
-    /// The back end is missing, or refused what it was given.
-    pub fn answers(self, cases: &[Case]) -> Result<Vec<Answer>, BackendError> {
-        let answers = match self {
+    /// If the back end is not installed or rejects a case.
+    pub fn evaluate(self, cases: &[Case]) -> Result<Vec<Output>, BackendError> {
+        let outputs = match self {
             Backend::Wasmtime => sandbox::wasmtime(cases),
             Backend::Opcodes => sandbox::opcodes(cases),
-            Backend::Rust => rust::answers(cases),
-            Backend::Node => node::answers(cases),
+            Backend::Rust => rust::evaluate(cases),
+            Backend::Node => node::evaluate(cases),
         };
-        let wanted: usize = cases.iter().map(Case::evaluations).sum();
-        answers
-            .and_then(|answers| match answers.len() {
-                actual if actual == wanted => Ok(answers),
-                actual => Err(format!("{actual} answers to {wanted} evaluations")),
+        let expected: usize = cases.iter().map(Case::evaluations).sum();
+        outputs
+            .and_then(|outputs| match outputs.len() {
+                actual if actual == expected => Ok(outputs),
+                actual => Err(format!("{actual} outputs for {expected} evaluations")),
             })
             .map_err(|reason| BackendError { backend: self.name(), reason })
     }
 }
 
-/// A tool named by a variable, or found on `PATH`.
+/// Finds a tool through an environment variable, or else on `PATH`.
 fn tool(variable: &str, name: &str, hint: &str) -> Result<PathBuf, String> {
-    if let Some(named) = std::env::var_os(variable) {
-        let named = PathBuf::from(named);
-        let found = named.is_file() || on_path(&named).is_some();
+    if let Some(path) = std::env::var_os(variable) {
+        let path = PathBuf::from(path);
+        let found = path.is_file() || on_path(&path).is_some();
         return if found {
-            Ok(named)
+            Ok(path)
         } else {
-            Err(format!("{variable} names {}, which is not a file", named.display()))
+            Err(format!("{variable} names {}, which is not a file", path.display()))
         };
     }
     on_path(name.as_ref()).ok_or_else(|| format!("there is no `{name}` on PATH; {hint}"))

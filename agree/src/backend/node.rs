@@ -1,21 +1,21 @@
-//! Node's own WebAssembly: a program that instantiates every module and writes what it leaves.
+//! The Node back end: a script that instantiates every module and writes its outputs.
 
 use std::process::Command;
 
-use super::process::{answers as decode, directory, read, requests, run, write};
+use super::process::{outputs as decode, read, requests, run, temp_dir, write};
 use super::tool;
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 
-/// Reads modules and requests and writes answers.
+/// Source of the driver script.
 const MAIN: &str = include_str!("node_main.cjs");
 
-pub(super) fn answers(cases: &[Case]) -> Result<Vec<Answer>, String> {
+pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
     let node = tool(
         "CAIRN_NODE",
         "node",
         "`cargo xtask verify` fetches one below target/tools; or install Node 18 or newer, or set CAIRN_NODE to one",
     )?;
-    let dir = directory()?;
+    let dir = temp_dir()?;
     let mut modules = Vec::new();
     for case in cases {
         modules.extend_from_slice(&(case.units.len() as u32).to_le_bytes());

@@ -40,7 +40,7 @@ for (let at = 0; at < requests.length; ) {
   const memory = Buffer.from(unit.exports.memory.buffer);
   memory.fill(0, CONTEXT, CONTEXT + HEADER_BYTES);
   memory.writeUInt32LE(ABI, CONTEXT);
-  // now_ms, seed and player lie in the header as they do in a request.
+  // now_ms, seed and player have the same layout in the header and in a request.
   requests.copy(memory, CONTEXT + 8, at, at + 24);
   at += 24;
   requests.copy(memory, CONTEXT + HEADER_BYTES, at, at + slots * 8);

@@ -1,14 +1,15 @@
-//! How evaluations reach another process: one file of requests, one of answers, little-endian.
+//! Evaluation in a subprocess, through a request file and an output file, both little-endian.
 
 use std::path::Path;
 use std::process::Command;
 
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 
-/// What stands for the number of slots when an evaluation has no result.
+/// The slot count that marks a trapped evaluation.
 const FAULT: u32 = u32::MAX;
 
-/// Requests in the order of the answers: case, fragment, header, slots, parameters, output slots.
+/// Encodes the requests in evaluation order. Each has the case and fragment indices, the numbers of input
+/// slots, parameters and output slots, the header, the slots and the parameters.
 pub(super) fn requests(cases: &[Case]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (index, case) in cases.iter().enumerate() {
@@ -31,23 +32,20 @@ pub(super) fn requests(cases: &[Case]) -> Vec<u8> {
     bytes
 }
 
-/// Reads answers: a number of slots, then the slots.
-///
-/// # Errors
-/// The bytes end inside an answer.
-pub(super) fn answers(bytes: &[u8]) -> Result<Vec<Answer>, String> {
+/// Decodes the outputs, each a slot count followed by the slots. Fails if `bytes` is truncated.
+pub(super) fn outputs(bytes: &[u8]) -> Result<Vec<Output>, String> {
     let mut rest = bytes;
     let mut found = Vec::new();
-    let short = || format!("the answers end inside number {}", bytes.len());
+    let truncated = || format!("the output file is truncated at byte {}", bytes.len());
     while !rest.is_empty() {
-        let (count, tail) = rest.split_first_chunk::<4>().ok_or_else(short)?;
+        let (count, tail) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
         let count = u32::from_le_bytes(*count);
         rest = tail;
         if count == FAULT {
             found.push(None);
             continue;
         }
-        let (slots, tail) = rest.split_at_checked(count as usize * 8).ok_or_else(short)?;
+        let (slots, tail) = rest.split_at_checked(count as usize * 8).ok_or_else(truncated)?;
         rest = tail;
         let slots = slots.chunks_exact(8).filter_map(|word| word.try_into().ok());
         found.push(Some(slots.map(i64::from_le_bytes).collect()));
@@ -55,10 +53,7 @@ pub(super) fn answers(bytes: &[u8]) -> Result<Vec<Answer>, String> {
     Ok(found)
 }
 
-/// Runs a program to its end.
-///
-/// # Errors
-/// It could not be started, or what it said when it failed.
+/// Runs a command to completion. On failure, the error includes the start of its stderr.
 pub(super) fn run(command: &mut Command) -> Result<(), String> {
     let output = command
         .output()
@@ -66,22 +61,19 @@ pub(super) fn run(command: &mut Command) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let said: String = said.lines().take(60).collect::<Vec<_>>().join("\n");
-    Err(format!("{command:?} ended with {}:\n{said}", output.status))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr: String = stderr.lines().take(60).collect::<Vec<_>>().join("\n");
+    Err(format!("{command:?} exited with {}:\n{stderr}", output.status))
 }
 
-/// Writes a file of the working directory.
 pub(super) fn write(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), String> {
     std::fs::write(dir.join(name), bytes).map_err(|error| format!("cannot write {name}: {error}"))
 }
 
-/// Reads a file of the working directory.
 pub(super) fn read(dir: &Path, name: &str) -> Result<Vec<u8>, String> {
     std::fs::read(dir.join(name)).map_err(|error| format!("cannot read {name}: {error}"))
 }
 
-/// A working directory that is removed at the end.
-pub(super) fn directory() -> Result<tempfile::TempDir, String> {
+pub(super) fn temp_dir() -> Result<tempfile::TempDir, String> {
     tempfile::tempdir().map_err(|error| format!("cannot make a directory: {error}"))
 }

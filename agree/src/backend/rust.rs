@@ -1,21 +1,21 @@
-//! The emitted Rust: all cases in one `no_std` library, every warning an error, behind a small
-//! program that reads requests and writes answers.
+//! The Rust back end: all cases in one `no_std` library, compiled with warnings denied and linked to a small
+//! driver that reads requests and writes outputs.
 
 use std::fmt::Write;
 use std::process::Command;
 
 use cairn_ruleset::emit;
 
-use super::process::{answers as decode, directory, read, requests, run, write};
+use super::process::{outputs as decode, read, requests, run, temp_dir, write};
 use super::tool;
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 
-/// Reads requests and writes answers.
+/// Source of the driver.
 const MAIN: &str = include_str!("rust_main.rs.txt");
 
-pub(super) fn answers(cases: &[Case]) -> Result<Vec<Answer>, String> {
-    let rustc = tool("RUSTC", "rustc", "it comes with the toolchain that runs this")?;
-    let dir = directory()?;
+pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
+    let rustc = tool("RUSTC", "rustc", "it is part of the Rust toolchain")?;
+    let dir = temp_dir()?;
     write(dir.path(), "fragments.rs", library(cases).as_bytes())?;
     write(dir.path(), "main.rs", MAIN.as_bytes())?;
     write(dir.path(), "requests", &requests(cases))?;
@@ -31,7 +31,7 @@ pub(super) fn answers(cases: &[Case]) -> Result<Vec<Answer>, String> {
     decode(&read(dir.path(), "answers")?)
 }
 
-/// The library's text: a module per case and one function that finds a fragment by its numbers.
+/// Generates the library: one module per case, and a function that dispatches by case and fragment index.
 fn library(cases: &[Case]) -> String {
     let mut text = String::from(
         "//! Random rule sets.\n#![no_std]\n#![forbid(unsafe_code)]\n#![deny(warnings, missing_docs)]\n",

@@ -9,55 +9,55 @@ use cairn_ruleset::manifest::Provenance;
 use cairn_sdk::{Error, Evaluator, Version};
 use wasmtime::{Engine, Instance, Module, Store};
 
-use crate::case::{Answer, Case};
+use crate::case::{Case, Output};
 
 fn slots(bytes: &[u8]) -> Vec<i64> {
     let words = bytes.chunks_exact(8).filter_map(|word| word.try_into().ok());
     words.map(i64::from_le_bytes).collect()
 }
 
-pub(super) fn wasmtime(cases: &[Case]) -> Result<Vec<Answer>, String> {
+pub(super) fn wasmtime(cases: &[Case]) -> Result<Vec<Output>, String> {
     let engine = Engine::new(&cairn_sdk::engine::config()).map_err(|error| format!("{error:#}"))?;
-    let mut answers = Vec::new();
+    let mut outputs = Vec::new();
     for case in cases {
         let params: Vec<u8> = case.params().iter().flat_map(|value| value.to_le_bytes()).collect();
         for unit in &case.units {
-            let refused = |error: wasmtime::Error| format!("{}: {error:#}", unit.name);
-            let lacks = |what| format!("{} lacks {what}", unit.name);
-            let module = Module::new(&engine, &unit.wasm).map_err(refused)?;
+            let failed = |error: wasmtime::Error| format!("{}: {error:#}", unit.name);
+            let missing = |item| format!("{} has no {item}", unit.name);
+            let module = Module::new(&engine, &unit.wasm).map_err(failed)?;
             let mut store = Store::new(&engine, ());
             store.set_epoch_deadline(1);
-            let instance = Instance::new(&mut store, &module, &[]).map_err(refused)?;
+            let instance = Instance::new(&mut store, &module, &[]).map_err(failed)?;
             let memory =
-                instance.get_memory(&mut store, "memory").ok_or_else(|| lacks("memory"))?;
+                instance.get_memory(&mut store, "memory").ok_or_else(|| missing("memory"))?;
             let eval =
-                instance.get_typed_func::<(u32, u32), ()>(&mut store, "eval").map_err(refused)?;
+                instance.get_typed_func::<(u32, u32), ()>(&mut store, "eval").map_err(failed)?;
             memory
                 .write(&mut store, PARAMS_OFFSET as usize, &params)
-                .map_err(|_| lacks("room for parameters"))?;
+                .map_err(|_| missing("space for parameters"))?;
             let mut out = vec![0; unit.slots * 8];
             for input in &unit.inputs {
                 let context = input.context(unit.on);
                 memory
                     .write(&mut store, CTX_OFFSET as usize, &context)
-                    .map_err(|_| lacks("room for the context"))?;
-                store.set_fuel(u64::MAX).map_err(refused)?;
+                    .map_err(|_| missing("space for the context"))?;
+                store.set_fuel(u64::MAX).map_err(failed)?;
                 if eval.call(&mut store, (CTX_OFFSET, OUT_OFFSET)).is_err() {
-                    answers.push(None);
+                    outputs.push(None);
                     continue;
                 }
                 memory
                     .read(&store, OUT_OFFSET as usize, &mut out)
-                    .map_err(|_| lacks("room for the output"))?;
-                answers.push(Some(slots(&out)));
+                    .map_err(|_| missing("space for the output"))?;
+                outputs.push(Some(slots(&out)));
             }
         }
     }
-    Ok(answers)
+    Ok(outputs)
 }
 
-pub(super) fn opcodes(cases: &[Case]) -> Result<Vec<Answer>, String> {
-    let mut answers = Vec::new();
+pub(super) fn opcodes(cases: &[Case]) -> Result<Vec<Output>, String> {
+    let mut outputs = Vec::new();
     for case in cases {
         let provenance = Provenance { revision: "agree".into(), builder: "agree".into() };
         let built = emit::bundle(&case.subject, "1.0.0", provenance);
@@ -71,12 +71,12 @@ pub(super) fn opcodes(cases: &[Case]) -> Result<Vec<Answer>, String> {
         for (fragment, unit) in (0u16..).zip(&case.units) {
             for input in &unit.inputs {
                 match evaluator.eval_raw(fragment, &input.context(unit.on)) {
-                    Ok(out) => answers.push(Some(slots(out))),
-                    Err(Error::Trap { .. }) => answers.push(None),
+                    Ok(out) => outputs.push(Some(slots(out))),
+                    Err(Error::Trap { .. }) => outputs.push(None),
                     Err(error) => return Err(error.to_string()),
                 }
             }
         }
     }
-    Ok(answers)
+    Ok(outputs)
 }

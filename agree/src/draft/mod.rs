@@ -1,4 +1,4 @@
-//! A random rule set as data: written as source text, compiled, and made smaller when it fails.
+//! The syntax tree of a random rule set, which can be printed, compiled and shrunk.
 
 mod generate;
 mod node;
@@ -13,7 +13,7 @@ use cairn_ruleset::scope::Scope;
 use node::Node;
 use rule::Rule;
 
-/// Declarations that every expression may refer to. Their values and rules differ by seed.
+/// A generated rule set. All seeds declare the same names, with different values and rules.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Draft {
     /// Blocks before the rules: enum, trigger, parameters, counter, timers, tables, in order.
@@ -22,14 +22,14 @@ pub(crate) struct Draft {
     conditions: Vec<(&'static str, Node)>,
     /// Entries of the loot table that have a condition.
     entries: Vec<Node>,
-    /// What the tables have beside weights, one bit each; see [`Draft::text`].
+    /// Bit flags for optional loot table features; see [`Draft::text`].
     style: u64,
     rules: Vec<Rule>,
 }
 
 impl Draft {
-    /// The rule set of a seed, compiled. What the compiler refuses (a condition that is constant,
-    /// say) is left out rule by rule, so that something is always left.
+    /// Generates and compiles the rule set of `seed`. Items that the compiler rejects, such as a constant
+    /// condition, are dropped one by one. At least one rule always remains.
     pub(crate) fn of(seed: u64) -> (Draft, Program) {
         let draft = generate::draft(seed);
         if let Some(program) = draft.compile() {
@@ -60,10 +60,10 @@ impl Draft {
             kept.rules.clear();
         }
         for rule in &draft.rules {
-            // A rule that asks for a condition that was left out asks for a field instead.
+            // References to a dropped condition are replaced by a field.
             let known = |name: &str| kept.conditions.iter().any(|(of, _)| *of == name);
             let mut rule = rule.clone();
-            rule.nodes_mut().into_iter().for_each(|node| node.forget_conditions(&known));
+            rule.nodes_mut().into_iter().for_each(|node| node.replace_conditions(&known));
             kept.rules.push(rule);
             if kept.compile().is_none() {
                 kept.rules.pop();
@@ -74,24 +74,24 @@ impl Draft {
         }
         let program = kept.compile().unwrap_or_else(|| {
             panic!(
-                "seed {seed}: nothing is left that compiles: {}\n{}",
-                kept.refusal(),
+                "seed {seed}: the reduced rule set does not compile: {}\n{}",
+                kept.diagnostics(),
                 kept.text()
             )
         });
         (kept, program)
     }
 
-    /// The rules of a seed on its trigger, repeated under names of their own until there are `count`
-    /// in one fragment; `None` when they do not fit or there are none. Each draws differently.
+    /// Repeats a seed's trigger rules until one fragment has `count` of them. Each copy has a unique name,
+    /// and therefore different random draws. Returns `None` if there are no such rules or they do not fit.
     pub(crate) fn wide(seed: u64, count: usize) -> Option<(Draft, Program)> {
         let (mut draft, _) = Draft::of(seed);
         let own: Vec<Rule> = draft.rules.iter().filter(|rule| rule.on == "kill").cloned().collect();
         draft.rules.clear();
         for (number, rule) in own.iter().cycle().take(count).enumerate() {
-            // Letters that nobody confuses.
+            // The compiler rejects names that look alike, so use visually distinct letters.
             let letter =
-                |place: u32| ["a", "b", "c", "d", "e", "f", "g", "h"][(number >> place) & 7];
+                |shift: u32| ["a", "b", "c", "d", "e", "f", "g", "h"][(number >> shift) & 7];
             let name = format!("r_{}{}{}", letter(6), letter(3), letter(0));
             draft.rules.push(Rule { name, ..rule.clone() });
         }
@@ -99,13 +99,13 @@ impl Draft {
         Some((draft, program))
     }
 
-    /// Where the games of a seed run.
-    pub(crate) fn place(seed: u64) -> Scope {
-        generate::place(seed)
+    /// Returns the zone and shard in which a seed is evaluated.
+    pub(crate) fn scope(seed: u64) -> Scope {
+        generate::scope(seed)
     }
 
-    /// How many rules the generator made for a seed.
-    pub(crate) fn wanted(seed: u64) -> usize {
+    /// Returns the number of rules generated for `seed`, including rejected ones.
+    pub(crate) fn generated_count(seed: u64) -> usize {
         generate::draft(seed).rules.len()
     }
 
@@ -113,7 +113,7 @@ impl Draft {
         self.rules.len()
     }
 
-    /// The program, when the compiler accepts it.
+    /// Returns `None` if the compiler rejects the draft.
     pub(crate) fn compile(&self) -> Option<Program> {
         lang::check(&[self.source()]).program
     }
@@ -122,11 +122,11 @@ impl Draft {
         Source { name: "random.rules.hcl".into(), text: self.text() }
     }
 
-    fn refusal(&self) -> String {
+    fn diagnostics(&self) -> String {
         format!("{:?}", lang::check(&[self.source()]).diagnostics)
     }
 
-    /// As source text.
+    /// Renders the draft as source text.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         for block in &self.blocks {
@@ -182,14 +182,14 @@ impl Draft {
         text
     }
 
-    /// How large it is, to see that shrinking shrinks.
+    /// Returns the number of nodes, which every shrinking step must reduce.
     pub(crate) fn size(&self) -> usize {
         self.rules.iter().map(Rule::size).sum::<usize>()
             + self.conditions.iter().map(|(_, node)| node.size() + 1).sum::<usize>()
             + self.entries.iter().map(|node| node.size() + 1).sum::<usize>()
     }
 
-    /// Smaller rule sets, the greatest steps first. Not all of them compile.
+    /// Returns shrink candidates, largest reduction first. Not all of them compile.
     pub(crate) fn smaller(&self) -> Vec<Draft> {
         let mut found = Vec::new();
         let mut with = |change: &dyn Fn(&mut Draft)| {
@@ -216,18 +216,18 @@ impl Draft {
             });
         }
         for (index, rule) in self.rules.iter().enumerate() {
-            for less in rule.smaller() {
-                with(&|draft| draft.rules[index] = less.clone());
+            for shrunk in rule.smaller() {
+                with(&|draft| draft.rules[index] = shrunk.clone());
             }
         }
         for (index, (_, when)) in self.conditions.iter().enumerate() {
-            for less in when.smaller() {
-                with(&|draft| draft.conditions[index].1 = less.clone());
+            for shrunk in when.smaller() {
+                with(&|draft| draft.conditions[index].1 = shrunk.clone());
             }
         }
         for (index, when) in self.entries.iter().enumerate() {
-            for less in when.smaller() {
-                with(&|draft| draft.entries[index] = less.clone());
+            for shrunk in when.smaller() {
+                with(&|draft| draft.entries[index] = shrunk.clone());
             }
         }
         found

@@ -1,8 +1,8 @@
-//! An expression of the language as data: it can be written, and made smaller.
+//! An expression tree that can be printed and shrunk.
 
 use std::fmt::Write;
 
-/// The type of an expression. A symbol stands in payloads alone.
+/// The type of an expression. Symbols occur only in payloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ty {
     Bool,
@@ -14,7 +14,6 @@ pub(super) enum Ty {
     Symbol,
 }
 
-/// What an expression is made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A literal or a reference, as written.
@@ -25,7 +24,7 @@ pub(super) enum Kind {
     Call(&'static str, Vec<Node>),
 }
 
-/// An expression with its type and the ends of its values, in the type's representation.
+/// An expression with its type and the bounds of its raw values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
     pub(super) ty: Ty,
@@ -34,8 +33,8 @@ pub(super) struct Node {
     pub(super) kind: Kind,
 }
 
-/// How tightly operators bind, loosest first.
-fn binding(operator: &str) -> u8 {
+/// Higher values bind more tightly.
+fn precedence(operator: &str) -> u8 {
     match operator {
         "||" => 1,
         "&&" => 2,
@@ -51,24 +50,24 @@ impl Node {
         Node { ty, min, max, kind: Kind::Leaf(text.into()) }
     }
 
-    /// As source text, with the brackets that it needs and no others.
+    /// Renders the expression with minimal parentheses.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         self.write(&mut text, 0);
         text
     }
 
-    /// Writes itself where everything that binds looser than `least` needs brackets.
-    fn write(&self, text: &mut String, least: u8) {
+    /// Appends the expression, in parentheses if its precedence is below `min`.
+    fn write(&self, text: &mut String, min: u8) {
         let own = match &self.kind {
             Kind::Choice(..) => 0,
-            Kind::Binary(operator, ..) => binding(operator),
+            Kind::Binary(operator, ..) => precedence(operator),
             Kind::Unary(..) => 7,
             Kind::Leaf(text) if text.starts_with('-') => 7,
             Kind::Leaf(_) | Kind::Call(..) => 8,
         };
-        let brackets = own < least;
-        if brackets {
+        let parens = own < min;
+        if parens {
             text.push('(');
         }
         match &self.kind {
@@ -78,7 +77,7 @@ impl Node {
                 inner.write(text, 8);
             }
             Kind::Binary(operator, left, right) => {
-                // Comparisons do not chain, the others group to the left.
+                // Comparisons do not chain; other operators are left-associative.
                 left.write(text, if own == 3 || own == 4 { 5 } else { own });
                 let _ = write!(text, " {operator} ");
                 right.write(text, if own == 3 || own == 4 { 5 } else { own + 1 });
@@ -102,7 +101,7 @@ impl Node {
                 text.push(')');
             }
         }
-        if brackets {
+        if parens {
             text.push(')');
         }
     }
@@ -127,22 +126,22 @@ impl Node {
         }
     }
 
-    /// Reads a field instead of each named condition that is not known.
-    pub(super) fn forget_conditions(&mut self, known: &dyn Fn(&str) -> bool) {
+    /// Replaces each reference to an unknown named condition with a field.
+    pub(super) fn replace_conditions(&mut self, known: &dyn Fn(&str) -> bool) {
         if let Kind::Leaf(text) = &mut self.kind
             && text.strip_prefix("condition.").is_some_and(|name| !known(name))
         {
             *text = "trigger.elite".to_owned();
         }
-        self.children_mut().into_iter().for_each(|child| child.forget_conditions(known));
+        self.children_mut().into_iter().for_each(|child| child.replace_conditions(known));
     }
 
-    /// How many nodes it has.
+    /// Returns the number of nodes.
     pub(super) fn size(&self) -> usize {
         1 + self.children().into_iter().map(Node::size).sum::<usize>()
     }
 
-    /// Smaller expressions of the same type: each node replaced by one of its own operands.
+    /// Returns shrink candidates of the same type, each with one node replaced by one of its operands.
     pub(super) fn smaller(&self) -> Vec<Node> {
         let mut found: Vec<Node> =
             self.children().into_iter().filter(|child| child.ty == self.ty).cloned().collect();
@@ -150,10 +149,10 @@ impl Node {
             found.extend(self.children().into_iter().filter(|c| c.ty == Ty::Bool).cloned());
         }
         for (index, child) in self.children().into_iter().enumerate() {
-            for less in child.smaller() {
+            for shrunk in child.smaller() {
                 let mut copy = self.clone();
                 if let Some(slot) = copy.children_mut().into_iter().nth(index) {
-                    *slot = less;
+                    *slot = shrunk;
                 }
                 found.push(copy);
             }

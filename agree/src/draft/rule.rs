@@ -1,4 +1,4 @@
-//! A rule as data.
+//! The syntax tree of a generated rule.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use super::node::{Node, Ty};
 /// Names of payload values; the compiler refuses names that look alike.
 const VALUES: [&str; 4] = ["alpha", "bravo", "charlie", "delta"];
 
-/// What an outcome asks for and carries.
+/// An `emit` or `broadcast` block.
 #[derive(Clone, Debug)]
 pub(super) struct Emit {
     pub(super) broadcast: bool,
@@ -27,14 +27,14 @@ pub(super) struct Rule {
 }
 
 impl Rule {
-    /// A rule that every compiler accepts.
+    /// A minimal rule that always compiles.
     pub(super) fn plain() -> Rule {
         let emit = Emit { broadcast: false, loot: None, values: Vec::new() };
         let outcomes = vec![emit];
         Rule { name: "plain".into(), on: "kill", when: None, outcomes, strict: false }
     }
 
-    /// A rule that asks a named condition.
+    /// A rule that uses a named condition.
     pub(super) fn user_of(condition: &str) -> Rule {
         let when = Node::leaf(Ty::Bool, format!("condition.{condition}"), 0, 1);
         Rule { when: Some(when), ..Rule::plain() }
@@ -53,9 +53,9 @@ impl Rule {
             let _ = writeln!(text, "  when = {}", when.text());
         }
         for (index, outcome) in self.outcomes.iter().enumerate() {
-            let verb = if outcome.broadcast { "broadcast" } else { "emit" };
+            let keyword = if outcome.broadcast { "broadcast" } else { "emit" };
             let label = VALUES.get(index).unwrap_or(&"other");
-            let _ = writeln!(text, "  {verb} \"out.{label}\" {{");
+            let _ = writeln!(text, "  {keyword} \"out.{label}\" {{");
             if let Some((table, count)) = &outcome.loot {
                 let _ = writeln!(text, "    table = {table}\n    count = {}", count.text());
             }
@@ -70,7 +70,7 @@ impl Rule {
         text.push_str("}\n");
     }
 
-    /// Every expression.
+    /// Returns every expression of the rule.
     pub(super) fn nodes_mut(&mut self) -> Vec<&mut Node> {
         let outcomes = self.outcomes.iter_mut().flat_map(|outcome| {
             let count = outcome.loot.iter_mut().map(|(_, count)| count);
@@ -112,20 +112,20 @@ impl Rule {
                 });
             }
         }
-        for less in self.when.iter().flat_map(Node::smaller) {
-            with(&|rule| rule.when = Some(less.clone()));
+        for shrunk in self.when.iter().flat_map(Node::smaller) {
+            with(&|rule| rule.when = Some(shrunk.clone()));
         }
         for (at, outcome) in self.outcomes.iter().enumerate() {
-            for less in outcome.loot.iter().flat_map(|(_, count)| count.smaller()) {
+            for shrunk in outcome.loot.iter().flat_map(|(_, count)| count.smaller()) {
                 with(&|rule| {
                     if let Some((_, count)) = &mut rule.outcomes[at].loot {
-                        *count = less.clone();
+                        *count = shrunk.clone();
                     }
                 });
             }
             for (value, node) in outcome.values.iter().enumerate() {
-                for less in node.smaller() {
-                    with(&|rule| rule.outcomes[at].values[value] = less.clone());
+                for shrunk in node.smaller() {
+                    with(&|rule| rule.outcomes[at].values[value] = shrunk.clone());
                 }
             }
         }

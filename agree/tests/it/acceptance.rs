@@ -1,4 +1,4 @@
-//! The generator makes what the compiler accepts, and all of the language.
+//! The generator produces mostly valid rules, and covers the whole language.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use cairn_ruleset::ir::{BinaryOp, Expr, Program, Type};
 
 #[test]
 fn most_rules_are_accepted() {
-    let (mut wanted, mut kept) = (0, 0);
+    let (mut generated, mut kept) = (0, 0);
     for seed in 0..200 {
         let (all, accepted) = Case::new(seed, 0).acceptance();
-        wanted += all;
+        generated += all;
         kept += accepted;
     }
-    assert!(kept * 10 > wanted * 7, "{kept} of {wanted} rules are accepted");
+    assert!(kept * 10 > generated * 7, "{kept} of {generated} rules are accepted");
 }
 
 const EXPRESSIONS: [&str; 14] = [
@@ -21,9 +21,9 @@ const EXPRESSIONS: [&str; 14] = [
     "chance", "bucket", "pick",
 ];
 
-/// What an expression is, and what it is made of. A new kind does not compile until it stands here,
-/// and then belongs into the list above.
-fn taken_apart(expr: &Expr) -> (&'static str, Vec<&Expr>) {
+/// Returns an expression's kind and operands. The match is exhaustive, so a new kind must be added here; add
+/// it to `EXPRESSIONS` too.
+fn decompose(expr: &Expr) -> (&'static str, Vec<&Expr>) {
     match expr {
         Expr::Const(_) => ("const", vec![]),
         Expr::Field(_) => ("field", vec![]),
@@ -56,20 +56,20 @@ fn type_name(ty: Type) -> &'static str {
     }
 }
 
-/// How often each part of the language was met.
+/// Occurrence count of each language feature.
 #[derive(Default)]
-struct Census(BTreeMap<String, usize>);
+struct Coverage(BTreeMap<String, usize>);
 
-impl Census {
-    fn count(&mut self, what: String) {
-        *self.0.entry(what).or_default() += 1;
+impl Coverage {
+    fn count(&mut self, feature: String) {
+        *self.0.entry(feature).or_default() += 1;
     }
 
     fn expr(&mut self, expr: &Expr) {
         if let Expr::Binary(op, ..) = expr {
             self.count(format!("operator {op:?}"));
         }
-        let (name, parts) = taken_apart(expr);
+        let (name, parts) = decompose(expr);
         self.count(format!("expression {name}"));
         parts.into_iter().for_each(|part| self.expr(part));
     }
@@ -104,28 +104,29 @@ impl Census {
     }
 }
 
-/// What never comes up would agree by not being there.
+/// A feature that is never generated would pass the comparison vacuously.
 #[test]
-fn every_part_of_the_language_comes_up() {
-    let mut census = Census::default();
+fn every_language_feature_is_generated() {
+    let mut coverage = Coverage::default();
     for seed in 0..200 {
-        census.program(&Case::new(seed, 0).subject);
+        coverage.program(&Case::new(seed, 0).subject);
     }
-    let mut wanted: Vec<String> = EXPRESSIONS.map(|name| format!("expression {name}")).into();
-    wanted.extend(BinaryOp::ALL.map(|op| format!("operator {op:?}")));
-    // A symbol is made by payloads alone.
-    for (place, types) in [("field", &TYPES[..6]), ("param", &TYPES[..6]), ("payload", &TYPES[..])]
+    let mut required: Vec<String> = EXPRESSIONS.map(|name| format!("expression {name}")).into();
+    required.extend(BinaryOp::ALL.map(|op| format!("operator {op:?}")));
+    // Symbols occur only in payloads.
+    for (position, types) in
+        [("field", &TYPES[..6]), ("param", &TYPES[..6]), ("payload", &TYPES[..])]
     {
-        wanted.extend(types.iter().map(|ty| format!("{place} {ty}")));
+        required.extend(types.iter().map(|ty| format!("{position} {ty}")));
     }
-    wanted.extend(
+    required.extend(
         ["conditional entry", "loot", "audience Caller", "audience Cluster"].map(Into::into),
     );
-    let rare: Vec<String> = wanted
+    let rare: Vec<String> = required
         .into_iter()
-        .map(|what| (census.0.get(&what).copied().unwrap_or(0), what))
+        .map(|feature| (coverage.0.get(&feature).copied().unwrap_or(0), feature))
         .filter(|(count, _)| *count < 10)
-        .map(|(count, what)| format!("{what}: {count}"))
+        .map(|(count, feature)| format!("{feature}: {count}"))
         .collect();
-    assert!(rare.is_empty(), "met less than ten times in 200 rule sets:\n{}", rare.join("\n"));
+    assert!(rare.is_empty(), "fewer than ten uses in 200 rule sets:\n{}", rare.join("\n"));
 }

@@ -1,14 +1,14 @@
-//! The short run: random rule sets, evaluated alike by every back end.
+//! A short differential run: every back end evaluates random rule sets identically.
 //!
-//! `cargo xtask agree --programs 20000` is the long one; its figure is in `docs/benchmarks.md`.
+//! `cargo xtask agree --programs 20000` is the long run; its result is in `docs/benchmarks.md`.
 
 use cairn_agree::{Backend, Case, compare, shrink};
 
-/// Compares, and shows the first difference as small as it gets.
+/// Panics with a shrunk case if `backend` differs from the reference interpreter.
 fn agree(backend: Backend, cases: &[Case]) {
     let mut found = compare(backend, cases).unwrap_or_else(|error| panic!("{error}"));
     let Some(first) = found.pop() else { return };
-    let case = cases.iter().find(|case| case.seed == first.seed).expect("it was compared");
+    let case = cases.iter().find(|case| case.seed == first.seed).expect("a known seed");
     let small = shrink(first, case, &|_| {}).unwrap_or_else(|error| panic!("{error}"));
     panic!("{} more and this one:\n{small}", found.len());
 }
@@ -33,26 +33,26 @@ fn two_hundred_programs_agree() {
 
 #[test]
 #[ignore = "needs node"]
-fn node_agrees_on_two_hundred() {
+fn node_agrees_with_reference() {
     agree(Backend::Node, &cases(0..200));
 }
 
 #[test]
-fn the_opcode_interpreter_agrees_on_two_hundred() {
+fn opcode_interpreter_agrees_with_reference() {
     agree(Backend::Opcodes, &cases(0..200));
 }
 
-/// 130 rules of one fragment are three words of the bit set; rules of each of them fire.
+/// Returns cases with 130 rules in one fragment, which span three words of the fired-rule bit set.
 fn wide_cases() -> Vec<Case> {
     let wide = (0..60).filter_map(|seed| Case::wide(seed, 50, 130));
     let cases: Vec<Case> = wide.take(8).collect();
     assert_eq!(cases.len(), 8);
     let mut fired = [0; 3];
-    for answer in cases.iter().flat_map(|case| &case.units).flat_map(|unit| &unit.expected) {
-        let words = answer.iter().flatten();
+    for output in cases.iter().flat_map(|case| &case.units).flat_map(|unit| &unit.expected) {
+        let words = output.iter().flatten();
         fired.iter_mut().zip(words).for_each(|(all, word)| *all |= word);
     }
-    assert_eq!(fired, [-1, -1, 3], "every rule fires at some time");
+    assert_eq!(fired, [-1, -1, 3], "every rule fires at least once");
     cases
 }
 

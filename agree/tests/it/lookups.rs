@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_agree::{Backend, Case, Stream, compare};
+use cairn_agree::{Backend, Case, Rng, compare};
 use cairn_ruleset::data::{FileSet, Files, Grid, Inputs, Problem};
 use cairn_ruleset::lang::{self, Options, Source};
 
@@ -64,19 +64,19 @@ impl Inputs for Tables {
 
 /// A case whose table has gaps, empty cells and equal neighbours, and its `coins` by level.
 fn case(seed: u64) -> (Case, BTreeMap<i64, i64>) {
-    let mut stream = Stream::new(seed, 0);
+    let mut rng = Rng::new(seed, 0);
     let (mut levels, mut coins) = (vec!["level,coins,open,tier".to_owned()], BTreeMap::new());
-    for level in stream.within(-30, 0)..=stream.within(1, 220) {
-        if level != 0 && stream.one_in(5) {
+    for level in rng.within(-30, 0)..=rng.within(1, 220) {
+        if level != 0 && rng.one_in(5) {
             continue;
         }
-        let cell = (!stream.one_in(5)).then(|| stream.within(-3, 3));
+        let cell = (!rng.one_in(5)).then(|| rng.within(-3, 3));
         coins.extend(cell.map(|cell| (level, cell)));
         let cell = cell.map(|cell| cell.to_string()).unwrap_or_default();
-        levels.push(format!("{level},{cell},{},{}", stream.one_in(2), stream.of(&TIERS)));
+        levels.push(format!("{level},{cell},{},{}", rng.one_in(2), rng.choose(&TIERS)));
     }
     let mut tiers = vec!["tier,luck,open".to_owned()];
-    tiers.extend(TIERS.map(|tier| format!("{tier},0.{},{}", stream.below(10), stream.one_in(2))));
+    tiers.extend(TIERS.map(|tier| format!("{tier},0.{},{}", rng.below(10), rng.one_in(2))));
     let tables = Tables(BTreeMap::from([("levels", levels), ("tiers", tiers)]));
     let source = Source { name: "curve.rules.hcl".to_owned(), text: RULES.to_owned() };
     let checked = lang::compile(&[source], &tables, Options::default()).tested.checked;
@@ -89,10 +89,10 @@ fn lookups_return_the_cell_in_every_back_end() {
     let (cases, cells): (Vec<Case>, Vec<_>) = (0..4).map(case).unzip();
     for (case, coins) in cases.iter().zip(cells) {
         let unit = &case.units[0];
-        for (input, answer) in unit.inputs.iter().zip(&unit.expected) {
+        for (input, output) in unit.inputs.iter().zip(&unit.expected) {
             let level = input.slots[0];
             let expected = coins.get(&level).copied().unwrap_or(level * 10);
-            assert_eq!(answer.as_ref().and_then(|slots| slots.last()), Some(&expected), "{level}");
+            assert_eq!(output.as_ref().and_then(|slots| slots.last()), Some(&expected), "{level}");
         }
     }
     for backend in [Backend::Wasmtime, Backend::Opcodes, Backend::Rust] {

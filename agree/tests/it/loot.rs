@@ -8,7 +8,7 @@ use cairn_ruleset::{emit, image, rng};
 use cairn_sdk::{Pity, Version};
 
 #[test]
-fn the_program_the_image_and_the_sdk_roll_the_same_drops() {
+fn program_image_and_sdk_roll_same_drops() {
     // Every combination of the generator's loot features.
     for program in 0..128 {
         let case = Case::new(program, 0);

@@ -1,7 +1,7 @@
-//! The integration tests: one binary, because every further one is linked with all it depends on.
+//! The integration tests, in one binary because each additional binary links all dependencies again.
 
 mod acceptance;
 mod agree;
 mod lookups;
 mod loot;
-mod planted;
+mod mutation;

@@ -1,44 +1,43 @@
-//! Random numbers from a seed.
+//! A seeded random number generator.
 
 use cairn_ruleset::rng;
 
-/// A stream of random numbers; equal seeds give equal streams on every machine.
+/// SplitMix64. Equal seeds give equal sequences on every machine.
 #[derive(Clone, Debug)]
-pub struct Stream(u64);
+pub struct Rng(u64);
 
-impl Stream {
-    /// A stream of its own for each purpose of one seed.
+impl Rng {
+    /// Creates an independent generator for each `purpose` of a seed.
     #[must_use]
-    pub fn new(seed: u64, purpose: u64) -> Stream {
-        Stream(rng::mix(seed.wrapping_add(rng::GAMMA)) ^ rng::mix(purpose))
+    pub fn new(seed: u64, purpose: u64) -> Rng {
+        Rng(rng::mix(seed.wrapping_add(rng::GAMMA)) ^ rng::mix(purpose))
     }
 
-    /// The next 64 bits.
-    pub fn word(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(rng::GAMMA);
         rng::mix(self.0)
     }
 
-    /// A number from 0 to `n` − 1.
+    /// Returns a number in `0..n`.
     pub fn below(&mut self, n: usize) -> usize {
-        rng::scale(self.word(), n as u64) as usize
+        rng::scale(self.next_u64(), n as u64) as usize
     }
 
-    /// True once in `n`.
+    /// Returns `true` with probability 1/`n`.
     pub fn one_in(&mut self, n: usize) -> bool {
         self.below(n) == 0
     }
 
-    /// One of some.
+    /// Picks a random item.
     ///
     /// # Panics
-    /// There is none.
-    pub fn of<'a, T>(&mut self, some: &'a [T]) -> &'a T {
-        let at = self.below(some.len());
-        some.get(at).expect("an index below the length")
+    /// If `items` is empty.
+    pub fn choose<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        let at = self.below(items.len());
+        items.get(at).expect("an index below the length")
     }
 
-    /// A value of a range: often an end, or near one.
+    /// Returns a value in `min..=max`, biased toward the bounds and zero.
     pub fn within(&mut self, min: i64, max: i64) -> i64 {
         let near = self.below(3) as i64;
         match self.below(8) {
@@ -48,7 +47,7 @@ impl Stream {
             3 => (-near).clamp(min, max),
             _ => {
                 let span = max.wrapping_sub(min) as u64;
-                let word = self.word();
+                let word = self.next_u64();
                 let offset = span.checked_add(1).map_or(word, |n| word % n);
                 min.wrapping_add(offset as i64)
             }

@@ -1,12 +1,12 @@
-//! Proof that the comparison can fail: miscompilations that are planted are found, in every back
-//! end, and come out small with the command that repeats them.
+//! Mutation tests: seeded miscompilations are detected in every back end, shrunk, and reported with a command
+//! that reproduces them.
 
 use cairn_agree::{Backend, Case, compare, shrink};
 use cairn_ruleset::ir::{BinaryOp as B, Expr, Program};
 use cairn_ruleset::whitelist;
 
 /// Visits every expression of a program, operands first.
-fn each(program: &mut Program, visit: &dyn Fn(&mut Expr)) {
+fn visit_exprs(program: &mut Program, visit: &dyn Fn(&mut Expr)) {
     fn walk(expr: &mut Expr, visit: &dyn Fn(&mut Expr)) {
         match expr {
             Expr::Not(a) | Expr::Neg(a) | Expr::Abs(a) => walk(a, visit),
@@ -40,12 +40,12 @@ fn each(program: &mut Program, visit: &dyn Fn(&mut Expr)) {
     }
 }
 
-/// One operator compiled as another.
-fn instead(wrong: B, of: B) -> impl Fn(&mut Program) {
+/// A mutation that compiles the operator `correct` as `wrong`.
+fn replace_op(wrong: B, correct: B) -> impl Fn(&mut Program) {
     move |program| {
-        each(program, &|expr| {
+        visit_exprs(program, &|expr| {
             if let Expr::Binary(op, ..) = expr
-                && *op == of
+                && *op == correct
             {
                 *op = wrong;
             }
@@ -53,16 +53,16 @@ fn instead(wrong: B, of: B) -> impl Fn(&mut Program) {
     }
 }
 
-fn changed(change: impl Fn(&mut Expr)) -> impl Fn(&mut Program) {
-    move |program| each(program, &change)
+fn rewrite(change: impl Fn(&mut Expr)) -> impl Fn(&mut Program) {
+    move |program| visit_exprs(program, &change)
 }
 
-type Plant = Box<dyn Fn(&mut Program)>;
+type Mutation = Box<dyn Fn(&mut Program)>;
 
-/// Mistakes that a back end might make, subtle ones among them.
-fn plants() -> Vec<(&'static str, Plant)> {
-    let mut plants: Vec<(&'static str, Plant)> = Vec::new();
-    for (name, wrong, of) in [
+/// Returns plausible miscompilations by name, including subtle ones.
+fn mutations() -> Vec<(&'static str, Mutation)> {
+    let mut mutations: Vec<(&'static str, Mutation)> = Vec::new();
+    for (name, wrong, correct) in [
         ("< as <=", B::Le, B::Lt),
         ("<= as <", B::Lt, B::Le),
         ("> as >=", B::Ge, B::Gt),
@@ -81,111 +81,109 @@ fn plants() -> Vec<(&'static str, Plant)> {
         ("decimal * not rescaled", B::Mul, B::MulDecimal),
         ("decimal / not rescaled", B::Div, B::DivDecimal),
     ] {
-        plants.push((name, Box::new(instead(wrong, of))));
+        mutations.push((name, Box::new(replace_op(wrong, correct))));
     }
-    plants.push((
-        "a choice's arms swapped",
-        Box::new(changed(|expr| {
+    mutations.push((
+        "conditional arms swapped",
+        Box::new(rewrite(|expr| {
             if let Expr::Select(_, then, otherwise) = expr {
                 std::mem::swap(then, otherwise);
             }
         })),
     ));
-    plants.push((
-        "abs forgotten",
-        Box::new(changed(|expr| {
+    mutations.push((
+        "abs omitted",
+        Box::new(rewrite(|expr| {
             if let Expr::Abs(inner) = expr {
                 *expr = (**inner).clone();
             }
         })),
     ));
-    plants.push((
-        "! forgotten",
-        Box::new(changed(|expr| {
+    mutations.push((
+        "! omitted",
+        Box::new(rewrite(|expr| {
             if let Expr::Not(inner) = expr {
                 *expr = (**inner).clone();
             }
         })),
     ));
-    plants.push((
-        "draws one further",
-        Box::new(changed(|expr| {
+    mutations.push((
+        "draw index off by one",
+        Box::new(rewrite(|expr| {
             if let Expr::Chance { draw, .. } | Expr::Pick { draw, .. } = expr {
                 *draw += 1;
             }
         })),
     ));
-    plants.push((
+    mutations.push((
         "a bucket with the wrong salt",
-        Box::new(changed(|expr| {
+        Box::new(rewrite(|expr| {
             if let Expr::Bucket { salt, .. } = expr {
                 *salt ^= 1;
             }
         })),
     ));
-    plants.push((
-        "an override forgotten",
+    mutations.push((
+        "overrides ignored",
         Box::new(|program: &mut Program| {
             program.params.iter_mut().for_each(|param| param.overrides.clear());
         }),
     ));
-    plants.push((
-        "a zone before a shard",
+    mutations.push((
+        "zone and shard swapped",
         Box::new(|program: &mut Program| {
-            // What the shard decides, the zone decides, and the other way round.
             for param in &mut program.params {
-                for known in &mut param.overrides {
-                    let scope = &mut known.scope;
+                for entry in &mut param.overrides {
+                    let scope = &mut entry.scope;
                     std::mem::swap(&mut scope.zone, &mut scope.shard);
                 }
                 param.overrides.sort_by(|a, b| a.scope.cmp(&b.scope));
             }
         }),
     ));
-    plants.push((
+    mutations.push((
         "another counter's or timer's slot",
-        Box::new(changed(|expr| {
+        Box::new(rewrite(|expr| {
             if let Expr::Active(timer) = expr {
                 *timer ^= 1;
             }
         })),
     ));
-    plants
+    mutations
 }
 
 #[test]
-fn every_planted_mistake_is_found() {
+fn every_mutation_is_detected() {
     let mut missed = Vec::new();
-    for (name, plant) in plants() {
+    for (name, mutate) in mutations() {
         let found = |seed| {
-            let case = Case::planted(seed, 50, &plant);
+            let case = Case::mutated(seed, 50, &mutate);
             !compare(Backend::Opcodes, &[case]).expect("the interpreter runs").is_empty()
         };
         if !(0..300).any(found) {
             missed.push(name);
         }
     }
-    assert!(missed.is_empty(), "nobody noticed {missed:?}");
+    assert!(missed.is_empty(), "undetected: {missed:?}");
 }
 
-/// The first programs in which a mistake exists, in each of the back ends.
 #[test]
 #[ignore = "needs node"]
-fn a_mistake_is_found_in_every_back_end() {
-    let plant = instead(B::Le, B::Lt);
-    let cases: Vec<_> = (0..60).map(|seed| Case::planted(seed, 50, &plant)).collect();
+fn mutation_is_detected_in_every_back_end() {
+    let mutate = replace_op(B::Le, B::Lt);
+    let cases: Vec<_> = (0..60).map(|seed| Case::mutated(seed, 50, &mutate)).collect();
     let mut seeds = Vec::new();
     for backend in Backend::ALL {
         let found = compare(backend, &cases).unwrap_or_else(|error| panic!("{error}"));
-        assert!(!found.is_empty(), "{} hides it", backend.name());
+        assert!(!found.is_empty(), "{} missed the mutation", backend.name());
         seeds.push(found.iter().map(|difference| difference.seed).collect::<Vec<_>>());
     }
-    assert!(seeds.windows(2).all(|pair| pair[0] == pair[1]), "all see the same: {seeds:?}");
+    assert!(seeds.windows(2).all(|pair| pair[0] == pair[1]), "back ends disagree: {seeds:?}");
 }
 
-/// Bytes of the module itself: what an emitter or a code generator might get wrong.
+/// Mutates the module's bytes, as a bug in an emitter or code generator would.
 #[test]
-fn a_changed_opcode_is_found() {
+fn changed_opcode_is_detected() {
     for (name, opcode, wrong) in [
         ("i64.lt_s as i64.le_s", 0x53, 0x57),
         ("i64.gt_s as i64.ge_s", 0x55, 0x59),
@@ -206,23 +204,23 @@ fn a_changed_opcode_is_found() {
             }
             !compare(Backend::Wasmtime, &[case]).expect("wasmtime runs").is_empty()
         });
-        assert!(found, "nobody noticed {name}");
+        assert!(found, "undetected: {name}");
     }
 }
 
 #[test]
-fn a_difference_is_made_small() {
-    let plant = instead(B::Sub, B::Add);
+fn difference_is_shrunk() {
+    let mutate = replace_op(B::Sub, B::Add);
     let (case, difference) = (0..100)
         .find_map(|seed| {
-            let case = Case::planted(seed, 50, &plant);
+            let case = Case::mutated(seed, 50, &mutate);
             let found = compare(Backend::Opcodes, std::slice::from_ref(&case)).expect("it runs");
             let large = found.into_iter().find(|difference| difference.size > 20)?;
             Some((case, large))
         })
         .expect("a large program with a sum");
     let before = difference.size;
-    let small = shrink(difference, &case, &plant).expect("the interpreter runs");
+    let small = shrink(difference, &case, &mutate).expect("the interpreter runs");
     assert!(small.size <= 8, "{before} became {}:\n{small}", small.size);
     let text = small.to_string();
     assert!(text.contains(" + "), "{text}");
