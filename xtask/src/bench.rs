@@ -1,18 +1,18 @@
-//! `bench`: the figures of `docs/benchmarks.md`, each from a harness in the repository.
+//! `bench`: runs the benchmarks and records their results in `docs/benchmarks.md`.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::step::{cargo, root, run, tee};
-use crate::{figures, tools};
+use crate::{bench_table, tools};
 
-/// Rival engines beside ours. Not part of all benches: building the rivals takes longer than
+/// The comparison with other rule engines. Not run by default, because building those takes longer than
 /// everything else together.
-const RIVALS: &str = "rivals";
-/// The part of it that runs the real program.
+const BASELINES: &str = "rivals";
+/// The section of the comparison that runs the real binary.
 const SIM: &str = "sim";
-const RIVALS_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
-/// Whole fleets of processes. Not part of all benches either: only root can run it.
+const BASELINE_SECTIONS: [&str; 3] = ["decide", "compile", SIM];
+/// The propagation benchmark on a fleet of processes. Not run by default, because it needs root.
 const SPREAD: &str = "spread";
 
 /// Bench target and package.
@@ -38,14 +38,10 @@ const LONG_RUNS: [(&str, &str); 6] = [
     ("agree", "agree --programs 20000"),
 ];
 
-/// Runs one bench by name, or all of the workspace's; `rivals` and `spread` with the parts that they are
-/// given.
-///
-/// # Errors
-/// An unknown name, with the known ones; or the first bench that failed.
+/// Runs the named benchmarks, or the default set. `baselines` and `spread` take section names as arguments.
 pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     match names.split_first() {
-        Some((first, sections)) if first == RIVALS => return rivals(sections),
+        Some((first, sections)) if first == BASELINES => return baselines(sections),
         Some((first, parts)) if first == SPREAD => return spread(parts),
         _ => {}
     }
@@ -53,10 +49,10 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         let known = known.join(", ");
         return Err(format!(
-            "no bench is called `{unknown}`; there are {known}, {SPREAD}, {RIVALS}"
+            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {BASELINES}"
         ));
     }
-    let is_named = |name: &str| names.iter().any(|wanted| wanted == name);
+    let is_named = |name: &str| names.iter().any(|arg| arg == name);
     for (name, package) in BENCHES {
         if names.is_empty() || is_named(name) {
             let mut bench = cargo();
@@ -74,54 +70,55 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs a bench and, when it succeeds, writes its figures.
+/// Runs a benchmark and, if it succeeds, records its results.
 fn record(name: &str, command: &mut Command) -> Result<(), String> {
-    figures::write(name, &tee(name, command)?)
+    bench_table::write(name, &tee(name, command)?)
 }
 
-/// Where things are built; the rivals in a directory of their own below it.
+/// Returns the build directory. The baselines use a subdirectory.
 fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// Everything with the other programs beside ours; a single part without them, and not recorded.
+/// Without `parts`, runs the full comparison and records it. Selected parts run without serf and chitchat,
+/// and are not recorded.
 fn spread(parts: &[String]) -> Result<(), String> {
     let mut bench = cargo();
     bench.args(["bench", "--locked", "-p", "cairn-tests", "--bench", SPREAD, "--"]).args(parts);
     bench.env("CAIRN_ETCD", tools::etcd()?);
     if parts.is_empty() {
         let manifest = root().join("benches/rivals/chitchat/Cargo.toml");
-        let into = target().join(RIVALS);
+        let dir = target().join(BASELINES);
         let mut build = cargo();
         build.args(["build", "--release", "--manifest-path"]).arg(manifest);
-        run("chitchat", build.env("CARGO_TARGET_DIR", &into))?;
+        run("chitchat", build.env("CARGO_TARGET_DIR", &dir))?;
         bench.env("CAIRN_SERF", tools::serf()?);
-        bench.env("CAIRN_CHITCHAT", into.join("release/chitchat-node"));
+        bench.env("CAIRN_CHITCHAT", dir.join("release/chitchat-node"));
         return record(SPREAD, &mut bench);
     }
     run(SPREAD, &mut bench)
 }
 
-fn rivals(sections: &[String]) -> Result<(), String> {
+fn baselines(sections: &[String]) -> Result<(), String> {
     if sections.is_empty() {
-        return RIVALS_SECTIONS.into_iter().try_for_each(rivals_section);
+        return BASELINE_SECTIONS.into_iter().try_for_each(baseline_section);
     }
-    sections.iter().try_for_each(|section| rivals_section(section))
+    sections.iter().try_for_each(|section| baseline_section(section))
 }
 
-fn rivals_section(section: &str) -> Result<(), String> {
+fn baseline_section(section: &str) -> Result<(), String> {
     if section == SIM {
         run("cairn", cargo().args(["build", "--release", "--locked", "-p", "cairn"]))?;
     }
     let mut command = cargo();
     command
-        // Not `--locked`: a dependency that one of our crates gains is missing from this lock, which
-        // nothing else reads, and everything in it stays as it is.
+        // No `--locked`: this lock file may be missing new dependencies of our crates. Nothing else reads it,
+        // and its existing entries stay pinned.
         .args(["run", "--release", "--manifest-path"])
         .arg(root().join("benches/rivals/Cargo.toml"))
         .arg("--")
         .arg(section)
-        .env("CARGO_TARGET_DIR", target().join(RIVALS))
+        .env("CARGO_TARGET_DIR", target().join(BASELINES))
         .env("CAIRN_UNDER_TEST", target().join("release/cairn"));
-    record(&format!("{RIVALS} {section}"), &mut command)
+    record(&format!("{BASELINES} {section}"), &mut command)
 }

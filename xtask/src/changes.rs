@@ -9,7 +9,7 @@ use crate::step::text;
 /// Changed, added and deleted files, including untracked ones.
 #[derive(Debug)]
 pub(crate) struct Changes {
-    /// What was compared, for the user.
+    /// A description of the compared range, for display.
     pub(crate) scope: String,
     /// Relative to the workspace root.
     pub(crate) files: BTreeSet<PathBuf>,
@@ -30,8 +30,8 @@ pub(crate) fn since(root: &Path, revision: &str) -> Result<Changes, String> {
     Ok(Changes { scope, files: files.map(PathBuf::from).collect() })
 }
 
-/// The work at hand: the uncommitted changes; in a clean tree, the commits that `main` or
-/// `origin/main` lacks; if there are none, the last commit.
+/// Returns the uncommitted changes. In a clean tree, falls back to the commits that are not on `main` or
+/// `origin/main`, then to the last commit.
 ///
 /// # Errors
 /// If git is missing or `root` is not in a repository.

@@ -16,9 +16,6 @@ const SHARED: [&str; 6] =
     ["Cargo.toml", "Cargo.lock", ".cargo", ".config", "clippy.toml", "rustfmt.toml"];
 
 /// Checks the crates that changed since `revision`, or those of [`changes::latest`].
-///
-/// # Errors
-/// The first step that failed.
 pub(crate) fn check(revision: Option<&str>) -> Result<(), String> {
     let changes = match revision {
         Some(revision) => changes::since(&root(), revision)?,

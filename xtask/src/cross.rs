@@ -19,9 +19,6 @@ const PLATFORMS: [(&str, Target); 3] =
     [("windows", Target::WINDOWS), ("arm", Target::LINUX_ARM), ("macos", Target::MACOS)];
 
 /// Checks the platforms that are named, or all.
-///
-/// # Errors
-/// An unknown platform, or the first step that failed.
 pub(crate) fn cross(args: &[String]) -> Result<(), String> {
     if let Some(unknown) = args.iter().find(|arg| PLATFORMS.iter().all(|(name, _)| name != arg)) {
         return Err(format!("`{unknown}` is not a platform; choose windows, arm or macos"));
@@ -76,7 +73,7 @@ fn check(name: &str, target: Target) -> Result<&'static str, String> {
 
 /// Runs `package` and `package games` on the files in `built`.
 fn build_packages(target: Target, built: &Path, into: &Path) -> Result<(), String> {
-    package::fresh(into)?;
+    package::recreate_dir(into)?;
     let package = |kinds: &[&str], flag: &str, file: &str| {
         let (file, into) = (built.join(file).display().to_string(), into.display().to_string());
         let args = [kinds, &["--target", target.triple, flag, &file, "--into", &into]].concat();

@@ -13,19 +13,16 @@ use crate::tools::launchers;
 fn unpacked(folder: &str, packages: &str, parts: &[&str]) -> Result<PathBuf, String> {
     let into = tools_dir().join(folder);
     // Written last, so that an interrupted download is repeated.
-    let receipt = into.join("installed");
-    if !receipt.is_file() {
+    let stamp = into.join("installed");
+    if !stamp.is_file() {
         unpack_debian(packages, parts, &into)?;
-        std::fs::write(&receipt, packages)
-            .map_err(|error| format!("cannot write {}: {error}", receipt.display()))?;
+        std::fs::write(&stamp, packages)
+            .map_err(|error| format!("cannot write {}: {error}", stamp.display()))?;
     }
     Ok(into)
 }
 
 /// A root directory whose `lib` has glibc and libgcc for a Linux target.
-///
-/// # Errors
-/// If they cannot be fetched.
 pub(crate) fn linux_root(target: Target) -> Result<PathBuf, String> {
     let arch = target.debian_arch();
     let packages = format!("libc6-{arch}-cross libgcc-s1-{arch}-cross");
@@ -34,18 +31,12 @@ pub(crate) fn linux_root(target: Target) -> Result<PathBuf, String> {
 }
 
 /// The user-mode emulator for a Linux target.
-///
-/// # Errors
-/// If it cannot be fetched.
 pub(crate) fn qemu(target: Target) -> Result<PathBuf, String> {
     let root = unpacked("qemu", "qemu-user-static", &["qemu"])?;
     Ok(root.join(format!("usr/bin/qemu-{}-static", target.arch)))
 }
 
 /// A command that runs a Linux program, under qemu if it is built for another architecture.
-///
-/// # Errors
-/// If qemu or the target's libraries cannot be fetched.
 pub(crate) fn linux_command(target: Target, program: &Path) -> Result<Command, String> {
     if target == Target::HOST {
         return Ok(Command::new(program));
@@ -62,9 +53,6 @@ pub(crate) struct Wine {
 
 impl Wine {
     /// Starts the server, and creates the prefix if it is missing.
-    ///
-    /// # Errors
-    /// If Wine cannot be fetched or started.
     pub(crate) fn start() -> Result<Wine, String> {
         let into = unpacked("wine", "wine64", &["wine", "mingw"])?;
         let at = into.display();

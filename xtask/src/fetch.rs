@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 
 use crate::step::{root, run, text};
 
-/// Where fetched tools live.
+/// Returns the directory for fetched tools.
 pub(crate) fn tools_dir() -> PathBuf {
     root().join("target").join("tools")
 }
@@ -23,19 +23,16 @@ pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
-/// Downloads a Debian package, or several separated by spaces, and unpacks them into `into`, using
-/// package lists of our own. Nothing is configured.
+/// Downloads space-separated Debian packages and unpacks them into `into`, using private package lists.
+/// Nothing is configured.
 ///
-/// Dependencies come along if this machine lacks them. Those whose name contains one of `parts` always
-/// do: the caller expects their files below `into`, whatever is installed.
-///
-/// # Errors
-/// What was missing or failed.
+/// Also unpacks the dependencies that are not installed. A dependency whose name contains one of `parts` is
+/// always unpacked, because the caller expects its files in `into`.
 pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Result<(), String> {
     for needed in ["apt-get", "dpkg-deb"] {
         if on_path(needed).is_none() {
             return Err(format!(
-                "{package} is not on this machine and there is no {needed} to fetch it with; install it and put it on PATH"
+                "{package} is missing, and fetching it needs {needed}; install it and put it on PATH"
             ));
         }
     }
@@ -52,13 +49,13 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
         // The sandbox user of apt cannot write below a root-owned clone.
         "APT::Sandbox::User=root".to_owned(),
     ];
-    let apt_get = |verb: &str, rest: &[&str]| {
+    let apt_get = |subcommand: &str, rest: &[&str]| {
         let mut command = Command::new("apt-get");
         command.current_dir(&archives).arg("-q");
         for option in &options {
             command.args(["-o", option]);
         }
-        command.arg(verb).args(rest);
+        command.arg(subcommand).args(rest);
         command
     };
     static LISTS: OnceLock<()> = OnceLock::new();
@@ -71,13 +68,13 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
         let simulate = ["--simulate", "--no-install-recommends"];
         text(apt_get("install", &simulate).args(options).args(&names))
     };
-    let (here, on_empty_machine) = (plan(&[])?, plan(&["-o", "Dir::State::status=/dev/null"])?);
-    let wanted = Vec::from_iter(to_unpack(&here, &on_empty_machine, &names, parts));
-    run(package, apt_get("download", &wanted).stdout(stderr()))?;
+    let (local_plan, full_plan) = (plan(&[])?, plan(&["-o", "Dir::State::status=/dev/null"])?);
+    let selected = Vec::from_iter(to_unpack(&local_plan, &full_plan, &names, parts));
+    run(package, apt_get("download", &selected).stdout(stderr()))?;
     let entries = std::fs::read_dir(&archives)
         .map_err(|error| format!("cannot read {}: {error}", archives.display()))?;
     for archive in entries.filter_map(Result::ok).map(|entry| entry.path()) {
-        if archive.extension().is_some_and(|ending| ending == "deb") {
+        if archive.extension().is_some_and(|ext| ext == "deb") {
             run("unpack", Command::new("dpkg-deb").arg("-x").arg(archive).arg(into))?;
         }
     }
@@ -87,8 +84,8 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
 
 /// Selects the packages to unpack from the output of two simulated installations.
 fn to_unpack<'a>(
-    here: &'a str,
-    on_empty_machine: &'a str,
+    local_plan: &'a str,
+    full_plan: &'a str,
     names: &[&'a str],
     parts: &[&str],
 ) -> BTreeSet<&'a str> {
@@ -96,8 +93,8 @@ fn to_unpack<'a>(
     let added = |plan: &'a str| {
         plan.lines().filter_map(|line| line.strip_prefix("Inst ")?.split_whitespace().next())
     };
-    let own = added(on_empty_machine).filter(|name| parts.iter().any(|part| name.contains(part)));
-    added(here).chain(own).chain(names.iter().copied()).collect()
+    let forced = added(full_plan).filter(|name| parts.iter().any(|part| name.contains(part)));
+    added(local_plan).chain(forced).chain(names.iter().copied()).collect()
 }
 
 /// Installs conda packages with rattler, the conda project's client library.
@@ -112,14 +109,11 @@ asyncio.run(main(*sys.argv[1:]))
 
 /// Installs packages of conda-forge into a prefix below `target/tools` and returns the prefix. Uses
 /// micromamba if it is on `PATH`, and PyPI's `py-rattler` otherwise.
-///
-/// # Errors
-/// What was missing or failed.
 pub(crate) fn conda(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let prefix = tools_dir().join(folder);
     // Written last: an interrupted installation, or one of other versions, is replaced.
-    let (receipt, wanted) = (prefix.join("installed"), packages.join(" "));
-    if std::fs::read_to_string(&receipt).is_ok_and(|installed| installed == wanted) {
+    let (stamp, specs) = (prefix.join("installed"), packages.join(" "));
+    if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == specs) {
         return Ok(prefix);
     }
     let _ = std::fs::remove_dir_all(&prefix);
@@ -140,41 +134,33 @@ pub(crate) fn conda(folder: &str, packages: &[&str]) -> Result<PathBuf, String> 
     for variable in ["MAMBA_ROOT_PREFIX", "RATTLER_CACHE_DIR", "XDG_CACHE_HOME"] {
         install.env(variable, &cache);
     }
-    run(&wanted, install.arg(&prefix).args(packages))?;
-    std::fs::write(&receipt, wanted)
-        .map_err(|error| format!("cannot write {}: {error}", receipt.display()))?;
+    run(&specs, install.arg(&prefix).args(packages))?;
+    std::fs::write(&stamp, specs)
+        .map_err(|error| format!("cannot write {}: {error}", stamp.display()))?;
     Ok(prefix)
 }
 
-/// Packages of PyPI in a folder of their own below `target/tools`.
-///
-/// # Errors
-/// What was missing or failed.
+/// Installs PyPI packages into their own directory in `target/tools`, and returns that directory.
 pub(crate) fn pip(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let into = tools_dir().join(folder);
     if into.is_dir() {
         return Ok(into);
     }
-    // Moved there whole: an interrupted one is begun anew.
-    let draft = tools_dir().join(format!("{folder}.draft"));
+    // Renamed when complete, so that an interrupted installation starts again.
+    let staging = tools_dir().join(format!("{folder}.draft"));
     let mut install = Command::new("python3");
-    install.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]).arg(&draft);
+    install.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]).arg(&staging);
     install.env("PIP_ROOT_USER_ACTION", "ignore");
-    run("fetch what is missing below target/tools", install.args(packages))?;
-    std::fs::rename(&draft, &into)
-        .map_err(|error| format!("cannot make {}: {error}", into.display()))?;
+    run("pip install", install.args(packages))?;
+    std::fs::rename(&staging, &into)
+        .map_err(|error| format!("cannot create {}: {error}", into.display()))?;
     Ok(into)
 }
 
 /// Downloads a wheel from PyPI and unpacks it into `into`.
-///
-/// # Errors
-/// What was missing or failed.
 pub(crate) fn unpack_wheel(wheel: &str, into: &Path) -> Result<(), String> {
     if on_path("python3").is_none() {
-        return Err(format!(
-            "there is no python3 to fetch {wheel} with; install it, or set the variable that names the program: CAIRN_NODE"
-        ));
+        return Err(format!("fetching {wheel} needs python3; install it, or set CAIRN_NODE"));
     }
     std::fs::create_dir_all(into)
         .map_err(|error| format!("cannot create {}: {error}", into.display()))?;
@@ -185,22 +171,19 @@ pub(crate) fn unpack_wheel(wheel: &str, into: &Path) -> Result<(), String> {
     };
     let options = ["--quiet", "--no-deps", "--only-binary", ":all:", "-d", "."];
     let pip = [&["pip", "download"][..], &options, &[wheel]].concat();
-    run("fetch what is missing below target/tools", &mut python(&pip))?;
+    run("pip download", &mut python(&pip))?;
     let archive = std::fs::read_dir(into)
         .map_err(|error| format!("cannot read {}: {error}", into.display()))?
         .filter_map(Result::ok)
         .map(|entry| entry.path())
-        .find(|path| path.extension().is_some_and(|ending| ending == "whl"))
+        .find(|path| path.extension().is_some_and(|ext| ext == "whl"))
         .ok_or_else(|| {
-            format!("pip said it downloaded {wheel}, but left none in {}", into.display())
+            format!("pip downloaded {wheel}, but there is no wheel in {}", into.display())
         })?;
     run("unpack", &mut python(&["zipfile", "-e", &archive.to_string_lossy(), "."]))
 }
 
-/// Unpacking a wheel forgets modes.
-///
-/// # Errors
-/// There is no such file.
+/// Sets mode 0755. Unpacking a wheel does not preserve file modes.
 pub(crate) fn make_executable(file: &Path) -> Result<(), String> {
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755))
@@ -213,9 +196,9 @@ mod tests {
 
     #[test]
     fn installed_parts_are_unpacked_and_installed_libraries_are_not() {
-        let here = "Reading package lists...\nInst libslirp0 (4.7)\nConf libslirp0 (4.7)\n";
+        let local_plan = "Reading package lists...\nInst libslirp0 (4.7)\nConf libslirp0 (4.7)\n";
         let empty = "Inst libc6 (2.36)\nInst libslirp0 (4.7)\nInst conmon (2.1)\nInst podman (4.3)";
-        let wanted = Vec::from_iter(to_unpack(here, empty, &["podman"], &["conmon"]));
-        assert_eq!(wanted, ["conmon", "libslirp0", "podman"]);
+        let selected = Vec::from_iter(to_unpack(local_plan, empty, &["podman"], &["conmon"]));
+        assert_eq!(selected, ["conmon", "libslirp0", "podman"]);
     }
 }

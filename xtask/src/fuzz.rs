@@ -8,16 +8,16 @@ use std::path::PathBuf;
 
 use crate::step::{cargo, root, run};
 
-/// A target, the words that help it, and the longest input that is worth its time.
+/// A fuzz target with its dictionary and maximum input size.
 struct Target {
     name: &'static str,
     dictionary: &'static str,
-    /// Corpora of `fuzz/corpus` that it starts from.
+    /// Seed corpora in `fuzz/corpus`.
     corpora: &'static [&'static str],
     len_bytes_max: u32,
-    /// Whether comparisons are traced. It finds magic numbers and doubles the time of a run; text
-    /// has its dictionary instead.
-    compares: bool,
+    /// Whether to trace comparisons, which finds magic numbers but doubles the run time. Text targets rely on
+    /// their dictionary instead.
+    trace_compares: bool,
 }
 
 const TARGETS: [Target; 5] = [
@@ -26,43 +26,43 @@ const TARGETS: [Target; 5] = [
         dictionary: "hcl",
         corpora: &["source", "lexer"],
         len_bytes_max: 512,
-        compares: false,
+        trace_compares: false,
     },
     Target {
         name: "parser",
         dictionary: "hcl",
         corpora: &["source", "parser"],
         len_bytes_max: 512,
-        compares: false,
+        trace_compares: false,
     },
     Target {
         name: "compiler",
         dictionary: "hcl",
         corpora: &["source", "compiler"],
         len_bytes_max: 2_048,
-        compares: false,
+        trace_compares: false,
     },
     Target {
         name: "loader",
         dictionary: "wasm",
         corpora: &["loader"],
         len_bytes_max: 1_024,
-        compares: true,
+        trace_compares: true,
     },
     Target {
         name: "decoder",
         dictionary: "bundle",
         corpora: &["decoder"],
         len_bytes_max: 2_048,
-        compares: true,
+        trace_compares: true,
     },
 ];
 
-/// Memory of one run, the fuzzer's own included. More is a finding.
+/// RSS limit, including the fuzzer itself. Exceeding it counts as a failure.
 const MEMORY_MIB_MAX: u32 = 256;
-/// Seconds that one input may take. More is a finding.
+/// Timeout per input. Exceeding it counts as a failure.
 const SECONDS_MAX: u32 = 10;
-/// Inputs of a run, unless `--runs` says otherwise.
+/// Default for `--runs`.
 const RUNS: u64 = 10_000_000;
 
 pub(crate) const USAGE: &str = "\
@@ -77,11 +77,11 @@ Usage: cargo xtask fuzz TARGET [--runs N] [--planted]
 
 /// Runs one target, or writes the seeds.
 ///
-/// What a run finds new goes to `target/fuzz/corpus/TARGET`, a finding to `target/fuzz/TARGET-*`: mend
-/// the cause and put the file into `fuzz/corpus/TARGET`, where the tests replay it.
+/// New inputs go to `target/fuzz/corpus/TARGET`, and failing inputs to `target/fuzz/TARGET-*`. After fixing
+/// the cause, move a failing input to `fuzz/corpus/TARGET`, where the tests replay it.
 ///
 /// # Errors
-/// A misuse; a finding; with `--planted`, that there was none.
+/// Fails on a usage error or a failing input. With `--planted`, fails if the seeded defect is not found.
 pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
     let mut args = args.iter();
     let name = args.next().ok_or_else(|| format!("no fuzz target given\n\n{USAGE}"))?;
@@ -93,26 +93,25 @@ pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
     let target = TARGETS
         .iter()
         .find(|target| target.name == name)
-        .ok_or_else(|| format!("no fuzz target is called `{name}`\n\n{USAGE}"))?;
-    let (mut runs, mut planted) = (RUNS, false);
+        .ok_or_else(|| format!("unknown fuzz target `{name}`\n\n{USAGE}"))?;
+    let (mut runs, mut with_defect) = (RUNS, false);
     while let Some(arg) = args.next() {
         match (arg.as_str(), args.as_slice().first()) {
-            ("--planted", _) => planted = true,
+            ("--planted", _) => with_defect = true,
             ("--runs", Some(count)) => {
-                runs = count
-                    .parse()
-                    .map_err(|_| format!("--runs takes a whole number, not `{count}`"))?;
+                runs =
+                    count.parse().map_err(|_| format!("--runs takes an integer, not `{count}`"))?;
                 args.next();
             }
             _ => return Err(format!("`{arg}` is not an argument of fuzz\n\n{USAGE}")),
         }
     }
-    build(target, planted)?;
-    let outcome = launch(target, planted, runs);
-    match (planted, outcome) {
+    build(target, with_defect)?;
+    let outcome = launch(target, with_defect, runs);
+    match (with_defect, outcome) {
         (false, outcome) => outcome,
         (true, Ok(())) => Err(format!("{name} ran {runs} inputs and missed its seeded defect")),
-        // It may have failed for another reason: no memory, a dictionary that it cannot read.
+        // The run may have failed for another reason, such as the memory limit or an unreadable dictionary.
         (true, Err(error)) => match crashes(target)?.as_slice() {
             [] => Err(format!("{error}, but not because of its seeded defect")),
             [crash, ..] => {
@@ -123,14 +122,14 @@ pub(crate) fn fuzz(args: &[String]) -> Result<(), String> {
     }
 }
 
-/// Where a run with a planted bug keeps what it finds, apart from true findings.
-fn planted_dir(target: &Target) -> PathBuf {
+/// Returns the output directory for runs with a seeded defect, which is separate from real failures.
+fn defect_dir(target: &Target) -> PathBuf {
     root().join("target/fuzz/planted").join(target.name)
 }
 
-/// Inputs on which the planted bug showed.
+/// Returns the inputs that triggered the seeded defect.
 fn crashes(target: &Target) -> Result<Vec<PathBuf>, String> {
-    let folder = planted_dir(target);
+    let folder = defect_dir(target);
     let entries = std::fs::read_dir(&folder)
         .map_err(|error| format!("cannot list {}: {error}", folder.display()))?;
     let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
@@ -145,7 +144,7 @@ fn manifest() -> PathBuf {
     root().join("fuzz/Cargo.toml")
 }
 
-/// Where the programs are built: one directory for honest and planted builds.
+/// Returns the build directory, which builds with and without a seeded defect share.
 fn target_dir() -> PathBuf {
     let base = std::env::var_os("CARGO_TARGET_DIR");
     base.map_or_else(|| root().join("target"), PathBuf::from).join("fuzz")
@@ -155,7 +154,7 @@ fn host() -> String {
     format!("{}-unknown-linux-gnu", std::env::consts::ARCH)
 }
 
-fn build(target: &Target, planted: bool) -> Result<(), String> {
+fn build(target: &Target, with_defect: bool) -> Result<(), String> {
     let mut flags = vec![
         "--cfg=fuzzing".to_owned(),
         "-Cpasses=sancov-module".to_owned(),
@@ -163,34 +162,34 @@ fn build(target: &Target, planted: bool) -> Result<(), String> {
         "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters".to_owned(),
         "-Cllvm-args=-sanitizer-coverage-pc-table".to_owned(),
     ];
-    if target.compares {
+    if target.trace_compares {
         flags.push("-Cllvm-args=-sanitizer-coverage-trace-compares".to_owned());
     }
-    if planted {
+    if with_defect {
         flags.push(format!("--cfg=cairn_planted=\"{}\"", target.name));
     }
     let mut command = cargo();
     command
         .args(["build", "--release", "--locked", "--bin", target.name, "--manifest-path"])
         .arg(manifest())
-        // A target of its own keeps build scripts and macros free of the coverage.
+        // An explicit target keeps the instrumentation out of build scripts and proc macros.
         .args(["--target", &host()])
         .env("CARGO_TARGET_DIR", target_dir())
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"));
     run("build", &mut command)
 }
 
-fn launch(target: &Target, planted: bool, runs: u64) -> Result<(), String> {
+fn launch(target: &Target, with_defect: bool, runs: u64) -> Result<(), String> {
     let mut out = root().join("target/fuzz");
-    let mut kept = out.join("corpus").join(target.name);
-    if planted {
-        // From the seeds alone, so that the count of inputs says something.
-        out = planted_dir(target);
-        kept = out.join("corpus");
+    let mut work_corpus = out.join("corpus").join(target.name);
+    if with_defect {
+        // Start from the seed corpus alone, so that the input count is meaningful.
+        out = defect_dir(target);
+        work_corpus = out.join("corpus");
         let _ = std::fs::remove_dir_all(&out);
     }
-    std::fs::create_dir_all(&kept)
-        .map_err(|error| format!("cannot create {}: {error}", kept.display()))?;
+    std::fs::create_dir_all(&work_corpus)
+        .map_err(|error| format!("cannot create {}: {error}", work_corpus.display()))?;
     let corpora = target.corpora.iter().map(|name| format!("fuzz/corpus/{name}"));
     let corpora = corpora.filter(|corpus| root().join(corpus).is_dir());
     let program = target_dir().join(host()).join("release").join(target.name);
@@ -203,11 +202,10 @@ fn launch(target: &Target, planted: bool, runs: u64) -> Result<(), String> {
         .arg(format!("-max_len={}", target.len_bytes_max))
         .arg(format!("-dict=fuzz/dict/{}.dict", target.dictionary))
         .arg(format!("-artifact_prefix={}/{}-", out.display(), target.name))
-        // Weighing inputs by how rare their coverage is takes a tenth of the time of `compiler`, which
-        // covers no less without it.
+        // Entropic scheduling takes a tenth of the `compiler` target's time without improving its coverage.
         .arg("-entropic=0")
         .arg("-print_final_stats=1")
-        .arg(kept)
+        .arg(work_corpus)
         .args(corpora);
     run(target.name, &mut command)
 }

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Why `cargo test` skips a test.
+/// The category of an ignored test, which determines the command that runs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
     /// `needs PROGRAM` or `slow: WHY`: `verify` runs it.
@@ -41,7 +41,6 @@ impl Class {
 /// An ignored test.
 #[derive(Debug)]
 pub(crate) struct Test {
-    /// The name of its function.
     pub(crate) name: String,
     pub(crate) reason: String,
     pub(crate) class: Class,
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_that_is_left_out_cannot_hide_another() {
+    fn excluded_test_name_must_be_unique() {
         let error = scanned("#[ignore = \"long: a month\"]\nfn a() {}\nfn a() {}").unwrap_err();
         assert!(error.contains("must be unique"), "{error}");
     }

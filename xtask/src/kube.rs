@@ -26,7 +26,7 @@ const PROGRAMS: [(&str, &str, &str, &[&str]); 5] = [
 const NODE_RUNTIME: &str =
     "containerd runc containernetworking-plugins iptables conntrack busybox-static";
 
-/// Each program as its variable names it, or fetched. `PATH` is not searched: the versions matter.
+/// Finds each program through its variable, or fetches it. `PATH` is not searched, because versions matter.
 ///
 /// # Errors
 /// If a variable does not name a file, or a program cannot be fetched.
@@ -34,7 +34,7 @@ pub(crate) fn programs() -> Result<Programs, String> {
     let mut programs = Programs::new();
     for (variable, directory, name, packages) in PROGRAMS {
         let program = match std::env::var_os(variable) {
-            Some(named) => named.into(),
+            Some(path) => path.into(),
             None => conda(directory, packages)
                 .map_err(|error| format!("{error}\nset {variable} to use an installed {name}"))?
                 .join("bin")
@@ -54,16 +54,13 @@ pub(crate) fn has_cgroup_v1() -> bool {
 }
 
 /// The directory into which [`NODE_RUNTIME`] is unpacked.
-///
-/// # Errors
-/// If the packages cannot be fetched.
 pub(crate) fn node_runtime() -> Result<PathBuf, String> {
     let into = tools_dir().join("node-runtime");
     if !into.is_dir() {
         // Renamed when complete, so that an interrupted download starts again.
-        let draft = into.with_extension("draft");
-        unpack_debian(NODE_RUNTIME, &["xtables"], &draft)?;
-        std::fs::rename(&draft, &into)
+        let staging = into.with_extension("draft");
+        unpack_debian(NODE_RUNTIME, &["xtables"], &staging)?;
+        std::fs::rename(&staging, &into)
             .map_err(|error| format!("cannot create {}: {error}", into.display()))?;
     }
     Ok(into)

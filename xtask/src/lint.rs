@@ -12,9 +12,6 @@ const SEPARATE: [(&str, &str); 2] =
     [("fuzz/Cargo.toml", "--cfg=fuzzing"), ("benches/rivals/Cargo.toml", "")];
 
 /// Runs rustfmt on everything, with these flags.
-///
-/// # Errors
-/// The first step that failed.
 pub(crate) fn format(flags: &[&str]) -> Result<(), String> {
     run("format", cargo().args(["fmt", "--all"]).args(flags))?;
     for (manifest, _) in SEPARATE {
@@ -24,9 +21,6 @@ pub(crate) fn format(flags: &[&str]) -> Result<(), String> {
 }
 
 /// Runs clippy on the workspace with warnings denied.
-///
-/// # Errors
-/// If there is a warning.
 pub(crate) fn clippy() -> Result<(), String> {
     let clippy = ["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"];
     run("lints", cargo().args(clippy))
@@ -73,9 +67,6 @@ pub(crate) fn scripts() -> Result<(), String> {
 }
 
 /// Applies clippy's suggestions, then formats.
-///
-/// # Errors
-/// The first step that failed.
 pub(crate) fn fix() -> Result<(), String> {
     let fix = ["--fix", "--allow-dirty", "--allow-staged"];
     run("lints", cargo().args(["clippy", "--workspace", "--all-targets"]).args(fix))?;

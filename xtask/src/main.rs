@@ -3,15 +3,15 @@
 //! Each step is a child process whose output is passed through unchanged. `verify` never writes
 //! outside `target/`.
 
-#![expect(clippy::disallowed_methods, reason = "a shell: it times what it runs")]
+#![expect(clippy::disallowed_methods, reason = "xtask times its steps with the real clock")]
 
 mod bench;
+mod bench_table;
 mod changes;
 mod check;
 mod cross;
 mod emulators;
 mod fetch;
-mod figures;
 mod fuzz;
 mod ignored;
 mod kube;
@@ -44,19 +44,20 @@ Usage: cargo xtask <command>
   verify          format, lints, documentation, a type check for Windows and all tests but the
                   long ones; writes only below target/
   verify --long   the same with the long tests, `semver`, and a type check of the fuzzers and
-                  the rival benchmarks
+                  the comparison benchmarks
   verify --ci     the part of verify that `cargo test --workspace` does not cover; needs root
   semver          check the public crates for breaking changes since the previous release
   cross [windows|arm|macos]...
                   build and package for other platforms, and test under Wine and qemu
-  fix             format and apply the lints' own suggestions
+  fix             format and apply clippy's suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
                   a JDK, .NET, Helm, a Kubernetes API server)
   sim [args]      run the simulation: --seed N replays one, --seeds A..B a range, --help lists more
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
   bench [name]    run benches and write their rows of docs/benchmarks.md: trie, eval, follow, api, fleet,
-                  catching_up (default: these), and the long ones: seeds, regions, month, agree
+                  lookup, events, catching_up, large (default: these), and the long ones: seeds,
+                  regions, month, elastic, rollout, agree
   bench spread [part]
                   compare fifty processes each of this version, the one in CAIRN_RIVAL, serf and
                   chitchat: idle, event, weight; needs root; a single part writes no rows

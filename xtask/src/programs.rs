@@ -17,7 +17,7 @@ const SYSTEM: [(&str, &str); 7] = [
     ("tar", "tar"),
 ];
 
-/// The same for the tests that need root.
+/// Like [`SYSTEM`], for the tests that need root.
 const SYSTEM_FOR_ROOT: [(&str, &str); 5] = [
     ("ip", "iproute2"),
     ("openssl", "openssl"),
@@ -26,8 +26,8 @@ const SYSTEM_FOR_ROOT: [(&str, &str); 5] = [
     ("unshare", "util-linux"),
 ];
 
-/// Folders with what npm installs for tests: the stock clients that ask agents, what drives a browser, and what
-/// makes and lints our own package.
+/// Name and lock file directory of each npm project that the tests use: the linter, OpenFeature clients, the
+/// browser driver and the Node SDK's build tools.
 const NPM: [(&str, &str); 4] = [
     ("eslint", "tests/tests/it/languages/eslint"),
     ("openfeature-node", "tests/tests/it/languages/openfeature"),
@@ -35,11 +35,8 @@ const NPM: [(&str, &str); 4] = [
     ("node-package", "sdk/node"),
 ];
 
-/// What the tests need, fetched where this machine lacks it: programs by the variables that name them, and packages
-/// of Python and npm where the tests look for them.
-///
-/// # Errors
-/// If a program is missing and cannot be fetched.
+/// Fetches the missing test dependencies, including Python and npm packages. Returns the programs by
+/// environment variable.
 pub(crate) fn fetch() -> Result<Programs, String> {
     require(SYSTEM.iter().chain(SYSTEM_FOR_ROOT.iter().filter(|_| is_root())))?;
     let [mcs, mono] = tools::mono()?;
@@ -71,10 +68,7 @@ pub(crate) fn fetch() -> Result<Programs, String> {
     Ok(programs)
 }
 
-/// Fetches what the tests need and this machine lacks, and prints the variables that name it.
-///
-/// # Errors
-/// What could not be had.
+/// Fetches the missing test dependencies and prints their environment variables.
 pub(crate) fn print() -> Result<(), String> {
     for (variable, program) in fetch()? {
         println!("{variable}={}", program.display());
@@ -99,5 +93,5 @@ fn require<'a>(programs: impl Iterator<Item = &'a (&'a str, &'a str)>) -> Result
 /// Whether this process runs as root.
 pub(crate) fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt as _;
-    std::fs::metadata("/proc/self").is_ok_and(|about| about.uid() == 0)
+    std::fs::metadata("/proc/self").is_ok_and(|metadata| metadata.uid() == 0)
 }

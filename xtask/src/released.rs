@@ -12,11 +12,11 @@ const PREBUILT: &str = "../shared/released";
 
 /// A release that this one must stay compatible with.
 pub(crate) struct Release {
-    /// The variable that names its binary for the tests.
+    /// The environment variable that passes the binary's path to the tests.
     pub(crate) variable: &'static str,
     pub(crate) version: &'static str,
     commit: &'static str,
-    /// Its cheapest Cargo profile, and that profile's directory below `target`.
+    /// The fastest Cargo profile to build, and its directory in `target`.
     profile: (&'static str, &'static str),
 }
 
@@ -37,18 +37,18 @@ pub(crate) const OLDEST: Release = Release {
 };
 
 impl Release {
-    /// The binary that the variable names, or else one below `target/tools`. That one is unpacked
-    /// from [`PREBUILT`] or built from the git history, once.
+    /// Returns the binary from the environment variable, or else a copy cached in `target/tools`. The copy is
+    /// unpacked from [`PREBUILT`] or built from the git history.
     ///
     /// # Errors
     /// If the variable names no file, or the build fails.
     pub(crate) fn binary(&self) -> Result<PathBuf, String> {
         let variable = self.variable;
-        if let Some(named) = std::env::var_os(variable).map(PathBuf::from) {
+        if let Some(configured) = std::env::var_os(variable).map(PathBuf::from) {
             // Absolute, because tests run in their package's directory.
-            let found = named.canonicalize().ok().filter(|path| path.is_file());
+            let found = configured.canonicalize().ok().filter(|path| path.is_file());
             return found.ok_or_else(|| {
-                format!("{variable} names {}, which is not a file", named.display())
+                format!("{variable} names {}, which is not a file", configured.display())
             });
         }
         let name = format!("cairn-{}", &self.commit[..7]);
@@ -60,14 +60,14 @@ impl Release {
         let work = binary.with_file_name("work");
         let failed = |error| format!("cannot write to {}: {error}", work.display());
         let prebuilt = root().join(PREBUILT).join(name + ".xz");
-        let made = unpack(&prebuilt, &work).or_else(|reason| {
+        let built = unpack(&prebuilt, &work).or_else(|reason| {
             eprintln!("no prebuilt binary of release {}: {reason}", self.version);
             self.build(&work)
         });
-        let made = made.map_err(|error| {
+        let built = built.map_err(|error| {
             format!("{error}\nhint: set {variable} to the binary of release {}", self.version)
         })?;
-        fs::rename(made, &binary).map_err(failed)?;
+        fs::rename(built, &binary).map_err(failed)?;
         fs::remove_dir_all(&work).map_err(failed)?;
         Ok(binary)
     }
@@ -105,7 +105,7 @@ fn unpack(archive: &Path, work: &Path) -> Result<PathBuf, String> {
         .and_then(|()| fs::write(&binary, bytes))
         .map_err(|error| format!("cannot write {}: {error}", binary.display()))?;
     make_executable(&binary)?;
-    // It may be for another platform.
+    // Check that the binary runs on this platform.
     output(Command::new(&binary).arg("--version"))?;
     Ok(binary)
 }

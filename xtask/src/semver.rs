@@ -10,7 +10,7 @@ use crate::step::{cargo, root, run, target_dir};
 use crate::workspace::{self, Crate};
 
 const TOOL: &str = "cargo-semver-checks";
-/// It must support the rustdoc JSON format of the workspace's Rust version.
+/// This version must support the rustdoc JSON format of the workspace's Rust version.
 const TOOL_VERSION: &str = "0.51.0";
 
 /// Runs cargo-semver-checks on every publishable crate.
@@ -23,8 +23,8 @@ pub(crate) fn check() -> Result<(), String> {
     public.retain(|member| member.is_public);
     let source = target_dir().join("semver").join(PREVIOUS.version);
     PREVIOUS.export(&source)?;
-    let baseline = describe(&source, &public, "baseline")?;
-    let current = describe(&root(), &public, "current")?;
+    let baseline = rustdoc_json(&source, &public, "baseline")?;
+    let current = rustdoc_json(&root(), &public, "current")?;
     for member in public {
         let file = format!("{}.json", member.library.unwrap_or_default());
         let mut check = Command::new(&tool);
@@ -40,7 +40,7 @@ pub(crate) fn check() -> Result<(), String> {
 ///
 /// The tool can do that itself, but it ignores the lock file, and compiles the dependencies again
 /// for each crate and version.
-fn describe(source: &Path, public: &[Crate], name: &str) -> Result<PathBuf, String> {
+fn rustdoc_json(source: &Path, public: &[Crate], name: &str) -> Result<PathBuf, String> {
     let target = target_dir().join("semver");
     let in_source = |subcommand| {
         let mut command = cargo();
@@ -48,19 +48,20 @@ fn describe(source: &Path, public: &[Crate], name: &str) -> Result<PathBuf, Stri
         command.args(public.iter().flat_map(|member| ["--package", &member.name]));
         command
     };
-    // Both trees share the dependencies' build, and Cargo does not tell their own crates apart.
+    // The trees share a build directory for their dependencies, but Cargo would confuse their workspace
+    // crates.
     run("clean", &mut in_source("clean"))?;
     let flags = "-Zunstable-options --output-format=json --document-private-items \
                  --document-hidden-items --cap-lints=allow";
     let mut doc = in_source("doc");
     doc.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", flags);
     run(&format!("{name} API"), doc.args(["--no-deps", "--lib", "--all-features"]))?;
-    let kept = target.join(name);
-    let replaced = if kept.exists() { fs::remove_dir_all(&kept) } else { Ok(()) };
+    let out_dir = target.join(name);
+    let replaced = if out_dir.exists() { fs::remove_dir_all(&out_dir) } else { Ok(()) };
     replaced
-        .and_then(|()| fs::rename(target.join("doc"), &kept))
-        .map_err(|error| format!("cannot write {}: {error}", kept.display()))?;
-    Ok(kept)
+        .and_then(|()| fs::rename(target.join("doc"), &out_dir))
+        .map_err(|error| format!("cannot write {}: {error}", out_dir.display()))?;
+    Ok(out_dir)
 }
 
 /// The tool on `PATH`, or else one that is built below `target/tools`.

@@ -3,10 +3,7 @@
 use crate::step::{cargo, run};
 use crate::tools;
 
-/// The simulator, optimised, with the caller's arguments.
-///
-/// # Errors
-/// That it found a violation, or that it could not be built.
+/// Runs an optimized build of the simulator with the given arguments.
 pub(crate) fn sim(args: &[String]) -> Result<(), String> {
     run(
         "simulation",
@@ -16,12 +13,9 @@ pub(crate) fn sim(args: &[String]) -> Result<(), String> {
     )
 }
 
-/// The long run of the back ends' agreement, with the caller's arguments.
+/// Runs the differential test of the back ends with the given arguments.
 ///
-/// The time goes to `rustc` on the emitted code and to Cranelift, which the `sim` profile optimises.
-///
-/// # Errors
-/// That two back ends differ, or that one could not run.
+/// Most time is spent in `rustc` on the emitted code and in Cranelift, which the `sim` profile optimizes.
 pub(crate) fn agree(args: &[String]) -> Result<(), String> {
     let node = tools::node()?;
     run(
@@ -34,10 +28,8 @@ pub(crate) fn agree(args: &[String]) -> Result<(), String> {
     )
 }
 
-/// Writes the golden corpus of the bundle format that this tree writes.
-///
-/// # Errors
-/// That there is one already, which is never written again, or that it could not be built.
+/// Writes the golden corpus for the current bundle format. Fails if the corpus exists, since it must never be
+/// regenerated.
 pub(crate) fn golden() -> Result<(), String> {
     let test = ["--exact", "golden::write_the_current_format", "--ignored"];
     let mut command = cargo();

@@ -19,7 +19,7 @@ pub(crate) fn target_dir() -> PathBuf {
     root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
-/// The cargo that runs us, so that a toolchain override stays in force.
+/// Returns a command for the cargo that launched xtask, which preserves a toolchain override.
 pub(crate) fn cargo() -> Command {
     in_workspace(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
@@ -42,20 +42,17 @@ pub(crate) fn in_workspace(program: impl AsRef<OsStr>) -> Command {
 /// Runs `command` with its output passed through.
 ///
 /// # Errors
-/// That it could not be started, or how it ended, with the command line.
+/// Fails if the command cannot start or exits unsuccessfully. The message includes the command line.
 pub(crate) fn run(title: &str, command: &mut Command) -> Result<(), String> {
     step(title, command, Command::status)
 }
 
 /// Like [`run`], and returns a copy of the standard output.
-///
-/// # Errors
-/// Those of [`run`].
 pub(crate) fn tee(title: &str, command: &mut Command) -> Result<String, String> {
     let mut output = String::new();
     step(title, command, |command| {
         let mut child = command.stdout(Stdio::piped()).spawn()?;
-        let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+        let stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
         for line in stdout.split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line) + "\n";
             print!("{line}");
@@ -71,7 +68,7 @@ pub(crate) fn tee(title: &str, command: &mut Command) -> Result<String, String> 
 /// # Errors
 /// If it cannot be started or fails, with its standard error.
 pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
-    let line = line_of(command);
+    let line = command_line(command);
     let output = command.output().map_err(|error| format!("cannot start `{line}`: {error}"))?;
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -81,9 +78,6 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
 }
 
 /// Like [`output`], as text.
-///
-/// # Errors
-/// Those of [`output`].
 pub(crate) fn text(command: &mut Command) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output(command)?).into_owned())
 }
@@ -93,7 +87,7 @@ fn step(
     command: &mut Command,
     execute: impl FnOnce(&mut Command) -> io::Result<ExitStatus>,
 ) -> Result<(), String> {
-    let line = line_of(command);
+    let line = command_line(command);
     eprintln!("\n== {title}: {line}");
     let started = Instant::now();
     let status =
@@ -106,8 +100,7 @@ fn step(
     Ok(())
 }
 
-/// The command as a person would type it.
-fn line_of(command: &Command) -> String {
+fn command_line(command: &Command) -> String {
     std::iter::once(command.get_program())
         .chain(command.get_args())
         .map(|word| word.to_string_lossy())

@@ -19,7 +19,7 @@ pub(crate) enum Os {
 pub(crate) struct Target {
     pub(crate) triple: &'static str,
     pub(crate) os: Os,
-    /// As Rust, Zig and qemu spell it.
+    /// The architecture name that Rust, Zig and qemu use.
     pub(crate) arch: &'static str,
 }
 
@@ -87,9 +87,6 @@ impl Target {
     }
 
     /// Checks that `file` is an executable or a shared library for this target.
-    ///
-    /// # Errors
-    /// If it is not, or cannot be read.
     pub(crate) fn check(self, file: &Path) -> Result<(), String> {
         let (mut header, name) = (Vec::new(), file.display());
         File::open(file)

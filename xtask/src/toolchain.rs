@@ -11,13 +11,10 @@ use crate::step::{cargo, in_workspace, root, run, text};
 use crate::target::{GLIBC, Os, Target};
 use crate::tools::{self, launchers};
 
-/// Selects what ships: the binary and the C library, and through them the Rust SDK.
+/// Cargo arguments for the shipped crates: the binary and the C library, and through them the Rust SDK.
 pub(crate) const PRODUCT: [&str; 4] = ["-p", "cairn", "-p", "cairn-c"];
 
 /// A subcommand of cargo-zigbuild, such as `zigbuild` or `rustc`, set up for `target`.
-///
-/// # Errors
-/// If a part of the toolchain cannot be fetched.
 pub(crate) fn zigbuild(subcommand: &str, target: Target) -> Result<Command, String> {
     let zig = tools::zig()?;
     let mut build = in_workspace(zig.join("bin/cargo-zigbuild"));
@@ -46,9 +43,6 @@ pub(crate) fn zigbuild(subcommand: &str, target: Target) -> Result<Command, Stri
 }
 
 /// Writes a module-definition file with the functions of `cairn.h`, and returns its path.
-///
-/// # Errors
-/// If the header cannot be read, or the file cannot be written.
 pub(crate) fn dll_exports() -> Result<PathBuf, String> {
     let file = tools::zig()?.join("cairn.def");
     let failed = |error: std::io::Error| format!("cannot generate {}: {error}", file.display());
@@ -65,9 +59,6 @@ pub(crate) fn dll_exports() -> Result<PathBuf, String> {
 }
 
 /// A launcher for Zig itself, with its cache below `target/tools`.
-///
-/// # Errors
-/// If Zig cannot be fetched.
 pub(crate) fn zig() -> Result<PathBuf, String> {
     let zig = tools::zig()?;
     let at = zig.display();
@@ -80,9 +71,6 @@ pub(crate) fn zig() -> Result<PathBuf, String> {
 }
 
 /// Removes the symbols from a Linux executable or shared library.
-///
-/// # Errors
-/// If the tool fails.
 pub(crate) fn strip(target: Target, file: &Path) -> Result<(), String> {
     // GNU strip reads only its own architecture.
     let program =
@@ -90,7 +78,7 @@ pub(crate) fn strip(target: Target, file: &Path) -> Result<(), String> {
     run("strip", Command::new(program).arg("--strip-all").arg(file))
 }
 
-/// Type-checks what ships for Windows with the MSVC target, which is rustup's default there.
+/// Type-checks the shipped crates for the MSVC target, which is rustup's default on Windows.
 ///
 /// # Errors
 /// If it does not compile, or the standard library cannot be fetched.

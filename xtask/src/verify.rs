@@ -12,14 +12,14 @@ use crate::step::{cargo, output, root, run};
 use crate::tools::{self, Programs};
 use crate::{kube, lint, semver, toolchain, workspace};
 
-/// Which tests `verify` runs.
+/// The set of tests that `verify` runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// All but the long ones.
+    /// All tests except the long tests.
     Default,
-    /// All.
+    /// All tests.
     Long,
-    /// Those of [`Mode::Default`] that `cargo test` skips: CI has run that command already.
+    /// The tests of [`Mode::Default`] that `cargo test` skips, since CI has already run that command.
     Ci,
 }
 
@@ -27,15 +27,12 @@ pub(crate) enum Mode {
 const UPGRADES: &str = "(binary_id(cairn-tests::it) & test(/^upgrade::/))";
 
 /// Runs every check. The lints come first, and the other builds use the CPU while tests on real processes wait.
-///
-/// # Errors
-/// The first step that failed.
 pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     if mode == Mode::Ci && !is_root() {
         return Err("`verify --ci` must run as root, because some tests need it".to_owned());
     }
-    let mut left_out = ignored::tests(&root())?;
-    left_out.retain(|test| match test.class {
+    let mut skipped = ignored::tests(&root())?;
+    skipped.retain(|test| match test.class {
         Class::Verify => false,
         Class::Root => !is_root(),
         Class::Pods => !is_root() || !kube::has_cgroup_v1(),
@@ -50,7 +47,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         programs.push((OLDEST.variable, OLDEST.binary()?));
     }
 
-    let selected = ignored::all_except(left_out.iter());
+    let selected = ignored::all_except(skipped.iter());
     let run_ignored = if mode == Mode::Ci { "--run-ignored=only" } else { "--run-ignored=all" };
     let tests = |filter: String| {
         let mut tests = tools::nextest(tools::node_folder()?)?;
@@ -60,11 +57,11 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
     let mut current = tests(format!("{selected} - binary_id(cairn-chaos::it) - {UPGRADES}"))?;
     let mut upgrades = tests(format!("({selected}) & {UPGRADES}"))?;
     std::thread::scope(|threads| {
-        let ((built, previous), left_out) = (mpsc::channel(), &left_out);
+        let ((built, previous), skipped) = (mpsc::channel(), &skipped);
         let background = threads.spawn(move || {
             lower_priority()?;
             built.send(PREVIOUS.binary()?).map_err(|error| error.to_string())?;
-            simulation(left_out)?;
+            simulation(skipped)?;
             toolchain::check_windows()?;
             documentation()
         });
@@ -86,7 +83,7 @@ pub(crate) fn verify(mode: Mode) -> Result<(), String> {
         (Class::Long, "Left to `cargo xtask verify --long`:"),
         (Class::Cross, "Left to `cargo xtask cross`:"),
     ] {
-        let mut tests = left_out.iter().filter(|test| test.class == class).peekable();
+        let mut tests = skipped.iter().filter(|test| test.class == class).peekable();
         if tests.peek().is_some() {
             eprintln!("{heading}");
         }
@@ -110,7 +107,7 @@ fn lint_while_fetching() -> Result<Programs, String> {
     })
 }
 
-/// Gives this thread, and the processes that it starts, the lowest priority. Only Linux has one for each thread.
+/// Gives this thread and its child processes the lowest priority. Only Linux has per-thread priorities.
 fn lower_priority() -> Result<(), String> {
     let Ok(thread) = std::fs::read_link("/proc/thread-self") else { return Ok(()) };
     let set =
@@ -119,15 +116,14 @@ fn lower_priority() -> Result<(), String> {
     set("chrt", ["--idle", "--pid", "0"]).or_else(|_| set("renice", ["-n", "19", "-p"])).map(drop)
 }
 
-/// Runs the simulation's tests with optimised cores, which saves more time than it costs on hundreds
-/// of seeds.
-fn simulation(left_out: &[Test]) -> Result<(), String> {
-    // It may hold notes of tests that no longer exist.
+/// Runs the simulation tests with the protocol crates optimized, which pays off over hundreds of seeds.
+fn simulation(skipped: &[Test]) -> Result<(), String> {
+    // Remove records of tests that may no longer exist.
     let _ = std::fs::remove_dir_all(simulated_dir());
     let mut sweeps = cargo();
     sweeps.args(["test", "--locked"]);
     sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--", "--include-ignored"]);
-    run("simulation", sweeps.args(left_out.iter().flat_map(|test| ["--skip", &test.name])))
+    run("simulation", sweeps.args(skipped.iter().flat_map(|test| ["--skip", &test.name])))
 }
 
 fn documentation() -> Result<(), String> {
@@ -141,12 +137,13 @@ fn documentation() -> Result<(), String> {
     run("documentation", doc.env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// Where each test of the simulation notes how much it simulated: `chaos/tests/it/simulated.rs`.
+/// Returns the directory in which each simulation test records its node-hours; see
+/// `chaos/tests/it/simulated.rs`.
 fn simulated_dir() -> PathBuf {
     root().join("target/tmp/simulated")
 }
 
 fn simulated_hours() -> f64 {
-    let notes = std::fs::read_dir(simulated_dir()).into_iter().flatten().flatten();
-    notes.filter_map(|note| std::fs::read_to_string(note.path()).ok()?.parse::<f64>().ok()).sum()
+    let files = std::fs::read_dir(simulated_dir()).into_iter().flatten().flatten();
+    files.filter_map(|file| std::fs::read_to_string(file.path()).ok()?.parse::<f64>().ok()).sum()
 }

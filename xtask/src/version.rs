@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn a_release_number_has_three_plain_numbers() {
         assert_eq!(check("0.10.2"), Ok(()));
-        for wrong in ["", "1.2", "v1.2.3", "1.2.3.4", "1.2.3-rc.1", "1.02.3", "1.+2.3"] {
-            assert!(check(wrong).is_err(), "{wrong}");
+        for invalid in ["", "1.2", "v1.2.3", "1.2.3.4", "1.2.3-rc.1", "1.02.3", "1.+2.3"] {
+            assert!(check(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -12,17 +12,14 @@ pub(crate) struct Crate {
     pub(crate) name: String,
     /// Relative to the workspace root.
     pub(crate) directory: PathBuf,
-    /// The name of its library, with underscores.
+    /// The library's name, with underscores.
     pub(crate) library: Option<String>,
     pub(crate) binaries: Vec<String>,
-    /// It can be published, and so is part of the public Rust API.
+    /// Whether the crate can be published, and so is part of the public Rust API.
     pub(crate) is_public: bool,
 }
 
 /// Lists the members of the workspace.
-///
-/// # Errors
-/// If cargo cannot read the manifests.
 pub(crate) fn crates() -> Result<Vec<Crate>, String> {
     let json = text(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
     let metadata = serde_json::from_str(&json).ok();

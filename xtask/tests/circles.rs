@@ -9,33 +9,33 @@ use std::path::{Path, PathBuf};
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// By module: the modules that it needs, and one file that says so.
-type Needs = BTreeMap<String, BTreeMap<String, PathBuf>>;
+/// Maps each module to its dependencies, each with one file that imports it.
+type Graph = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
 #[test]
-fn no_modules_go_in_circles() {
+fn top_level_modules_have_no_cycles() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
     let crates = members(root);
     assert!(crates.len() > 10, "{crates:?}");
     let mut found = String::new();
     for folder in crates {
-        for circle in circles(&needs(&root.join(&folder).join("src"))) {
-            found.push_str(&format!("\n{folder}: {circle}"));
+        for cycle in cycles(&module_graph(&root.join(&folder).join("src"))) {
+            found.push_str(&format!("\n{folder}: {cycle}"));
         }
     }
-    assert!(found.is_empty(), "modules need each other:{found}");
+    assert!(found.is_empty(), "module dependency cycles:{found}");
 }
 
 #[test]
-fn the_components_of_the_agent_have_no_import_cycle() {
+fn agent_components_have_no_import_cycle() {
     let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/agent/src/agent");
-    let needs = needs(&agent);
-    assert!(needs.len() > 10, "{needs:?}");
-    assert_eq!(circles(&needs).collect::<Vec<_>>(), [""; 0]);
+    let graph = module_graph(&agent);
+    assert!(graph.len() > 10, "{graph:?}");
+    assert_eq!(cycles(&graph).collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]
-fn a_circle_is_seen() {
+fn cycle_is_detected() {
     let folder = tempfile::tempdir().expect("a folder");
     let write = |name: &str, text: &str| {
         fs::write(folder.path().join(name), text).expect("a file");
@@ -51,66 +51,66 @@ fn a_circle_is_seen() {
         "//! See [`crate::a`].\nuse crate::{Else};\n#[cfg(test)] mod tests { use crate::a; }",
     );
     write("d.rs", "use super::d as own; #[cfg(test)] use crate::b::Shown;");
-    let shown: Vec<String> = circles(&needs(folder.path())).collect();
-    assert_eq!(shown, ["a needs c (a.rs), c needs b (unix.rs), b needs a (b.rs)"]);
+    let found: Vec<String> = cycles(&module_graph(folder.path())).collect();
+    assert_eq!(found, ["a needs c (a.rs), c needs b (unix.rs), b needs a (b.rs)"]);
 }
 
 /// The folders of the workspace's crates.
 fn members(root: &Path) -> Vec<String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).expect("the workspace's manifest");
     let (_, list) = manifest.split_once("members = [").expect("a list of members");
-    let (list, _) = list.split_once(']').expect("its end");
+    let (list, _) = list.split_once(']').expect("a closing bracket");
     list.split('"').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Each circle once, as the shortest way round in words.
-fn circles(needs: &Needs) -> impl Iterator<Item = String> {
+/// Describes each cycle once, by its shortest path.
+fn cycles(graph: &Graph) -> impl Iterator<Item = String> {
     let mut seen = BTreeSet::new();
-    let ways = needs.keys().filter_map(|module| way_back(needs, module));
-    ways.filter_map(move |way| {
-        let modules: BTreeSet<String> = way.iter().map(|module| (*module).to_owned()).collect();
-        let steps = way.iter().zip(way.iter().cycle().skip(1));
+    let paths = graph.keys().filter_map(|module| shortest_cycle(graph, module));
+    paths.filter_map(move |path| {
+        let modules: BTreeSet<String> = path.iter().map(|module| (*module).to_owned()).collect();
+        let steps = path.iter().zip(path.iter().cycle().skip(1));
         let steps =
-            steps.map(|(from, to)| format!("{from} needs {to} ({})", needs[*from][*to].display()));
-        let words = steps.collect::<Vec<_>>().join(", ");
-        seen.insert(modules).then_some(words)
+            steps.map(|(from, to)| format!("{from} needs {to} ({})", graph[*from][*to].display()));
+        let text = steps.collect::<Vec<_>>().join(", ");
+        seen.insert(modules).then_some(text)
     })
 }
 
-/// The fewest modules that lead from one back to itself.
-fn way_back<'a>(needs: &'a Needs, module: &'a str) -> Option<Vec<&'a str>> {
-    let mut ways = VecDeque::from([vec![module]]);
+/// Returns the shortest dependency path from `module` back to itself.
+fn shortest_cycle<'a>(graph: &'a Graph, module: &'a str) -> Option<Vec<&'a str>> {
+    let mut paths = VecDeque::from([vec![module]]);
     let mut reached = BTreeSet::new();
-    while let Some(way) = ways.pop_front() {
-        let last = way.last().copied().unwrap_or(module);
-        for next in needs.get(last).into_iter().flat_map(BTreeMap::keys) {
+    while let Some(path) = paths.pop_front() {
+        let last = path.last().copied().unwrap_or(module);
+        for next in graph.get(last).into_iter().flat_map(BTreeMap::keys) {
             if next == module {
-                return Some(way);
+                return Some(path);
             }
             if reached.insert(next) {
-                ways.push_back([&way[..], &[next]].concat());
+                paths.push_back([&path[..], &[next]].concat());
             }
         }
     }
     None
 }
 
-/// What the modules of a crate need of each other.
-fn needs(source: &Path) -> Needs {
+/// Builds the module dependency graph of the crate in `source`.
+fn module_graph(source: &Path) -> Graph {
     let root = ["lib.rs", "main.rs", "mod.rs"].map(|name| source.join(name));
-    let root = root.iter().find(|path| path.exists()).expect("a library or a program");
+    let root = root.iter().find(|path| path.exists()).expect("a crate root");
     let tokens = without_tests(read(root));
-    let mut reading = Reading { names: exported(&tokens), needs: Needs::new() };
+    let mut scanner = Scanner { names: exported(&tokens), graph: Graph::new() };
     for (at, pair) in tokens.windows(2).enumerate() {
-        if let Some(module) = word(&pair[1]).filter(|_| is_word(&pair[0], "mod")) {
-            reading.module(&module, source, &module, &tokens[..at], 1);
+        if let Some(module) = ident(&pair[1]).filter(|_| is_ident(&pair[0], "mod")) {
+            scanner.module(&module, source, &module, &tokens[..at], 1);
         }
     }
-    let own = |(module, needed): (_, BTreeMap<String, _>)| {
-        let others = needed.into_iter().filter(|(name, _)| *name != module).collect();
+    let without_self = |(module, imports): (_, BTreeMap<String, _>)| {
+        let others = imports.into_iter().filter(|(name, _)| *name != module).collect();
         (module, others)
     };
-    reading.needs.into_iter().map(own).collect()
+    scanner.graph.into_iter().map(without_self).collect()
 }
 
 fn read(path: &Path) -> TokenStream {
@@ -118,11 +118,11 @@ fn read(path: &Path) -> TokenStream {
     text.parse().unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// What stands outside of `#[cfg(test)]`, item by item.
+/// Removes the items under `#[cfg(test)]`.
 fn without_tests(tokens: TokenStream) -> Vec<TokenTree> {
-    let (mut kept, mut skips) = (Vec::new(), false);
+    let (mut kept, mut skipping) = (Vec::new(), false);
     for token in tokens {
-        let ends = match &token {
+        let ends_item = match &token {
             TokenTree::Punct(punct) => punct.as_char() == ';',
             TokenTree::Group(group) => group.delimiter() == Delimiter::Brace,
             _ => false,
@@ -131,11 +131,11 @@ fn without_tests(tokens: TokenStream) -> Vec<TokenTree> {
             && group.delimiter() == Delimiter::Bracket
             && is_for_tests(&group.stream().to_string())
         {
-            skips = true;
-        } else if !skips {
+            skipping = true;
+        } else if !skipping {
             kept.push(token);
         } else {
-            skips = !ends;
+            skipping = !ends_item;
         }
     }
     kept
@@ -147,32 +147,33 @@ fn is_for_tests(attribute: &str) -> bool {
 }
 
 fn modules(tokens: &[TokenTree]) -> Vec<String> {
-    let pairs = tokens.windows(2).filter(|pair| is_word(&pair[0], "mod"));
-    pairs.filter_map(|pair| word(&pair[1])).collect()
+    let pairs = tokens.windows(2).filter(|pair| is_ident(&pair[0], "mod"));
+    pairs.filter_map(|pair| ident(&pair[1])).collect()
 }
 
 /// The files that `path` attributes name for the item that follows `before`: one for each platform.
 fn path_attributes(before: &[TokenTree]) -> Vec<String> {
-    let item = before.iter().rev().take_while(|token| !is_mark(token, ';'));
+    let item = before.iter().rev().take_while(|token| !is_punct(token, ';'));
     let texts = item.map(|token| token.to_string().replace(' ', ""));
     let path = |text: String| Some(text.split_once("path=\"")?.1.split_once('"')?.0.to_owned());
     texts.filter(|text| text.starts_with("[cfg_attr(")).filter_map(path).collect()
 }
 
-/// Names at the crate's root that are those of a module's items: name → module.
+/// Maps each name at the crate root to the module that defines it.
 fn exported(tokens: &[TokenTree]) -> BTreeMap<String, String> {
     let modules = modules(tokens);
     let mut names = BTreeMap::new();
-    for (at, _) in tokens.iter().enumerate().filter(|(_, token)| is_word(token, "use")) {
+    for (at, _) in tokens.iter().enumerate().filter(|(_, token)| is_ident(token, "use")) {
         let tree: TokenStream =
-            tokens[at + 1..].iter().take_while(|t| !is_mark(t, ';')).cloned().collect();
-        let words = words(tree);
-        let Some(module) = words.iter().find(|word| !["self", "crate"].contains(&word.as_str()))
+            tokens[at + 1..].iter().take_while(|t| !is_punct(t, ';')).cloned().collect();
+        let path = idents(tree);
+        let Some(module) =
+            path.iter().find(|segment| !["self", "crate"].contains(&segment.as_str()))
         else {
             continue;
         };
         if modules.contains(module) {
-            let items = words.iter().filter(|name| !modules.contains(name));
+            let items = path.iter().filter(|name| !modules.contains(name));
             names.extend(items.map(|name| (name.clone(), module.clone())));
         }
     }
@@ -180,35 +181,35 @@ fn exported(tokens: &[TokenTree]) -> BTreeMap<String, String> {
     names
 }
 
-fn words(tokens: TokenStream) -> Vec<String> {
+fn idents(tokens: TokenStream) -> Vec<String> {
     let each = tokens.into_iter().flat_map(|token| match token {
-        TokenTree::Group(group) => words(group.stream()),
-        other => word(&other).into_iter().collect(),
+        TokenTree::Group(group) => idents(group.stream()),
+        other => ident(&other).into_iter().collect(),
     });
     each.collect()
 }
 
-fn word(token: &TokenTree) -> Option<String> {
+fn ident(token: &TokenTree) -> Option<String> {
     matches!(token, TokenTree::Ident(_)).then(|| token.to_string())
 }
 
-fn is_word(token: &TokenTree, word: &str) -> bool {
-    matches!(token, TokenTree::Ident(ident) if ident == word)
+fn is_ident(token: &TokenTree, name: &str) -> bool {
+    matches!(token, TokenTree::Ident(ident) if ident == name)
 }
 
-fn is_mark(token: &TokenTree, mark: char) -> bool {
-    matches!(token, TokenTree::Punct(punct) if punct.as_char() == mark)
+fn is_punct(token: &TokenTree, expected: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == expected)
 }
 
-struct Reading {
-    /// What a name at the crate's root belongs to.
+struct Scanner {
+    /// The module that defines each name at the crate root.
     names: BTreeMap<String, String>,
-    needs: Needs,
+    graph: Graph,
 }
 
-impl Reading {
-    /// A module's file and those below it. `top` is the module that it belongs to, `depth` how many
-    /// modules stand between it and the root, itself included.
+impl Scanner {
+    /// Scans a module's file and its submodules. `top` is the enclosing top-level module, which has a `depth`
+    /// of 1.
     fn module(&mut self, top: &str, folder: &Path, name: &str, before: &[TokenTree], depth: usize) {
         let variants = path_attributes(before);
         for path in variants.iter().map(|variant| folder.join(variant)) {
@@ -233,18 +234,18 @@ impl Reading {
     ) {
         for (at, token) in tokens.iter().enumerate() {
             let rest = &tokens[at + 1..];
-            if is_word(token, "mod")
+            if is_ident(token, "mod")
                 && let [name, body, ..] = rest
-                && let Some(name) = word(name)
+                && let Some(name) = ident(name)
             {
-                if is_mark(body, ';') {
+                if is_punct(body, ';') {
                     self.module(top, folder, &name, &tokens[..at], depth + 1);
                 } else if let TokenTree::Group(body) = body {
                     let body = without_tests(body.stream());
                     self.tokens(top, path, &folder.join(&name), &body, depth + 1);
                 }
             } else if let TokenTree::Group(group) = token {
-                let is_module = at > 1 && is_word(&tokens[at - 2], "mod");
+                let is_module = at > 1 && is_ident(&tokens[at - 2], "mod");
                 if !is_module {
                     let inner = without_tests(group.stream());
                     self.tokens(top, path, folder, &inner, depth);
@@ -252,9 +253,9 @@ impl Reading {
             } else if let Some(rest) = from_root(token, rest, depth) {
                 for name in first_names(rest) {
                     if let Some(module) = self.names.get(&name) {
-                        let needed = self.needs.entry(top.to_owned()).or_default();
+                        let imports = self.graph.entry(top.to_owned()).or_default();
                         let file = path.file_name().map(PathBuf::from).unwrap_or_default();
-                        needed.entry(module.clone()).or_insert(file);
+                        imports.entry(module.clone()).or_insert(file);
                     }
                 }
             }
@@ -262,39 +263,39 @@ impl Reading {
     }
 }
 
-/// What follows `crate::`, or as many `super::` as lead to the root.
+/// Returns the tokens after `crate::`, or after a chain of `super::` that reaches the root.
 fn from_root<'a>(
     token: &TokenTree,
     mut rest: &'a [TokenTree],
     depth: usize,
 ) -> Option<&'a [TokenTree]> {
     let colons = |rest: &'a [TokenTree]| match rest {
-        [a, b, rest @ ..] if is_mark(a, ':') && is_mark(b, ':') => Some(rest),
+        [a, b, rest @ ..] if is_punct(a, ':') && is_punct(b, ':') => Some(rest),
         _ => None,
     };
     rest = colons(rest)?;
-    if is_word(token, "crate") {
+    if is_ident(token, "crate") {
         return Some(rest);
     }
-    if !is_word(token, "super") {
+    if !is_ident(token, "super") {
         return None;
     }
     for _ in 1..depth {
         let (first, after) = rest.split_first()?;
-        rest = colons(after).filter(|_| is_word(first, "super"))?;
+        rest = colons(after).filter(|_| is_ident(first, "super"))?;
     }
     Some(rest)
 }
 
-/// The names that a path, or each path of a list, begins with.
+/// Returns the first segment of a path, or of each path in a `{…}` list.
 fn first_names(rest: &[TokenTree]) -> Vec<String> {
     match rest.first() {
         Some(TokenTree::Group(list)) => {
             let tokens: Vec<TokenTree> = list.stream().into_iter().collect();
-            let paths = tokens.split(|token| is_mark(token, ','));
-            paths.filter_map(|path| word(path.first()?)).collect()
+            let paths = tokens.split(|token| is_punct(token, ','));
+            paths.filter_map(|path| ident(path.first()?)).collect()
         }
-        Some(first) => word(first).into_iter().collect(),
+        Some(first) => ident(first).into_iter().collect(),
         None => Vec::new(),
     }
 }

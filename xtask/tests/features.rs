@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-/// Macros and the header generator need different features of it, and nothing large depends on both.
+/// Macros and the header generator need different features of `syn`, and nothing large depends on both.
 const COMPILED_TWICE: [&str; 1] = ["syn"];
 
 /// The feature lists with which each package is compiled. Build scripts can add a second one.
@@ -22,7 +22,7 @@ fn features(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn the_tests_select_the_features_of_the_binary() {
+fn tests_and_binary_select_same_features() {
     let binary = features(&["--package=cairn", "--edges=normal,build"]);
     let tests = features(&["--workspace"]);
     assert!(binary.len() > 100, "{binary:?}");

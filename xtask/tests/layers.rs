@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The most lines that a crate under `node/` may have, unit tests included.
+/// Maximum number of lines in a crate under `node/`, including unit tests.
 const CRATE_LINES_MAX: usize = 20_000;
 
 /// A replacement for a third-party crate, not a part of Cairn.
@@ -15,7 +15,7 @@ const STAND_IN: &str = "tonic-prost-build";
 
 struct Member {
     directory: PathBuf,
-    /// Without those that only tests and build scripts use.
+    /// Excludes dev and build dependencies.
     dependencies: Vec<String>,
 }
 

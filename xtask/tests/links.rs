@@ -88,7 +88,7 @@ fn anchors(markdown: &str) -> BTreeSet<String> {
     anchors
 }
 
-/// The links of a page that lead to no file or no heading.
+/// Returns a page's links whose target file or heading does not exist.
 fn broken(page: &Path) -> Vec<String> {
     let resolves = |link: &str| {
         let (path, anchor) = link.split_once('#').unwrap_or((link, ""));

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use super::{Package, VERSION, epoch, put, read};
+use super::{Package, VERSION, put, read, source_date};
 use crate::step::{output, root, run, text};
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
@@ -44,13 +44,13 @@ impl Package {
         let compression: &[&str] = if self.quick { &["-Zgzip", "-z1"] } else { &["-Zxz"] };
         let mut build = Command::new("dpkg-deb");
         build
-            .env("SOURCE_DATE_EPOCH", epoch()?)
+            .env("SOURCE_DATE_EPOCH", source_date()?)
             .args(compression)
             .args(["--root-owner-group", "--build"])
             .arg(&self.tree)
             .arg(self.into.join(format!("cairn_{VERSION}_{arch}.deb")));
         let built = run("deb", &mut build);
-        // The other packages hold the same tree.
+        // The other packages are built from the same tree, and must not include `DEBIAN`.
         std::fs::remove_dir_all(&meta)
             .map_err(|error| format!("cannot remove {}: {error}", meta.display()))?;
         built
@@ -67,7 +67,7 @@ fn maintainer() -> String {
 
 /// A changelog in Debian's format, which refers to the project's own.
 pub(super) fn changelog() -> Result<String, String> {
-    let date = format!("--date=@{}", epoch()?);
+    let date = format!("--date=@{}", source_date()?);
     let date = text(Command::new("date").args(["--utc", "--rfc-email", &date]))?;
     Ok(format!(
         "cairn ({VERSION}) unstable; urgency=medium\n\n  \
@@ -76,12 +76,12 @@ pub(super) fn changelog() -> Result<String, String> {
     ))
 }
 
-/// The newest version of glibc of which the program names a symbol.
+/// Returns the highest glibc symbol version that the binary references.
 fn libc_version(program: &[u8]) -> String {
-    const MARK: &[u8] = b"GLIBC_2.";
-    let named = program.windows(MARK.len() + 2).filter(|window| window.starts_with(MARK));
-    let minor = named.filter_map(|window| {
-        let digits = &window[MARK.len()..];
+    const PREFIX: &[u8] = b"GLIBC_2.";
+    let symbols = program.windows(PREFIX.len() + 2).filter(|window| window.starts_with(PREFIX));
+    let minor = symbols.filter_map(|window| {
+        let digits = &window[PREFIX.len()..];
         let count = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
         std::str::from_utf8(&digits[..count]).ok()?.parse::<u8>().ok()
     });
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_symbol_decides() {
+    fn libc_version_is_highest_symbol_version() {
         assert_eq!(libc_version(b"\0GLIBC_2.2.5\0GLIBC_2.34\0GLIBC_2.9\0GLIBC_2.x\0"), "2.34");
     }
 }

@@ -7,7 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{VERSION, epoch, fresh, java, notices, nuget, portable, put, put_licences, read};
+use super::{
+    VERSION, java, notices, nuget, portable, put, put_licences, read, recreate_dir, source_date,
+};
 use crate::step::{root, run, target_dir};
 use crate::target::{Os, Target};
 use crate::{toolchain, tools};
@@ -32,7 +34,7 @@ Usage: cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--librar
 struct Library {
     target: Target,
     shared: PathBuf,
-    fixed: Option<PathBuf>,
+    static_lib: Option<PathBuf>,
 }
 
 impl Library {
@@ -49,12 +51,9 @@ impl Library {
     }
 }
 
-/// Builds what is named, or all of it.
-///
-/// # Errors
-/// A misuse, or the first step that failed.
+/// Builds the named SDK packages, or all by default.
 pub(super) fn package(args: &[String]) -> Result<(), String> {
-    let (mut kinds, mut targets, mut given) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut kinds, mut targets, mut files) = (Vec::new(), Vec::new(), Vec::new());
     let mut into = root().join("target/package/games");
     let mut args = args.iter();
     while let Some(arg) = args.next() {
@@ -64,7 +63,7 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
         };
         match arg.as_str() {
             "--target" => targets.push(Target::parse(&value()?.to_string_lossy())?),
-            "--library" => given.push(value()?),
+            "--library" => files.push(value()?),
             "--into" => into = value()?,
             kind @ ("c" | "csharp" | "nuget" | "java" | "wheel" | "go" | "npm") => kinds.push(kind),
             _ => return Err(format!("`{arg}` is not an argument of package games\n\n{USAGE}")),
@@ -80,7 +79,7 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
     if !["c", "csharp", "nuget", "java", "wheel"].into_iter().any(wants) {
         return Ok(());
     }
-    let libraries = libraries(&targets, given)?;
+    let libraries = libraries(&targets, files)?;
     for library in &libraries {
         if wants("c") {
             c(library, &into)?;
@@ -116,37 +115,37 @@ pub(super) fn package(args: &[String]) -> Result<(), String> {
 }
 
 /// One library for each target: the given files, or else new builds.
-fn libraries(targets: &[Target], given: Vec<PathBuf>) -> Result<Vec<Library>, String> {
+fn libraries(targets: &[Target], files: Vec<PathBuf>) -> Result<Vec<Library>, String> {
     let targets = if targets.is_empty() { &[Target::HOST] } else { targets };
-    if given.is_empty() {
+    if files.is_empty() {
         return targets.iter().copied().map(build).collect();
     }
-    if given.len() != targets.len() {
-        let (given, wanted) = (given.len(), targets.len());
-        return Err(format!("give one --library for each --target: found {given}, not {wanted}"));
+    if files.len() != targets.len() {
+        let (files, expected) = (files.len(), targets.len());
+        return Err(format!("give one --library for each --target: found {files}, not {expected}"));
     }
     let checked = |(&target, shared): (&Target, PathBuf)| {
-        target.check(&shared).map(|()| Library { target, shared, fixed: None })
+        target.check(&shared).map(|()| Library { target, shared, static_lib: None })
     };
-    targets.iter().zip(given).map(checked).collect()
+    targets.iter().zip(files).map(checked).collect()
 }
 
-/// Builds with the profile that ships. Only Linux gets a static library: MSVC could not link the one for
-/// Windows, and editors load plugins dynamically.
+/// Builds the library with the `dist` profile. Only Linux gets a static library: MSVC could not link the
+/// Windows build, and editors load plugins dynamically.
 fn build(target: Target) -> Result<Library, String> {
     let is_linux = target.os == Os::Linux;
     let mut build = toolchain::zigbuild("rustc", target)?;
     build.args(["-p", "cairn-c", "--lib", "--profile", "dist", "--crate-type"]);
     run("libcairn", build.arg(if is_linux { "cdylib,staticlib" } else { "cdylib" }))?;
-    let made = target_dir().join(target.triple).join("dist");
-    let fixed = is_linux.then(|| made.join("libcairn_c.a"));
-    Ok(Library { target, shared: made.join(target.library("cairn_c")), fixed })
+    let out_dir = target_dir().join(target.triple).join("dist");
+    let static_lib = is_linux.then(|| out_dir.join("libcairn_c.a"));
+    Ok(Library { target, shared: out_dir.join(target.library("cairn_c")), static_lib })
 }
 
 fn c(library: &Library, into: &Path) -> Result<(), String> {
     let name = format!("cairn-c-{VERSION}-{}", library.target.label());
     let tree = into.join(&name);
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     copy("sdk/c/include/cairn.h", &tree.join("include/cairn.h"))?;
     copy("sdk/cpp/cairn.hpp", &tree.join("include/cairn.hpp"))?;
     put_licences("cairn-c", library.target, &tree)?;
@@ -154,11 +153,11 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
     if library.target.os == Os::Windows {
         import_library(&tree.join("lib"))?;
     }
-    if let Some(fixed) = &library.fixed {
-        put(&tree.join("lib/libcairn.a"), &read(fixed)?, 0o644)?;
+    if let Some(static_lib) = &library.static_lib {
+        put(&tree.join("lib/libcairn.a"), &read(static_lib)?, 0o644)?;
     }
-    // Where it is unpacked is where it is.
-    let mut about = format!(
+    // A relative prefix makes the package relocatable.
+    let mut pkg_config = format!(
         "prefix=${{pcfiledir}}/../..\n\
          Name: cairn\n\
          Description: game rules from local memory\n\
@@ -167,9 +166,9 @@ fn c(library: &Library, into: &Path) -> Result<(), String> {
          Libs: -L${{prefix}}/lib -lcairn\n"
     );
     if library.target.os == Os::Linux {
-        about += "Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n";
+        pkg_config += "Libs.private: -lgcc_s -lpthread -lm -ldl -lc\n";
     }
-    put(&tree.join("lib/pkgconfig/cairn.pc"), about.as_bytes(), 0o644)?;
+    put(&tree.join("lib/pkgconfig/cairn.pc"), pkg_config.as_bytes(), 0o644)?;
     archive_for(library.target, into, &name)
 }
 
@@ -185,7 +184,7 @@ fn import_library(directory: &Path) -> Result<(), String> {
 fn csharp(library: &Library, into: &Path) -> Result<(), String> {
     let name = format!("cairn-csharp-{VERSION}-{}", library.target.label());
     let tree = into.join(&name);
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     copy("sdk/csharp/Cairn.cs", &tree.join("Cairn.cs"))?;
     put_licences("cairn-c", library.target, &tree)?;
     library.put_in(&tree)?;
@@ -195,7 +194,7 @@ fn csharp(library: &Library, into: &Path) -> Result<(), String> {
 fn wheel(library: &Library, into: &Path) -> Result<(), String> {
     let tools = tools::python()?;
     let tree = into.join("wheel");
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     for file in [
         "pyproject.toml",
         "build_tag.py",
@@ -221,13 +220,13 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         .arg(&tree)
         .env("PYTHONPATH", tools)
         .env("CAIRN_WHEEL_PLATFORM", library.target.wheel_tag())
-        .env("SOURCE_DATE_EPOCH", epoch()?);
+        .env("SOURCE_DATE_EPOCH", source_date()?);
     run("wheel", &mut build)?;
     std::fs::remove_dir_all(&tree)
         .map_err(|error| format!("cannot remove {}: {error}", tree.display()))
 }
 
-/// A file of the repository.
+/// Copies a file, given relative to the repository root.
 pub(super) fn copy(from: &str, to: &Path) -> Result<(), String> {
     put(to, &read(&root().join(from))?, 0o644)
 }
@@ -240,7 +239,8 @@ pub(super) fn archive_for(target: Target, into: &Path, name: &str) -> Result<(),
         return archive(into, name);
     }
     let tree = into.join(name);
-    let time = epoch()?.parse::<u64>().map_err(|error| format!("SOURCE_DATE_EPOCH: {error}"))?;
+    let time =
+        source_date()?.parse::<u64>().map_err(|error| format!("SOURCE_DATE_EPOCH: {error}"))?;
     let date = format!("--date=@{}", time.max(ZIP_EPOCH));
     run("timestamps", Command::new("find").arg(&tree).args(["-exec", "touch", &date, "{}", "+"]))?;
     let mut zip = Command::new("python3");
@@ -250,11 +250,11 @@ pub(super) fn archive_for(target: Target, into: &Path, name: &str) -> Result<(),
         .map_err(|error| format!("cannot remove {}: {error}", tree.display()))
 }
 
-/// One folder as an archive beside it.
+/// Replaces the directory `into/name` with `into/name.tar.gz`.
 pub(super) fn archive(into: &Path, name: &str) -> Result<(), String> {
     let mut tar = Command::new("tar");
     tar.args(["--create", "--gzip", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
-        .arg(format!("--mtime=@{}", epoch()?))
+        .arg(format!("--mtime=@{}", source_date()?))
         .arg("--file")
         .arg(into.join(format!("{name}.tar.gz")))
         .arg("--directory")

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Package, VERSION, epoch, fresh, make, notices, put, read};
+use super::{Package, VERSION, create_dir, notices, put, read, recreate_dir, source_date};
 use crate::step::{output, root, run};
 use crate::target::Target;
 use crate::{emulators, tools};
@@ -21,10 +21,10 @@ const LIBRARY_LICENCES: [&str; 4] = [
 impl Package {
     pub(super) fn image(&self) -> Result<(), String> {
         let context = self.into.join("image");
-        fresh(&context)?;
-        let inside = context.join("root");
+        recreate_dir(&context)?;
+        let rootfs = context.join("root");
         let program = self.tree.join("usr/bin/cairn");
-        put(&inside.join("usr/bin/cairn"), &read(&program)?, 0o755)?;
+        put(&rootfs.join("usr/bin/cairn"), &read(&program)?, 0o755)?;
         let (system, libraries) = if self.target == Target::HOST {
             (PathBuf::from("/"), libraries(&program)?)
         } else {
@@ -32,19 +32,19 @@ impl Package {
         };
         for library in &libraries {
             let library = library.strip_prefix("/").unwrap_or(library);
-            put(&inside.join(library), &read(&system.join(library))?, 0o755)?;
+            put(&rootfs.join(library), &read(&system.join(library))?, 0o755)?;
         }
         for file in ["LICENSE", notices::FILE] {
             let file = Path::new("usr/share/doc/cairn").join(file);
-            put(&inside.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
+            put(&rootfs.join(&file), &read(&self.tree.join(&file))?, 0o644)?;
         }
         for file in LIBRARY_LICENCES.map(|file| Path::new("usr/share").join(file)) {
             match read(&Path::new("/").join(&file)) {
-                Ok(text) => put(&inside.join(file), &text, 0o644)?,
+                Ok(text) => put(&rootfs.join(file), &text, 0o644)?,
                 Err(error) => eprintln!("warning: the image lacks a library's licence: {error}"),
             }
         }
-        make(&context.join("state"))?;
+        create_dir(&context.join("state"))?;
 
         let podman = tools::podman()?;
         let file = root().join("packaging/Containerfile");
@@ -53,17 +53,25 @@ impl Package {
         let _ = std::fs::remove_file(&archive);
         let tag = format!("{TAG}:{VERSION}");
         let mut build = Command::new(&podman);
-        build.args(["build", "--layers=false", "--timestamp", &epoch()?, "--tag", &tag, "--file"]);
+        build.args([
+            "build",
+            "--layers=false",
+            "--timestamp",
+            &source_date()?,
+            "--tag",
+            &tag,
+            "--file",
+        ]);
         run("image", build.arg(file).arg(format!("--platform=linux/{arch}")).arg(&context))?;
         let mut save = Command::new(&podman);
         save.args(["save", "--quiet", "--format", "oci-archive", "--output"]);
         run("archive", save.arg(archive).arg(&tag))?;
-        // Whoever wants to run it loads it.
+        // Only the archive is kept; users load the image from it.
         run("clean up", Command::new(&podman).args(["rmi", &tag]))
     }
 }
 
-/// The loader and the libraries that it would load, at the paths where the program looks for them.
+/// Returns the paths of the binary's dynamic loader and shared libraries.
 fn libraries(program: &Path) -> Result<Vec<PathBuf>, String> {
     let listed = output(Command::new("ldd").arg(program))?;
     let listed = String::from_utf8_lossy(&listed).into_owned();

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::games::copy;
-use super::{VERSION, fresh, list, native, notices, put};
+use super::{VERSION, list, native, notices, put, recreate_dir};
 use crate::managed;
 use crate::step::{root, run};
 
@@ -17,7 +17,7 @@ pub(super) fn package(
     let (bin, sources) = (managed::jdk()?.join("bin"), root().join("sdk/java/src/main/java"));
     let (name, tree) = (format!("cairn-game-{VERSION}"), into.join("jar"));
     let classes = tree.join("classes");
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     native::lay_out(libraries, &classes.join("cairn/game"))?;
     put(&classes.join("META-INF").join(notices::FILE), notices.as_bytes(), 0o644)?;
     copy("LICENSE", &classes.join("META-INF/LICENSE"))?;

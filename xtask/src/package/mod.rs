@@ -40,20 +40,17 @@ Usage: cargo xtask package [deb|tar|image]... [--target TRIPLE] [--binary FILE] 
 
 const KINDS: [&str; 3] = ["deb", "tar", "image"];
 
-/// The tree that ships and where packages of it go.
+/// The staged files and the output settings for Linux packages.
 struct Package {
-    /// Everything as it is installed, from `/`.
+    /// The staging root, laid out as `/` is after installation.
     tree: PathBuf,
     into: PathBuf,
     target: Target,
-    /// Seconds of compression are for releases.
+    /// Whether to use fast compression. Maximum compression takes seconds, and is only for releases.
     quick: bool,
 }
 
-/// Builds the packages that are named, or all.
-///
-/// # Errors
-/// A misuse, or the first step that failed.
+/// Builds the named packages, or all by default.
 pub(crate) fn package(args: &[String]) -> Result<(), String> {
     match args.split_first() {
         Some((first, rest)) if first == "games" && rest == ["--help"] => {
@@ -85,7 +82,7 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
     let quick = binary.is_some();
     let binary = match binary {
         Some(binary) => binary,
-        None => ship(target)?,
+        None => build_dist(target)?,
     };
     target.check(&binary)?;
     if target.os != Os::Linux {
@@ -105,8 +102,8 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Builds the program with the profile that ships.
-fn ship(target: Target) -> Result<PathBuf, String> {
+/// Builds the binary with the `dist` profile.
+fn build_dist(target: Target) -> Result<PathBuf, String> {
     let selection = ["-p", "cairn", "--bin", "cairn", "--profile", "dist"];
     if target == Target::HOST {
         run("cairn", cargo().args(["build", "--locked"]).args(selection))?;
@@ -120,7 +117,7 @@ fn ship(target: Target) -> Result<PathBuf, String> {
 fn workstation_archive(target: Target, binary: &Path, into: &Path) -> Result<(), String> {
     let name = format!("cairn-{VERSION}-{}", target.label());
     let tree = into.join(&name);
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     put(&tree.join(target.binary()), &read(binary)?, 0o755)?;
     put_licences("cairn", target, &tree)?;
     games::archive_for(target, into, &name)
@@ -134,7 +131,7 @@ fn put_licences(package: &str, target: Target, directory: &Path) -> Result<(), S
 
 impl Package {
     fn lay_out(&self, binary: &Path) -> Result<(), String> {
-        fresh(&self.tree)?;
+        recreate_dir(&self.tree)?;
         let program = self.tree.join("usr/bin/cairn");
         put(&program, &read(binary)?, 0o755)?;
         toolchain::strip(self.target, &program)?;
@@ -145,24 +142,28 @@ impl Package {
             ("zsh", "zsh/vendor-completions/_cairn"),
             ("fish", "fish/vendor_completions.d/cairn.fish"),
         ] {
-            put(&share.join(file), &said(self.target, &program, &["completions", shell])?, 0o644)?;
+            put(
+                &share.join(file),
+                &cli_output(self.target, &program, &["completions", shell])?,
+                0o644,
+            )?;
         }
         let man = share.join("man/man1");
-        make(&man)?;
-        said(self.target, &program, &["__man", &man.to_string_lossy()])?;
+        create_dir(&man)?;
+        cli_output(self.target, &program, &["__man", &man.to_string_lossy()])?;
         let mut pages = list(&man)?;
         pages.sort();
         run("man pages", Command::new("gzip").arg("-9n").args(&pages))?;
 
-        for (file, place) in [
+        for (file, dest) in [
             ("cairn.toml", "etc/cairn/cairn.toml"),
             ("cairn.service", "usr/lib/systemd/system/cairn.service"),
             ("sysusers.conf", "usr/lib/sysusers.d/cairn.conf"),
         ] {
-            put(&self.tree.join(place), &read(&root().join("packaging").join(file))?, 0o644)?;
+            put(&self.tree.join(dest), &read(&root().join("packaging").join(file))?, 0o644)?;
         }
-        // Its files are secrets of the agent.
-        make(&self.tree.join("etc/cairn/trust"))?;
+        // The directory for the agent's keys.
+        create_dir(&self.tree.join("etc/cairn/trust"))?;
 
         let doc = share.join("doc/cairn");
         games::copy("packaging/debian/copyright", &doc.join("copyright"))?;
@@ -180,7 +181,7 @@ impl Package {
         let level = if self.quick { "gzip -1n" } else { "gzip -9n" };
         let mut tar = Command::new("tar");
         tar.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
-            .arg(format!("--mtime=@{}", epoch()?))
+            .arg(format!("--mtime=@{}", source_date()?))
             .arg(format!("--transform=s,^[.],{name},"))
             .args(["--use-compress-program", level, "--file"])
             .arg(self.into.join(format!("{name}.tar.gz")))
@@ -191,10 +192,10 @@ impl Package {
     }
 }
 
-/// When the commit was made, so that one commit gives the same packages twice.
-fn epoch() -> Result<String, String> {
-    if let Ok(named) = std::env::var("SOURCE_DATE_EPOCH") {
-        return Ok(named);
+/// Returns `SOURCE_DATE_EPOCH` or the commit time, for reproducible packages.
+fn source_date() -> Result<String, String> {
+    if let Ok(value) = std::env::var("SOURCE_DATE_EPOCH") {
+        return Ok(value);
     }
     let mut git = Command::new("git");
     git.current_dir(root()).args(["log", "-1", "--format=%ct"]);
@@ -202,8 +203,8 @@ fn epoch() -> Result<String, String> {
     Ok(if time.is_empty() { "0".to_owned() } else { time })
 }
 
-/// What the program prints, whatever the settings of whoever packages it.
-fn said(target: Target, program: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
+/// Runs the binary without the packager's `CAIRN_*` variables, and returns its standard output.
+fn cli_output(target: Target, program: &Path, args: &[&str]) -> Result<Vec<u8>, String> {
     let mut command = emulators::linux_command(target, program)?;
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("CAIRN_") {
@@ -223,18 +224,18 @@ fn list(dir: &Path) -> Result<Vec<PathBuf>, String> {
     entries.map(|entry| entry.map(|entry| entry.path()).map_err(failed)).collect()
 }
 
-/// Makes a directory and those above it, with the mode that a system has them.
-fn make(dir: &Path) -> Result<(), String> {
+/// Creates a directory and its parents with mode 0755.
+fn create_dir(dir: &Path) -> Result<(), String> {
     run_quiet(Command::new("install").args(["-d", "-m", "755"]).arg(dir))
 }
 
-/// Makes a directory anew.
-pub(crate) fn fresh(dir: &Path) -> Result<(), String> {
+/// Creates an empty directory, removing any existing contents.
+pub(crate) fn recreate_dir(dir: &Path) -> Result<(), String> {
     if dir.exists() {
         fs::remove_dir_all(dir)
             .map_err(|error| format!("cannot remove {}: {error}", dir.display()))?;
     }
-    make(dir)
+    create_dir(dir)
 }
 
 fn run_quiet(command: &mut Command) -> Result<(), String> {
@@ -244,7 +245,7 @@ fn run_quiet(command: &mut Command) -> Result<(), String> {
 /// Writes a file with exactly this mode, whatever the umask.
 fn put(file: &Path, bytes: &[u8], mode: u32) -> Result<(), String> {
     if let Some(dir) = file.parent() {
-        make(dir)?;
+        create_dir(dir)?;
     }
     fs::write(file, bytes)
         .and_then(|()| fs::set_permissions(file, fs::Permissions::from_mode(mode)))

@@ -41,15 +41,15 @@ pub(super) fn collect(package: &str, targets: &[Target]) -> Result<String, Strin
         users.entry(licence).or_default().insert(name.to_owned());
         Ok::<(), String>(())
     };
-    for about in linked_crates(package, targets)? {
+    for info in linked_crates(package, targets)? {
         let [name, version, manifest] =
-            ["name", "version", "manifest_path"].map(|key| about[key].as_str().unwrap_or_default());
+            ["name", "version", "manifest_path"].map(|key| info[key].as_str().unwrap_or_default());
         let files = licence_files(&Path::new(manifest).with_file_name(""))?;
-        let licence = about["license"].as_str().or(files.first().map(|_| "see its licence file"));
+        let licence = info["license"].as_str().or(files.first().map(|_| "see its licence file"));
         let licence = licence.ok_or_else(|| format!("{name} {version} declares no licence"))?;
         notices += &format!("{name} {version}\n    {licence}\n");
         notices += &format!("    https://crates.io/crates/{name}/{version}\n");
-        for author in about["authors"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        for author in info["authors"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             notices += &format!("    by {author}\n");
         }
         files.iter().try_for_each(|file| add(name, file))?;
@@ -79,9 +79,9 @@ fn linked_crates(package: &str, targets: &[Target]) -> Result<Vec<Value>, String
     let metadata: Value = serde_json::from_str(&text(metadata.args(each("--filter-platform")))?)
         .map_err(|error| format!("cannot parse `cargo metadata`: {error}"))?;
     let crates = metadata["packages"].as_array().ok_or("`cargo metadata` lists no packages")?;
-    let is_linked = |about: &&Value| {
-        let id = about["name"].as_str().zip(about["version"].as_str());
-        !about["source"].is_null() && id.is_some_and(|id| linked.contains(&id))
+    let is_linked = |info: &&Value| {
+        let id = info["name"].as_str().zip(info["version"].as_str());
+        !info["source"].is_null() && id.is_some_and(|id| linked.contains(&id))
     };
     Ok(crates.iter().filter(is_linked).cloned().collect())
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{VERSION, fresh, native, notices, portable, put, read};
+use super::{VERSION, native, notices, portable, put, read, recreate_dir};
 use crate::managed;
 use crate::step::run;
 
@@ -14,7 +14,7 @@ pub(super) fn package(
     into: &Path,
 ) -> Result<(), String> {
     let (name, tree) = (format!("Cairn.Game.{VERSION}.nupkg"), into.join("nuget"));
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     portable::files("sdk/csharp", &tree)?;
     put(&tree.join(notices::FILE), notices.as_bytes(), 0o644)?;
     native::lay_out(libraries, &tree.join("runtimes"))?;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::games::{archive, copy};
-use super::{VERSION, fresh};
+use super::{VERSION, recreate_dir};
 use crate::npm::{npm_command, npm_packages};
 use crate::step::{root, run};
 
@@ -22,19 +22,19 @@ pub(super) fn files(from: &str, into: &Path) -> Result<(), String> {
     copy("LICENSE", &into.join("LICENSE"))
 }
 
-/// A module as an archive, for whoever has no host to publish it on.
+/// Packages the Go module as an archive, for use without a module host.
 pub(super) fn go(into: &Path) -> Result<(), String> {
     let name = format!("cairn-go-{VERSION}");
-    fresh(&into.join(&name))?;
+    recreate_dir(&into.join(&name))?;
     files("sdk/go", &into.join(&name))?;
     archive(into, &name)
 }
 
-/// What `npm publish` would send.
+/// Builds the tarball that `npm publish` would upload.
 pub(super) fn npm(into: &Path) -> Result<(), String> {
     let compiler = npm_packages("node-package", "sdk/node")?;
     let tree = into.join("npm");
-    fresh(&tree)?;
+    recreate_dir(&tree)?;
     files("sdk/node", &tree)?;
     files("sdk/node/src", &tree.join("src"))?;
     let failed = |error: std::io::Error| format!("cannot write {}: {error}", tree.display());

@@ -1,7 +1,7 @@
-//! The table of `docs/benchmarks.md`.
+//! Updates the results table in `docs/benchmarks.md`.
 //!
-//! A bench prints each headline figure as a line `figure: WHAT | VALUE`, with `| BUDGET` where there is
-//! one. These lines replace the rows that have the bench's name in the last column.
+//! A benchmark prints each headline result as `figure: NAME | VALUE`, optionally followed by `| BUDGET`.
+//! These lines replace the rows that have the benchmark's name in the last column.
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -9,13 +9,13 @@ use std::num::NonZeroUsize;
 use crate::step::root;
 
 const PAGE: &str = "docs/benchmarks.md";
-const FIGURE: &str = "figure: ";
+const PREFIX: &str = "figure: ";
 const MACHINE: &str = "Machine of the last run: ";
 
-/// Writes the figures in a bench's output to the page.
+/// Writes the results in a benchmark's output to the page.
 ///
 /// # Errors
-/// The page cannot be read or written, or the output has no figure or a malformed one.
+/// Fails on an I/O error, or if the results are missing or malformed.
 pub(crate) fn write(bench: &str, output: &str) -> Result<(), String> {
     let path = root().join(PAGE);
     let page = fs::read_to_string(&path).map_err(|error| format!("{PAGE}: {error}"))?;
@@ -23,19 +23,19 @@ pub(crate) fn write(bench: &str, output: &str) -> Result<(), String> {
     fs::write(path, page).map_err(|error| format!("{PAGE}: {error}"))
 }
 
-/// The page with new rows for one bench: in place of its old ones, or at the end, where the table is.
+/// Replaces a benchmark's rows in `page`, or appends them, since the table is at the end.
 fn replace(page: &str, bench: &str, output: &str, machine: &str) -> Result<String, String> {
     let last_cell = format!("| `{bench}` |");
     let mut rows = String::new();
-    for figure in output.lines().filter_map(|line| line.strip_prefix(FIGURE)) {
-        rows += &match figure.matches('|').count() {
-            1 => format!("| {figure} | {last_cell}\n"),
-            2 => format!("| {figure} {last_cell}\n"),
-            _ => return Err(format!("{bench}: `{figure}` is not `WHAT | VALUE [| BUDGET]`")),
+    for result in output.lines().filter_map(|line| line.strip_prefix(PREFIX)) {
+        rows += &match result.matches('|').count() {
+            1 => format!("| {result} | {last_cell}\n"),
+            2 => format!("| {result} {last_cell}\n"),
+            _ => return Err(format!("{bench}: `{result}` is not `NAME | VALUE [| BUDGET]`")),
         };
     }
     if rows.is_empty() {
-        return Err(format!("{bench} printed no line that begins with `{FIGURE}`"));
+        return Err(format!("{bench} printed no line that begins with `{PREFIX}`"));
     }
     let mut new = String::new();
     for line in page.lines() {
@@ -50,7 +50,7 @@ fn replace(page: &str, bench: &str, output: &str, machine: &str) -> Result<Strin
     Ok(new + &rows)
 }
 
-/// Processor, cores, memory and system, as far as they can be found out.
+/// Describes the CPU, cores, memory and OS, omitting unknown values.
 fn machine() -> String {
     let field = |file: &str, name: &str| {
         let text = fs::read_to_string(file).ok()?;
@@ -82,7 +82,7 @@ Machine of the last run: old.
 ";
 
     #[test]
-    fn a_bench_replaces_its_own_rows_and_the_machine() {
+    fn bench_replaces_its_rows_and_machine_line() {
         let output = "| other | table |\nfigure: a | 5\nprogress\nfigure: e | 6 | 7\n";
         let after = "\
 Machine of the last run: new.
@@ -100,7 +100,7 @@ Machine of the last run: new.
     }
 
     #[test]
-    fn missing_and_malformed_figures_are_refused() {
+    fn missing_and_malformed_results_are_rejected() {
         for output in ["progress", "figure: a", "figure: a | 1\nfigure: a || b | 1"] {
             assert!(replace(BEFORE, "sim", output, "old").is_err(), "{output}");
         }
