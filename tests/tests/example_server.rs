@@ -81,7 +81,7 @@ async fn release_under_load(nodes: usize) -> Result<()> {
     let players = async {
         let mut refusals = vec![0; nodes];
         while !is_done.get() {
-            refusals.iter_mut().zip(round().await?).for_each(|(sum, stats)| *sum += stats.refusals);
+            refusals.iter_mut().zip(round().await?).for_each(|(sum, stats)| *sum += stats.errors);
         }
         anyhow::Ok(refusals)
     };
@@ -134,7 +134,7 @@ async fn example_server_serves_players() -> Result<()> {
     let node = &ready["nodes"][0];
     let server = serve(node, Some(text(&node["api"])?.to_owned()))?;
     let stats = play(&Load { server, players: 50, seconds: 2 }).await?;
-    ensure!(stats.refusals == 0 && stats.finds > 0 && stats.news > 0, "{stats:?}");
+    ensure!(stats.errors == 0 && stats.rewards > 0 && stats.announcements > 0, "{stats:?}");
 
     let (responses, mut requests) = TcpStream::connect(server).await?.into_split();
     let mut responses = BufReader::new(responses).lines();

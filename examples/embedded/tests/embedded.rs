@@ -1,4 +1,4 @@
-//! The embedded rules decide what the reference interpreter decides, bit for bit.
+//! The embedded rules match the reference interpreter bit for bit.
 
 use std::path::Path;
 
@@ -10,13 +10,13 @@ use embedded_rules::treasure_hunt::bosses_boss_kill::{Context, NAME, OUT, RULES,
 use embedded_rules::treasure_hunt::{Header, Params, enums, fired};
 
 #[test]
-fn embedded_rules_are_the_interpreters() {
+fn embedded_rules_match_interpreter() {
     let program = cairn_build::program(Path::new("../treasure-hunt")).unwrap();
     let def = program.fragments.iter().find(|def| def.name == NAME).unwrap();
     let meta = FragmentMeta::of(&program, def);
     let params: Vec<i64> = program.params.iter().map(|param| param.value).collect();
     let On::Trigger(trigger) = def.on else { panic!("boss_kill is a trigger") };
-    let mut some = 0;
+    let mut fired_count = 0;
     for number in 0..10_000u64 {
         let slots = std::array::from_fn(|slot| {
             let (min, max) = Context::RANGES[slot];
@@ -32,13 +32,13 @@ fn embedded_rules_are_the_interpreters() {
         context::write(&mut bytes, trigger.into(), now_ms, seed, player, &slots);
         let view = ContextView::new(&bytes, meta.slots()).unwrap();
         assert_eq!(out.to_vec(), interp::run(def, &meta, &view, &params).unwrap(), "{slots:?}");
-        some += (0..RULES.len()).filter(|rule| fired(&out, *rule)).count();
+        fired_count += (0..RULES.len()).filter(|rule| fired(&out, *rule)).count();
     }
-    assert!(some > 1_000, "{some} rules fired: the inputs decide something");
+    assert!(fired_count > 1_000, "only {fired_count} rules fired");
 }
 
 #[test]
-fn a_game_writes_names() {
+fn context_has_named_fields_and_enum_constants() {
     let mut context = Context::from_slots(&Context::RANGES.map(|(min, _)| min));
     context.level = 60;
     context.zone = enums::zone::CRYPT;

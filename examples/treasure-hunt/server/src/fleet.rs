@@ -12,75 +12,73 @@ use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender};
 
-use crate::talk::Happens;
+use crate::protocol::Input;
 
-/// Events that wait for an agent that does not answer. More are not told.
+/// Maximum number of events queued while the agent is unavailable. Further events are dropped.
 pub const EVENTS_MAX: usize = 1_024;
-/// Before the agent is asked again after it failed.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// One thing to tell.
+/// An event to publish.
 #[derive(Debug)]
 pub struct Event {
-    /// What happened: the label behind `broadcast`.
+    /// The label of the rule's `broadcast` block.
     pub topic: String,
-    /// Its values.
     pub payload: Value,
-    /// Names this very happening, so that a second try does not tell it twice.
+    /// Idempotency key, so that a retry does not publish a duplicate.
     pub key: String,
 }
 
-/// Publishes what it is told, one after the other, each until the agent has it or refuses it for good.
-pub async fn tell(agent: String, mut told: Receiver<Event>) {
-    while let Some(Event { topic, payload, key }) = told.recv().await {
+/// Publishes queued events in order, retrying each until the agent accepts or permanently rejects it.
+pub async fn publish(agent: String, mut outbox: Receiver<Event>) {
+    while let Some(Event { topic, payload, key }) = outbox.recv().await {
         let event = json!({"topic": topic, "payload": payload}).to_string();
         loop {
-            let why = match ask(&agent, "POST", "/v1/events", &event, Some(&key)).await {
+            let reason = match call(&agent, "POST", "/v1/events", &event, Some(&key)).await {
                 Ok((status, _)) if status.is_success() => break,
-                // The same key makes another try safe, whatever became of this one.
-                Ok((StatusCode::TOO_MANY_REQUESTS, why)) => why.to_string(),
-                Ok((status, why)) if status.is_server_error() => why.to_string(),
-                Ok((_, why)) => {
-                    eprintln!("{topic} is refused: {why}");
+                // The idempotency key makes a retry safe, even if this attempt succeeded.
+                Ok((StatusCode::TOO_MANY_REQUESTS, reason)) => reason.to_string(),
+                Ok((status, reason)) if status.is_server_error() => reason.to_string(),
+                Ok((_, reason)) => {
+                    eprintln!("{topic} was rejected: {reason}");
                     break;
                 }
                 Err(error) => format!("{error:#}"),
             };
-            eprintln!("{topic} is not told yet: {why}");
-            tokio::time::sleep(PAUSE).await;
+            eprintln!("cannot publish {topic}, retrying: {reason}");
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
-/// Consumes what anybody publishes: from now on at first, then from where a server of this name left off.
-pub async fn hear(agent: String, name: String, happens: Sender<Happens>) {
+/// Consumes the fleet's events. A new `name` starts with the next event; a known one resumes at its cursor.
+pub async fn consume(agent: String, name: String, inputs: Sender<Input>) {
     loop {
-        if let Err(error) = poll(&agent, &name, &happens).await {
-            eprintln!("no news: {error:#}");
-            tokio::time::sleep(PAUSE).await;
+        if let Err(error) = poll(&agent, &name, &inputs).await {
+            eprintln!("cannot poll events: {error:#}");
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
-async fn poll(agent: &str, name: &str, happens: &Sender<Happens>) -> Result<()> {
+async fn poll(agent: &str, name: &str, inputs: &Sender<Input>) -> Result<()> {
     let path = format!("/v1/events?consumer={name}&wait=30s");
-    let (status, page) = ask(agent, "GET", &path, "", None).await?;
+    let (status, page) = call(agent, "GET", &path, "", None).await?;
     ensure!(status.is_success(), "{page}");
     let events = page["events"].as_array().context("events")?;
     for event in events {
-        let news = format!("{} {}", event["topic"].as_str().unwrap_or_default(), event["payload"]);
-        happens.send(Happens::News(news)).await.context("the world has ended")?;
+        let text = format!("{} {}", event["topic"].as_str().unwrap_or_default(), event["payload"]);
+        inputs.send(Input::Announcement(text)).await.context("the game loop stopped")?;
     }
     if !events.is_empty() {
         let ack = json!({"cursor": page["cursor"]}).to_string();
-        let (status, why) =
-            ask(agent, "POST", &format!("/v1/consumers/{name}/ack"), &ack, None).await?;
-        ensure!(status.is_success(), "{why}");
+        let (status, reason) =
+            call(agent, "POST", &format!("/v1/consumers/{name}/ack"), &ack, None).await?;
+        ensure!(status.is_success(), "{reason}");
     }
     Ok(())
 }
 
-async fn ask(
+async fn call(
     agent: &str,
     method: &str,
     path: &str,
@@ -94,10 +92,10 @@ async fn ask(
     if let Some(key) = key {
         request = request.header("idempotency-key", key);
     }
-    let answer =
+    let response =
         sender.send_request(request.body(Full::new(Bytes::from(body.to_owned())))?).await?;
-    let status = answer.status();
-    let body = answer.into_body().collect().await?.to_bytes();
+    let status = response.status();
+    let body = response.into_body().collect().await?.to_bytes();
     let value = if body.is_empty() { Value::Null } else { serde_json::from_slice(&body)? };
     Ok((status, value))
 }

@@ -1,12 +1,13 @@
-//! A small game server that lives by the treasure hunt's rules, and players that load it.
+//! A small game server that uses the treasure hunt's rules, and a load generator for it.
 //!
-//! One thread runs the world, sixty frames a second, and asks the rules in process ([`world`]). Sockets and
-//! the agent's events are on threads of their own ([`talk`], [`fleet`]): the world never waits for them.
+//! One thread runs the game loop at 60 frames per second and evaluates the rules in process ([`world`]).
+//! Player connections ([`protocol`]) and the agent's events ([`fleet`]) are handled on a separate thread, so
+//! the game loop never waits for I/O.
 #![expect(clippy::disallowed_methods, reason = "a game runs on the real clock")]
 
 pub mod fleet;
 pub mod players;
-pub mod talk;
+pub mod protocol;
 pub mod world;
 
 use std::net::SocketAddr;
@@ -15,37 +16,37 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 use cairn_sdk::{Reader, Scope, Version};
 
-/// What the server is started with.
+/// An example game server for the treasure hunt.
 #[derive(Clone, Debug, clap::Parser)]
 #[command(name = "hunt-server")]
 pub struct Settings {
-    /// Where players connect
+    /// Address to listen on for players
     #[arg(long, default_value = "127.0.0.1:7777")]
     pub listen: SocketAddr,
-    /// Where the agent has rules for games, as `cairn dev` prints it
+    /// The agent's games directory, as printed by `cairn dev`
     #[arg(long, env = "CAIRN_GAMES", default_value = "/run/cairn/games")]
     pub games: PathBuf,
-    /// The agent's API, for events of the whole fleet; without it this server is alone
+    /// The agent's API address; without it, fleet-wide events are disabled
     #[arg(long, env = "CAIRN_ADDR")]
     pub agent: Option<String>,
-    /// Whose rules hold
+    /// Channel to read the rules from
     #[arg(long, default_value = "treasure_hunt/dev")]
     pub channel: String,
-    /// This server's name among those that hear events from the same agent
+    /// Consumer name, unique among the servers that use the same agent
     #[arg(long, default_value = "hunt-server")]
     pub name: String,
-    /// Where this server runs
+    /// Zone that selects parameter overrides
     #[arg(long, env = "CAIRN_ZONE")]
     pub zone: Option<String>,
-    /// Rules that this server brings along, made by `cairn build --out`: they hold until the agent has some
+    /// Fallback bundle from `cairn build --out`, used until the agent activates a version
     #[arg(long)]
     pub bundle: Option<PathBuf>,
 }
 
-/// Runs the server; `ready` hears where players connect.
+/// Runs the server, and calls `ready` with the listening address.
 ///
 /// # Errors
-/// What kept it from starting. Nothing that happens later ends it.
+/// If startup fails. Later errors do not stop the server.
 pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
     let scope = Scope::new(settings.zone.as_deref(), None)?;
     let rules = match &settings.bundle {
@@ -60,18 +61,18 @@ pub fn run(settings: &Settings, ready: impl FnOnce(SocketAddr)) -> Result<()> {
         .worker_threads(1)
         .enable_all()
         .build()
-        .context("no thread for sockets")?;
-    let (happens, heard) = tokio::sync::mpsc::channel(talk::HAPPENS_MAX);
+        .context("cannot start the I/O runtime")?;
+    let (inputs, inbox) = tokio::sync::mpsc::channel(protocol::INPUTS_MAX);
     let listener = runtime.block_on(tokio::net::TcpListener::bind(settings.listen));
     let listener = listener.with_context(|| format!("cannot listen on {}", settings.listen))?;
     ready(listener.local_addr()?);
-    runtime.spawn(talk::welcome(listener, happens.clone()));
-    let news = settings.agent.as_deref().map(|agent| {
-        let (news, told) = tokio::sync::mpsc::channel(fleet::EVENTS_MAX);
+    runtime.spawn(protocol::accept(listener, inputs.clone()));
+    let events = settings.agent.as_deref().map(|agent| {
+        let (events, outbox) = tokio::sync::mpsc::channel(fleet::EVENTS_MAX);
         let agent = agent.trim_start_matches("http://").to_owned();
-        runtime.spawn(fleet::tell(agent.clone(), told));
-        runtime.spawn(fleet::hear(agent, settings.name.clone(), happens));
-        news
+        runtime.spawn(fleet::publish(agent.clone(), outbox));
+        runtime.spawn(fleet::consume(agent, settings.name.clone(), inputs));
+        events
     });
-    world::World::new(rules, &settings.name, news).run(heard)
+    world::World::new(rules, &settings.name, events).run(inbox)
 }

@@ -1,4 +1,4 @@
-//! Players that load a server: each does one thing after the other and waits for what comes of it.
+//! A closed-loop load generator: each simulated player sends an action and waits for the reply.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,98 +8,99 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-/// What players do, in turn: triggers of the rule set.
-const DEEDS: [&str; 6] =
+/// The triggers that players cycle through.
+const ACTIONS: [&str; 6] =
     ["player_join", "dig", "chest_open", "monster_kill", "treasure_found", "boss_kill"];
 
-/// How many, and for how long.
+/// A load generator for the example server.
 #[derive(Clone, Debug, clap::Parser)]
 #[command(name = "hunt-players")]
 pub struct Load {
-    /// The server
+    /// Server address
     #[arg(long, default_value = "127.0.0.1:7777")]
     pub server: SocketAddr,
-    /// Players at once
+    /// Number of concurrent players
     #[arg(long, default_value_t = 200)]
     pub players: usize,
-    /// Seconds that they play
+    /// Duration of the run, in seconds
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
 }
 
-/// What they saw.
+/// The results of a run.
 #[derive(Debug, Default)]
-pub struct Seen {
-    /// How long each answer took, shortest first.
-    pub waits: Vec<Duration>,
-    /// Answers with loot or coins.
-    pub finds: usize,
-    /// Answers that were refusals.
-    pub refusals: usize,
-    /// News of the fleet, each counted for each player.
-    pub news: usize,
+pub struct Stats {
+    /// Reply latencies, in ascending order.
+    pub latencies: Vec<Duration>,
+    /// Replies with loot or coins.
+    pub rewards: usize,
+    /// Replies that report an error.
+    pub errors: usize,
+    /// Fleet-wide announcements, counted once per receiving player.
+    pub announcements: usize,
 }
 
-impl Seen {
-    /// The wait that so many of a hundred answers did not exceed.
+impl Stats {
+    /// Returns a latency percentile.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Duration {
-        let at = (self.waits.len() * percent / 100).min(self.waits.len().saturating_sub(1));
-        self.waits.get(at).copied().unwrap_or_default()
+        let at = (self.latencies.len() * percent / 100).min(self.latencies.len().saturating_sub(1));
+        self.latencies.get(at).copied().unwrap_or_default()
     }
 }
 
-/// Lets them play.
+/// Runs the load test.
 ///
 /// # Errors
-/// The first player who could not connect, or was let go.
-pub async fn play(load: &Load) -> Result<Seen> {
-    let until = Instant::now() + Duration::from_secs(load.seconds);
-    let players = (0..load.players).map(|player| tokio::spawn(one(load.server, player, until)));
-    let mut all = Seen::default();
+/// If a player cannot connect or is disconnected.
+pub async fn play(load: &Load) -> Result<Stats> {
+    let deadline = Instant::now() + Duration::from_secs(load.seconds);
+    let players =
+        (0..load.players).map(|player| tokio::spawn(simulate(load.server, player, deadline)));
+    let mut all = Stats::default();
     for player in players.collect::<Vec<_>>() {
-        let seen = player.await??;
-        all.waits.extend(seen.waits);
-        all.finds += seen.finds;
-        all.refusals += seen.refusals;
-        all.news += seen.news;
+        let stats = player.await??;
+        all.latencies.extend(stats.latencies);
+        all.rewards += stats.rewards;
+        all.errors += stats.errors;
+        all.announcements += stats.announcements;
     }
-    all.waits.sort_unstable();
+    all.latencies.sort_unstable();
     Ok(all)
 }
 
-async fn one(server: SocketAddr, player: usize, until: Instant) -> Result<Seen> {
+async fn simulate(server: SocketAddr, player: usize, deadline: Instant) -> Result<Stats> {
     let stream = TcpStream::connect(server).await.with_context(|| format!("server {server}"))?;
     stream.set_nodelay(true)?;
     let (read, mut write) = stream.into_split();
-    let (mut lines, mut seen) = (BufReader::new(read).lines(), Seen::default());
-    for deed in DEEDS.iter().cycle().skip(player) {
-        if Instant::now() >= until {
+    let (mut lines, mut stats) = (BufReader::new(read).lines(), Stats::default());
+    for action in ACTIONS.iter().cycle().skip(player) {
+        if Instant::now() >= deadline {
             break;
         }
-        act(deed, &mut write, &mut lines, &mut seen).await?;
+        act(action, &mut write, &mut lines, &mut stats).await?;
     }
-    Ok(seen)
+    Ok(stats)
 }
 
 async fn act(
-    deed: &str,
+    action: &str,
     write: &mut OwnedWriteHalf,
     lines: &mut Lines<BufReader<OwnedReadHalf>>,
-    seen: &mut Seen,
+    stats: &mut Stats,
 ) -> Result<()> {
-    let began = Instant::now();
-    write.write_all(format!("{deed}\n").as_bytes()).await?;
+    let start = Instant::now();
+    write.write_all(format!("{action}\n").as_bytes()).await?;
     loop {
         let line = lines.next_line().await?.context("the server closed the connection")?;
-        let Some(answer) = line.strip_prefix('=') else {
-            ensure!(line.starts_with('*'), "the server says {line:?}");
-            seen.news += 1;
+        let Some(reply) = line.strip_prefix('=') else {
+            ensure!(line.starts_with('*'), "unexpected line {line:?}");
+            stats.announcements += 1;
             continue;
         };
-        seen.waits.push(began.elapsed());
-        seen.refusals += usize::from(answer.starts_with(" nothing"));
-        seen.finds += usize::from(answer.contains(['*', '+']));
+        stats.latencies.push(start.elapsed());
+        stats.errors += usize::from(reply.starts_with(" nothing"));
+        stats.rewards += usize::from(reply.contains(['*', '+']));
         return Ok(());
     }
 }

@@ -1,4 +1,4 @@
-//! The world: players, what they do, and what the rules make of it.
+//! The game loop, which evaluates the rules on player actions and applies the outcomes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,51 +12,51 @@ use serde_json::{Map, json};
 use tokio::sync::mpsc::{Receiver, Sender};
 
 use crate::fleet::Event;
-use crate::talk::{HAPPENS_MAX, Happens};
+use crate::protocol::{INPUTS_MAX, Input};
 
-/// Sixty a second.
+/// 60 frames per second.
 const FRAME: Duration = Duration::from_micros(16_667);
 /// A longer frame is a hang.
 const FRAME_MAX: Duration = Duration::from_secs(10);
-/// Between two lines about how it goes.
+/// Interval between status lines.
 const REPORT: Duration = Duration::from_secs(10);
 
-/// Everything that a game keeps of a player.
+/// Per-player game state.
 #[derive(Debug)]
 struct Player {
     lines: Sender<String>,
     level: i64,
     coins: i64,
-    /// How often he did something lately, by counter.
+    /// Sliding windows of recent actions, by counter name.
     windows: BTreeMap<String, Window>,
-    /// What he has waited for, by table and entry; whatever version is live, this is kept whole.
+    /// Pity counters by table and entry, including any that the live version does not know.
     misses: Vec<(String, String, u64)>,
-    /// What he did so far: with his id it seeds all chance.
-    acts: u64,
+    /// Number of actions so far. Together with the player id, it seeds all random draws.
+    actions: u64,
 }
 
-/// The game.
+/// The game state.
 #[derive(Debug)]
 pub struct World {
     rules: Reader,
     version: Arc<Version>,
-    /// The version at the start. Like a compiled game, this one knows only the fields that it had.
+    /// The version at startup. Like a compiled game, the server knows only this version's fields.
     built_for: Arc<Version>,
     outcome: Outcome,
     players: BTreeMap<u64, Player>,
-    news: Option<Sender<Event>>,
-    /// Begins the keys of its events. Players and their acts are counted anew at each start, and a process in a
-    /// container has the same number every time.
-    run: String,
-    untold: u64,
+    events: Option<Sender<Event>>,
+    /// Prefix of idempotency keys. It includes the start time, because player ids and action counts restart
+    /// with the process, and the PID in a container is always the same.
+    boot_id: String,
+    dropped: u64,
     decisions: u64,
     longest: Duration,
 }
 
 impl World {
-    /// An empty one, of the server with this name. `news` takes what the whole fleet shall hear.
+    /// Creates an empty world for the named server. Fleet-wide broadcasts are sent to `events`.
     #[must_use]
-    pub fn new(rules: Reader, server: &str, news: Option<Sender<Event>>) -> World {
+    pub fn new(rules: Reader, server: &str, events: Option<Sender<Event>>) -> World {
         let version = rules.pin();
         let (outcome, players) = (Outcome::new(), BTreeMap::new());
         World {
@@ -65,99 +65,99 @@ impl World {
             version,
             outcome,
             players,
-            news,
-            run: format!("{server}-{}", now_ms()),
-            untold: 0,
+            events,
+            boot_id: format!("{server}-{}", now_ms()),
+            dropped: 0,
             decisions: 0,
             longest: Duration::ZERO,
         }
     }
 
-    /// Frame after frame, for ever: whatever rules do, the game goes on.
-    pub fn run(&mut self, mut heard: Receiver<Happens>) -> ! {
+    /// Runs the game loop forever. Rule errors never stop it.
+    pub fn run(&mut self, mut inbox: Receiver<Input>) -> ! {
         let mut reported = Instant::now();
         loop {
-            let began = Instant::now();
+            let start = Instant::now();
             match self.rules.tick() {
                 Ok(true) => self.version = self.rules.pin(),
                 Ok(false) => {}
-                Err(error) => eprintln!("the rules stay as they are: {error}"),
+                Err(error) => eprintln!("keeping the current rules: {error}"),
             }
             let now_ms = now_ms();
-            // What comes meanwhile is for the next frame.
-            for _ in 0..HAPPENS_MAX {
-                let Ok(happens) = heard.try_recv() else { break };
-                self.take(happens, now_ms);
+            // Bounds the work per frame; remaining inputs wait for the next frame.
+            for _ in 0..INPUTS_MAX {
+                let Ok(input) = inbox.try_recv() else { break };
+                self.handle(input, now_ms);
             }
-            self.longest = self.longest.max(began.elapsed());
+            self.longest = self.longest.max(start.elapsed());
             // A canary that cannot keep up is rolled back.
-            self.rules.signal(began.elapsed() < FRAME_MAX, "a frame took longer than 10 s");
+            self.rules.signal(start.elapsed() < FRAME_MAX, "a frame took longer than 10 s");
             if reported.elapsed() >= REPORT {
                 self.report();
                 reported = Instant::now();
             }
-            std::thread::sleep(FRAME.saturating_sub(began.elapsed()));
+            std::thread::sleep(FRAME.saturating_sub(start.elapsed()));
         }
     }
 
-    fn take(&mut self, happens: Happens, now_ms: i64) {
-        match happens {
-            Happens::Joined(id, lines) => {
+    fn handle(&mut self, input: Input, now_ms: i64) {
+        match input {
+            Input::Joined(id, lines) => {
                 let player = Player {
                     lines,
                     level: 1 + i64::try_from(id % 100).unwrap_or_default(),
                     coins: 0,
                     windows: BTreeMap::new(),
                     misses: Vec::new(),
-                    acts: 0,
+                    actions: 0,
                 };
                 self.players.insert(id, player);
             }
-            Happens::Does(id, what) => self.answer(id, &what, now_ms),
-            Happens::Left(id) => drop(self.players.remove(&id)),
-            Happens::News(news) => {
-                // Who reads slowly misses news, never an answer.
+            Input::Action(id, action) => self.reply(id, &action, now_ms),
+            Input::Left(id) => drop(self.players.remove(&id)),
+            Input::Announcement(text) => {
+                // A slow reader may miss announcements, but never a reply.
                 for player in self.players.values() {
-                    let _ = player.lines.try_send(format!("* {news}"));
+                    let _ = player.lines.try_send(format!("* {text}"));
                 }
             }
         }
     }
 
-    fn answer(&mut self, id: u64, what: &str, now_ms: i64) {
-        // Out of the map while the rules look at him.
+    fn reply(&mut self, id: u64, action: &str, now_ms: i64) {
+        // Removed from the map so that `act` can borrow both `self` and the player.
         let Some(mut player) = self.players.remove(&id) else { return };
         self.decisions += 1;
-        let line = match self.act(id, &mut player, what, now_ms) {
+        let line = match self.act(id, &mut player, action, now_ms) {
             Ok(line) => format!("= {line}"),
             Err(error) => format!("= nothing: {error}"),
         };
-        // A full queue belongs to somebody who does not read: he is let go.
+        // A full queue means that the client has stopped reading, so the player is dropped.
         if player.lines.try_send(line).is_ok() {
             self.players.insert(id, player);
         }
     }
 
-    /// Evaluates the rules on what a player does, and changes him by what they answer.
+    /// Evaluates the rules on an action, and applies the outcomes to the player.
     fn act(
         &mut self,
         id: u64,
         player: &mut Player,
-        what: &str,
+        action: &str,
         now_ms: i64,
     ) -> cairn_sdk::Result<String> {
         let version = Arc::clone(&self.version);
-        if what == "help" {
+        if action == "help" {
             return Ok(String::from_utf8_lossy(version.file("config/help.txt")?)
                 .trim()
                 .replace('\n', " "));
         }
-        let on = version.trigger(what)?;
-        let seed = id << 32 | player.acts;
-        player.acts += 1;
+        let on = version.trigger(action)?;
+        let seed = id << 32 | player.actions;
+        player.actions += 1;
         let mut context = Context::new(&version, on)?;
         context.seed(seed).player(id).now_ms(now_ms)?;
-        surroundings(&mut context, &self.built_for, what, player, seed)?;
+        fill_fields(&mut context, &self.built_for, action, player, seed)?;
         for counter in version.image().counters() {
             if let Some(window) = player.windows.get_mut(&counter.name) {
                 context.rate_named(&counter.name, window.count(now_ms))?;
@@ -167,8 +167,8 @@ impl World {
         count(player, &version, on, now_ms);
 
         let mut pity = Pity::new(&version);
-        let kept = player.misses.iter().map(|(table, entry, count)| (&**table, &**entry, *count));
-        let unknown: Vec<_> = pity.restore(&version, kept)?.into_iter().map(owned).collect();
+        let stored = player.misses.iter().map(|(table, entry, count)| (&**table, &**entry, *count));
+        let unknown: Vec<_> = pity.restore(&version, stored)?.into_iter().map(owned).collect();
         let mut line = String::new();
         for emitted in self.outcome.emitted(&version) {
             let mut drops = Vec::new();
@@ -185,9 +185,10 @@ impl World {
                     let _ = write!(line, "+{coins} coins ");
                 }
             }
-            // The rule says that everybody should hear it; telling them is the game's part.
-            if let (Audience::Cluster, Some(news)) = (emitted.audience, &self.news) {
-                self.untold += u64::from(news.try_send(event(&emitted, &self.run, seed)).is_err());
+            // A rule only marks an outcome as a broadcast; the game must publish it.
+            if let (Audience::Cluster, Some(events)) = (emitted.audience, &self.events) {
+                self.dropped +=
+                    u64::from(events.try_send(event(&emitted, &self.boot_id, seed)).is_err());
             }
         }
         let missed = pity.iter(&version).filter(|(_, _, misses)| *misses > 0);
@@ -199,18 +200,18 @@ impl World {
     fn report(&mut self) {
         let (version, generation) = (&self.version.version, self.version.generation);
         let agent = match self.rules.agent() {
-            Agent::Running { .. } => "its agent runs",
-            Agent::Gone { .. } => "its agent is GONE",
-            Agent::Unknown => "no agent is known",
+            Agent::Running { .. } => "agent running",
+            Agent::Gone { .. } => "agent DOWN",
+            Agent::Unknown => "agent unknown",
         };
         println!(
-            "{version} (generation {generation}), {agent}: {} players, {} decisions, {} events not told, longest frame {:.1} ms",
+            "{version} (generation {generation}), {agent}: {} players, {} decisions, {} events dropped, longest frame {:.1} ms",
             self.players.len(),
             self.decisions,
-            self.untold,
+            self.dropped,
             self.longest.as_secs_f64() * 1_000.0
         );
-        (self.decisions, self.untold, self.longest) = (0, 0, Duration::ZERO);
+        (self.decisions, self.dropped, self.longest) = (0, 0, Duration::ZERO);
     }
 }
 
@@ -228,8 +229,9 @@ fn owned((table, entry, misses): (&str, &str, u64)) -> (String, String, u64) {
     (table.to_owned(), entry.to_owned(), misses)
 }
 
-/// Sets the fields that the game knows: the player's level as it is, the rest as a world would have it that is not written yet.
-fn surroundings(
+/// Sets the fields that the game was built for: the player's real level, and pseudorandom values in place of
+/// the game state that this example does not simulate.
+fn fill_fields(
     context: &mut Context,
     built_for: &Version,
     trigger: &str,
@@ -237,12 +239,12 @@ fn surroundings(
     seed: u64,
 ) -> cairn_sdk::Result<()> {
     let Some(trigger) = built_for.image().trigger_named(trigger) else { return Ok(()) };
-    let mut chance = seed;
+    let mut state = seed;
     for field in built_for.image().fields(trigger.index) {
         let (min, max) = (field.slot.min, field.slot.max);
-        // Splitmix: the same deed has the same surroundings.
-        chance = chance.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (chance ^ chance >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        // SplitMix, so that equal seeds give equal fields.
+        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (state ^ state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let span = max.abs_diff(min).saturating_add(1);
         let value = match field.name {
             "level" => player.level.clamp(min, max),
@@ -253,7 +255,7 @@ fn surroundings(
     Ok(())
 }
 
-/// Counts what happened, after the rules have seen what came before.
+/// Adds an action to the player's counters. Runs after evaluation, so rules see only earlier actions.
 fn count(player: &mut Player, version: &Version, on: On, now_ms: i64) {
     for counter in version.image().counters() {
         if on == On::Trigger(counter.trigger) {
@@ -263,7 +265,7 @@ fn count(player: &mut Player, version: &Version, on: On, now_ms: i64) {
     }
 }
 
-fn event(emitted: &Emitted<'_>, run: &str, seed: u64) -> Event {
+fn event(emitted: &Emitted<'_>, boot_id: &str, seed: u64) -> Event {
     let payload = emitted.payload().map(|(name, value)| {
         let value = match value {
             Value::Bool(value) => json!(value),
@@ -275,7 +277,7 @@ fn event(emitted: &Emitted<'_>, run: &str, seed: u64) -> Event {
     Event {
         topic: emitted.name.to_owned(),
         payload: payload.collect::<Map<_, _>>().into(),
-        // One rule may tell several things.
-        key: format!("{run}-{seed}-{}-{}", emitted.rule, emitted.place.2),
+        // One rule may broadcast several outcomes.
+        key: format!("{boot_id}-{seed}-{}-{}", emitted.rule, emitted.place.2),
     }
 }

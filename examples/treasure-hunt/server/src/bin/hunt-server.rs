@@ -1,8 +1,8 @@
-//! The treasure hunt's server. `--help` has its settings.
+//! The treasure hunt's server. See `--help` for options.
 
 use clap::Parser as _;
 
 fn main() -> anyhow::Result<()> {
     let settings = hunt_server::Settings::parse();
-    hunt_server::run(&settings, |listens| println!("players connect to {listens}"))
+    hunt_server::run(&settings, |address| println!("players connect to {address}"))
 }
