@@ -40,6 +40,7 @@
 //!
 //! A session terminates whatever the peer responds: each response consumes a request, requests only
 //! go deeper, and [`DiffLimits`] bounds their number.
+#![warn(missing_docs)]
 
 mod diff;
 mod digest;

@@ -1,5 +1,4 @@
 //! Modules that have moved, re-exported at their former paths.
-#![allow(missing_docs, reason = "documented where they are defined")]
 
 pub use cairn_agent::{controller, descriptors, link, telemetry};
 pub use cairn_coordinator as coordinator;

@@ -1,4 +1,5 @@
 //! The rule language and its tools, with the bundle types re-exported from [`cairn_bundle`].
+#![warn(missing_docs)]
 
 pub mod breaking;
 pub mod calendar;

@@ -19,6 +19,7 @@
 //! The module has the table cells that rules look up, but no plain files, table rows, or text and list
 //! parameters; the SDK reads those from a version. Table sources and plain files are checked as by `cairn check`,
 //! except for JSON Schemas, and an edit to them runs the build script again.
+#![warn(missing_docs)]
 
 mod data;
 

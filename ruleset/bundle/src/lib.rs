@@ -11,6 +11,7 @@
 //! | [`guard`], [`typed_name`] | the types that generated code expects of a version |
 //! | [`content`] | plain files, data tables, and text and list parameters |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
+#![warn(missing_docs)]
 
 mod bounded;
 pub mod bundle_error;

@@ -10,6 +10,7 @@
 //!
 //! [`Folder`] supplies the table sources and plain files that the rules name. JSON Schemas are applied only
 //! with the feature `schemas`, which build scripts do not need.
+#![warn(missing_docs)]
 
 mod fault;
 mod files;
