@@ -71,7 +71,7 @@ pub(crate) struct AntiEntropy {
 
 impl AntiEntropy {
     fn peer(&mut self, peer: Peer, fx: &Effects<'_>) -> Option<&mut PeerState> {
-        if !self.peers.contains_key(&peer) && self.peers.len() >= fx.config.peers_max {
+        if !self.peers.contains_key(&peer) && self.peers.len() >= fx.config.anti_entropy.peers_max {
             return None;
         }
         let now = fx.now;
@@ -137,7 +137,7 @@ impl AntiEntropy {
     /// Records a comparison of content roots. A lasting divergence raises one alarm. Only connected time
     /// counts, because a peer that is down or partitioned cannot converge.
     pub(crate) fn root_compared(&mut self, id: Peer, same: bool, fx: &mut Effects<'_>) {
-        let (now, limit) = (fx.now, fx.config.diverged_after);
+        let (now, limit) = (fx.now, fx.config.anti_entropy.diverged_after);
         let Some(peer) = self.peer(id, fx) else { return };
         peer.reconnected(now);
         if same {
@@ -191,8 +191,10 @@ impl AntiEntropy {
         reply: bool,
         fx: &mut Effects<'_>,
     ) {
-        let pages =
-            pages(&log.incarnations.compress(&log.vector), fx.config.summary_streams_max.max(1));
+        let pages = pages(
+            &log.incarnations.compress(&log.vector),
+            fx.config.anti_entropy.summary_streams_max.max(1),
+        );
         for &peer in to {
             let part = self.part_of(&peer);
             for page in pages.iter().cloned() {
@@ -297,7 +299,7 @@ impl AntiEntropy {
         }
         // Planning scans every stream, so do it a few times per window rather than on every acknowledgment.
         let has_capacity =
-            peer.has_backlog && peer.in_flight_bytes <= fx.config.repair_bytes_max / 2;
+            peer.has_backlog && peer.in_flight_bytes <= fx.config.anti_entropy.repair_bytes_max / 2;
         if has_acked && (has_capacity || peer.in_flight.is_empty()) {
             self.send_repair(from, log, fx);
         }
@@ -340,7 +342,7 @@ impl AntiEntropy {
         if !gaps.is_empty() && peer.backoff_until.is_some_and(|until| fx.now < until) {
             return;
         }
-        let budget = fx.config.repair_bytes_max.saturating_sub(peer.in_flight_bytes);
+        let budget = fx.config.anti_entropy.repair_bytes_max.saturating_sub(peer.in_flight_bytes);
         if budget == 0 {
             return;
         }
@@ -349,7 +351,7 @@ impl AntiEntropy {
             // Assigned to another repairer.
             false => u64::MAX,
         };
-        let planned = log.plan(sent_through, budget, fx.now, fx.config.repair_age_min);
+        let planned = log.plan(sent_through, budget, fx.now, fx.config.anti_entropy.repair_age_min);
         let sent: u64 = planned.iter().map(|batch| batch.bytes).sum();
         peer.has_backlog = sent + BATCH_BYTES_MAX as u64 > budget;
         if planned.is_empty() {
@@ -367,7 +369,7 @@ impl AntiEntropy {
         fx.out.push(Output::SendEvents { to: id, batches });
         if !peer.timer_armed {
             peer.timer_armed = true;
-            fx.arm(fx.config.repair_timeout, Due::Repair(id));
+            fx.arm(fx.config.anti_entropy.repair_timeout, Due::Repair(id));
         }
     }
 
@@ -380,13 +382,14 @@ impl AntiEntropy {
             return false;
         }
         let idle = fx.now.since(peer.last_progress);
-        if idle >= fx.config.repair_timeout {
+        if idle >= fx.config.anti_entropy.repair_timeout {
             peer.clear_in_flight();
-            peer.backoff_until = Some(fx.now.plus(UNREACHABLE_FACTOR * fx.config.gap_wait));
+            peer.backoff_until =
+                Some(fx.now.plus(UNREACHABLE_FACTOR * fx.config.retention.gap_wait));
             return true;
         }
         peer.timer_armed = true;
-        fx.arm(fx.config.repair_timeout.saturating_sub(idle), Due::Repair(id));
+        fx.arm(fx.config.anti_entropy.repair_timeout.saturating_sub(idle), Due::Repair(id));
         false
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! A node retains the bundles that channels reference and the newest ones of each rule set. That set is a
 //! pure function of the merged state, so every node retains the same heads. A node with
-//! [`Config::fetch_only`] fetches the content of only some of them. The others count as held in its content
+//! `ContentConfig::fetch_only` fetches the content of only some of them. The others count as held in its content
 //! root, so that its root equals that of a node which holds everything.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use crate::recovered::StoredBundle;
 use crate::time::Time;
 
 /// Maximum number of doublings of a bad source's ban: from half a second to two minutes with the default
-/// [`crate::Config::retry_period`]. An unavailable bundle thus costs almost nothing, and a corrupted transfer
+/// `ContentConfig::retry_period`. An unavailable bundle thus costs almost nothing, and a corrupted transfer
 /// is retried soon.
 const BAN_DOUBLINGS_MAX: u32 = 8;
 
@@ -129,7 +129,7 @@ impl Bundle {
     pub(crate) fn ban(&mut self, sources: impl IntoIterator<Item = Peer>, fx: &Effects<'_>) {
         self.banned.extend(sources);
         let factor = 2_u32.saturating_pow(self.ban_count.min(BAN_DOUBLINGS_MAX));
-        self.banned_until = fx.now.plus(fx.config.retry_period.saturating_mul(factor));
+        self.banned_until = fx.now.plus(fx.config.content.retry_period.saturating_mul(factor));
     }
 
     pub(crate) fn expire_ban(&mut self, now: Time) {
@@ -491,12 +491,14 @@ fn newest<'a>(heads: impl Iterator<Item = &'a BundleHead>, config: &Config) -> V
     heads.sort_unstable_by_key(|head| std::cmp::Reverse((head.published_ms, head.bundle.digest)));
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     heads.retain(|&head| {
-        if counts.len() >= config.channels_max && !counts.contains_key(head.ruleset.as_str()) {
+        if counts.len() >= config.content.channels_max
+            && !counts.contains_key(head.ruleset.as_str())
+        {
             return false;
         }
         let count = counts.entry(&head.ruleset).or_default();
         *count += 1;
-        *count <= config.bundles_newest_max
+        *count <= config.content.bundles_newest_max
     });
     heads
 }

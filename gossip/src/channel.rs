@@ -274,8 +274,8 @@ impl Channels {
                 }
                 return Ok((name, OfferOutcome::Stale));
             }
-        } else if self.is_full(fx.config.channels_max) {
-            let channels_max = fx.config.channels_max;
+        } else if self.is_full(fx.config.content.channels_max) {
+            let channels_max = fx.config.content.channels_max;
             return Err(ProposeError::ChannelLimit { channel: name, channels_max });
         }
         let checked = Checked::verified(record, verify)?;

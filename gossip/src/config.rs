@@ -14,7 +14,28 @@ pub struct Config {
     /// Peers to join through. The node keeps announcing itself to every seed that is not a member, which also
     /// rejoins the sides of a long partition.
     pub seeds: Vec<Address>,
+    pub membership: MembershipConfig,
+    pub anti_entropy: AntiEntropyConfig,
+    pub buffers: BufferConfig,
+    pub retention: RetentionConfig,
+    pub publish: PublishConfig,
+    /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
+    pub expects_seeds: bool,
+    /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
+    /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
+    pub is_ephemeral: bool,
+    /// The wall clock at this start, in milliseconds since the Unix epoch. It only numbers an
+    /// [era](crate::era).
+    pub started_ms: u64,
+    pub content: ContentConfig,
+    /// Never set outside tests.
+    #[doc(hidden)]
+    pub defects: Defects,
+}
 
+/// SWIM and the active view.
+#[derive(Clone, Debug)]
+pub struct MembershipConfig {
     /// SWIM protocol period: one member is probed per period.
     ///
     /// A shorter period detects failures sooner. The default, 2 s, costs about 100 B/s at any cluster size.
@@ -40,7 +61,6 @@ pub struct Config {
     /// Maximum number of members. Further nodes raise an alarm, and are reached only over links that they
     /// open.
     pub members_max: usize,
-
     /// Maximum size of the active view: both neighbors on the ring of node ids, which keep the overlay
     /// connected, plus random members. A larger view is faster but sends more duplicates. The default, 8, is
     /// 2 ring neighbors and ln(500) random members.
@@ -49,7 +69,11 @@ pub struct Config {
     pub redial_min: Duration,
     /// Maximum reconnect backoff. The default, 3 s, bounds the time to detect a healed partition.
     pub redial_max: Duration,
+}
 
+/// Heartbeats, event repair and trie comparison.
+#[derive(Clone, Debug)]
+pub struct AntiEntropyConfig {
     /// Steady-state interval between heartbeats (two digests, about 80 bytes), each sent to one peer of the
     /// view, with up to 25% jitter. The default, 2 s, costs 40 B/s.
     pub heartbeat_period: Duration,
@@ -79,7 +103,11 @@ pub struct Config {
     pub record_requests_max: usize,
     /// Time after which a root divergence from one peer raises an alarm.
     pub diverged_after: Duration,
+}
 
+/// Limits on batches that are not yet in the log.
+#[derive(Clone, Debug)]
+pub struct BufferConfig {
     /// Maximum number of batches waiting for their causal dependencies. Further batches are dropped, and
     /// anti-entropy resends them in order.
     pub window_batches_max: usize,
@@ -92,7 +120,11 @@ pub struct Config {
     pub journal_bytes_max: usize,
     /// Maximum size of one log write.
     pub journal_write_bytes_max: usize,
+}
 
+/// Retention of events and their keys.
+#[derive(Clone, Debug)]
+pub struct RetentionConfig {
     /// Event retention. A node or consumer that was offline for longer sees a gap. Events also expire with
     /// their epoch, which caps the effective value.
     pub log_age_max: Duration,
@@ -112,6 +144,11 @@ pub struct Config {
     pub log_events_max: u64,
     /// Byte limit that corresponds to `log_events_max`.
     pub log_bytes_max: u64,
+}
+
+/// Limits and timeouts for publishing events.
+#[derive(Clone, Debug)]
+pub struct PublishConfig {
     /// Maximum number of publishes waiting for the log, their causal context or replicas. Further publishes
     /// are rejected.
     pub publish_waiting_max: usize,
@@ -123,7 +160,6 @@ pub struct Config {
     /// event still fits. The newest entries have priority, because they imply most others; the rest is
     /// deferred to the stream's next batch.
     pub context_streams_max: usize,
-
     /// Time for which publishes with missing causal dependencies are rejected, once one has timed out. The
     /// dependencies then count as lost. A longer wait preserves causal order through longer partitions; a
     /// shorter one lets a client that saw a lost event publish again sooner.
@@ -133,15 +169,11 @@ pub struct Config {
     /// after each start when all peers are offline. A node that has no epoch, and neither has nor expects
     /// seeds, does not wait.
     pub epoch_wait: Duration,
-    /// Whether seeds may become known after the start, by [`Input::Seeds`](crate::Input::Seeds).
-    pub expects_seeds: bool,
-    /// Whether this node's disk is discarded when it stops. Such a node opens no event stream, but forwards
-    /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
-    pub is_ephemeral: bool,
-    /// The wall clock at this start, in milliseconds since the Unix epoch. It only numbers an
-    /// [era](crate::era).
-    pub started_ms: u64,
+}
 
+/// Retention and transfer of channels and bundles.
+#[derive(Clone, Debug)]
+pub struct ContentConfig {
     /// Maximum number of channels. Further channels are rejected, with an alarm if a peer sent them.
     pub channels_max: usize,
     /// Number of recent bundles retained per rule set, in addition to those that channels reference.
@@ -161,10 +193,6 @@ pub struct Config {
     /// Maximum number of peer requests parked until their content arrives here. Further requests get a
     /// not-found response, so that the peer tries another source.
     pub waiters_max: usize,
-
-    /// Never set outside tests.
-    #[doc(hidden)]
-    pub defects: Defects,
 }
 
 /// Seeded defects for mutation testing: an invariant checker must detect each of them.
@@ -195,58 +223,70 @@ impl Config {
         Config {
             addr,
             seeds: Vec::new(),
-            probe_period: Duration::from_secs(2),
-            probe_rtt: Duration::from_millis(800),
-            suspect_timeout: Duration::from_secs(7),
-            down_retention: Duration::from_secs(3600),
-            swim_gossip_period: Duration::from_secs(4),
-            swim_update_delay: Duration::from_millis(20),
-            announce_period: Duration::from_millis(300),
-            members_max: 16_384,
-            active_view_max: 8,
-            redial_min: Duration::from_millis(30),
-            redial_max: Duration::from_secs(3),
-            heartbeat_period: Duration::from_secs(2),
-            heartbeat_delay: Duration::from_millis(200),
-            heartbeat_fanout: 2,
-            summary_streams_max: 1_024,
-            repair_bytes_max: 512 * 1024,
-            repair_timeout: Duration::from_secs(1),
-            repair_age_min: Duration::from_millis(150),
-            peers_max: 4_096,
-            diffs_max: 4,
-            diff_timeout: Duration::from_secs(2),
-            record_requests_max: 64,
-            diverged_after: Duration::from_secs(30),
-            window_batches_max: 4_096,
-            window_bytes_max: 8 * 1024 * 1024,
-            journal_batches_max: 4_096,
-            journal_bytes_max: 16 * 1024 * 1024,
-            journal_write_bytes_max: 4 * 1024 * 1024,
-            log_age_max: Duration::from_secs(3 * 24 * 3_600),
-            isolation_max: Duration::from_secs(5 * 24 * 3_600),
-            gap_wait: Duration::from_secs(3),
-            keys_max: 1_000_000,
-            log_events_max: 4_000_000,
-            log_bytes_max: 4 * 1024 * 1024 * 1024,
-            publish_waiting_max: 8_192,
-            publish_timeout_max: Duration::from_secs(30),
-            replicas_max: 7,
-            context_streams_max: 960,
-            context_wait_max: Duration::from_secs(120),
-            epoch_wait: Duration::from_secs(1),
+            membership: MembershipConfig {
+                probe_period: Duration::from_secs(2),
+                probe_rtt: Duration::from_millis(800),
+                suspect_timeout: Duration::from_secs(7),
+                down_retention: Duration::from_secs(3600),
+                swim_gossip_period: Duration::from_secs(4),
+                swim_update_delay: Duration::from_millis(20),
+                announce_period: Duration::from_millis(300),
+                members_max: 16_384,
+                active_view_max: 8,
+                redial_min: Duration::from_millis(30),
+                redial_max: Duration::from_secs(3),
+            },
+            anti_entropy: AntiEntropyConfig {
+                heartbeat_period: Duration::from_secs(2),
+                heartbeat_delay: Duration::from_millis(200),
+                heartbeat_fanout: 2,
+                summary_streams_max: 1_024,
+                repair_bytes_max: 512 * 1024,
+                repair_timeout: Duration::from_secs(1),
+                repair_age_min: Duration::from_millis(150),
+                peers_max: 4_096,
+                diffs_max: 4,
+                diff_timeout: Duration::from_secs(2),
+                record_requests_max: 64,
+                diverged_after: Duration::from_secs(30),
+            },
+            buffers: BufferConfig {
+                window_batches_max: 4_096,
+                window_bytes_max: 8 * 1024 * 1024,
+                journal_batches_max: 4_096,
+                journal_bytes_max: 16 * 1024 * 1024,
+                journal_write_bytes_max: 4 * 1024 * 1024,
+            },
+            retention: RetentionConfig {
+                log_age_max: Duration::from_secs(3 * 24 * 3_600),
+                isolation_max: Duration::from_secs(5 * 24 * 3_600),
+                gap_wait: Duration::from_secs(3),
+                keys_max: 1_000_000,
+                log_events_max: 4_000_000,
+                log_bytes_max: 4 * 1024 * 1024 * 1024,
+            },
+            publish: PublishConfig {
+                publish_waiting_max: 8_192,
+                publish_timeout_max: Duration::from_secs(30),
+                replicas_max: 7,
+                context_streams_max: 960,
+                context_wait_max: Duration::from_secs(120),
+                epoch_wait: Duration::from_secs(1),
+            },
             expects_seeds: false,
             is_ephemeral: false,
             started_ms: 0,
-            channels_max: 256,
-            bundles_newest_max: 16,
-            fetch_only: None,
-            assembly_bytes_max: 16 * 1024 * 1024,
-            chunk_requests_max: 16,
-            chunk_timeout: Duration::from_millis(750),
-            retry_period: Duration::from_millis(500),
-            sources_max: 16,
-            waiters_max: 256,
+            content: ContentConfig {
+                channels_max: 256,
+                bundles_newest_max: 16,
+                fetch_only: None,
+                assembly_bytes_max: 16 * 1024 * 1024,
+                chunk_requests_max: 16,
+                chunk_timeout: Duration::from_millis(750),
+                retry_period: Duration::from_millis(500),
+                sources_max: 16,
+                waiters_max: 256,
+            },
             defects: Defects::default(),
         }
     }
@@ -254,8 +294,9 @@ impl Config {
     /// Adapts the configuration to an ephemeral node. It redials down members for only two minutes, because
     /// in an elastic fleet almost none of them return.
     #[must_use]
-    pub fn ephemeral(self) -> Config {
-        Config { is_ephemeral: true, down_retention: Duration::from_secs(120), ..self }
+    pub fn ephemeral(mut self) -> Config {
+        self.membership.down_retention = Duration::from_secs(120);
+        Config { is_ephemeral: true, ..self }
     }
 
     /// Builds foca's configuration. A packet may fill a frame: with 60,000 bytes, 1,000 nodes converged in
@@ -264,18 +305,18 @@ impl Config {
         let two = NonZeroUsize::MIN.saturating_add(1);
         let periodic = |frequency| Some(foca::PeriodicParams { frequency, num_members: two });
         let mut config = foca::Config::simple();
-        config.probe_period = self.probe_period;
-        config.probe_rtt = self.probe_rtt;
+        config.probe_period = self.membership.probe_period;
+        config.probe_rtt = self.membership.probe_rtt;
         config.num_indirect_probes = two.saturating_add(1);
         config.max_transmissions = NonZeroU8::MIN.saturating_add(11);
-        config.suspect_to_down_after = self.suspect_timeout;
-        config.remove_down_after = Some(self.down_retention);
+        config.suspect_to_down_after = self.membership.suspect_timeout;
+        config.remove_down_after = Some(self.membership.down_retention);
         config.max_packet_size = NonZeroUsize::MIN.saturating_add(SWIM_PACKET_BYTES_MAX - 1);
         config.notify_down_members = true;
         // `Membership` requests the member list itself, over open links and less often in a large cluster.
         config.periodic_announce = None;
-        config.periodic_announce_to_down_members = periodic(self.swim_gossip_period);
-        config.periodic_gossip = periodic(self.swim_gossip_period);
+        config.periodic_announce_to_down_members = periodic(self.membership.swim_gossip_period);
+        config.periodic_gossip = periodic(self.membership.swim_gossip_period);
         config
     }
 }

@@ -72,6 +72,18 @@ impl EpochAge {
 /// The protocol state of a replica. Per-call context is in [`Effects`].
 pub(crate) struct Core {
     pub(crate) own: Peer,
+    pub(crate) retention: RetentionState,
+    pub(crate) verify: Box<dyn Verify + Send>,
+    pub(crate) sign: Box<dyn Sign + Send>,
+    pub(crate) overlay: Overlay,
+    pub(crate) events: EventState,
+    pub(crate) sync: SyncState,
+    pub(crate) records: RecordState,
+    pub(crate) statuses: Statuses,
+}
+
+/// The current epoch, and the state of expiry and eviction.
+pub(crate) struct RetentionState {
     pub(crate) epoch: Epoch,
     pub(crate) epoch_age: EpochAge,
     /// Position before which the log is truncated at startup. The previous process may have stopped between
@@ -79,22 +91,47 @@ pub(crate) struct Core {
     truncate_before: Option<u64>,
     /// Expired local batches that were never replicated, to be dead-lettered at startup.
     unreplicated: Vec<(u64, u32)>,
-    pub(crate) verify: Box<dyn Verify + Send>,
-    pub(crate) sign: Box<dyn Sign + Send>,
-    pub(crate) membership: Membership,
-    pub(crate) view: View,
-    pub(crate) log: Log,
     pub(crate) ages: Ages,
     pub(crate) gaps: Gaps,
     download: KeyDownload,
     pub(crate) replicated: ReplicationWatermark,
+}
+
+/// The members, and the links and broadcast trees between them.
+pub(crate) struct Overlay {
+    pub(crate) membership: Membership,
+    pub(crate) view: View,
+    pub(crate) trees: Trees,
+    pub(crate) recent_origins: RecentOrigins,
+    /// Send times of the unanswered echo requests to new peers.
+    echoes: BTreeMap<Peer, Time>,
+}
+
+/// The event log and the paths into it.
+pub(crate) struct EventState {
+    pub(crate) log: Log,
     pub(crate) journal: Journal,
     pub(crate) publisher: Publisher,
     forwarder: Forwarder,
     forward_host: ForwardHost,
     pub(crate) receiver: Receiver,
+    pub(crate) join_point: JoinPoint,
+}
+
+/// Anti-entropy for both events and records.
+pub(crate) struct SyncState {
     pub(crate) anti_entropy: AntiEntropy,
     pub(crate) sessions: Sessions,
+    vector_digest: Option<Digest>,
+    /// The content root, which covers the key list, has matched a peer's at least once since startup.
+    has_synced: bool,
+    change_armed: bool,
+    /// Number of mismatching heartbeats since the last local change.
+    mismatches: u32,
+}
+
+/// Channels, notices and bundles, under one content root.
+pub(crate) struct RecordState {
     pub(crate) content: Content,
     pub(crate) channels: Channels,
     pub(crate) notices: Notices,
@@ -104,18 +141,6 @@ pub(crate) struct Core {
     /// See [`Input::Prefetch`].
     pub(crate) prefetched: Vec<Digest>,
     pub(crate) transfer: Transfer,
-    pub(crate) statuses: Statuses,
-    pub(crate) trees: Trees,
-    pub(crate) recent_origins: RecentOrigins,
-    /// Send times of the unanswered echo requests to new peers.
-    echoes: BTreeMap<Peer, Time>,
-    vector_digest: Option<Digest>,
-    pub(crate) join_point: JoinPoint,
-    /// The content root, which covers the key list, has matched a peer's at least once since startup.
-    has_synced: bool,
-    change_armed: bool,
-    /// Number of mismatching heartbeats since the last local change.
-    mismatches: u32,
 }
 
 impl Core {
@@ -153,7 +178,7 @@ impl Core {
         for header in headers.iter() {
             log.append(&header, None);
         }
-        log.limit_keys(config.keys_max);
+        log.limit_keys(config.retention.keys_max);
         let replicated = ReplicationWatermark::recover(recovered.replicated, log.next_position());
         let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
         let truncate_before = log.expire(epoch.horizon);
@@ -163,42 +188,52 @@ impl Core {
         journal.lamport = log.lamport;
         Core {
             own,
-            epoch,
-            epoch_age: EpochAge { at: Time::ZERO, age: recovered.epoch_age },
-            truncate_before,
-            unreplicated,
+            retention: RetentionState {
+                epoch,
+                epoch_age: EpochAge { at: Time::ZERO, age: recovered.epoch_age },
+                truncate_before,
+                unreplicated,
+                ages: Ages::recover(&recovered.log_ages, log.next_position()),
+                gaps: Gaps::default(),
+                download: KeyDownload::default(),
+                replicated,
+            },
             verify,
             sign,
-            membership: Membership::new(config, own, membership::seed(seed)),
-            view: View::default(),
-            ages: Ages::recover(&recovered.log_ages, log.next_position()),
-            log,
-            gaps: Gaps::default(),
-            download: KeyDownload::default(),
-            replicated,
-            journal,
-            publisher,
-            forwarder: Forwarder::new(own, recovered.forwarded),
-            forward_host: ForwardHost::default(),
-            receiver: Receiver::default(),
-            anti_entropy: AntiEntropy::default(),
-            sessions: Sessions::default(),
-            content,
-            channels,
-            notices,
-            proposed: BTreeMap::new(),
-            bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
-            prefetched: Vec::new(),
-            transfer: Transfer::default(),
+            overlay: Overlay {
+                membership: Membership::new(config, own, membership::seed(seed)),
+                view: View::default(),
+                trees: Trees::new(Kind::Updates, node),
+                recent_origins: RecentOrigins::default(),
+                echoes: BTreeMap::new(),
+            },
+            events: EventState {
+                log,
+                journal,
+                publisher,
+                forwarder: Forwarder::new(own, recovered.forwarded),
+                forward_host: ForwardHost::default(),
+                receiver: Receiver::default(),
+                join_point: JoinPoint::default(),
+            },
+            sync: SyncState {
+                anti_entropy: AntiEntropy::default(),
+                sessions: Sessions::default(),
+                vector_digest: None,
+                has_synced: false,
+                change_armed: false,
+                mismatches: 0,
+            },
+            records: RecordState {
+                content,
+                channels,
+                notices,
+                proposed: BTreeMap::new(),
+                bundles: Bundles::recover(recovered.heads, recovered.bundles, recovered.blobs),
+                prefetched: Vec::new(),
+                transfer: Transfer::default(),
+            },
             statuses: Statuses::new(own, config.is_ephemeral),
-            trees: Trees::new(Kind::Updates, node),
-            recent_origins: RecentOrigins::default(),
-            echoes: BTreeMap::new(),
-            vector_digest: None,
-            join_point: JoinPoint::default(),
-            has_synced: false,
-            change_armed: false,
-            mismatches: 0,
         }
     }
 
@@ -208,20 +243,20 @@ impl Core {
             Input::Start => self.start(fx),
             Input::Timer(token) => self.timer(token, fx),
             Input::Connected { peer, addr } => self.connected(peer, addr, fx),
-            Input::Found { seed, peer } => self.membership.seed_resolved(&seed, peer, fx),
+            Input::Found { seed, peer } => self.overlay.membership.seed_resolved(&seed, peer, fx),
             Input::Disconnected { peer } => {
-                self.membership.disconnected(&peer);
-                self.view.disconnected(peer, fx);
-                self.trees.disconnected(&peer);
+                self.overlay.membership.disconnected(&peer);
+                self.overlay.view.disconnected(peer, fx);
+                self.overlay.trees.disconnected(&peer);
                 self.statuses.trees.disconnected(&peer);
-                self.echoes.remove(&peer);
-                self.receiver.connection_changed(peer);
-                self.anti_entropy.disconnected(peer, fx.now);
-                self.gaps.disconnected(&peer);
-                self.download.disconnected(peer);
-                self.sessions.disconnected(&peer);
-                self.forwarder.disconnected(peer, fx.now);
-                self.transfer.recipients.disconnected(&peer);
+                self.overlay.echoes.remove(&peer);
+                self.events.receiver.connection_changed(peer);
+                self.sync.anti_entropy.disconnected(peer, fx.now);
+                self.retention.gaps.disconnected(&peer);
+                self.retention.download.disconnected(peer);
+                self.sync.sessions.disconnected(&peer);
+                self.events.forwarder.disconnected(peer, fx.now);
+                self.records.transfer.recipients.disconnected(&peer);
             }
             Input::Received { from, frame } => self.received(from, frame, fx),
             Input::Publish(publish) => self.publish(publish, fx),
@@ -248,35 +283,37 @@ impl Core {
                 records::locate(digest, Member { peer, addr }, fx)
             }
             Input::Prefetch(digests) => {
-                self.prefetched = digests;
+                self.records.prefetched = digests;
                 self.retain_bundles(fx);
             }
             Input::ContentLost { digest } => {
-                if self.bundles.mark_lost(&digest, &mut self.content) {
+                if self.records.bundles.mark_lost(&digest, &mut self.records.content) {
                     self.changed(fx);
-                    self.transfer.pump(&mut self.bundles, fx);
+                    self.records.transfer.pump(&mut self.records.bundles, fx);
                 }
             }
-            Input::Content { digest, bytes } => self.transfer.recent.insert(digest, &bytes),
+            Input::Content { digest, bytes } => self.records.transfer.recent.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::Leaving => self.send_statuses(true, fx),
-            Input::FlushStatuses => self.statuses.flush(&self.view.up().collect::<Vec<_>>(), fx),
+            Input::FlushStatuses => {
+                self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)
+            }
             Input::KeysChanged => self.keys_changed(fx),
-            Input::Seeds(seeds) => self.membership.learn_seeds(seeds, fx),
+            Input::Seeds(seeds) => self.overlay.membership.learn_seeds(seeds, fx),
             Input::Notice(notice) => self.on_notice(None, notice, Some(self.own.node), fx),
             Input::EnvelopeOpened { digest, result } => {
-                self.transfer.on_opened(digest, result, &mut self.bundles, fx);
+                self.records.transfer.on_opened(digest, result, &mut self.records.bundles, fx);
             }
         }
         self.flush(fx);
-        self.forwarder.flush(&self.membership, self.epoch.horizon, fx);
-        self.forward_host.respond(first_output, fx);
-        self.trees.flush(fx);
+        self.events.forwarder.flush(&self.overlay.membership, self.retention.epoch.horizon, fx);
+        self.events.forward_host.respond(first_output, fx);
+        self.overlay.trees.flush(fx);
         self.statuses.trees.flush(fx);
     }
 
     fn send_statuses(&mut self, flood: bool, fx: &mut Effects<'_>) {
-        let peers: Vec<_> = self.view.up().collect();
+        let peers: Vec<_> = self.overlay.view.up().collect();
         self.statuses.send_pending(&peers, flood, fx);
     }
 
@@ -286,45 +323,45 @@ impl Core {
             return self.on_key_conflict(DuplicateIdentity::Running { addr }, fx);
         }
         self.reset_link(peer);
-        self.echoes.insert(peer, fx.now);
+        self.overlay.echoes.insert(peer, fx.now);
         fx.send(peer, Body::Echo { is_reply: false }, Class::Directive);
-        self.membership.connected(peer, addr, fx);
-        self.replicated.record_contact(fx.now);
-        self.gaps.connected(fx.now);
+        self.overlay.membership.connected(peer, addr, fx);
+        self.retention.replicated.record_contact(fx.now);
+        self.retention.gaps.connected(fx.now);
         // Send the epoch first: the peer may be about to publish.
-        if let Some(epoch) = self.notices.epoch() {
+        if let Some(epoch) = self.records.notices.epoch() {
             fx.send(peer, Body::Notice(epoch.clone()), Class::Directive);
         }
-        if era::of(self.log.lamport) > 0 {
-            fx.send(peer, Body::Lamport(self.log.lamport), Class::Directive);
+        if era::of(self.events.log.lamport) > 0 {
+            fx.send(peer, Body::Lamport(self.events.log.lamport), Class::Directive);
         }
-        self.receiver.connection_changed(peer);
-        self.anti_entropy.connected(peer, fx.now);
+        self.events.receiver.connection_changed(peer);
+        self.sync.anti_entropy.connected(peer, fx.now);
         self.send_initial_notices(peer, fx);
-        if self.view.connected(peer, fx.now) {
+        if self.overlay.view.connected(peer, fx.now) {
             self.send_heartbeat(peer, fx);
             self.statuses.on_connected(peer, fx);
-        } else if !self.join_point.is_known() {
+        } else if !self.events.join_point.is_known() {
             self.send_heartbeat(peer, fx);
         }
     }
 
     /// Resets a link's graft and prune state.
     fn reset_link(&mut self, peer: Peer) {
-        self.trees.connected(peer);
+        self.overlay.trees.connected(peer);
         self.statuses.trees.connected(peer);
     }
 
     fn start(&mut self, fx: &mut Effects<'_>) {
-        let unreplicated = std::mem::take(&mut self.unreplicated);
+        let unreplicated = std::mem::take(&mut self.retention.unreplicated);
         self.dead_letter(&unreplicated, fx);
-        drop_before(self.truncate_before.take(), self.epoch.horizon, fx);
-        self.epoch_age.at = fx.now;
+        drop_before(self.retention.truncate_before.take(), self.retention.epoch.horizon, fx);
+        self.retention.epoch_age.at = fx.now;
         self.start_ages(fx);
         self.start_joining(fx);
         self.retain_bundles(fx);
-        self.membership.announce(fx);
-        let after = fx.jitter(fx.config.heartbeat_period, 1);
+        self.overlay.membership.announce(fx);
+        let after = fx.jitter(fx.config.anti_entropy.heartbeat_period, 1);
         fx.arm(after, Due::Heartbeat);
     }
 
@@ -333,40 +370,46 @@ impl Core {
         match due {
             Due::Swim(timer, due) => {
                 // Connecting for a probe also measures the member's round-trip time.
-                let explores = !self.membership.is_starved(fx.now)
+                let explores = !self.overlay.membership.is_starved(fx.now)
                     && self
+                        .overlay
                         .view
-                        .replacement_candidate(self.own.node, self.membership.others())
+                        .replacement_candidate(self.own.node, self.overlay.membership.others())
                         .is_some();
-                let must_probe = explores.then_some(|peer: &Peer| !self.view.has_rtt(peer));
-                if self.membership.timer((&timer, due), must_probe, fx) {
+                let must_probe = explores.then_some(|peer: &Peer| !self.overlay.view.has_rtt(peer));
+                if self.overlay.membership.timer((&timer, due), must_probe, fx) {
                     self.members_changed(fx);
                 }
             }
-            Due::Announce => self.membership.announce(fx),
-            Due::SwimGossip => self.membership.gossip(fx),
-            Due::Redial(peer) => self.view.redial(peer, fx),
+            Due::Announce => self.overlay.membership.announce(fx),
+            Due::SwimGossip => self.overlay.membership.gossip(fx),
+            Due::Redial(peer) => self.overlay.view.redial(peer, fx),
             Due::Heartbeat => {
-                for peer in self.view.sample(1, fx) {
+                for peer in self.overlay.view.sample(1, fx) {
                     self.send_heartbeat(peer, fx);
                     if self.statuses.is_settled(fx.now) {
                         self.statuses.send_checksum(peer, fx);
                     }
                 }
-                let view = &self.view;
-                self.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
+                let view = &self.overlay.view;
+                self.sync.anti_entropy.expire_idle(fx.now, |peer_id| view.contains(peer_id));
                 self.statuses.table.expire(fx.now);
-                let old_view: Vec<_> = self.view.up().collect();
-                let nearer = self.view.optimize(self.own.node, self.membership.others(), fx);
+                let old_view: Vec<_> = self.overlay.view.up().collect();
+                let nearer =
+                    self.overlay.view.optimize(self.own.node, self.overlay.membership.others(), fx);
                 self.view_changed(old_view, nearer, fx);
-                let after = fx.jitter(fx.config.heartbeat_period, 4);
+                let after = fx.jitter(fx.config.anti_entropy.heartbeat_period, 4);
                 fx.arm(after, Due::Heartbeat);
             }
             Due::ChangeHeartbeat => {
-                self.change_armed = false;
-                let peers = match self.mismatches {
-                    0 => self.view.neighbours_first(self.own, fx.config.heartbeat_fanout, fx),
-                    _ => self.view.sample(fx.config.heartbeat_fanout, fx),
+                self.sync.change_armed = false;
+                let peers = match self.sync.mismatches {
+                    0 => self.overlay.view.neighbours_first(
+                        self.own,
+                        fx.config.anti_entropy.heartbeat_fanout,
+                        fx,
+                    ),
+                    _ => self.overlay.view.sample(fx.config.anti_entropy.heartbeat_fanout, fx),
                 };
                 for peer in peers {
                     self.send_heartbeat(peer, fx);
@@ -374,19 +417,19 @@ impl Core {
             }
             Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
-            Due::Forward => self.forwarder.tick(fx),
-            Due::Publish => self.publisher.on_timer(&self.log, fx),
+            Due::Forward => self.events.forwarder.tick(fx),
+            Due::Publish => self.events.publisher.on_timer(&self.events.log, fx),
             Due::Repair(peer) => {
-                if self.anti_entropy.stalled(peer, fx) {
+                if self.sync.anti_entropy.stalled(peer, fx) {
                     self.send_heartbeat(peer, fx);
                 }
             }
-            Due::Diff(peer, nonce) => self.sessions.timer(peer, nonce, fx),
+            Due::Diff(peer, nonce) => self.sync.sessions.timer(peer, nonce, fx),
             Due::Fetch(digest, nonce) => {
-                self.transfer.on_timer(digest, nonce, &mut self.bundles, fx)
+                self.records.transfer.on_timer(digest, nonce, &mut self.records.bundles, fx)
             }
             Due::Flood(channel) => self.flood_if_missed(&channel, fx),
-            Due::Retry => self.transfer.retry(&mut self.bundles, fx),
+            Due::Retry => self.records.transfer.retry(&mut self.records.bundles, fx),
             Due::Statuses => self.send_statuses(false, fx),
         }
     }
@@ -396,32 +439,34 @@ impl Core {
         let trace = trace.as_deref();
         // A peer sends the epoch, if there is one, before its digests.
         if let Body::Heartbeat { .. } | Body::Summary { .. } = &body {
-            self.publisher.resume();
+            self.events.publisher.resume();
         }
         // A summary sent in reply to a heartbeat only echoes the local root.
         if let Body::Heartbeat { root, state, .. }
         | Body::Summary { root, state, reply: false, .. } = &body
         {
-            self.join_point.has_records |=
-                *state == JoinState::Current && *root == self.content.root();
+            self.events.join_point.has_records |=
+                *state == JoinState::Current && *root == self.records.content.root();
         }
         match body {
             // The shell handles these frames; a late one is harmless.
             Body::Hello(_) | Body::Clock { .. } | Body::Query { .. } | Body::Reply { .. } => {}
             Body::Swim(packet) => {
-                if self.membership.received(peer, &packet, fx) {
+                if self.overlay.membership.received(peer, &packet, fx) {
                     self.members_changed(fx);
                 }
             }
-            Body::MembersRequest => self.membership.send_pages(peer, fx),
+            Body::MembersRequest => self.overlay.membership.send_pages(peer, fx),
             Body::Members { after, through, list } => {
-                if self.membership.on_page(peer, (after, through), &list, fx) {
+                if self.overlay.membership.on_page(peer, (after, through), &list, fx) {
                     self.members_changed(fx);
                 }
             }
             Body::Forward(forward) => self.on_forward(peer, forward, trace, fx),
-            Body::Forwarded(outcomes) => self.forwarder.on_response(peer, outcomes, fx),
-            Body::Delta { bundle, parts } => self.transfer.recent.insert_delta(bundle, parts),
+            Body::Forwarded(outcomes) => self.events.forwarder.on_response(peer, outcomes, fx),
+            Body::Delta { bundle, parts } => {
+                self.records.transfer.recent.insert_delta(bundle, parts)
+            }
             Body::Heartbeat { root, vector, state } => {
                 self.on_heartbeat(peer, (root, vector), state, fx)
             }
@@ -445,7 +490,7 @@ impl Core {
             Body::ChannelRequest { channel } => self.on_channel_request(peer, &channel, fx),
             Body::GraftOrPrune { kind, eager, origins } => {
                 let trees = match kind {
-                    Kind::Updates => &mut self.trees,
+                    Kind::Updates => &mut self.overlay.trees,
                     Kind::Statuses => &mut self.statuses.trees,
                 };
                 trees.on_graft_or_prune(&peer, &origins, eager);
@@ -455,55 +500,69 @@ impl Core {
                 fx.send(peer, Body::Echo { is_reply: true }, Class::Directive);
             }
             Body::Echo { is_reply: true } => {
-                if let Some(sent_at) = self.echoes.remove(&peer) {
-                    self.view.record_rtt(peer, fx.now.since(sent_at));
+                if let Some(sent_at) = self.overlay.echoes.remove(&peer) {
+                    self.overlay.view.record_rtt(peer, fx.now.since(sent_at));
                 }
             }
             Body::RemovedFromView => {
-                self.trees.remove_parent(&peer);
+                self.overlay.trees.remove_parent(&peer);
                 self.statuses.trees.remove_parent(&peer);
             }
             Body::TrieRequest { root, prefixes } => {
-                diff::respond(peer, root, &prefixes, &self.content, fx);
+                diff::respond(peer, root, &prefixes, &self.records.content, fx);
             }
             Body::TrieResponse { root, summaries } => {
-                self.sessions.on_response(peer, root, &summaries, &self.content, fx);
+                self.sync.sessions.on_response(peer, root, &summaries, &self.records.content, fx);
             }
             Body::RecordRequest { keys } => self.on_record_request(peer, &keys, fx),
             Body::RecordResponse { records } => self.on_records(peer, records, None, trace, fx),
             Body::BlobRequest { digest, offset, length } => {
                 let chunk = ((digest, offset, length), None);
-                self.transfer.on_request(peer, chunk, trace, &self.bundles, fx);
+                self.records.transfer.on_request(peer, chunk, trace, &self.records.bundles, fx);
             }
             Body::ReferableRequest { digest, offset, length } => {
-                if !self.transfer.refer(peer, digest, &self.bundles, fx) {
+                if !self.records.transfer.refer(peer, digest, &self.records.bundles, fx) {
                     let chunk = ((digest, offset, length), None);
-                    self.transfer.on_request(peer, chunk, trace, &self.bundles, fx);
+                    self.records.transfer.on_request(peer, chunk, trace, &self.records.bundles, fx);
                 }
             }
             Body::Referral { digest, peer: to } => {
-                let to = self.membership.others().get(&to.node).filter(|one| one.peer == to);
-                self.transfer.on_referral(peer, digest, to, &self.bundles, fx);
+                let to =
+                    self.overlay.membership.others().get(&to.node).filter(|one| one.peer == to);
+                self.records.transfer.on_referral(peer, digest, to, &self.records.bundles, fx);
             }
             Body::PatchRequest { digest, base } => {
                 let first = ((digest, 0, CHUNK_BYTES_MAX), Some(base));
-                self.transfer.on_request(peer, first, trace, &self.bundles, fx);
+                self.records.transfer.on_request(peer, first, trace, &self.records.bundles, fx);
             }
             Body::Patch { digest, patch } => {
-                self.transfer.on_patch(peer, digest, patch, &mut self.bundles, fx);
+                self.records.transfer.on_patch(peer, digest, patch, &mut self.records.bundles, fx);
             }
             Body::BlobChunk { digest, total, offset, bytes } => {
                 let chunk = (offset, bytes);
-                self.transfer.on_chunk(peer, digest, total, chunk, &mut self.bundles, fx);
+                self.records.transfer.on_chunk(
+                    peer,
+                    digest,
+                    total,
+                    chunk,
+                    &mut self.records.bundles,
+                    fx,
+                );
             }
             Body::BlobNotFound { digest } => {
-                self.transfer.on_not_found(peer, digest, &mut self.bundles, fx)
+                self.records.transfer.on_not_found(peer, digest, &mut self.records.bundles, fx)
             }
             Body::Status(statuses) => {
-                self.statuses.on_records(peer, statuses, self.membership.others(), fx)
+                self.statuses.on_records(peer, statuses, self.overlay.membership.others(), fx)
             }
             Body::StatusUpdates(updates) => {
-                self.statuses.on_updates(peer, updates, false, self.membership.others(), fx);
+                self.statuses.on_updates(
+                    peer,
+                    updates,
+                    false,
+                    self.overlay.membership.others(),
+                    fx,
+                );
             }
             Body::StatusBatch { aggregator, number, updates } => {
                 self.on_status_batch(peer, (aggregator, number, updates), fx);
@@ -519,27 +578,27 @@ impl Core {
             Body::StatusRequest(boot_ids) => self.statuses.on_request(peer, &boot_ids, fx),
             Body::StatusBackup(status) => {
                 self.statuses.keep_backup(peer, status, fx);
-                let peers: Vec<_> = self.view.up().collect();
-                self.statuses.restore_backups(&peers, self.membership.others(), fx);
+                let peers: Vec<_> = self.overlay.view.up().collect();
+                self.statuses.restore_backups(&peers, self.overlay.membership.others(), fx);
             }
             Body::Missing(statuses) => {
-                self.statuses.on_missing(peer, statuses, self.membership.others(), fx);
+                self.statuses.on_missing(peer, statuses, self.overlay.membership.others(), fx);
             }
             Body::Notice(notice) => self.on_notice(Some(peer), notice, Some(self.own.node), fx),
             Body::Gaps { lamport, incarnations, has_keys } => {
                 self.on_gaps(peer, incarnations, (lamport, has_keys), fx)
             }
             Body::EvictedRequest(after) => {
-                fx.send(peer, Body::Evicted(self.log.evicted_pages(&after)), Class::Event)
+                fx.send(peer, Body::Evicted(self.events.log.evicted_pages(&after)), Class::Event)
             }
             Body::Evicted(pages) => self.on_evicted(peer, pages, fx),
             Body::Lamport(lamport) => self.observe_lamport(lamport, Some(peer), fx),
             Body::Durable(streams) => {
                 for (stream, seq) in streams.by_origin(self.own.node) {
-                    self.publisher.on_ack(peer.node, *stream, *seq, fx);
+                    self.events.publisher.on_ack(peer.node, *stream, *seq, fx);
                     self.mark_replicated(&Dot { stream: *stream, seq: *seq });
                 }
-                self.anti_entropy.on_ack(peer, &streams, &self.log, fx);
+                self.sync.anti_entropy.on_ack(peer, &streams, &self.events.log, fx);
             }
         }
     }
@@ -550,24 +609,24 @@ impl Core {
         batch: (Peer, u64, StatusUpdates),
         fx: &mut Effects<'_>,
     ) {
-        let peers: Vec<_> = self.view.up().collect();
-        self.statuses.on_batch(peer, batch, &peers, self.membership.others(), fx);
+        let peers: Vec<_> = self.overlay.view.up().collect();
+        self.statuses.on_batch(peer, batch, &peers, self.overlay.membership.others(), fx);
     }
 
     fn members_changed(&mut self, fx: &mut Effects<'_>) {
-        for trees in [&mut self.trees, &mut self.statuses.trees] {
-            trees.retain_parents(|peer| self.membership.is_member(peer));
+        for trees in [&mut self.overlay.trees, &mut self.statuses.trees] {
+            trees.retain_parents(|peer| self.overlay.membership.is_member(peer));
         }
         self.statuses.on_members_changed(
-            self.membership.take_changed(),
-            self.membership.others(),
+            self.overlay.membership.take_changed(),
+            self.overlay.membership.others(),
             fx.now,
         );
-        let old_view: Vec<_> = self.view.up().collect();
-        self.statuses.restore_backups(&old_view, self.membership.others(), fx);
-        let joined = self.view.update(self.own.node, self.membership.others(), fx);
+        let old_view: Vec<_> = self.overlay.view.up().collect();
+        self.statuses.restore_backups(&old_view, self.overlay.membership.others(), fx);
+        let joined = self.overlay.view.update(self.own.node, self.overlay.membership.others(), fx);
         // A node that responds at this address is using this node's key.
-        for Member { peer, addr } in self.membership.earlier_boots() {
+        for Member { peer, addr } in self.overlay.membership.earlier_boots() {
             fx.out.push(Output::Connect { peer, addr });
         }
         self.view_changed(old_view, joined, fx);
@@ -581,7 +640,7 @@ impl Core {
         joined: impl IntoIterator<Item = Peer>,
         fx: &mut Effects<'_>,
     ) {
-        for peer in old_view.into_iter().filter(|peer| !self.view.contains(peer)) {
+        for peer in old_view.into_iter().filter(|peer| !self.overlay.view.contains(peer)) {
             fx.send(peer, Body::RemovedFromView, Class::Event);
         }
         for peer in joined {
@@ -593,13 +652,13 @@ impl Core {
     /// Sends the content root and the vector digest to a peer.
     pub(crate) fn send_heartbeat(&mut self, to: Peer, fx: &mut Effects<'_>) {
         let vector = self.vector_digest();
-        let state = self.join_point.state(&self.log.vector);
-        self.anti_entropy.send_heartbeat(to, (self.content.root(), vector), state, fx);
+        let state = self.events.join_point.state(&self.events.log.vector);
+        self.sync.anti_entropy.send_heartbeat(to, (self.records.content.root(), vector), state, fx);
     }
 
     fn vector_digest(&mut self) -> Digest {
-        let log = &self.log;
-        *self.vector_digest.get_or_insert_with(|| log.vector.digest())
+        let log = &self.events.log;
+        *self.sync.vector_digest.get_or_insert_with(|| log.vector.digest())
     }
 
     fn on_heartbeat(
@@ -612,33 +671,33 @@ impl Core {
         let same_root = self.compare_roots(peer, root, fx);
         let same_vector = vector == self.vector_digest();
         if same_vector {
-            self.publisher.on_ack_all(peer.node, fx);
+            self.events.publisher.on_ack_all(peer.node, fx);
             self.mark_all_replicated();
-            self.anti_entropy.on_equal_vector(peer, &self.log.vector, fx);
+            self.sync.anti_entropy.on_equal_vector(peer, &self.events.log.vector, fx);
             self.vectors_compared(peer, state, fx);
         } else {
-            let ours = (root, self.join_point.state(&self.log.vector));
+            let ours = (root, self.events.join_point.state(&self.events.log.vector));
             // A joining peer's consumers wait for this, and in a busy fleet some repair is nearly always running.
             if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
-                self.anti_entropy.send_vector(&[peer], ours, &self.log, true, fx);
+                self.sync.anti_entropy.send_vector(&[peer], ours, &self.events.log, true, fx);
             } else {
-                self.anti_entropy.request_repair(peer, ours, &self.log, true, fx);
+                self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, true, fx);
             }
         }
         // Peers in the view get regular heartbeats. Any other peer needs a reply to learn that it is lagging.
         let differs = !same_root || !same_vector;
         if differs {
             // The repair may be lost, so compare again with exponential backoff.
-            self.mismatches = self.mismatches.saturating_add(1);
+            self.sync.mismatches = self.sync.mismatches.saturating_add(1);
             self.schedule_heartbeat(fx);
         }
         let notifies = differs
-            && !self.view.contains(&peer)
-            && self.anti_entropy.may_send_heartbeat(&peer, fx.now);
+            && !self.overlay.view.contains(&peer)
+            && self.sync.anti_entropy.may_send_heartbeat(&peer, fx.now);
         // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
         let confirms = same_vector
             && state != JoinState::Current
-            && self.join_point.state(&self.log.vector) == JoinState::Current;
+            && self.events.join_point.state(&self.events.log.vector) == JoinState::Current;
         if notifies || confirms {
             self.send_heartbeat(peer, fx);
         }
@@ -648,7 +707,7 @@ impl Core {
     /// key list may be stale. Anti-entropy brings the newer list, and then the record again.
     pub(crate) fn reject(&self, peer: Peer, fault: Fault, fx: &mut Effects<'_>) {
         match fault {
-            Fault::KeyNotAllowed { subject, reason } if !self.has_synced => {
+            Fault::KeyNotAllowed { subject, reason } if !self.sync.has_synced => {
                 tracing::debug!(%peer, what = subject, reason, "record ignored until the key lists are synchronized");
             }
             fault => fx.fault(peer, fault),
@@ -656,32 +715,32 @@ impl Core {
     }
 
     fn compare_roots(&mut self, peer: Peer, root: Digest, fx: &mut Effects<'_>) -> bool {
-        let same = root == self.content.root();
-        self.has_synced |= same;
-        self.anti_entropy.root_compared(peer, same, fx);
+        let same = root == self.records.content.root();
+        self.sync.has_synced |= same;
+        self.sync.anti_entropy.root_compared(peer, same, fx);
         if !same {
-            self.sessions.start(peer, root, &self.content, fx);
+            self.sync.sessions.start(peer, root, &self.records.content, fx);
         }
         same
     }
 
     /// Schedules a heartbeat after a change of the content root or the vector.
     pub(crate) fn changed(&mut self, fx: &mut Effects<'_>) {
-        self.vector_digest = None;
-        self.mismatches = 0;
+        self.sync.vector_digest = None;
+        self.sync.mismatches = 0;
         self.schedule_heartbeat(fx);
     }
 
     fn schedule_heartbeat(&mut self, fx: &mut Effects<'_>) {
-        if !self.change_armed {
-            self.change_armed = true;
-            let factor = 2_u32.saturating_pow(self.mismatches.min(16));
-            let after = match self.membership.is_starved(fx.now) {
+        if !self.sync.change_armed {
+            self.sync.change_armed = true;
+            let factor = 2_u32.saturating_pow(self.sync.mismatches.min(16));
+            let after = match self.overlay.membership.is_starved(fx.now) {
                 // Under CPU starvation pushes are late rather than lost, and repair would duplicate them.
-                true => fx.config.heartbeat_period,
-                false => fx.config.heartbeat_delay.saturating_mul(factor),
+                true => fx.config.anti_entropy.heartbeat_period,
+                false => fx.config.anti_entropy.heartbeat_delay.saturating_mul(factor),
             };
-            let after = fx.jitter(after.min(fx.config.heartbeat_period), 4);
+            let after = fx.jitter(after.min(fx.config.anti_entropy.heartbeat_period), 4);
             fx.arm(after, Due::ChangeHeartbeat);
         }
     }

@@ -39,7 +39,8 @@ impl Sessions {
         content: &Content,
         fx: &mut Effects<'_>,
     ) {
-        let busy = self.sessions.contains_key(&to) || self.sessions.len() >= fx.config.diffs_max;
+        let busy = self.sessions.contains_key(&to)
+            || self.sessions.len() >= fx.config.anti_entropy.diffs_max;
         if busy || root == content.root() {
             return;
         }
@@ -50,7 +51,7 @@ impl Sessions {
         self.nonce += 1;
         fx.stats.diffs += 1;
         self.sessions.insert(to, Session { diff, root, nonce: self.nonce, last_progress: fx.now });
-        fx.arm(fx.config.diff_timeout, Due::Diff(to, self.nonce));
+        fx.arm(fx.config.anti_entropy.diff_timeout, Due::Diff(to, self.nonce));
         request(to, root, &prefixes, fx);
     }
 
@@ -74,7 +75,7 @@ impl Sessions {
                 // The peer pulls the records that exist only here.
                 let theirs = step.differs.iter().filter(|differs| differs.remote.is_some());
                 let keys: Vec<Digest> = theirs.map(|differs| differs.key).collect();
-                for keys in keys.chunks(fx.config.record_requests_max.max(1)) {
+                for keys in keys.chunks(fx.config.anti_entropy.record_requests_max.max(1)) {
                     let keys = keys.to_vec();
                     fx.send(from, Body::RecordRequest { keys }, Class::Directive);
                 }
@@ -94,10 +95,13 @@ impl Sessions {
     pub(crate) fn timer(&mut self, peer: Peer, nonce: u64, fx: &mut Effects<'_>) {
         let Some(session) = self.sessions.get(&peer).filter(|s| s.nonce == nonce) else { return };
         let idle = fx.now.since(session.last_progress);
-        if idle >= fx.config.diff_timeout {
+        if idle >= fx.config.anti_entropy.diff_timeout {
             self.sessions.remove(&peer);
         } else {
-            fx.arm(fx.config.diff_timeout.saturating_sub(idle), Due::Diff(peer, nonce));
+            fx.arm(
+                fx.config.anti_entropy.diff_timeout.saturating_sub(idle),
+                Due::Diff(peer, nonce),
+            );
         }
     }
 

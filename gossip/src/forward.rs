@@ -120,7 +120,7 @@ impl Forwarder {
         if self.pending.is_empty() {
             self.last_seen = fx.now;
         }
-        let deadline = fx.now.plus(publish.timeout.min(fx.config.publish_timeout_max));
+        let deadline = fx.now.plus(publish.timeout.min(fx.config.publish.publish_timeout_max));
         let pending = Pending {
             publish,
             queued_at: fx.now,

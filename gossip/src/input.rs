@@ -38,11 +38,11 @@ pub struct Publish {
     /// node.
     pub has_fleet_key: bool,
     /// The publisher's cursor: every node delivers the event after the events that it covers. Dependencies
-    /// that never arrive count as lost after [`crate::Config::context_wait_max`]. If `None`, the event
+    /// that never arrive count as lost after `PublishConfig::context_wait_max`. If `None`, the event
     /// depends only on this node's earlier events.
     pub context: Option<Cursor>,
     pub level: Level,
-    /// Timeout for reaching `level`, clamped to [`crate::Config::publish_timeout_max`].
+    /// Timeout for reaching `level`, clamped to `PublishConfig::publish_timeout_max`.
     pub timeout: Duration,
     /// W3C `traceparent` of the request.
     pub trace: Option<String>,
@@ -104,7 +104,7 @@ pub enum Input {
     /// Queries any member for a bundle. A member that has it becomes a source, or counts among
     /// [`crate::Replica::copies`].
     Locate { digest: Digest, peer: Peer, addr: Address },
-    /// Fetches these retained bundles although [`crate::Config::fetch_only`] excludes them. Replaces the
+    /// Fetches these retained bundles although `ContentConfig::fetch_only` excludes them. Replaces the
     /// previous list; fetched content stays for as long as its bundle is retained.
     Prefetch(Vec<Digest>),
     /// A stored envelope or blob is missing or corrupt, and must be fetched again.

@@ -50,8 +50,8 @@ pub(crate) struct Journal {
 impl Journal {
     /// Whether another batch from a peer may be queued.
     pub(crate) fn has_capacity(&self, fx: &Effects<'_>) -> bool {
-        self.queue.len() < fx.config.journal_batches_max
-            && self.queue_bytes < fx.config.journal_bytes_max
+        self.queue.len() < fx.config.buffers.journal_batches_max
+            && self.queue_bytes < fx.config.buffers.journal_bytes_max
     }
 
     /// Queues a batch whose dependencies are staged.
@@ -84,7 +84,7 @@ impl Journal {
         let mut writes = Vec::new();
         while let Some(ready) = self.queue.pop_front() {
             bytes += ready.signed.body.len();
-            if bytes > fx.config.journal_write_bytes_max && !writes.is_empty() {
+            if bytes > fx.config.buffers.journal_write_bytes_max && !writes.is_empty() {
                 self.queue.push_front(ready);
                 break;
             }

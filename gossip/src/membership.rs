@@ -103,7 +103,7 @@ impl Membership {
             pings_count: 0,
             is_full: false,
             has_learned_seeds: false,
-            announce_backoff: config.announce_period,
+            announce_backoff: config.membership.announce_period,
             synced_at: Time::ZERO,
             sync_interval: SYNC_INTERVAL_INITIAL,
             gossip_armed: false,
@@ -115,7 +115,7 @@ impl Membership {
         }
     }
 
-    /// Returns the members other than this node; at most [`Config::members_max`].
+    /// Returns the members other than this node; at most `MembershipConfig::members_max`.
     pub(crate) fn others(&self) -> &BTreeMap<NodeId, Member> {
         &self.roster.members
     }
@@ -290,14 +290,14 @@ impl Membership {
         let changed = !self.roster.changed.is_empty();
         if changed && !self.gossip_armed {
             self.gossip_armed = true;
-            let after = fx.jitter(fx.config.swim_update_delay, 1);
+            let after = fx.jitter(fx.config.membership.swim_update_delay, 1);
             fx.arm(after, Due::SwimGossip);
         }
         changed
     }
 
     fn on_notification(&mut self, notification: OwnedNotification<Identity>, fx: &mut Effects<'_>) {
-        let (own, members_max) = (self.own.node, fx.config.members_max);
+        let (own, members_max) = (self.own.node, fx.config.membership.members_max);
         match notification {
             OwnedNotification::MemberUp(identity) => {
                 self.joined_at.get_or_insert(fx.now);

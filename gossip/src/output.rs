@@ -146,16 +146,16 @@ pub enum PublishError {
     LogFull {
         events: u64,
         bytes: u64,
-        /// [`crate::Config::log_events_max`].
+        /// `RetentionConfig::log_events_max`.
         events_max: u64,
-        /// [`crate::Config::log_bytes_max`].
+        /// `RetentionConfig::log_bytes_max`.
         bytes_max: u64,
     },
     /// Too many publishes are pending. Nothing was written.
     #[error("{waiting} publishes are waiting to be written, limit {waiting_max}")]
     QueueFull {
         waiting: usize,
-        /// [`crate::Config::publish_waiting_max`].
+        /// `PublishConfig::publish_waiting_max`.
         waiting_max: usize,
     },
     /// This node's stream would exceed the stream limit. Nothing was written.
@@ -169,7 +169,7 @@ pub enum PublishError {
     #[error("level replicated:{actual}, limit {count_max}")]
     LevelTooHigh {
         actual: u8,
-        /// [`crate::Config::replicas_max`].
+        /// `PublishConfig::replicas_max`.
         count_max: u8,
     },
     /// The publisher has seen events that did not reach this node in time. Nothing was written.
@@ -265,7 +265,7 @@ pub enum ProposeError {
     #[error("channel `{channel}` would be one more than the limit {channels_max}")]
     ChannelLimit {
         channel: String,
-        /// [`crate::Config::channels_max`].
+        /// `ContentConfig::channels_max`.
         channels_max: usize,
     },
 }
@@ -298,14 +298,14 @@ pub enum Alarm {
         "the limit of {members_max} members is reached; further nodes are missing from status and rollouts"
     )]
     MemberLimit {
-        /// [`crate::Config::members_max`].
+        /// `MembershipConfig::members_max`.
         members_max: usize,
     },
     /// A peer's channel record was rejected because the channel limit is reached.
     #[error("channel `{channel}` refused: {channels_max} channels are known")]
     ChannelLimit {
         channel: String,
-        /// [`crate::Config::channels_max`].
+        /// `ContentConfig::channels_max`.
         channels_max: usize,
     },
     /// The content root persistently differs from a peer's.

@@ -98,7 +98,8 @@ pub(crate) fn admit(
     if event.topic.is_empty() {
         return Err(PublishError::EmptyTopic);
     }
-    let (count_max, waiting_max) = (fx.config.replicas_max, fx.config.publish_waiting_max);
+    let (count_max, waiting_max) =
+        (fx.config.publish.replicas_max, fx.config.publish.publish_waiting_max);
     match level {
         Level::Replicated { count } if count > count_max => {
             Err(PublishError::LevelTooHigh { actual: count, count_max })
@@ -142,7 +143,7 @@ impl Publisher {
             fx.out.push(Output::Published { request, result: Err(error) });
             return;
         }
-        let deadline = fx.now.plus(timeout.min(fx.config.publish_timeout_max));
+        let deadline = fx.now.plus(timeout.min(fx.config.publish.publish_timeout_max));
         let (key, id) = (event.idempotency, event.forwarded_id());
         // A retry returns the original event and writes nothing.
         let first = key.and_then(|key| log.keys.published(&key));
@@ -174,7 +175,7 @@ impl Publisher {
                 self.keys.insert(key, None);
             }
             if let Some(context) = &mut context {
-                let wait = (fx.now, fx.config.context_wait_max);
+                let wait = (fx.now, fx.config.publish.context_wait_max);
                 self.absent.remove_lost(context, (&log.incarnations, &log.vector), wait);
             }
             self.waiting.push(Waiting { event, context, trace, requests: vec![request] });
@@ -218,7 +219,8 @@ impl Publisher {
         staged: &VersionVector,
         fx: &Effects<'_>,
     ) -> Result<(), PublishError> {
-        let (events_max, bytes_max) = (fx.config.log_events_max, fx.config.log_bytes_max);
+        let (events_max, bytes_max) =
+            (fx.config.retention.log_events_max, fx.config.retention.log_bytes_max);
         if log.is_full(events_max, bytes_max) {
             let (events, bytes) = (log.events, log.bytes);
             return Err(PublishError::LogFull { events, bytes, events_max, bytes_max });
@@ -537,7 +539,7 @@ impl Publisher {
             // The previous disk write did not complete in time.
             None => PublishError::QueueFull {
                 waiting: self.requests.len(),
-                waiting_max: fx.config.publish_waiting_max,
+                waiting_max: fx.config.publish.publish_waiting_max,
             },
         }
     }

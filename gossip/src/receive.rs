@@ -160,7 +160,7 @@ impl Receiver {
         let in_order = ready.batch.first_seq == next
             || (fx.config.defects.dedupe_per_connection && ready.batch.first_seq < next);
         if !in_order || !ready.batch.is_ready(&journal.staged) {
-            let limits = (fx.config.window_batches_max, fx.config.window_bytes_max);
+            let limits = (fx.config.buffers.window_batches_max, fx.config.buffers.window_bytes_max);
             return self.window.insert(ready, &journal.staged, limits);
         }
         let stream = ready.batch.stream;
@@ -247,7 +247,7 @@ impl Receiver {
     /// Sends acknowledgments for newly durable events. O(pending acknowledgments).
     pub(crate) fn acknowledge(&mut self, log: &Log, fx: &mut Effects<'_>) {
         let mut updates: Vec<(Peer, VersionVector)> = Vec::new();
-        let streams_max = fx.config.summary_streams_max.max(1);
+        let streams_max = fx.config.anti_entropy.summary_streams_max.max(1);
         // Entries are sorted by peer.
         self.acks.retain(|(to, stream), pending| {
             let seq = log.vector.get(stream);

@@ -95,38 +95,39 @@ impl Replica {
 
     /// Returns the current epoch and its age, measured by this node's clock while it was running.
     pub fn epoch(&self, now: Time) -> (Epoch, Duration) {
-        (self.core.epoch, self.core.epoch_age.age(now))
+        (self.core.retention.epoch, self.core.retention.epoch_age.age(now))
     }
 
     /// Returns the predecessor links between stream incarnations.
     pub fn incarnations(&self) -> &Incarnations {
-        &self.core.log.incarnations
+        &self.core.events.log.incarnations
     }
 
     /// Returns the stream that this node publishes on.
     pub fn stream(&self) -> Stream {
-        self.core.publisher.stream
+        self.core.events.publisher.stream
     }
 
     /// Returns the Merkle root over channels, bundle heads and complete bundles. Replicas with equal roots
     /// and version vectors have equal state.
     pub fn root(&self) -> Digest {
-        self.core.content.root()
+        self.core.records.content.root()
     }
 
     /// Returns the trie behind [`Replica::root`].
     pub fn trie(&self) -> &cairn_merkle::Trie {
-        self.core.content.trie()
+        self.core.records.content.trie()
     }
 
     /// Returns the version vector of locally durable and delivered events.
     pub fn vector(&self) -> &VersionVector {
-        &self.core.log.vector
+        &self.core.events.log.vector
     }
 
     /// Returns all live members, including this node, sorted by id.
     pub fn members(&self) -> Vec<Member> {
-        let mut members: Vec<Member> = self.core.membership.others().values().cloned().collect();
+        let mut members: Vec<Member> =
+            self.core.overlay.membership.others().values().cloned().collect();
         members.push(Member { peer: self.core.own, addr: self.config.addr.clone() });
         members.sort_unstable();
         members
@@ -134,13 +135,13 @@ impl Replica {
 
     /// Returns another member, if it is alive.
     pub fn member(&self, node: &NodeId) -> Option<&Member> {
-        self.core.membership.others().get(node)
+        self.core.overlay.membership.others().get(node)
     }
 
     /// Returns whether a member is suspected and disconnected. It is declared down unless it refutes the
     /// suspicion.
     pub fn is_unresponsive(&self, peer: &Peer) -> bool {
-        self.core.membership.is_unresponsive(peer)
+        self.core.overlay.membership.is_unresponsive(peer)
     }
 
     /// Returns the count of membership and status changes, and the nodes that changed after count `since`.
@@ -161,12 +162,12 @@ impl Replica {
 
     /// Returns the number of other members. O(1).
     pub fn others_count(&self) -> usize {
-        self.core.membership.others().len()
+        self.core.overlay.membership.others().len()
     }
 
     /// Returns the ids of the other members.
     pub fn others(&self) -> impl Iterator<Item = NodeId> {
-        self.core.membership.others().keys().copied()
+        self.core.overlay.membership.others().keys().copied()
     }
 
     /// Returns the latest known status of a node.
@@ -182,95 +183,95 @@ impl Replica {
 
     /// Returns the peers in the active view, and whether each is connected.
     pub fn view(&self) -> Vec<(Member, bool)> {
-        self.core.view.all()
+        self.core.overlay.view.all()
     }
 
     /// Returns a channel's durable register.
     pub fn channel(&self, name: &str) -> Option<&ChannelRecord> {
-        self.core.channels.record(name)
+        self.core.records.channels.record(name)
     }
 
     /// Returns the generation, break-glass flag and digest of a channel's durable directive, or the minimum
     /// if it has none.
     pub fn order(&self, channel: &str) -> (u64, bool, Digest) {
-        self.core.channels.order(channel)
+        self.core.records.channels.order(channel)
     }
 
     /// Returns a channel's durable directive.
     pub fn directive(&self, channel: &str) -> Option<&Directive> {
-        self.core.channels.directive(channel)
+        self.core.records.channels.directive(channel)
     }
 
     /// Returns a channel's break-glass directive if a concurrent directive superseded it. See
     /// [`ChannelRecord::is_concurrent_with`].
     pub fn superseded(&self, channel: &str) -> Option<&SignedDirective> {
-        self.core.channels.superseded(channel)
+        self.core.records.channels.superseded(channel)
     }
 
     /// Returns the error if the current key list does not authorize a channel's record.
     pub fn revoked(&self, channel: &str) -> Option<&Fault> {
-        self.core.channels.revoked(channel)
+        self.core.records.channels.revoked(channel)
     }
 
     /// Returns a channel's highest accepted generation, durable or not.
     pub fn generation(&self, channel: &str) -> u64 {
-        self.core.channels.generation(channel)
+        self.core.records.channels.generation(channel)
     }
 
     /// Returns the current notice of a kind and name.
     pub fn notice(&self, kind: u8, name: &str) -> Option<&Notice> {
-        self.core.notices.get(&(kind, name.to_owned()))
+        self.core.records.notices.get(&(kind, name.to_owned()))
     }
 
     /// Returns the current notices of a kind, sorted by name.
     pub fn notices(&self, kind: u8) -> impl Iterator<Item = &Notice> {
-        self.core.notices.of_kind(kind)
+        self.core.records.notices.of_kind(kind)
     }
 
     /// Returns the sorted names of all channels with a durable register.
     pub fn channels(&self) -> impl Iterator<Item = &str> {
-        self.core.channels.names()
+        self.core.records.channels.names()
     }
 
     /// Returns a bundle's download progress, or `None` if no retained record references it.
     pub fn bundle(&self, digest: &Digest) -> Option<BundleProgress> {
-        self.core.bundles.progress(digest)
+        self.core.records.bundles.progress(digest)
     }
 
     /// Returns the sorted digests of all retained bundles, complete or not.
     pub fn bundles(&self) -> impl Iterator<Item = &Digest> {
-        self.core.bundles.retained.keys()
+        self.core.records.bundles.retained.keys()
     }
 
     /// Returns a retained bundle's reference, and its blobs if the local copy is complete.
     pub fn retained(&self, digest: &Digest) -> Option<(&BundleRef, Option<&[BlobRef]>)> {
-        let bundle = self.core.bundles.retained.get(digest)?;
+        let bundle = self.core.records.bundles.retained.get(digest)?;
         Some((&bundle.reference, bundle.blobs.as_deref().filter(|_| bundle.complete)))
     }
 
     /// Returns the peers that responded to [`Input::Locate`] for a locally complete bundle.
     pub fn copies(&self, digest: &Digest) -> impl Iterator<Item = &Peer> + use<'_> {
-        self.core.bundles.copies(digest)
+        self.core.records.bundles.copies(digest)
     }
 
     /// Returns the head that a bundle's publisher signed.
     pub fn head(&self, digest: &Digest) -> Option<&BundleHead> {
-        self.core.bundles.head_of(digest)
+        self.core.records.bundles.head_of(digest)
     }
 
     /// Returns whether an event with this [scoped key](crate::Event::scoped_key) was delivered locally.
     pub fn contains_key(&self, key: &EventKey) -> bool {
-        self.core.log.contains_key(key)
+        self.core.events.log.contains_key(key)
     }
 
     /// Returns the first event delivered with `key`, if still in the log. Later duplicates were suppressed.
     pub fn first_copy(&self, key: &EventKey) -> Option<Dot> {
-        self.core.log.first_copy(key)
+        self.core.events.log.first_copy(key)
     }
 
     /// Finds the batch that contains `dot` in the local log. O(log n).
     pub fn locate(&self, dot: &Dot) -> Option<Located> {
-        self.core.log.locate(dot)
+        self.core.events.log.locate(dot)
     }
 
     pub fn replication(&self, dot: &Dot) -> Replication {
@@ -286,7 +287,7 @@ impl Replica {
 
     /// Returns the latest known [era](crate::era).
     pub fn era(&self) -> u64 {
-        crate::era::of(self.core.log.lamport)
+        crate::era::of(self.core.events.log.lamport)
     }
 
     /// Returns whether the process that wrote a stream is still a member.
@@ -299,60 +300,63 @@ impl Replica {
     /// Returns the most important kind of which unexpired keys are missing, and roughly how far back that
     /// kind's keys are complete.
     pub fn missing_keys(&self, now: Time) -> Option<(KeyKind, Duration)> {
-        let (kind, complete_from) = self.core.log.missing_keys()?;
-        Some((kind, self.core.ages.oldest(complete_from, now)))
+        let (kind, complete_from) = self.core.events.log.missing_keys()?;
+        Some((kind, self.core.retention.ages.oldest(complete_from, now)))
     }
 
     /// Returns the age of the oldest content root mismatch with a peer.
     pub fn divergence_age(&self, now: Time) -> Duration {
-        self.core.anti_entropy.divergence_age(now)
+        self.core.sync.anti_entropy.divergence_age(now)
     }
 
     pub fn log_bytes(&self) -> u64 {
-        self.core.log.bytes
+        self.core.events.log.bytes
     }
 
     pub fn log_events(&self) -> u64 {
-        self.core.log.events
+        self.core.events.log.events
     }
 
     /// Returns the approximate age of the oldest event in the log, counting only this node's uptime.
     pub fn log_age(&self, now: Time) -> Duration {
-        self.core.ages.oldest(self.core.log.first(), now)
+        self.core.retention.ages.oldest(self.core.events.log.first(), now)
     }
 
     /// Returns whether the size limit evicted events before their retention period ended.
     pub fn log_is_size_limited(&self) -> bool {
-        self.core.ages.is_size_limited
+        self.core.retention.ages.is_size_limited
     }
 
     /// Returns the events that reachable peers have advertised and this node is missing.
     pub fn ahead(&self) -> VersionVector {
-        self.core.anti_entropy.ahead(&self.core.log)
+        self.core.sync.anti_entropy.ahead(&self.core.events.log)
     }
 
     /// Returns the log position before which all of this node's events are known to be replicated.
     pub fn replicated_before(&self) -> u64 {
-        self.core.replicated.before()
+        self.core.retention.replicated.before()
     }
 
     /// Returns the position and event count of each local batch that is not known to be replicated. Scans the
     /// log from [`Replica::replicated_before`].
     pub fn unreplicated(&self) -> impl Iterator<Item = (u64, u32)> {
-        let own =
-            self.core.log.own_batches(self.replicated_before()..self.core.log.next_position());
+        let own = self
+            .core
+            .events
+            .log
+            .own_batches(self.replicated_before()..self.core.events.log.next_position());
         own.map(|(position, _, count)| (position, count))
     }
 
     /// Returns whether this node has learned from a peer which events the fleet has, or has no peers.
     pub fn has_join_point(&self) -> bool {
-        self.core.join_point.is_known()
+        self.core.events.join_point.is_known()
     }
 
     /// Returns whether this node has the events and records that the fleet had when it started. Until then,
     /// data that is absent locally may still exist.
     pub fn is_synchronized(&self) -> bool {
-        let join_point = &self.core.join_point;
+        let join_point = &self.core.events.join_point;
         join_point.state(self.vector()) == JoinState::Current
             && (join_point.has_records || self.others_count() == 0)
     }
@@ -361,14 +365,14 @@ impl Replica {
     pub fn fleet_vector(&self) -> VersionVector {
         let mut vector = self.vector().clone();
         vector.join(&self.ahead());
-        vector.join(self.core.join_point.awaited());
+        vector.join(self.core.events.join_point.awaited());
         vector
     }
 
     pub fn stats(&self) -> Stats {
         Stats {
-            window_bytes: self.core.receiver.window_bytes(),
-            assembly_bytes: self.core.transfer.assembly_bytes(),
+            window_bytes: self.core.events.receiver.window_bytes(),
+            assembly_bytes: self.core.records.transfer.assembly_bytes(),
             ..self.stats
         }
     }

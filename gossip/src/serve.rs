@@ -41,7 +41,7 @@ impl Uploads {
         if waiters.into_iter().any(|waiter| waiter.to == to && waiter.chunk == chunk) {
             return;
         }
-        if self.count >= fx.config.waiters_max {
+        if self.count >= fx.config.content.waiters_max {
             fx.send(to, Body::BlobNotFound { digest }, Class::Bulk);
             return;
         }

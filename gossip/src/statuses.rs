@@ -164,7 +164,7 @@ impl Statuses {
             let (node, downtime) = (status.node, Duration::from_millis(down_ms));
             let is_missing =
                 node != self.own.node && !alive.contains_key(&node) && downtime < DOWN_RETENTION;
-            if is_missing && self.table.reserve(&node, fx.config.members_max) {
+            if is_missing && self.table.reserve(&node, fx.config.membership.members_max) {
                 self.table.insert_missing(status, downtime, fx.now);
             }
         }
@@ -211,7 +211,7 @@ impl Statuses {
             }
             let node = status.node;
             if self.table.get(&node).is_some_and(|known| known.version() >= status.version())
-                || !self.table.reserve(&node, fx.config.members_max)
+                || !self.table.reserve(&node, fx.config.membership.members_max)
             {
                 continue;
             }

@@ -33,7 +33,7 @@ const REFUSED_MAX: usize = 8_192;
 /// and the time that a directive's write waits behind content.
 const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
 
-/// The timeouts of a large transfer, in multiples of [`crate::Config::chunk_timeout`]: for a source that sends
+/// The timeouts of a large transfer, in multiples of `ContentConfig::chunk_timeout`: for a source that sends
 /// nothing, and for a source that sends only other blobs. On a slow link a chunk queues behind all earlier
 /// requests, and a retry would only lengthen that queue.
 const SILENT_TIMEOUTS: u32 = 4;
@@ -105,7 +105,7 @@ impl Transfer {
             self.retry_armed = true;
             let factor = 2_u32.saturating_pow(self.retries.min(4));
             self.retries = self.retries.saturating_add(1);
-            let after = fx.jitter(fx.config.retry_period.saturating_mul(factor), 4);
+            let after = fx.jitter(fx.config.content.retry_period.saturating_mul(factor), 4);
             fx.arm(after, Due::Retry);
         }
     }
@@ -120,8 +120,9 @@ impl Transfer {
     }
 
     fn has_capacity(&self, fx: &Effects<'_>) -> bool {
-        self.in_flight() < fx.config.chunk_requests_max
-            && (self.fetches.is_empty() || self.assembly_bytes() < fx.config.assembly_bytes_max)
+        self.in_flight() < fx.config.content.chunk_requests_max
+            && (self.fetches.is_empty()
+                || self.assembly_bytes() < fx.config.content.assembly_bytes_max)
             && self.unwritten_bytes < UNWRITTEN_BYTES_MAX
     }
 
@@ -168,8 +169,8 @@ impl Transfer {
         )
         .with_base(base);
         fetch.is_referable = bundle.is_large && !envelope;
-        fetch.request(fx.config.chunk_requests_max.saturating_sub(self.in_flight()), fx);
-        fx.arm(fx.config.chunk_timeout, Due::Fetch(blob.digest, self.nonce));
+        fetch.request(fx.config.content.chunk_requests_max.saturating_sub(self.in_flight()), fx);
+        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(blob.digest, self.nonce));
         let is_complete = fetch.is_complete();
         self.fetches.insert(blob.digest, fetch);
         debug_assert!(!is_complete || blob.length_bytes == 0, "only empty blobs start complete");
@@ -265,7 +266,7 @@ impl Transfer {
 
     /// Requests further chunks, up to the in-flight limit.
     fn request_more(&mut self, bundles: &mut Bundles, fx: &mut Effects<'_>) {
-        let mut budget = fx.config.chunk_requests_max.saturating_sub(self.in_flight());
+        let mut budget = fx.config.content.chunk_requests_max.saturating_sub(self.in_flight());
         for fetch in self.fetches.values_mut() {
             budget -= fetch.request(budget, fx).min(budget);
         }
@@ -421,7 +422,8 @@ impl Transfer {
         let Some(fetch) = self.fetches.get(&digest).filter(|fetch| fetch.nonce == nonce) else {
             return;
         };
-        let after = |since: Time, count| since.plus(fx.config.chunk_timeout.saturating_mul(count));
+        let after =
+            |since: Time, count| since.plus(fx.config.content.chunk_timeout.saturating_mul(count));
         let deadline = match bundles.retained.get(&fetch.bundle).filter(|bundle| bundle.is_large) {
             Some(bundle) => {
                 let delivered = bundle.delivered.get(&fetch.source).copied().unwrap_or_default();
@@ -445,7 +447,7 @@ impl Transfer {
         if self.refused.len() >= REFUSED_MAX {
             self.refused.clear();
         }
-        let until = fx.now.plus(fx.config.retry_period);
+        let until = fx.now.plus(fx.config.content.retry_period);
         self.refused.insert((digest, fetch.source), until);
         if let Some(bundle) = bundles.retained.get_mut(&fetch.bundle) {
             bundle.holders.remove(&fetch.source);
@@ -471,8 +473,8 @@ impl Transfer {
         self.nonce += 1;
         fetch.switch(source, !self.single_source.contains(&digest), self.nonce, fx.now);
         fetch.source_addr = addr;
-        fetch.request(fx.config.chunk_requests_max.saturating_sub(self.in_flight()), fx);
-        fx.arm(fx.config.chunk_timeout, Due::Fetch(digest, self.nonce));
+        fetch.request(fx.config.content.chunk_requests_max.saturating_sub(self.in_flight()), fx);
+        fx.arm(fx.config.content.chunk_timeout, Due::Fetch(digest, self.nonce));
         self.fetches.insert(digest, fetch);
     }
 

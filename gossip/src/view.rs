@@ -53,7 +53,7 @@ impl View {
         members: &BTreeMap<NodeId, Member>,
         fx: &mut Effects<'_>,
     ) -> Vec<Peer> {
-        let max = fx.config.active_view_max.max(2);
+        let max = fx.config.membership.active_view_max.max(2);
         let is_current = |peer: &Peer, link: &Link| {
             members.get(&peer.node).is_some_and(|m| m.peer == *peer && m.addr == link.addr)
         };
@@ -173,7 +173,12 @@ impl View {
         if !link.redialling {
             link.redialling = true;
             let factor = 2_u32.saturating_pow(link.failures.min(20));
-            let after = fx.config.redial_min.saturating_mul(factor).min(fx.config.redial_max);
+            let after = fx
+                .config
+                .membership
+                .redial_min
+                .saturating_mul(factor)
+                .min(fx.config.membership.redial_max);
             let after = fx.jitter(after, 2);
             fx.arm(after, Due::Redial(peer));
         }

@@ -5,7 +5,6 @@
 
 /// A defect that can be enabled in a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "`BUGS` describes each one")]
 pub enum Bug {
     DedupePerConnection,
     SeenBeforeFsync,

@@ -368,7 +368,7 @@ impl Faults {
             corrupt_percent: 0,
             repeat_percent: 0,
             unread_percent: 0,
-            view_max: cairn_gossip::Config::new(super::node::address(0)).active_view_max,
+            view_max: cairn_gossip::Config::new(super::node::address(0)).membership.active_view_max,
             periods: UNSCALED,
         }
     }

@@ -208,7 +208,7 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     // Each node has two seeds, as if from a seed list or a registry.
     let seeds = [index + 1, index + 2].into_iter().map(|seed| seed % count);
     gossip.seeds = seeds.filter(|seed| *seed != index).map(address).collect();
-    gossip.active_view_max = faults.view_max;
+    gossip.membership.active_view_max = faults.view_max;
     gossip.defects = Bug::in_gossip(bug);
     if index >= faults.ephemeral_from {
         gossip = gossip.ephemeral();
@@ -218,29 +218,30 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
             (0..faults.ephemeral_from).filter(|seed| *seed != index).map(address).collect();
         // The defaults would dominate a simulated day: every new node fetches the retained log, and every
         // change is gossiped separately.
-        gossip.log_events_max = 100;
-        gossip.swim_update_delay = Duration::from_secs(2);
-        gossip.heartbeat_delay = Duration::from_secs(2);
+        gossip.retention.log_events_max = 100;
+        gossip.membership.swim_update_delay = Duration::from_secs(2);
+        gossip.anti_entropy.heartbeat_delay = Duration::from_secs(2);
     }
-    gossip.log_events_max = faults.log_events_max.unwrap_or(gossip.log_events_max);
+    gossip.retention.log_events_max =
+        faults.log_events_max.unwrap_or(gossip.retention.log_events_max);
     let periods = faults.periods;
-    gossip.probe_period *= periods.membership;
-    gossip.probe_rtt *= periods.membership;
-    gossip.suspect_timeout *= periods.membership;
-    gossip.swim_gossip_period *= periods.membership;
-    gossip.heartbeat_period *= periods.heartbeat;
-    gossip.redial_max *= periods.redial;
+    gossip.membership.probe_period *= periods.membership;
+    gossip.membership.probe_rtt *= periods.membership;
+    gossip.membership.suspect_timeout *= periods.membership;
+    gossip.membership.swim_gossip_period *= periods.membership;
+    gossip.anti_entropy.heartbeat_period *= periods.heartbeat;
+    gossip.membership.redial_max *= periods.redial;
     if faults.regions {
         return cairn_core::Config::new(gossip);
     }
     // The timeout must outlast any partition, or an event would look lost. Events are only really lost with
     // disks, and those runs are too short for the default timeout.
-    gossip.context_wait_max = match faults.loses_disks {
+    gossip.publish.context_wait_max = match faults.loses_disks {
         true => (faults.partition_for * 2).max(Duration::from_secs(10)),
-        false => gossip.context_wait_max,
+        false => gossip.publish.context_wait_max,
     };
-    gossip.publish_waiting_max = 128;
-    let cursor_lost_after = gossip.context_wait_max;
+    gossip.publish.publish_waiting_max = 128;
+    let cursor_lost_after = gossip.publish.context_wait_max;
     let mut config = cairn_core::Config::new(gossip);
     config.unacked_max = 8;
     config.cursor_wait_max = Duration::from_secs(10);
@@ -261,7 +262,7 @@ impl World {
         config.gossip.started_ms = if self.has(Bug::NoEras) { 0 } else { self.wall_ms(index) };
         if self.config.has_disasters {
             config.cursor_lost_after = Duration::from_secs(90);
-            config.gossip.context_wait_max = config.cursor_lost_after;
+            config.gossip.publish.context_wait_max = config.cursor_lost_after;
         }
         let clock_offset = Duration::from_millis(self.rng.between(0, 3_600_000));
         let (seed, mut nonce) = (self.rng.next(), self.rng.next() as u32);

@@ -45,12 +45,12 @@ impl World {
             (
                 Quantity::Bytes("events awaiting dependencies"),
                 stats.window_bytes,
-                with_slack(config.window_bytes_max),
+                with_slack(config.buffers.window_bytes_max),
             ),
             (
                 Quantity::Bytes("unfinished content"),
                 stats.assembly_bytes,
-                config.assembly_bytes_max + OVERSHOOT_BYTES,
+                config.content.assembly_bytes_max + OVERSHOOT_BYTES,
             ),
         ] {
             self.record(Observation::Usage { node: host, resource, amount, limit });

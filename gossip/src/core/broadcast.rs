@@ -63,15 +63,16 @@ impl RecentOrigins {
 impl Core {
     /// Returns the candidates for an eager push: the view, and peers outside it that sent a graft.
     pub(crate) fn push_candidates(&self) -> impl Iterator<Item = Peer> {
-        let others = self.trees.grafted_peers().filter(|peer| !self.view.contains(peer));
-        self.view.up().chain(others)
+        let others =
+            self.overlay.trees.grafted_peers().filter(|peer| !self.overlay.view.contains(peer));
+        self.overlay.view.up().chain(others)
     }
 
     /// Returns whether `peer` is an eager peer in the tree of `origin`.
     pub(crate) fn is_eager(&self, peer: &Peer, origin: &NodeId) -> bool {
-        match self.view.contains(peer) {
-            true => self.trees.is_eager(peer, origin),
-            false => self.trees.is_grafted(peer, origin),
+        match self.overlay.view.contains(peer) {
+            true => self.overlay.trees.is_eager(peer, origin),
+            false => self.overlay.trees.is_grafted(peer, origin),
         }
     }
 
@@ -84,12 +85,13 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        self.recent_origins.insert(digest, origin);
+        self.overlay.recent_origins.insert(digest, origin);
         if let Some(from) = from {
-            self.trees.on_first(origin, from);
+            self.overlay.trees.on_first(origin, from);
         }
         let delta = match record {
             Record::Head(head) => self
+                .records
                 .transfer
                 .recent
                 .delta(&head.bundle.digest)
@@ -119,11 +121,11 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        if self.recent_origins.origin(&digest).is_some() {
+        if self.overlay.recent_origins.origin(&digest).is_some() {
             return self.on_duplicate(origin, &digest, from);
         }
         // Relay the local copy, because the chain of a duplicate record is not verified.
-        if let Some(record) = self.channels.highest(channel).cloned() {
+        if let Some(record) = self.records.channels.highest(channel).cloned() {
             self.broadcast(origin, (digest, &Record::Channel(record)), Some(from), trace, fx);
         }
     }
@@ -131,10 +133,10 @@ impl Core {
     /// Floods a channel's record unless a tree has delivered it by now. The rest of a broken branch is
     /// missing it too.
     pub(crate) fn flood_if_missed(&self, channel: &str, fx: &mut Effects<'_>) {
-        let Some(record) = self.channels.highest(channel) else { return };
+        let Some(record) = self.records.channels.highest(channel) else { return };
         if record
             .newest()
-            .is_some_and(|newest| self.recent_origins.origin(&newest.digest()).is_none())
+            .is_some_and(|newest| self.overlay.recent_origins.origin(&newest.digest()).is_none())
         {
             self.flood(&Body::Channel(record.clone()), None, None, fx);
         }
@@ -142,8 +144,8 @@ impl Core {
 
     /// Prunes the sender of a duplicate if the same origin's tree delivered the record first.
     pub(crate) fn on_duplicate(&mut self, origin: NodeId, digest: &Digest, from: Peer) {
-        if self.recent_origins.origin(digest) == Some(origin) {
-            self.trees.on_duplicate(origin, from);
+        if self.overlay.recent_origins.origin(digest) == Some(origin) {
+            self.overlay.trees.on_duplicate(origin, from);
         }
     }
 
@@ -156,7 +158,7 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        let chain = self.channels.highest(&channel).map_or(&[][..], |record| &record.chain);
+        let chain = self.records.channels.highest(&channel).map_or(&[][..], |record| &record.chain);
         // An older base would yield a chain that is too short.
         let bases = chain.iter().take(2);
         let index =
@@ -176,7 +178,7 @@ impl Core {
 
     /// Responds with a channel's full record.
     pub(crate) fn on_channel_request(&self, peer: Peer, channel: &str, fx: &mut Effects<'_>) {
-        if let Some(record) = self.channels.highest(channel) {
+        if let Some(record) = self.records.channels.highest(channel) {
             fx.send(peer, Body::Channel(record.clone()), Class::Directive);
         }
     }

@@ -35,26 +35,29 @@ impl Core {
         let mut relayed = Vec::new();
         for signed in batches {
             let mut target = Target {
-                log: &self.log,
-                journal: &mut self.journal,
+                log: &self.events.log,
+                journal: &mut self.events.journal,
                 verify: self.verify.as_ref(),
                 own: self.own,
             };
-            let (outcome, foreign) = self.receiver.on_batch(&signed, arrival, &mut target, fx);
+            let (outcome, foreign) =
+                self.events.receiver.on_batch(&signed, arrival, &mut target, fx);
             if let Some(seen) = foreign {
                 self.on_key_conflict(DuplicateIdentity::Resumed { seen }, fx);
             }
             let origin = NodeId::of_key(&signed.key);
             match outcome {
                 ReceiveOutcome::Accepted if repair => {
-                    self.anti_entropy.repaired_by(peer, fx.now);
+                    self.sync.anti_entropy.repaired_by(peer, fx.now);
                     if !relays {
-                        self.join_point.record_progress(fx.now);
+                        self.events.join_point.record_progress(fx.now);
                     }
-                    self.trees.graft(origin, peer);
+                    self.overlay.trees.graft(origin, peer);
                 }
-                ReceiveOutcome::Accepted => self.trees.on_first(origin, peer),
-                ReceiveOutcome::Duplicate if !repair => self.trees.on_duplicate(origin, peer),
+                ReceiveOutcome::Accepted => self.overlay.trees.on_first(origin, peer),
+                ReceiveOutcome::Duplicate if !repair => {
+                    self.overlay.trees.on_duplicate(origin, peer)
+                }
                 _ => {}
             }
             if outcome == ReceiveOutcome::Accepted && relays {
@@ -63,7 +66,7 @@ impl Core {
         }
         // Acknowledge the batches that are already durable.
         if arrival.ack {
-            self.receiver.acknowledge(&self.log, fx);
+            self.events.receiver.acknowledge(&self.events.log, fx);
         }
         if !relayed.is_empty() {
             fx.stats.relayed += relayed.len() as u64;
@@ -92,17 +95,17 @@ impl Core {
 
     /// Starts the next log write if batches are queued and no write is in flight.
     pub(crate) fn flush(&mut self, fx: &mut Effects<'_>) {
-        while self.journal.is_idle() {
-            let lamport = self.journal.lamport.max(self.log.lamport);
-            let context_max = fx.config.context_streams_max;
-            self.publisher.enforce_stream_limit(&self.journal.staged, fx);
-            let own = self.publisher.take(&self.log, lamport, context_max);
+        while self.events.journal.is_idle() {
+            let lamport = self.events.journal.lamport.max(self.events.log.lamport);
+            let context_max = fx.config.publish.context_streams_max;
+            self.events.publisher.enforce_stream_limit(&self.events.journal.staged, fx);
+            let own = self.events.publisher.take(&self.events.log, lamport, context_max);
             let published = !own.is_empty();
             for own in own {
                 match own.batch.encode() {
                     Ok(body) => {
                         let signed = self.sign_batch(body);
-                        self.journal.stage(Ready::new(signed, own.batch, own.trace));
+                        self.events.journal.stage(Ready::new(signed, own.batch, own.trace));
                     }
                     // Unreachable: the publisher bounds every part of a batch. The affected requests would
                     // time out.
@@ -113,9 +116,15 @@ impl Core {
                 }
             }
             if published {
-                self.receiver.on_staged([self.publisher.stream], &mut self.journal);
+                self.events
+                    .receiver
+                    .on_staged([self.events.publisher.stream], &mut self.events.journal);
             }
-            let started = self.journal.write(self.log.next_position(), &mut self.replicated, fx);
+            let started = self.events.journal.write(
+                self.events.log.next_position(),
+                &mut self.retention.replicated,
+                fx,
+            );
             if !started || !fx.config.defects.seen_before_fsync {
                 return;
             }
@@ -125,14 +134,14 @@ impl Core {
 
     /// Completes a log write. Only now are its batches delivered and acknowledged.
     pub(crate) fn on_log_persisted(&mut self, fx: &mut Effects<'_>) {
-        let batches = self.journal.finish_write();
+        let batches = self.events.journal.finish_write();
         if batches.is_empty() {
             return;
         }
         let (mut own, mut needs_ack, mut own_trace) = (Vec::new(), false, None);
         for (position, ready) in batches {
             let Ready { signed, batch, header, trace } = ready;
-            let suppressed = self.log.append(&header, Some(fx.now));
+            let suppressed = self.events.log.append(&header, Some(fx.now));
             fx.stats.delivered += suppressed.len() as u64;
             fx.stats.suppressed += suppressed.iter().filter(|copy| **copy).count() as u64;
             if (batch.stream.origin, batch.stream.incarnation.boot)
@@ -141,7 +150,7 @@ impl Core {
                 let span = tracing::debug_span!("publish", stream = %batch.stream, trace);
                 span.in_scope(|| tracing::debug!(first_seq = batch.first_seq, "durable"));
                 fx.stats.published += suppressed.len() as u64;
-                needs_ack |= self.publisher.on_durable(&batch, fx);
+                needs_ack |= self.events.publisher.on_durable(&batch, fx);
                 own_trace = own_trace.or_else(|| trace.clone());
                 own.push(signed);
             }
@@ -156,7 +165,7 @@ impl Core {
         if !own.is_empty() {
             self.push(&own, needs_ack, self.push_candidates(), own_trace.as_deref(), fx);
         }
-        self.receiver.acknowledge(&self.log, fx);
+        self.events.receiver.acknowledge(&self.events.log, fx);
         self.trim(fx);
         self.changed(fx);
     }
@@ -170,35 +179,39 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         let own = self.own;
-        let known = self.log.incarnations.expand(&page.entries);
+        let known = self.events.log.incarnations.expand(&page.entries);
         for (stream, seq) in known.by_origin(own.node) {
-            self.publisher.on_ack(peer.node, *stream, *seq, fx);
+            self.events.publisher.on_ack(peer.node, *stream, *seq, fx);
             self.mark_replicated(&Dot { stream: *stream, seq: *seq });
-            let last_seq = if *stream == self.publisher.stream {
-                self.publisher.last_seq()
+            let last_seq = if *stream == self.events.publisher.stream {
+                self.events.publisher.last_seq()
             } else {
-                self.log.vector.get(stream)
+                self.events.log.vector.get(stream)
             };
             if stream.incarnation.boot == own.boot && *seq > last_seq {
                 let seen = Dot { stream: *stream, seq: *seq };
                 self.on_key_conflict(DuplicateIdentity::Resumed { seen }, fx);
             }
         }
-        let former: Vec<NodeId> = self.log.own().filter(|node| *node != own.node).collect();
+        let former: Vec<NodeId> = self.events.log.own().filter(|node| *node != own.node).collect();
         for (stream, seq) in former.into_iter().flat_map(|node| known.by_origin(node)) {
             self.mark_replicated(&Dot { stream: *stream, seq: *seq });
         }
 
-        let is_behind = self.anti_entropy.on_summary(peer, (part, page), own.node, &self.log, fx);
+        let is_behind =
+            self.sync.anti_entropy.on_summary(peer, (part, page), own.node, &self.events.log, fx);
         if is_behind && reply {
-            let ours = (self.content.root(), self.join_point.state(&self.log.vector));
-            self.anti_entropy.request_repair(peer, ours, &self.log, false, fx);
+            let ours = (
+                self.records.content.root(),
+                self.events.join_point.state(&self.events.log.vector),
+            );
+            self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, false, fx);
         }
     }
 
     /// Stops publishing and requests a new key, because another process is using this node's key.
     pub(crate) fn on_key_conflict(&mut self, copied: DuplicateIdentity, fx: &mut Effects<'_>) {
-        if self.publisher.retire(copied.clone(), fx) {
+        if self.events.publisher.retire(copied.clone(), fx) {
             fx.out.push(Output::NewKeyNeeded(copied));
         }
     }
@@ -206,25 +219,26 @@ impl Core {
     /// Enters a new epoch and expires the state below its GC horizon. The next local event starts a new
     /// incarnation.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch, fx: &mut Effects<'_>) {
-        if epoch.number > self.epoch.number {
-            self.epoch_age = EpochAge { at: fx.now, age: Duration::ZERO };
+        if epoch.number > self.retention.epoch.number {
+            self.retention.epoch_age = EpochAge { at: fx.now, age: Duration::ZERO };
         }
         // All local state has expired: this node was isolated for that long, or is new.
-        let is_stale = self.epoch.number < epoch.horizon;
-        self.epoch.number = self.epoch.number.max(epoch.number);
-        self.publisher.enter_epoch(self.epoch.number);
-        if epoch.horizon > self.epoch.horizon {
-            self.epoch.horizon = epoch.horizon;
-            self.journal.staged.raise_horizon(epoch.horizon);
-            self.publisher.expire(epoch.horizon);
-            self.anti_entropy.expire(epoch.horizon);
-            self.receiver.expire(epoch.horizon, &mut self.journal);
+        let is_stale = self.retention.epoch.number < epoch.horizon;
+        self.retention.epoch.number = self.retention.epoch.number.max(epoch.number);
+        self.events.publisher.enter_epoch(self.retention.epoch.number);
+        if epoch.horizon > self.retention.epoch.horizon {
+            self.retention.epoch.horizon = epoch.horizon;
+            self.events.journal.staged.raise_horizon(epoch.horizon);
+            self.events.publisher.expire(epoch.horizon);
+            self.sync.anti_entropy.expire(epoch.horizon);
+            self.events.receiver.expire(epoch.horizon, &mut self.events.journal);
             self.expire_gaps(epoch.horizon);
             if is_stale {
-                let unreplicated = self.replicated.expired_unreplicated(&self.log, epoch.horizon);
+                let unreplicated =
+                    self.retention.replicated.expired_unreplicated(&self.events.log, epoch.horizon);
                 self.dead_letter(&unreplicated, fx);
             }
-            let first = self.log.expire(epoch.horizon);
+            let first = self.events.log.expire(epoch.horizon);
             drop_before(first, epoch.horizon, fx);
         }
     }

@@ -14,7 +14,7 @@ impl Core {
         let own = if fx.config.is_ephemeral {
             publish.has_fleet_key =
                 publish.has_fleet_key && !self.has_node_scoped_copy(&publish.event);
-            self.forwarder.publish(publish, fx)
+            self.events.forwarder.publish(publish, fx)
         } else {
             Some(publish)
         };
@@ -27,7 +27,7 @@ impl Core {
         starts(self.own.boot) > 1 && event.key.is_none() && {
             let mut copy = event.clone();
             copy.stamp(self.own.node, &[]);
-            copy.scoped_key().is_some_and(|key| self.log.contains_key(&key))
+            copy.scoped_key().is_some_and(|key| self.events.log.contains_key(&key))
         }
     }
 
@@ -40,24 +40,33 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         if forward.is_first && !fx.config.defects.forward_unordered {
-            self.publisher.follow_all(&self.log);
+            self.events.publisher.follow_all(&self.events.log);
         }
-        let publishes = self.forward_host.accept(from, forward, trace, fx);
+        let publishes = self.events.forward_host.accept(from, forward, trace, fx);
         self.write(publishes, fx);
     }
 
     pub(super) fn set_hosts(&mut self, hosts: Option<Vec<Member>>, fx: &mut Effects<'_>) {
-        let own = self.forwarder.set_hosts(hosts, fx);
+        let own = self.events.forwarder.set_hosts(hosts, fx);
         self.write(own, fx);
     }
 
     fn write(&mut self, publishes: impl IntoIterator<Item = Publish>, fx: &mut Effects<'_>) {
         for publish in publishes {
-            if self.log.is_full(fx.config.log_events_max, fx.config.log_bytes_max) {
+            if self
+                .events
+                .log
+                .is_full(fx.config.retention.log_events_max, fx.config.retention.log_bytes_max)
+            {
                 self.trim(fx);
             }
-            let logs = (&self.log, &self.journal.staged);
-            self.publisher.publish(publish, logs, |dot| self.anti_entropy.holders(dot), fx);
+            let logs = (&self.events.log, &self.events.journal.staged);
+            self.events.publisher.publish(
+                publish,
+                logs,
+                |dot| self.sync.anti_entropy.holders(dot),
+                fx,
+            );
         }
     }
 }

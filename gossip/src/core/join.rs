@@ -16,12 +16,13 @@ const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
 
 impl Core {
     pub(super) fn start_joining(&mut self, fx: &mut Effects<'_>) {
-        self.join_point.is_new_node =
-            era::of(self.log.lamport) == 0 && self.ages.oldest(0, fx.now) < ESTABLISHED_AFTER;
+        self.events.join_point.is_new_node = era::of(self.events.log.lamport) == 0
+            && self.retention.ages.oldest(0, fx.now) < ESTABLISHED_AFTER;
         let has_seeds = !fx.config.seeds.is_empty() || fx.config.expects_seeds;
-        if (has_seeds || self.epoch.number > 0) && !fx.config.epoch_wait.is_zero() {
-            self.publisher.pause();
-            fx.arm(fx.config.epoch_wait, Due::EpochWait);
+        if (has_seeds || self.retention.epoch.number > 0) && !fx.config.publish.epoch_wait.is_zero()
+        {
+            self.events.publisher.pause();
+            fx.arm(fx.config.publish.epoch_wait, Due::EpochWait);
         } else {
             self.assume_join_point(VersionVector::new(), fx);
         }
@@ -30,32 +31,33 @@ impl Core {
     /// Handles the join timer. Publishing resumes after the first timeout; new consumers keep waiting while
     /// any peer may still respond.
     pub(super) fn check_joined(&mut self, fx: &mut Effects<'_>) {
-        self.publisher.resume();
-        if self.join_point.is_known() {
+        self.events.publisher.resume();
+        if self.events.join_point.is_known() {
             return;
         }
-        let open: Vec<Peer> = self.membership.open().collect();
+        let open: Vec<Peer> = self.overlay.membership.open().collect();
         // A node with a history of its own remembers its peers, and does not depend on the registry.
-        let has_history = self.epoch.number > 0 || !self.log.vector.is_empty();
+        let has_history = self.retention.epoch.number > 0 || !self.events.log.vector.is_empty();
         let knows_seeds =
-            !fx.config.expects_seeds || self.membership.has_learned_seeds() || has_history;
-        let has_all_seeds = knows_seeds && !self.membership.has_missing_seeds(fx);
-        let is_alone = has_all_seeds && open.is_empty() && self.membership.others().is_empty();
+            !fx.config.expects_seeds || self.overlay.membership.has_learned_seeds() || has_history;
+        let has_all_seeds = knows_seeds && !self.overlay.membership.has_missing_seeds(fx);
+        let is_alone =
+            has_all_seeds && open.is_empty() && self.overlay.membership.others().is_empty();
         // Ephemeral nodes that reach only each other are partitioned from a fleet; they do not start one.
         let is_new_fleet = !fx.config.is_ephemeral
-            && self.join_point.is_cold_start(open.iter().copied(), has_all_seeds, fx.now);
+            && self.events.join_point.is_cold_start(open.iter().copied(), has_all_seeds, fx.now);
         if is_alone || is_new_fleet {
-            return self.assume_join_point(self.anti_entropy.ahead(&self.log), fx);
+            return self.assume_join_point(self.sync.anti_entropy.ahead(&self.events.log), fx);
         }
         open.into_iter().for_each(|peer| self.send_heartbeat(peer, fx));
-        fx.arm(fx.config.epoch_wait, Due::EpochWait);
+        fx.arm(fx.config.publish.epoch_wait, Due::EpochWait);
     }
 
     /// Sets the join point without an established peer. Such a peer may still exist, so a new node starts an
     /// [era].
     fn assume_join_point(&mut self, ahead: VersionVector, fx: &mut Effects<'_>) {
-        self.join_point.settle(ahead);
-        if self.join_point.is_new_node {
+        self.events.join_point.settle(ahead);
+        if self.events.join_point.is_new_node {
             self.observe_lamport(era::starting_at(fx.config.started_ms), None, fx);
         }
     }
@@ -67,20 +69,20 @@ impl Core {
         from: Option<Peer>,
         fx: &mut Effects<'_>,
     ) {
-        if era::of(lamport) > era::of(self.log.lamport) {
-            for peer in self.membership.open().filter(|peer| Some(*peer) != from) {
+        if era::of(lamport) > era::of(self.events.log.lamport) {
+            for peer in self.overlay.membership.open().filter(|peer| Some(*peer) != from) {
                 fx.send(peer, Body::Lamport(lamport), Class::Directive);
             }
         }
-        self.log.lamport = self.log.lamport.max(lamport);
+        self.events.log.lamport = self.events.log.lamport.max(lamport);
     }
 
     /// Updates the join state after a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
-        self.join_point.on_compared(
+        self.events.join_point.on_compared(
             (peer, state),
-            &self.log.vector,
-            || self.anti_entropy.ahead(&self.log),
+            &self.events.log.vector,
+            || self.sync.anti_entropy.ahead(&self.events.log),
             fx.now,
         );
     }

@@ -166,11 +166,11 @@ impl Core {
             // A kind from a later release, whose nodes store and gossip it among themselves.
             return;
         }
-        match (self.notices.offer(&notice, self.verify.as_ref(), fx), from) {
+        match (self.records.notices.offer(&notice, self.verify.as_ref(), fx), from) {
             (Ok((_, OfferOutcome::Accepted(epoch))), _) => {
                 // New events belong to the new epoch at once. Old state expires only when the notice is
                 // durable.
-                epoch.iter().for_each(|epoch| self.publisher.enter_epoch(epoch.number));
+                epoch.iter().for_each(|epoch| self.events.publisher.enter_epoch(epoch.number));
                 match tree {
                     // Flooded: a kill is urgent, and anti-entropy does not repair a lost receipt.
                     Some(_) if matches!(notice.kind, Notice::KILL | Notice::RECEIPT) => {
@@ -184,7 +184,7 @@ impl Core {
                 }
             }
             (Ok((name, OfferOutcome::Merged)), _) => {
-                if let Some(merged) = self.notices.registers.get(&name) {
+                if let Some(merged) = self.records.notices.registers.get(&name) {
                     self.flood(&Body::Notice(merged.notice.clone()), None, None, fx);
                 }
             }
@@ -192,14 +192,14 @@ impl Core {
                 tree.iter().for_each(|origin| self.on_duplicate(*origin, &notice.digest(), peer));
             }
             (Ok((name, OfferOutcome::Stale)), Some(peer)) if tree.is_some() => {
-                if let Some(higher) = self.notices.get(&name) {
+                if let Some(higher) = self.records.notices.get(&name) {
                     let body = Body::Notice(higher.clone());
                     fx.send(peer, body, Class::Directive);
                 }
             }
             (Ok(_), _) => {}
             (Err(fault), Some(peer)) => {
-                let waiting = &mut self.notices.unauthorised;
+                let waiting = &mut self.records.notices.unauthorised;
                 if notice.kind == Notice::KILL
                     && matches!(fault, Fault::KeyNotAllowed { .. })
                     && !waiting.contains(&notice)
@@ -215,14 +215,14 @@ impl Core {
 
     /// Removes the kill switches, timer checkpoints and receipts that no longer verify, as a restart would.
     pub(crate) fn drop_revoked_notices(&mut self, fx: &mut Effects<'_>) {
-        self.notices.registers.retain(|_, register| {
+        self.records.notices.registers.retain(|_, register| {
             register.notice.is_content() || self.verify.notice(&register.notice).is_ok()
         });
-        let revoked = self.notices.registers.extract_if(.., |(kind, _), register| {
+        let revoked = self.records.notices.registers.extract_if(.., |(kind, _), register| {
             *kind == Notice::KILL && self.verify.notice(&register.notice).is_err()
         });
         for (name, register) in revoked.collect::<Vec<_>>() {
-            self.content.remove(&ContentKey::Notice(name));
+            self.records.content.remove(&ContentKey::Notice(name));
             match self.verify.valid_part(&register.notice) {
                 // The shell keeps the old notice until this one is durable, so the rule stays disabled.
                 Some(valid) => self.on_notice(None, valid, None, fx),
@@ -234,7 +234,7 @@ impl Core {
     /// Applies the kill switches that arrived before the key list that authorizes them. Anti-entropy might
     /// resend them only after the first activation.
     pub(crate) fn apply_pending_kills(&mut self, fx: &mut Effects<'_>) {
-        for notice in std::mem::take(&mut self.notices.unauthorised) {
+        for notice in std::mem::take(&mut self.records.notices.unauthorised) {
             if self.verify.notice(&notice).is_ok() {
                 self.on_notice(None, notice, Some(self.own.node), fx);
             }
@@ -244,13 +244,13 @@ impl Core {
     /// Sends the notices that a newly connected peer needs before any other record.
     pub(crate) fn send_initial_notices(&self, peer: Peer, fx: &mut Effects<'_>) {
         // A new node may need a later key list to verify the kill switches and receipts.
-        let has = |kind| self.notices.of_kind(kind).next().is_some();
+        let has = |kind| self.records.notices.of_kind(kind).next().is_some();
         let needs_keys = has(Notice::KILL) || has(Notice::RECEIPT);
-        for keys in self.notices.of_kind(Notice::KEYS).filter(|_| needs_keys) {
+        for keys in self.records.notices.of_kind(Notice::KEYS).filter(|_| needs_keys) {
             fx.send(peer, Body::Notice(keys.clone()), Class::Directive);
         }
         let first = (Notice::KILL, String::new());
-        for (_, register) in self.notices.registers.range(first..) {
+        for (_, register) in self.records.notices.registers.range(first..) {
             if register.notice.is_sent_on_connect() && register.durable {
                 let body = Body::Notice(register.notice.clone());
                 fx.send(peer, body, Class::Directive);
@@ -260,7 +260,7 @@ impl Core {
 
     /// Puts a notice into effect once it is durable.
     pub(crate) fn on_notice_persisted(&mut self, name: Name, digest: Digest, fx: &mut Effects<'_>) {
-        let Some(register) = self.notices.registers.get_mut(&name) else { return };
+        let Some(register) = self.records.notices.registers.get_mut(&name) else { return };
         // A higher notice may have arrived meanwhile; its own write completes later.
         if register.order.1 != digest {
             return;
@@ -269,7 +269,7 @@ impl Core {
         let notice = register.notice.clone();
         let is_content = notice.is_content();
         if is_content {
-            self.content.set(ContentKey::Notice(name), digest);
+            self.records.content.set(ContentKey::Notice(name), digest);
         }
         let epoch = self.verify.notice(&notice).ok().and_then(|info| info.epoch);
         fx.out.push(Output::NoticeApplied(notice));

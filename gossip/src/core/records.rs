@@ -39,7 +39,7 @@ impl Core {
     ) {
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
         if let Some(channel) = self.offer_locally(record, trace.clone(), fx) {
-            self.proposed.insert(channel.clone(), digest);
+            self.records.proposed.insert(channel.clone(), digest);
             self.broadcast_proposed(&channel, trace.as_deref(), fx);
         }
     }
@@ -47,11 +47,11 @@ impl Core {
     /// Broadcasts a channel's durable record if it was proposed here. Another record's write may complete
     /// first.
     fn broadcast_proposed(&mut self, channel: &str, trace: Option<&str>, fx: &mut Effects<'_>) {
-        let Some(digest) = self.proposed.get(channel).copied() else { return };
+        let Some(digest) = self.records.proposed.get(channel).copied() else { return };
         let is_proposed =
             |record: &&ChannelRecord| record.newest().is_some_and(|d| d.digest() == digest);
-        if let Some(record) = self.channels.record(channel).filter(is_proposed).cloned() {
-            self.proposed.remove(channel);
+        if let Some(record) = self.records.channels.record(channel).filter(is_proposed).cloned() {
+            self.records.proposed.remove(channel);
             self.broadcast(self.own.node, (digest, &Record::Channel(record)), None, trace, fx);
         }
     }
@@ -67,25 +67,26 @@ impl Core {
         let peeked = record.newest().and_then(|newest| Directive::peek(&newest.body));
         let actual = peeked.map_or(0, |(_, generation)| generation);
         let directive = record.newest().map(SignedDirective::digest);
-        let (channel, error) = match self.channels.offer(record, trace, self.verify.as_ref(), fx) {
-            Ok((channel, OfferOutcome::Accepted)) => {
-                self.retain_bundles(fx);
-                return Some(channel);
-            }
-            Ok((channel, OfferOutcome::Duplicate)) => return Some(channel),
-            Ok((channel, OfferOutcome::Stale)) => {
-                let current = self.channels.generation(&channel);
-                (channel.clone(), ProposeError::NotHigher { channel, actual, current })
-            }
-            Err(error) => {
-                let channel = match &error {
-                    ProposeError::Fault(Fault::BrokenChain { channel, .. })
-                    | ProposeError::ChannelLimit { channel, .. } => channel.clone(),
-                    _ => String::new(),
-                };
-                (channel, error)
-            }
-        };
+        let (channel, error) =
+            match self.records.channels.offer(record, trace, self.verify.as_ref(), fx) {
+                Ok((channel, OfferOutcome::Accepted)) => {
+                    self.retain_bundles(fx);
+                    return Some(channel);
+                }
+                Ok((channel, OfferOutcome::Duplicate)) => return Some(channel),
+                Ok((channel, OfferOutcome::Stale)) => {
+                    let current = self.records.channels.generation(&channel);
+                    (channel.clone(), ProposeError::NotHigher { channel, actual, current })
+                }
+                Err(error) => {
+                    let channel = match &error {
+                        ProposeError::Fault(Fault::BrokenChain { channel, .. })
+                        | ProposeError::ChannelLimit { channel, .. } => channel.clone(),
+                        _ => String::new(),
+                    };
+                    (channel, error)
+                }
+            };
         fx.out.push(Output::ProposalRefused { channel, directive, error });
         None
     }
@@ -104,7 +105,7 @@ impl Core {
         let _entered = span.enter();
         let owned = trace.map(str::to_owned);
         let digest = record.newest().map(SignedDirective::digest).unwrap_or_default();
-        match self.channels.offer(record.clone(), owned, self.verify.as_ref(), fx) {
+        match self.records.channels.offer(record.clone(), owned, self.verify.as_ref(), fx) {
             Ok((channel, OfferOutcome::Accepted)) => {
                 match route {
                     Route::Tree(origin) => self.relay(origin, digest, &channel, peer, trace, fx),
@@ -123,7 +124,7 @@ impl Core {
             Ok((channel, OfferOutcome::Stale)) => {
                 // The sender is lagging: reply with the current record.
                 if let Some(higher) =
-                    self.channels.highest(&channel).filter(|_| route != Route::Repair)
+                    self.records.channels.highest(&channel).filter(|_| route != Route::Repair)
                 {
                     fx.send(peer, Body::Channel(higher.clone()), Class::Directive);
                 }
@@ -145,18 +146,19 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         let mut added = false;
-        for digest in self.channels.chain_targets(channel) {
-            added |= self.bundles.add_source(digest, peer, trace, fx.config.sources_max);
+        for digest in self.records.channels.chain_targets(channel) {
+            added |=
+                self.records.bundles.add_source(digest, peer, trace, fx.config.content.sources_max);
         }
         if added {
-            self.transfer.pump(&mut self.bundles, fx);
+            self.records.transfer.pump(&mut self.records.bundles, fx);
         }
     }
 
     /// Puts a channel's record into effect once it is durable.
     pub(crate) fn on_channel_persisted(&mut self, name: &str, fx: &mut Effects<'_>) {
-        let Some(installed) = self.channels.on_persisted(name, fx) else { return };
-        self.channels.advertise(&installed.channel, &mut self.content);
+        let Some(installed) = self.records.channels.on_persisted(name, fx) else { return };
+        self.records.channels.advertise(&installed.channel, &mut self.records.content);
         self.broadcast_proposed(name, installed.trace.as_deref(), fx);
         self.retain_bundles(fx);
         self.changed(fx);
@@ -164,9 +166,9 @@ impl Core {
 
     /// Handles a new key list. Records that it no longer authorizes leave the content root.
     pub(crate) fn keys_changed(&mut self, fx: &mut Effects<'_>) {
-        self.channels.recheck(self.verify.as_ref());
-        for name in self.channels.names() {
-            self.channels.advertise(name, &mut self.content);
+        self.records.channels.recheck(self.verify.as_ref());
+        for name in self.records.channels.names() {
+            self.records.channels.advertise(name, &mut self.records.content);
         }
         self.drop_revoked_notices(fx);
         self.apply_pending_kills(fx);
@@ -181,26 +183,35 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        for to in self.view.up().filter(|to| from.is_none_or(|from| from != *to)) {
+        for to in self.overlay.view.up().filter(|to| from.is_none_or(|from| from != *to)) {
             fx.send_traced(to, body.clone(), Class::Directive, trace);
         }
     }
 
     /// Recomputes the retained bundles and starts fetching missing content.
     pub(crate) fn retain_bundles(&mut self, fx: &mut Effects<'_>) {
-        let before = self.content.root();
-        let wanted =
-            fx.config.fetch_only.as_deref().map(|only| self.channels.referenced(Some(only)));
+        let before = self.records.content.root();
+        let wanted = fx
+            .config
+            .content
+            .fetch_only
+            .as_deref()
+            .map(|only| self.records.channels.referenced(Some(only)));
         let is_wanted = |digest: &Digest| {
             wanted.as_ref().is_none_or(|wanted| wanted.contains_key(digest))
-                || self.prefetched.contains(digest)
+                || self.records.prefetched.contains(digest)
         };
-        self.bundles.retain(&self.channels.referenced(None), is_wanted, &mut self.content, fx);
-        if self.content.root() != before {
+        self.records.bundles.retain(
+            &self.records.channels.referenced(None),
+            is_wanted,
+            &mut self.records.content,
+            fx,
+        );
+        if self.records.content.root() != before {
             self.changed(fx);
         }
-        self.transfer.refuse_unwanted(&self.bundles, fx);
-        self.transfer.pump(&mut self.bundles, fx);
+        self.records.transfer.refuse_unwanted(&self.records.bundles, fx);
+        self.records.transfer.pump(&mut self.records.bundles, fx);
     }
 
     /// Handles a peer's announcement of a bundle.
@@ -212,7 +223,7 @@ impl Core {
         tree: Option<NodeId>,
         fx: &mut Effects<'_>,
     ) {
-        if self.bundles.knows(&head) {
+        if self.records.bundles.knows(&head) {
             tree.iter().for_each(|origin| self.on_duplicate(*origin, &head.digest(), peer));
         } else {
             let checked = check_lengths(&head.bundle, &head.ruleset);
@@ -220,7 +231,7 @@ impl Core {
                 self.reject(peer, fault, fx);
                 return;
             }
-            if self.bundles.insert_head(head.clone(), Done::Nothing, fx) {
+            if self.records.bundles.insert_head(head.clone(), Done::Nothing, fx) {
                 if let Some(origin) = tree {
                     let update = (head.digest(), &Record::Head(head.clone()));
                     self.broadcast(origin, update, Some(peer), trace, fx);
@@ -229,8 +240,8 @@ impl Core {
             }
         }
         let digest = head.bundle.digest;
-        if self.bundles.add_source(&digest, peer, trace, fx.config.sources_max) {
-            self.transfer.pump(&mut self.bundles, fx);
+        if self.records.bundles.add_source(&digest, peer, trace, fx.config.content.sources_max) {
+            self.records.transfer.pump(&mut self.records.bundles, fx);
         }
     }
 
@@ -238,7 +249,7 @@ impl Core {
     pub(crate) fn on_coordinator_head(&mut self, head: BundleHead, fx: &mut Effects<'_>) {
         let checked =
             check_lengths(&head.bundle, &head.ruleset).and_then(|()| self.verify.head(&head));
-        if checked.is_ok() && self.bundles.insert_head(head, Done::Nothing, fx) {
+        if checked.is_ok() && self.records.bundles.insert_head(head, Done::Nothing, fx) {
             self.retain_bundles(fx);
         }
     }
@@ -251,11 +262,11 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        self.bundles.add_source(&digest, peer, trace, fx.config.sources_max);
-        self.bundles.add_holder(&digest, peer, fx.config.sources_max);
-        if self.bundles.is_missing(&digest) {
-            self.transfer.clear_backoff(peer);
-            self.transfer.pump(&mut self.bundles, fx);
+        self.records.bundles.add_source(&digest, peer, trace, fx.config.content.sources_max);
+        self.records.bundles.add_holder(&digest, peer, fx.config.content.sources_max);
+        if self.records.bundles.is_missing(&digest) {
+            self.records.transfer.clear_backoff(peer);
+            self.records.transfer.pump(&mut self.records.bundles, fx);
         }
     }
 
@@ -273,11 +284,11 @@ impl Core {
             fx.out.push(Output::BundleRejected { digest, reason: fault.to_string() });
             return;
         }
-        self.transfer.recent.on_published(digest, &blobs);
-        self.bundles.added(&head, blobs);
-        let is_new = self.bundles.insert_head(head, Done::Head(digest, trace.clone()), fx);
+        self.records.transfer.recent.on_published(digest, &blobs);
+        self.records.bundles.added(&head, blobs);
+        let is_new = self.records.bundles.insert_head(head, Done::Head(digest, trace.clone()), fx);
         self.retain_bundles(fx);
-        if self.bundles.is_missing(&digest) {
+        if self.records.bundles.is_missing(&digest) {
             let reason =
                 "newer bundles fill the retention limit, and no channel references it".to_owned();
             fx.out.push(Output::BundleRejected { digest, reason });
@@ -296,7 +307,7 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        let Some(head) = self.bundles.head_of(&digest).cloned() else { return };
+        let Some(head) = self.records.bundles.head_of(&digest).cloned() else { return };
         self.broadcast(self.own.node, (head.digest(), &Record::Head(head)), None, trace, fx);
     }
 
@@ -307,34 +318,35 @@ impl Core {
         envelope: bool,
         fx: &mut Effects<'_>,
     ) {
-        let Some(length_bytes) = self.transfer.on_persisted(&digest) else { return };
+        let Some(length_bytes) = self.records.transfer.on_persisted(&digest) else { return };
         let blob = (!envelope).then_some(BlobRef { digest, length_bytes });
         let envelope = envelope.then_some(digest);
-        if self.bundles.mark_durable(envelope, blob, &mut self.content, fx) {
+        if self.records.bundles.mark_durable(envelope, blob, &mut self.records.content, fx) {
             self.changed(fx);
         }
-        self.transfer.pump(&mut self.bundles, fx);
+        self.records.transfer.pump(&mut self.records.bundles, fx);
     }
 
     /// Responds with the records for the requested trie keys.
     pub(crate) fn on_record_request(&mut self, peer: Peer, keys: &[Digest], fx: &mut Effects<'_>) {
-        if keys.len() > fx.config.record_requests_max {
-            let (actual, max) = (keys.len() as u64, fx.config.record_requests_max as u64);
+        if keys.len() > fx.config.anti_entropy.record_requests_max {
+            let (actual, max) =
+                (keys.len() as u64, fx.config.anti_entropy.record_requests_max as u64);
             fx.fault(peer, Fault::OverLimit { subject: "requested record count", actual, max });
             return;
         }
         let (mut records, mut bytes) = (Vec::new(), 0);
         for key in keys {
-            let record = match self.content.find(key) {
+            let record = match self.records.content.find(key) {
                 Some(ContentKey::Channel(name)) => {
-                    self.channels.valid(name).cloned().map(Record::Channel)
+                    self.records.channels.valid(name).cloned().map(Record::Channel)
                 }
-                Some(ContentKey::Bundle(digest)) => self.bundles.record(digest),
+                Some(ContentKey::Bundle(digest)) => self.records.bundles.record(digest),
                 Some(ContentKey::Notice(name)) => {
-                    self.notices.get(name).cloned().map(Record::Notice)
+                    self.records.notices.get(name).cloned().map(Record::Notice)
                 }
                 Some(ContentKey::Head(digest)) => {
-                    self.bundles.head_of(digest).cloned().map(Record::Head)
+                    self.records.bundles.head_of(digest).cloned().map(Record::Head)
                 }
                 None => None,
             };

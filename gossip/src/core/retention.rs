@@ -29,85 +29,101 @@ fn checkpoint_interval(age_max: Duration) -> Duration {
 
 impl Core {
     pub(crate) fn start_ages(&mut self, fx: &mut Effects<'_>) {
-        self.ages.start(fx.now);
-        if self.log.has_remote_events() {
-            self.replicated.record_contact(fx.now);
+        self.retention.ages.start(fx.now);
+        if self.events.log.has_remote_events() {
+            self.retention.replicated.record_contact(fx.now);
         }
         self.schedule_checkpoint(fx);
     }
 
     fn schedule_checkpoint(&self, fx: &mut Effects<'_>) {
-        fx.arm(checkpoint_interval(fx.config.log_age_max), Due::Ages);
+        fx.arm(checkpoint_interval(fx.config.retention.log_age_max), Due::Ages);
     }
 
     /// Persists the ages of the epoch and the log, and evicts expired events.
     pub(crate) fn checkpoint_ages(&mut self, fx: &mut Effects<'_>) {
-        let spacing = fx.config.log_age_max / AGE_MARKS;
-        self.ages.checkpoint(self.log.first(), self.log.next_position(), spacing, fx.now);
-        let (epoch, log) = (self.epoch_age.age(fx.now), self.ages.snapshot(fx.now));
+        let spacing = fx.config.retention.log_age_max / AGE_MARKS;
+        self.retention.ages.checkpoint(
+            self.events.log.first(),
+            self.events.log.next_position(),
+            spacing,
+            fx.now,
+        );
+        let (epoch, log) =
+            (self.retention.epoch_age.age(fx.now), self.retention.ages.snapshot(fx.now));
         let mut writes = vec![Write::EpochAge(epoch), Write::LogAges(log)];
-        writes.extend(self.replicated.take_write());
+        writes.extend(self.retention.replicated.take_write());
         fx.persist(writes, Done::Nothing);
         self.trim(fx);
-        self.download.prune(&self.log.vector);
+        self.retention.download.prune(&self.events.log.vector);
         self.schedule_checkpoint(fx);
     }
 
     /// Evicts the oldest events if the log exceeds its size or age limit.
     pub(crate) fn trim(&mut self, fx: &mut Effects<'_>) {
-        if self.view.up().next().is_some() {
-            self.replicated.record_contact(fx.now);
+        if self.overlay.view.up().next().is_some() {
+            self.retention.replicated.record_contact(fx.now);
         }
-        let (events_max, bytes_max) = (fx.config.log_events_max, fx.config.log_bytes_max);
-        let age_cutoff = self.ages.older_than(fx.config.log_age_max, fx.now);
+        let (events_max, bytes_max) =
+            (fx.config.retention.log_events_max, fx.config.retention.log_bytes_max);
+        let age_cutoff = self.retention.ages.older_than(fx.config.retention.log_age_max, fx.now);
         let mut first = age_cutoff;
-        if self.log.is_full(events_max, bytes_max) && !self.is_pinned(fx) {
+        if self.events.log.is_full(events_max, bytes_max) && !self.is_pinned(fx) {
             // Evict a little extra, so that not every append causes an eviction.
             let target = |max: u64| max - (max / 16).max(1).min(max);
-            let size_cutoff =
-                self.log.size_cutoff(target(events_max), target(bytes_max), fx.now, RETENTION_MIN);
+            let size_cutoff = self.events.log.size_cutoff(
+                target(events_max),
+                target(bytes_max),
+                fx.now,
+                RETENTION_MIN,
+            );
             first = first.max(size_cutoff);
         }
-        let incomplete = self.log.limit_keys(fx.config.keys_max);
+        let incomplete = self.events.log.limit_keys(fx.config.retention.keys_max);
         if !incomplete.is_empty() {
             fx.persist(self.summaries(incomplete).collect(), Done::Nothing);
         }
-        if first > self.log.first() {
+        if first > self.events.log.first() {
             first = self.protect_unreplicated(first, fx);
         }
-        if first > self.log.first() {
-            self.ages.is_size_limited = first > age_cutoff && self.ages.covers(first);
-            let incarnations = self.log.drop_events(first);
+        if first > self.events.log.first() {
+            self.retention.ages.is_size_limited =
+                first > age_cutoff && self.retention.ages.covers(first);
+            let incarnations = self.events.log.drop_events(first);
             self.write_dropped(incarnations, Vec::new(), fx);
-            fx.out.push(Output::Truncated { first: self.log.first() });
+            fx.out.push(Output::Truncated { first: self.events.log.first() });
         }
     }
 
     /// Returns whether the oldest batch is local and unreplicated, which blocks eviction. This check saves a
     /// scan of on-disk index pages for each rejected publish.
     fn is_pinned(&self, fx: &Effects<'_>) -> bool {
-        let mut own = self.log.own_batches(self.replicated.before()..self.log.first() + 1);
-        self.replicated
+        let mut own = self
+            .events
+            .log
+            .own_batches(self.retention.replicated.before()..self.events.log.first() + 1);
+        self.retention
+            .replicated
             .isolated_for(fx.now)
-            .is_some_and(|isolated| isolated < fx.config.isolation_max)
-            && own.any(|(_, epoch, _)| epoch >= self.log.vector.horizon())
+            .is_some_and(|isolated| isolated < fx.config.retention.isolation_max)
+            && own.any(|(_, epoch, _)| epoch >= self.events.log.vector.horizon())
     }
 
     /// Lowers the truncation point `first` so that unreplicated local events survive. A node that is isolated
     /// for too long instead dead-letters the events that it accepted until then, and continues as a
     /// single-node cluster.
     fn protect_unreplicated(&mut self, first: u64, fx: &mut Effects<'_>) -> u64 {
-        let Some(isolated) = self.replicated.isolated_for(fx.now) else { return first };
-        let horizon = self.log.vector.horizon();
-        let own = self.log.own_batches(self.replicated.before()..first);
+        let Some(isolated) = self.retention.replicated.isolated_for(fx.now) else { return first };
+        let horizon = self.events.log.vector.horizon();
+        let own = self.events.log.own_batches(self.retention.replicated.before()..first);
         let mut own = own.filter(|(_, epoch, _)| *epoch >= horizon);
-        let Some(overdue) = isolated.checked_sub(fx.config.isolation_max) else {
+        let Some(overdue) = isolated.checked_sub(fx.config.retention.isolation_max) else {
             return own.next().map_or(first, |(position, ..)| position);
         };
         // Ages are only this precise.
-        let precision =
-            fx.config.log_age_max / AGE_MARKS + checkpoint_interval(fx.config.log_age_max);
-        let cutoff = self.ages.older_than(overdue.saturating_sub(precision), fx.now);
+        let precision = fx.config.retention.log_age_max / AGE_MARKS
+            + checkpoint_interval(fx.config.retention.log_age_max);
+        let cutoff = self.retention.ages.older_than(overdue.saturating_sub(precision), fx.now);
         let dead_letters = own.take_while(|(position, ..)| *position < cutoff);
         let dead_letters: Vec<_> =
             dead_letters.map(|(position, _, count)| (position, count)).collect();
@@ -121,8 +137,9 @@ impl Core {
         keys: Vec<FetchedKeys>,
         fx: &mut Effects<'_>,
     ) {
-        let (first, lamport) = (self.log.first(), self.log.lamport);
-        let (own, displaced) = (self.log.own().collect(), self.log.keys.take_displaced());
+        let (first, lamport) = (self.events.log.first(), self.events.log.lamport);
+        let (own, displaced) =
+            (self.events.log.own().collect(), self.events.log.keys.take_displaced());
         let mut writes: Vec<Write> =
             self.summaries(incarnations.iter().map(|gap| gap.stream)).collect();
         writes.extend(keys.into_iter().map(Write::FetchedKeys));
@@ -131,7 +148,8 @@ impl Core {
     }
 
     fn summaries(&self, streams: impl IntoIterator<Item = Stream>) -> impl Iterator<Item = Write> {
-        let write = |stream| Some(Write::Evicted(stream, self.log.evicted.get(&stream)?.clone()));
+        let write =
+            |stream| Some(Write::Evicted(stream, self.events.log.evicted.get(&stream)?.clone()));
         streams.into_iter().filter_map(write)
     }
 
@@ -149,74 +167,76 @@ impl Core {
         }
         self.observe_lamport(lamport, Some(peer), fx);
         if has_keys && !fx.config.defects.gap_without_keys {
-            self.gaps.with_keys.insert(peer);
+            self.retention.gaps.with_keys.insert(peer);
         }
         self.accept_gaps(peer, incarnations, fx);
     }
 
     /// Handles the keys and topics of evicted events.
     pub(crate) fn on_evicted(&mut self, peer: Peer, pages: Vec<EvictedPage>, fx: &mut Effects<'_>) {
-        if self.download.receive(pages, fx.config.keys_max) {
-            self.accept_gaps(peer, self.gaps.reported_by(&peer), fx);
+        if self.retention.download.receive(pages, fx.config.retention.keys_max) {
+            self.accept_gaps(peer, self.retention.gaps.reported_by(&peer), fx);
         }
     }
 
     /// Skips the gaps that are confirmed and whose keys have arrived, and requests the missing keys.
     fn accept_gaps(&mut self, peer: Peer, mut incarnations: Vec<Dropped>, fx: &mut Effects<'_>) {
         let (mut requests, mut keys, mut unconfirmed) = (Vec::new(), Vec::new(), Vec::new());
-        let wait = fx.config.gap_wait
+        let wait = fx.config.retention.gap_wait
             * if self.has_unreachable_peers(fx) { UNREACHABLE_FACTOR } else { 1 };
-        let horizon = self.log.vector.horizon();
+        let horizon = self.events.log.vector.horizon();
         let mut gaps: Vec<Dropped> = Vec::new();
         // Oldest incarnation first, because each implies its predecessors.
         incarnations.sort_unstable_by_key(|gap| gap.stream);
         for gap in incarnations {
-            let known = self.journal.staged.get(&gap.stream);
-            let has_capacity = known > 0 || self.journal.staged.len() < STREAMS_MAX;
-            let has_parent = gap.parent.is_none_or(|parent| self.log.vector.contains(&parent));
-            let epochs = horizon..=self.epoch.number;
+            let known = self.events.journal.staged.get(&gap.stream);
+            let has_capacity = known > 0 || self.events.journal.staged.len() < STREAMS_MAX;
+            let has_parent =
+                gap.parent.is_none_or(|parent| self.events.log.vector.contains(&parent));
+            let epochs = horizon..=self.retention.epoch.number;
             if !epochs.contains(&gap.stream.incarnation.epoch) || gap.seq <= known || !has_capacity
             {
                 continue;
             }
             // Start all waits at once: a publisher may have a chain of hundreds of incarnations.
-            self.gaps.report(peer, gap, known, fx.now);
-            let agreed = self.gaps.agreement(&gap, known);
+            self.retention.gaps.report(peer, gap, known, fx.now);
+            let agreed = self.retention.gaps.agreement(&gap, known);
             if agreed.as_ref().is_some_and(|it| it.peers == 1 && fx.now.since(it.since) > wait) {
                 unconfirmed.push(gap.stream);
             }
             let trusted =
                 agreed.filter(|agreed| has_parent && self.trusts_gap(peer, &gap, agreed, wait, fx));
-            let (stream, fetched) = (gap.stream, self.download.fetched_through(&gap.stream, known));
-            let ready =
-                trusted.filter(|it| it.seq <= fetched || !self.gaps.has_keys(&stream, it.seq));
+            let (stream, fetched) =
+                (gap.stream, self.retention.download.fetched_through(&gap.stream, known));
+            let ready = trusted
+                .filter(|it| it.seq <= fetched || !self.retention.gaps.has_keys(&stream, it.seq));
             let Some(Agreement { seq, .. }) = ready else {
                 requests.extend((fetched < gap.seq).then_some(Dot { stream, seq: fetched }));
                 continue;
             };
             let range = DotRange { stream, first: known + 1, last: seq };
-            keys.extend(self.log.record_gap(range, self.download.take(&stream)));
-            self.gaps.resolve(&gap.stream);
+            keys.extend(self.events.log.record_gap(range, self.retention.download.take(&stream)));
+            self.retention.gaps.resolve(&gap.stream);
             let gap = Dropped { seq, ..gap };
-            self.log.skip(&gap);
-            self.journal.staged.advance(gap.stream, seq);
+            self.events.log.skip(&gap);
+            self.events.journal.staged.advance(gap.stream, seq);
             gaps.push(gap);
         }
         // A response from outside the view must not cause another request.
-        if self.view.contains(&peer) {
+        if self.overlay.view.contains(&peer) {
             self.query_publisher(&unconfirmed, fx);
         }
-        if self.gaps.with_keys.contains(&peer) {
-            self.download.request(peer, requests, fx);
+        if self.retention.gaps.with_keys.contains(&peer) {
+            self.retention.download.request(peer, requests, fx);
         }
         if gaps.is_empty() {
             return;
         }
-        let copies = keys.iter().flat_map(|row| self.log.index_fetched(row)).collect();
+        let copies = keys.iter().flat_map(|row| self.events.log.index_fetched(row)).collect();
         self.write_dropped(gaps.clone(), keys, fx);
         let streams: Vec<Stream> = gaps.iter().map(|gap| gap.stream).collect();
         fx.out.push(Output::Gap { streams: gaps, copies });
-        self.receiver.on_staged(streams, &mut self.journal);
+        self.events.receiver.on_staged(streams, &mut self.events.journal);
         self.changed(fx);
         self.send_heartbeat(peer, fx);
     }
@@ -225,26 +245,28 @@ impl Core {
     /// neighbours are missing the same events, no second report would ever come.
     fn query_publisher(&mut self, streams: &[Stream], fx: &mut Effects<'_>) {
         let running = streams.iter().filter_map(|stream| {
-            let member = self.membership.others().get(&stream.origin)?;
+            let member = self.overlay.membership.others().get(&stream.origin)?;
             (member.peer.boot == stream.incarnation.boot).then_some(member)
         });
-        let running: Vec<&Member> = running.filter(|one| !self.view.contains(&one.peer)).collect();
+        let running: Vec<&Member> =
+            running.filter(|one| !self.overlay.view.contains(&one.peer)).collect();
         let Some(Member { peer, addr }) = running.get(fx.pick(running.len())) else { return };
         // Sending with an address opens the connection.
-        let frame = Frame::new(Body::Lamport(self.log.lamport));
+        let frame = Frame::new(Body::Lamport(self.events.log.lamport));
         fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Event });
-        let ours = (self.content.root(), self.join_point.state(&self.log.vector));
-        self.anti_entropy.send_vector(&[*peer], ours, &self.log, false, fx);
+        let ours =
+            (self.records.content.root(), self.events.join_point.state(&self.events.log.vector));
+        self.sync.anti_entropy.send_vector(&[*peer], ours, &self.events.log, false, fx);
     }
 
     /// Returns whether an unreachable peer may still have the events that others evicted.
     fn has_unreachable_peers(&self, fx: &Effects<'_>) -> bool {
         // A peer that has just reconnected may be about to send them.
-        let linked = self.view.up_for(fx.config.gap_wait, fx.now);
+        let linked = self.overlay.view.up_for(fx.config.retention.gap_wait, fx.now);
         let linked: BTreeSet<NodeId> = linked.map(|peer| peer.node).collect();
-        let in_view = self.view.all().into_iter().map(|(member, _)| member.peer.node);
-        let others = self.membership.others();
-        let ended = self.anti_entropy.unreachable().filter(|node| !others.contains_key(node));
+        let in_view = self.overlay.view.all().into_iter().map(|(member, _)| member.peer.node);
+        let others = self.overlay.membership.others();
+        let ended = self.sync.anti_entropy.unreachable().filter(|node| !others.contains_key(node));
         in_view.chain(ended).any(|node| !linked.contains(&node))
     }
 
@@ -262,17 +284,17 @@ impl Core {
         fx: &Effects<'_>,
     ) -> bool {
         let Stream { origin, incarnation } = incarnation.stream;
-        let (is_own, others) = (origin == self.own.node, self.membership.others());
+        let (is_own, others) = (origin == self.own.node, self.overlay.membership.others());
         if is_own && incarnation.boot == self.own.boot {
             return false;
         }
         let is_live =
             others.get(&origin).is_some_and(|member| member.peer.boot == incarnation.boot);
         let is_confirmed = agreed.peers > 1 || origin == peer.node;
-        let wait_max = UNREACHABLE_FACTOR * fx.config.gap_wait;
+        let wait_max = UNREACHABLE_FACTOR * fx.config.retention.gap_wait;
         let timeout = if is_confirmed || others.len() <= 1 { wait } else { wait_max };
         // Flapping links cannot extend the wait beyond the maximum.
-        let timed_out = fx.now.since(agreed.since.max(self.gaps.last_connect)) >= timeout
+        let timed_out = fx.now.since(agreed.since.max(self.retention.gaps.last_connect)) >= timeout
             || fx.now.since(agreed.since) >= wait_max;
         // Every new node in an old fleet has a gap, and a short-lived one cannot go without events for that long.
         let timed_out = timed_out || fx.config.is_ephemeral;
@@ -281,21 +303,21 @@ impl Core {
 
     /// Expires the epochs below `horizon`.
     pub(crate) fn expire_gaps(&mut self, horizon: u32) {
-        self.gaps.expire(horizon);
+        self.retention.gaps.expire(horizon);
     }
 }
 
 impl Core {
     /// Records that a peer stores this local event.
     pub(crate) fn mark_replicated(&mut self, dot: &Dot) {
-        if let Some(found) = self.log.locate(dot) {
-            self.replicated.advance(found.position + 1);
+        if let Some(found) = self.events.log.locate(dot) {
+            self.retention.replicated.advance(found.position + 1);
         }
     }
 
     /// Records that a peer stores the entire local log.
     pub(crate) fn mark_all_replicated(&mut self) {
-        self.replicated.advance(self.log.next_position());
+        self.retention.replicated.advance(self.events.log.next_position());
     }
 
     /// Dead-letters the batches. An operator decides whether to publish them again.

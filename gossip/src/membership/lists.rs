@@ -74,7 +74,10 @@ impl Membership {
         if is_truncated {
             // The peer may run a release without pages.
             self.apply(list, fx);
-            if self.paged_at.is_none_or(|at| fx.now.since(at) >= fx.config.suspect_timeout) {
+            if self
+                .paged_at
+                .is_none_or(|at| fx.now.since(at) >= fx.config.membership.suspect_timeout)
+            {
                 self.paged_at = Some(fx.now);
                 fx.send(peer, Body::MembersRequest, Class::Member);
             }

@@ -44,7 +44,7 @@ impl Membership {
         self.pings_count += 1;
         self.unanswered.insert(dst.peer, fx.now);
         send(dst, ping, fx);
-        let period = fx.config.probe_period;
+        let period = fx.config.membership.probe_period;
         fx.arm(period, Due::Swim(timer.clone(), fx.now.plus(period)));
         true
     }
@@ -112,8 +112,8 @@ impl Membership {
     /// Marks this node as CPU-starved if a timer is late by a significant fraction of the probe timeout
     /// (local health, as in Dadgar, Phillips, Currey: *Lifeguard*, 2018).
     pub(super) fn record_timer_lag(&mut self, due: Time, fx: &Effects<'_>) {
-        if fx.now.since(due) > fx.config.probe_rtt / 8 {
-            self.starved_until = fx.now.plus(fx.config.suspect_timeout);
+        if fx.now.since(due) > fx.config.membership.probe_rtt / 8 {
+            self.starved_until = fx.now.plus(fx.config.membership.suspect_timeout);
         }
     }
 
@@ -131,7 +131,7 @@ impl Membership {
         };
         let is_neighbour =
             || ring(self.own.node, &self.roster.members).iter().any(|n| n.peer == *peer);
-        let timeout = fx.config.suspect_timeout.saturating_mul(2);
+        let timeout = fx.config.membership.suspect_timeout.saturating_mul(2);
         let is_hung = self.unanswered.get(peer).is_some_and(|since| fx.now.since(*since) > timeout);
         self.is_starved(fx.now) && (self.open.contains_key(peer) && !is_hung || !is_neighbour())
     }

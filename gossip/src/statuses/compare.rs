@@ -106,7 +106,7 @@ impl Statuses {
 
     /// Requests full records from `peer`, except those with an outstanding request.
     pub(super) fn request(&mut self, peer: Peer, ids: Vec<u32>, fx: &mut Effects<'_>) {
-        let (now, requested_max) = (fx.now, fx.config.members_max);
+        let (now, requested_max) = (fx.now, fx.config.membership.members_max);
         self.requested.retain(|_, at| now.since(*at) < REQUEST_TIMEOUT);
         let is_new = |id: &u32| {
             self.requested.len() < requested_max

@@ -194,7 +194,7 @@ fn flushed_status_survives_crash_of_origin_and_one_peer() {
     let pairs = (1..=COUNT).flat_map(|canary| (1..=COUNT).map(move |other| (canary, other)));
     for (canary, other) in pairs.filter(|(canary, other)| canary != other) {
         // With a small view, some nodes are not peers of the canary.
-        let mut net = Net::new(COUNT, |config| config.active_view_max = 4);
+        let mut net = Net::new(COUNT, |config| config.membership.active_view_max = 4);
         net.until(20_000, "all join", Net::joined);
         // The tree forms with the first updates.
         for generation in 1..=3 {

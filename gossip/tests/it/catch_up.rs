@@ -9,7 +9,7 @@ const EVENTS: usize = 12_000;
 /// Returns six nodes that have each published many events.
 fn with_events() -> Net {
     // A small repair window imitates a high-latency link.
-    let mut net = Net::new(6, |config| config.repair_bytes_max = 64 * 1024);
+    let mut net = Net::new(6, |config| config.anti_entropy.repair_bytes_max = 64 * 1024);
     net.until(20_000, "all join", Net::joined);
     let mut large = event("t");
     large.payload = vec![1; 1_000].into();

@@ -14,7 +14,7 @@ fn publish_error(net: &Net, request: u64) -> PublishError {
 
 #[test]
 fn publish_rejects_invalid_events_and_full_log() {
-    let mut net = Net::new(1, |config| config.log_events_max = 2);
+    let mut net = Net::new(1, |config| config.retention.log_events_max = 2);
     let long = "x".repeat(129);
     let payload = |bytes: usize| Event { payload: Bytes::from(vec![0; bytes]), ..event("t") };
     let invalid = [
@@ -41,7 +41,7 @@ fn publish_rejects_invalid_events_and_full_log() {
 
 #[test]
 fn publish_queue_is_bounded() {
-    let mut net = Net::new(1, |config| config.publish_waiting_max = 3);
+    let mut net = Net::new(1, |config| config.publish.publish_waiting_max = 3);
     (0..4).for_each(|request| net.publish(1, request, event("t"), Level::Local));
     assert!(matches!(
         publish_error(&net, 3),
@@ -53,7 +53,7 @@ fn publish_queue_is_bounded() {
 
 #[test]
 fn repair_restores_order_without_reorder_buffer() {
-    let mut net = Net::new(3, |config| config.window_batches_max = 0);
+    let mut net = Net::new(3, |config| config.buffers.window_batches_max = 0);
     net.until(10_000, "all join", Net::joined);
     net.lose_one_in = 4;
     for request in 0..200 {
@@ -146,7 +146,7 @@ fn saturated_lamport_clock_does_not_block_publishing() {
 
 #[test]
 fn reorder_buffer_stays_bounded_under_flood() {
-    let mut net = Net::new(1, |config| config.window_bytes_max = 10_000);
+    let mut net = Net::new(1, |config| config.buffers.window_bytes_max = 10_000);
     let unsatisfiable: VersionVector =
         [(Stream { origin: NodeId([7; 16]), incarnation: Incarnation::default() }, 9)]
             .into_iter()
@@ -173,7 +173,7 @@ fn self_dependent_batch_is_peer_fault() {
 
 #[test]
 fn channel_limit_is_enforced() {
-    let mut net = Net::new(1, |config| config.channels_max = 0);
+    let mut net = Net::new(1, |config| config.content.channels_max = 0);
     let head = net.add_bundle(1, 1, &[1]);
     let record = directive(None, 1, &head.bundle);
     net.input(1, Input::Propose { record: record.clone(), trace: None });

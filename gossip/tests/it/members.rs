@@ -28,7 +28,7 @@ fn joining_node_fetches_member_list_in_pages() {
 
 #[test]
 fn members_beyond_the_limit_raise_one_alarm() {
-    let mut net = Net::new(1, |config| config.members_max = 10);
+    let mut net = Net::new(1, |config| config.membership.members_max = 10);
     introduce(&mut net, 10);
     assert!(net.nodes[&1].alarms.is_empty());
     introduce(&mut net, 20);

@@ -368,7 +368,7 @@ fn enter_epoch(net: &mut Net, number: u32, horizon: u32) {
 /// A new node learns the current epoch before writing, because peers reject events of an expired epoch.
 #[test]
 fn new_node_publishes_in_current_epoch() {
-    let mut net = Net::new(3, |config| config.epoch_wait = Duration::from_secs(1));
+    let mut net = Net::new(3, |config| config.publish.epoch_wait = Duration::from_secs(1));
     net.until(10_000, "all join", Net::joined);
     enter_epoch(&mut net, 6, 2);
     net.boot(4, net::Disk::default());

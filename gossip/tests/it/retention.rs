@@ -28,7 +28,7 @@ fn publish_for_a_minute(net: &mut Net) {
 
 #[test]
 fn full_log_evicts_and_rejoining_node_receives_gap() {
-    let mut net = joined(|config| config.log_events_max = 20);
+    let mut net = joined(|config| config.retention.log_events_max = 20);
     let offline = net.crash(3);
     publish_for_a_minute(&mut net);
     assert!((0..60).all(|request| net.nodes[&1].published[&request].is_ok()));
@@ -60,7 +60,7 @@ fn full_log_evicts_and_rejoining_node_receives_gap() {
 fn no_gap_while_any_peer_retains_events() {
     let mut net = joined(|config| {
         if config.addr != addr(2) {
-            config.log_events_max = 20;
+            config.retention.log_events_max = 20;
         }
     });
     let offline = net.crash(3);
@@ -76,7 +76,7 @@ fn no_gap_while_any_peer_retains_events() {
 fn gap_waits_for_unconnected_members() {
     let mut net = joined(|config| {
         if config.addr != addr(2) {
-            config.log_events_max = 20;
+            config.retention.log_events_max = 20;
         }
     });
     let offline = net.crash(3);
@@ -93,7 +93,7 @@ fn gap_waits_for_unconnected_members() {
 /// A gap stays unconfirmed while a peer that may fill it is unreachable, and blocks all later events.
 #[test]
 fn events_behind_unconfirmed_gap_are_not_resent_repeatedly() {
-    let mut net = Net::new(4, |config| config.log_age_max = Duration::from_secs(60));
+    let mut net = Net::new(4, |config| config.retention.log_age_max = Duration::from_secs(60));
     net.until(10_000, "all join", Net::joined);
     net.publish(1, 1, event("old"), Level::Local);
     net.run(130_000);
@@ -143,7 +143,7 @@ fn single_gap_report_for_live_publisher_is_ignored() {
 fn new_node_fetches_evicted_keys_or_reports_them_missing() {
     let key = |n| cairn_gossip::EventKey { scope: "season".into(), n };
     let mut net = joined(|config| {
-        config.log_age_max = Duration::from_secs(20);
+        config.retention.log_age_max = Duration::from_secs(20);
         config.defects.gap_without_keys = config.addr == addr(5);
     });
     // More than one page.
@@ -174,7 +174,8 @@ fn new_node_fetches_evicted_keys_or_reports_them_missing() {
 /// The key limit applies on disk as in memory, even if the epoch never advances.
 #[test]
 fn stored_keys_are_bounded() {
-    let mut net = joined(|config| (config.log_events_max, config.keys_max) = (20, 30));
+    let mut net =
+        joined(|config| (config.retention.log_events_max, config.retention.keys_max) = (20, 30));
     publish_for_a_minute(&mut net);
     let keys = |n: u8| net.nodes[&n].disk.dropped_keys.len();
     assert!(keys(1) <= 30 && keys(2) <= 30, "{} and {}", keys(1), keys(2));
@@ -183,7 +184,8 @@ fn stored_keys_are_bounded() {
 #[test]
 fn own_events_are_retained_until_replicated() {
     let mut net = joined(|config| {
-        (config.log_events_max, config.log_age_max) = (20, Duration::from_secs(20));
+        (config.retention.log_events_max, config.retention.log_age_max) =
+            (20, Duration::from_secs(20));
     });
     net.partition(&[1], &[2, 3]);
     publish_for_a_minute(&mut net);
@@ -207,8 +209,8 @@ fn own_events_are_retained_until_replicated() {
 #[test]
 fn isolated_node_dead_letters_unreplicated_events() {
     let mut net = joined(|config| {
-        config.log_age_max = Duration::from_secs(20);
-        config.isolation_max = Duration::from_secs(60);
+        config.retention.log_age_max = Duration::from_secs(20);
+        config.retention.isolation_max = Duration::from_secs(60);
     });
     net.partition(&[1], &[2, 3]);
     net.publish(1, 1, event("partitioned"), Level::Local);
@@ -223,7 +225,7 @@ fn isolated_node_dead_letters_unreplicated_events() {
 
 #[test]
 fn new_node_skips_events_expired_by_age() {
-    let mut net = joined(|config| config.log_age_max = Duration::from_secs(20));
+    let mut net = joined(|config| config.retention.log_age_max = Duration::from_secs(20));
     net.publish(1, 1, event("old"), Level::Local);
     net.run(45_000);
     assert!(net.nodes.values().all(|node| node.disk.log.is_empty()));
@@ -259,7 +261,7 @@ fn unreplicated_events_below_horizon_are_dead_lettered() {
 /// New consumers on the node therefore start at the join point instead of replaying the backlog.
 #[test]
 fn joining_node_learns_join_point_before_catching_up() {
-    let mut net = joined(|config| config.epoch_wait = Duration::from_secs(1));
+    let mut net = joined(|config| config.publish.epoch_wait = Duration::from_secs(1));
     net.until(10_000, "all settle", |net| {
         net.nodes.values().all(|node| node.replica.has_join_point())
     });

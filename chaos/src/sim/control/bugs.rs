@@ -6,7 +6,6 @@ use cairn_control::Defects;
 
 /// A defect that can be enabled in a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "`BUGS` describes each one")]
 pub enum Bug {
     TruncateReports,
     SuccessByGeneration,

@@ -102,9 +102,9 @@ impl Cluster {
         if self.world.is_ephemeral(slot) {
             gossip = gossip.ephemeral();
         }
-        gossip.active_view_max = self.world.faults.view_max;
-        gossip.bundles_newest_max = self.newest_max;
-        gossip.fetch_only = (!machine.is_controller).then(|| machine.channels.clone());
+        gossip.membership.active_view_max = self.world.faults.view_max;
+        gossip.content.bundles_newest_max = self.newest_max;
+        gossip.content.fetch_only = (!machine.is_controller).then(|| machine.channels.clone());
         let config = cairn_core::Config {
             channels: machine.channels.clone(),
             zone: Some(machine.zone.to_owned()),

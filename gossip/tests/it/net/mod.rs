@@ -125,7 +125,7 @@ impl Net {
         let own = Peer { node: node(n), boot };
         let mut config = Config::new(addr(n));
         config.seeds = vec![addr(1), addr(2)];
-        config.epoch_wait = Duration::ZERO;
+        config.publish.epoch_wait = Duration::ZERO;
         (self.configure)(&mut config);
         let keys = Keys(key(n));
         let recovered = disk.recovered(own);

@@ -88,7 +88,7 @@ pub(super) fn warnings(core: &Agent, now: Time) -> Vec<String> {
 /// Describes a key retention that is shorter than the documented four days.
 fn key_warning(replica: &cairn_gossip::Replica, now: Time) -> Option<String> {
     let (kind, retention) = replica.missing_keys(now)?;
-    let (minutes, keys_max) = (retention.as_secs() / 60, replica.config().keys_max);
+    let (minutes, keys_max) = (retention.as_secs() / 60, replica.config().retention.keys_max);
     Some(match kind {
         cairn_gossip::KeyKind::Event => format!(
             "event keys are only guaranteed for {minutes} min instead of 4 days, so an older key may be \
@@ -141,9 +141,9 @@ impl Retention {
         let mut status = LogStatus {
             events: replica.log_events(),
             bytes: replica.log_bytes(),
-            bytes_max: replica.config().log_bytes_max,
+            bytes_max: replica.config().retention.log_bytes_max,
             age_ms: millis(replica.log_age(now)),
-            age_max_ms: millis(replica.config().log_age_max),
+            age_max_ms: millis(replica.config().retention.log_age_max),
             streams: replica.vector().len(),
             streams_max: STREAMS_MAX,
             consumers,

@@ -304,9 +304,9 @@ fn core_config(config: &AgentConfig, advertised: Address) -> cairn_core::Config 
     gossip.started_ms = cairn_types::clock::wall_ms();
     // More seeds will come from the coordinator's registry.
     gossip.expects_seeds = !config.routes.is_empty();
-    gossip.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());
-    gossip.log_bytes_max = config.limits.log_bytes_max;
-    gossip.log_age_max = config.limits.log_age_max;
+    gossip.content.fetch_only = config.coordinator.is_none().then(|| config.channels.clone());
+    gossip.retention.log_bytes_max = config.limits.log_bytes_max;
+    gossip.retention.log_age_max = config.limits.log_age_max;
     gossip.defects = config.defects.gossip;
     let mut core =
         cairn_core::Config::new(if config.is_ephemeral { gossip.ephemeral() } else { gossip });
