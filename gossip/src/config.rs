@@ -4,7 +4,7 @@
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-use crate::address::Address;
+use crate::types::address::Address;
 
 /// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct Config {
     /// its publishes to one of [`Input::Hosts`](crate::Input::Hosts). See [`Config::ephemeral`].
     pub is_ephemeral: bool,
     /// The wall clock at this start, in milliseconds since the Unix epoch. It only numbers an
-    /// [era](crate::era).
+    /// [era](crate::causality::era).
     pub started_ms: u64,
     pub content: ContentConfig,
     /// Never set outside tests.

@@ -3,8 +3,8 @@
 
 use foca::{Codec as _, Header, Member, Message, PostcardCodec, State};
 
-use crate::changes::{Change, Dictionary};
-use crate::identity::Identity;
+use crate::types::identity::Identity;
+use crate::wire::changes::{Change, Dictionary};
 use crate::{NodeId, NodeStatus, Peer};
 
 /// Reads a golden file, which must equal `encoded`.

@@ -32,6 +32,11 @@
 //! the same updates converge, regardless of order. Equal [root](Replica::root) and equal
 //! [vector](Replica::vector) mean equal state.
 //!
+//! # Layout
+//! Each module depends only on earlier ones. `types`, `causality`, `records` and `wire` define the data, and
+//! `interface` the inputs and outputs. `overlay`, `events`, `content` and `statuses` are the subsystems.
+//! `core` dispatches to them, behind [`Replica`].
+//!
 //! # Invariants
 //! This crate never interprets a rule, reads a clock or uses the system's randomness. It never expires the
 //! record of a seen event by age: only payloads are dropped. Every queue and map is bounded by a limit in
@@ -39,111 +44,65 @@
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
-mod absent;
-pub mod address;
-mod anti_entropy;
-mod bundles;
-pub mod changes;
-mod channel;
+mod causality;
 pub mod config;
 mod content;
 mod core;
-pub mod cursor;
-mod diff;
-pub mod directive;
-mod dropped;
-mod effects;
-mod element;
-pub mod era;
-pub mod event;
-pub mod evicted;
-mod fault;
-mod fetch;
-mod forward;
-pub mod frame;
-mod frontier;
+mod events;
 #[cfg(test)]
 mod golden;
-pub mod head;
-mod header;
-pub mod id;
-mod identity;
-pub mod incarnations;
-pub mod input;
-mod join_point;
-mod journal;
-mod key_download;
-mod keys;
-mod log;
-mod member;
-mod membership;
-pub mod notice;
-pub mod output;
-pub mod paged;
-pub mod part;
-mod patch;
-mod position_index;
-mod publish;
-mod receive;
-mod recent;
-pub mod recovered;
-mod referral;
+mod interface;
+mod overlay;
+mod records;
 pub mod replica;
-mod retention;
-mod serve;
-mod signature;
-pub mod stats;
-pub mod status;
 mod statuses;
-pub mod time;
-pub mod tombstone;
-mod transfer;
-pub mod tree;
-mod trees;
-pub mod vector;
-pub mod verify;
-mod view;
-mod window;
+mod types;
+mod wire;
 
-pub use absent::Absent;
-pub use address::Address;
-pub use bundles::BundleProgress;
+pub use causality::absent::Absent;
+pub use causality::cursor::Cursor;
+pub use causality::incarnations::Incarnations;
+pub use causality::vector::{DotRange, STREAMS_MAX, VersionVector};
+pub use causality::{cursor, era, incarnations, vector};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Defects;
-pub use cursor::Cursor;
-pub use directive::policy::{self, DelegationProof, Policy, RolloutStrategy};
-pub use directive::rollout::{self, Gates, Limits, Rollout, Selector, Step};
-pub use directive::{ChannelRecord, Directive, Quarantined, SignedDirective};
-pub use dropped::{Dropped, DroppedKeys};
-pub use event::{Batch, Event, EventKey, Routing, SignedBatch};
-pub use evicted::{Evicted, FetchedKeys};
-pub use fault::Fault;
-pub use frame::{Body, Frame, FrameError, Hello};
-pub use head::{BlobRef, BundleHead, BundleRef};
-pub use header::{BatchHeader, EventHeader};
-pub use id::{Dot, FleetId, Incarnation, NodeId, Peer, Stream};
-pub use incarnations::Incarnations;
-pub use input::{Input, Level, Publish, Token};
-pub use join_point::JoinState;
-pub use keys::{Displaced, KeyDigest, KeyKind};
-pub use log::Located;
-pub use member::Member;
-pub use notice::{Epoch, Notice, NoticeInfo};
-pub use output::{
+pub use content::bundles::BundleProgress;
+pub use content::serve::chunk_response;
+pub use events::log::Located;
+pub use events::position_index::PositionIndex;
+pub use interface::input::{Input, Level, Publish, Token};
+pub use interface::output::{
     Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
 };
-pub use paged::{Paged, Paging};
-pub use position_index::PositionIndex;
-pub use recovered::{Recovered, StoredBundle};
+pub use interface::recovered::{Recovered, StoredBundle};
+pub use interface::stats::Stats;
+pub use interface::{input, output, recovered, stats};
+pub use records::directive::policy::{self, DelegationProof, Policy, RolloutStrategy};
+pub use records::directive::rollout::{self, Gates, Limits, Rollout, Selector, Step};
+pub use records::directive::{ChannelRecord, Directive, Quarantined, SignedDirective};
+pub use records::dropped::{Dropped, DroppedKeys};
+pub use records::event::{Batch, Event, EventKey, Routing, SignedBatch};
+pub use records::evicted::{Evicted, FetchedKeys};
+pub use records::head::{BlobRef, BundleHead, BundleRef};
+pub use records::header::{BatchHeader, EventHeader};
+pub use records::keys::{Displaced, KeyDigest, KeyKind};
+pub use records::notice::{Epoch, Notice, NoticeInfo};
+pub use records::status::NodeStatus;
+pub use records::verify::{Sign, Verify};
+pub use records::{directive, event, evicted, head, notice, status, tombstone, verify};
 pub use replica::{Replica, Replication};
-pub use serve::chunk_response;
-pub use signature::Signature;
-pub use stats::Stats;
-pub use status::NodeStatus;
-pub use time::Time;
-pub use vector::{DotRange, STREAMS_MAX, VersionVector};
-pub use verify::{Sign, Verify};
+pub use types::address::Address;
+pub use types::fault::Fault;
+pub use types::id::{Dot, FleetId, Incarnation, NodeId, Peer, Stream};
+pub use types::member::Member;
+pub use types::paged::{Paged, Paging};
+pub use types::signature::Signature;
+pub use types::time::Time;
+pub use types::{address, id, paged, time};
+pub use wire::frame::{Body, Frame, FrameError, Hello};
+pub use wire::join_point::JoinState;
+pub use wire::{changes, frame, part, tree};
 
 // Former names.
 #[doc(hidden)]

@@ -2,33 +2,33 @@
 
 use std::time::Duration;
 
-use crate::join_point::JoinState;
+use crate::wire::join_point::JoinState;
 use cairn_merkle::Digest;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::bundles::BundleProgress;
+use crate::causality::incarnations::Incarnations;
+use crate::causality::vector::VersionVector;
 use crate::config::Config;
+use crate::content::bundles::BundleProgress;
 use crate::core::Core;
-use crate::directive::{ChannelRecord, Directive, SignedDirective};
-use crate::effects::{Effects, Pending};
-use crate::event::EventKey;
-use crate::fault::Fault;
-use crate::head::{BlobRef, BundleHead, BundleRef};
-use crate::id::{Dot, NodeId, Peer, Stream};
-use crate::incarnations::Incarnations;
-use crate::input::Input;
-use crate::keys::KeyKind;
-use crate::log::Located;
-use crate::member::Member;
-use crate::notice::{Epoch, Notice};
-use crate::output::Output;
-use crate::recovered::Recovered;
-use crate::stats::Stats;
-use crate::status::{Down, NodeStatus};
-use crate::time::Time;
-use crate::vector::VersionVector;
-use crate::verify::{Sign, Verify};
+use crate::events::log::Located;
+use crate::interface::effects::{Effects, Pending};
+use crate::interface::input::Input;
+use crate::interface::output::Output;
+use crate::interface::recovered::Recovered;
+use crate::interface::stats::Stats;
+use crate::records::directive::{ChannelRecord, Directive, SignedDirective};
+use crate::records::event::EventKey;
+use crate::records::head::{BlobRef, BundleHead, BundleRef};
+use crate::records::keys::KeyKind;
+use crate::records::notice::{Epoch, Notice};
+use crate::records::status::{Down, NodeStatus};
+use crate::records::verify::{Sign, Verify};
+use crate::types::fault::Fault;
+use crate::types::id::{Dot, NodeId, Peer, Stream};
+use crate::types::member::Member;
+use crate::types::time::Time;
 
 /// An event's replication state, as known to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,7 +176,7 @@ impl Replica {
     }
 
     /// Returns the last status and the downtime of each down node, including nodes known only through peers.
-    /// Entries expire after [`DOWN_RETENTION`](crate::status::DOWN_RETENTION).
+    /// Entries expire after [`DOWN_RETENTION`](crate::records::status::DOWN_RETENTION).
     pub fn down(&self) -> Vec<(&NodeStatus, Down)> {
         self.core.statuses.table.down().collect()
     }
@@ -285,9 +285,9 @@ impl Replica {
         if is_local { Replication::Local } else { Replication::Done }
     }
 
-    /// Returns the latest known [era](crate::era).
+    /// Returns the latest known [era](crate::causality::era).
     pub fn era(&self) -> u64 {
-        crate::era::of(self.core.events.log.lamport)
+        crate::causality::era::of(self.core.events.log.lamport)
     }
 
     /// Returns whether the process that wrote a stream is still a member.

@@ -17,18 +17,18 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use self::table::Table;
-use crate::effects::{Due, Effects};
-use crate::fault::Fault;
-use crate::frame::Body;
-use crate::id::{NodeId, Peer};
-use crate::member::Member;
-use crate::output::Class;
-use crate::status::{
+use crate::interface::effects::{Due, Effects};
+use crate::interface::output::Class;
+use crate::overlay::trees::Trees;
+use crate::records::status::{
     DOWN_RETENTION, LEGACY_STATUS_BYTES_MAX, Missing, NodeStatus, STATUS_BYTES_MAX, STATUSES_MAX,
 };
-use crate::time::Time;
-use crate::tree::Kind;
-use crate::trees::Trees;
+use crate::types::fault::Fault;
+use crate::types::id::{NodeId, Peer};
+use crate::types::member::Member;
+use crate::types::time::Time;
+use crate::wire::frame::Body;
+use crate::wire::tree::Kind;
 
 /// Minimum interval between refutations. Two nodes that run on copies of one state directory would otherwise
 /// refute each other in a tight loop.

@@ -16,12 +16,12 @@ use bytes::Bytes;
 use cairn_merkle::Digest;
 
 use super::Core;
-use crate::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, SignedDirective};
-use crate::effects::Effects;
-use crate::frame::{Body, Record};
-use crate::id::{NodeId, Peer};
-use crate::output::Class;
-use crate::patch;
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::records::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, SignedDirective};
+use crate::types::id::{NodeId, Peer};
+use crate::wire::frame::{Body, Record};
+use crate::wire::patch;
 
 /// Number of recent records whose origin is remembered.
 const RECENT_MAX: usize = 64;

@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use super::{Core, EpochAge};
-use crate::effects::{Done, Effects};
-use crate::event::SignedBatch;
-use crate::frame::{VectorPage, pack_events};
-use crate::id::{Dot, NodeId, Peer};
-use crate::journal::Ready;
-use crate::notice::Epoch;
-use crate::output::{Class, DuplicateIdentity, Output, Write};
-use crate::part::Part;
-use crate::receive::{Arrival, ReceiveOutcome, Target};
+use crate::events::journal::Ready;
+use crate::events::receive::{Arrival, ReceiveOutcome, Target};
+use crate::interface::effects::{Done, Effects};
+use crate::interface::output::{Class, DuplicateIdentity, Output, Write};
+use crate::records::event::SignedBatch;
+use crate::records::notice::Epoch;
+use crate::types::id::{Dot, NodeId, Peer};
+use crate::wire::frame::{VectorPage, pack_events};
+use crate::wire::part::Part;
 
 /// Maximum number of batches in a repair frame that is relayed. A small repair indicates a lost push rather
 /// than downtime, so the nodes downstream in the broken tree are missing the batches too.

@@ -1,12 +1,12 @@
-//! Routes a publish into this node's stream, or to a [host](crate::forward).
+//! Routes a publish into this node's stream, or to a [host](crate::events::forward).
 
 use super::Core;
-use crate::effects::Effects;
-use crate::event::Event;
-use crate::frame::Forward;
-use crate::id::{Peer, starts};
-use crate::input::Publish;
-use crate::member::Member;
+use crate::interface::effects::Effects;
+use crate::interface::input::Publish;
+use crate::records::event::Event;
+use crate::types::id::{Peer, starts};
+use crate::types::member::Member;
+use crate::wire::frame::Forward;
 
 impl Core {
     /// Handles a publish from a local client.

@@ -1,15 +1,15 @@
-//! Node startup, until the epoch and the [join point](crate::join_point) are known.
+//! Node startup, until the epoch and the [join point](crate::wire::join_point) are known.
 
 use std::time::Duration;
 
 use super::Core;
-use crate::effects::{Due, Effects};
-use crate::era;
-use crate::frame::Body;
-use crate::id::Peer;
-use crate::join_point::JoinState;
-use crate::output::Class;
-use crate::vector::VersionVector;
+use crate::causality::era;
+use crate::causality::vector::VersionVector;
+use crate::interface::effects::{Due, Effects};
+use crate::interface::output::Class;
+use crate::types::id::Peer;
+use crate::wire::frame::Body;
+use crate::wire::join_point::JoinState;
 
 /// A log of this age without an era belongs to a fleet that was founded before release 0.6.
 const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);

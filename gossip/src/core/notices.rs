@@ -7,14 +7,14 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 
 use super::Core;
-use crate::content::ContentKey;
-use crate::effects::{Done, Effects};
-use crate::fault::Fault;
-use crate::frame::{Body, Record};
-use crate::id::{NodeId, Peer};
-use crate::notice::{Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, Notice, NoticeInfo, Signed};
-use crate::output::{Class, Output, Write};
-use crate::verify::Verify;
+use crate::content::root::ContentKey;
+use crate::interface::effects::{Done, Effects};
+use crate::interface::output::{Class, Output, Write};
+use crate::records::notice::{Epoch, NOTICE_BYTES_MAX, NOTICES_MAX, Notice, NoticeInfo, Signed};
+use crate::records::verify::Verify;
+use crate::types::fault::Fault;
+use crate::types::id::{NodeId, Peer};
+use crate::wire::frame::{Body, Record};
 
 type Name = (u8, String);
 

@@ -1,21 +1,21 @@
 //! Channel and bundle handling in the core: records from peers and operators are merged and
 //! gossiped.
 
-use crate::member::Member;
+use crate::types::member::Member;
 use cairn_merkle::Digest;
 
 use super::Core;
 use super::broadcast::{Route, TREE_GRACE};
-use crate::bundles::check_lengths;
-use crate::channel::OfferOutcome;
-use crate::content::ContentKey;
-use crate::directive::{ChannelRecord, Directive, SignedDirective};
-use crate::effects::{Done, Due, Effects};
-use crate::fault::Fault;
-use crate::frame::{Body, Frame, Record};
-use crate::head::{BlobRef, BundleHead};
-use crate::id::{NodeId, Peer};
-use crate::output::{Alarm, Class, Output, ProposeError};
+use crate::content::bundles::check_lengths;
+use crate::content::channel::OfferOutcome;
+use crate::content::root::ContentKey;
+use crate::interface::effects::{Done, Due, Effects};
+use crate::interface::output::{Alarm, Class, Output, ProposeError};
+use crate::records::directive::{ChannelRecord, Directive, SignedDirective};
+use crate::records::head::{BlobRef, BundleHead};
+use crate::types::fault::Fault;
+use crate::types::id::{NodeId, Peer};
+use crate::wire::frame::{Body, Frame, Record};
 
 /// Maximum size of the records in one response, with headroom below the frame limit.
 const RECORDS_BYTES_MAX: usize = 40 * 1024;

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Core;
-use crate::dropped::Dropped;
-use crate::effects::{Done, Due, Effects};
-use crate::evicted::{EvictedPage, FetchedKeys};
-use crate::fault::Fault;
-use crate::frame::{Body, Frame};
-use crate::id::{Dot, NodeId, Peer, Stream};
-use crate::member::Member;
-use crate::output::{Class, Output, Write};
-use crate::retention::{Agreement, UNREACHABLE_FACTOR};
-use crate::vector::{DotRange, STREAMS_MAX};
+use crate::causality::vector::{DotRange, STREAMS_MAX};
+use crate::events::retention::{Agreement, UNREACHABLE_FACTOR};
+use crate::interface::effects::{Done, Due, Effects};
+use crate::interface::output::{Class, Output, Write};
+use crate::records::dropped::Dropped;
+use crate::records::evicted::{EvictedPage, FetchedKeys};
+use crate::types::fault::Fault;
+use crate::types::id::{Dot, NodeId, Peer, Stream};
+use crate::types::member::Member;
+use crate::wire::frame::{Body, Frame};
 
 /// Interval for persisting ages, which bounds the error that a restart introduces.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);

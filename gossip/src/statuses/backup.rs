@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use super::{Statuses, check_limits};
-use crate::effects::Effects;
-use crate::frame::Body;
-use crate::id::{NodeId, Peer};
-use crate::member::Member;
-use crate::output::Class;
-use crate::status::NodeStatus;
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::records::status::NodeStatus;
+use crate::types::id::{NodeId, Peer};
+use crate::types::member::Member;
+use crate::wire::frame::Body;
 
 impl Statuses {
     /// See [`crate::Input::FlushStatuses`].

@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::table::{Checksums, RANGES, range_of};
 use super::{Statuses, frames};
-use crate::changes::boot_id;
-use crate::effects::Effects;
-use crate::frame::Body;
-use crate::id::Peer;
-use crate::output::Class;
-use crate::status::NodeStatus;
-use crate::time::Time;
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::records::status::NodeStatus;
+use crate::types::id::Peer;
+use crate::types::time::Time;
+use crate::wire::changes::boot_id;
+use crate::wire::frame::Body;
 
 /// Timeout for a status request, after which another peer may be tried.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);

@@ -8,13 +8,13 @@
 use std::collections::BTreeMap;
 
 use super::{Statuses, over_limit};
-use crate::changes::{Change, Dictionary, StatusUpdates};
-use crate::effects::Effects;
-use crate::frame::Body;
-use crate::id::{NodeId, Peer};
-use crate::member::Member;
-use crate::output::Class;
-use crate::status::{NodeStatus, STATUS_BYTES_MAX};
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::records::status::{NodeStatus, STATUS_BYTES_MAX};
+use crate::types::id::{NodeId, Peer};
+use crate::types::member::Member;
+use crate::wire::changes::{Change, Dictionary, StatusUpdates};
+use crate::wire::frame::Body;
 
 /// Maximum size of the records and deltas in a message. A single entry may exceed it.
 const UPDATES_BYTES_MAX: usize = 40 * 1024;

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::changes::boot_id;
-use crate::id::NodeId;
-use crate::status::{DOWN_RETENTION, Down, EPHEMERAL_DOWN_RETENTION, NodeStatus};
-use crate::time::Time;
+use crate::records::status::{DOWN_RETENTION, Down, EPHEMERAL_DOWN_RETENTION, NodeStatus};
+use crate::types::id::NodeId;
+use crate::types::time::Time;
+use crate::wire::changes::boot_id;
 
 /// Grace period before a non-member with a status counts as down. Statuses propagate faster than membership,
 /// so the node may have just joined.

@@ -1,16 +1,16 @@
 //! Tests of status replication between a few nodes.
 
 use super::*;
-use crate::effects::TestEnv;
-use crate::frame::Frame;
-use crate::output::Output;
+use crate::interface::effects::TestEnv;
+use crate::interface::output::Output;
+use crate::wire::frame::Frame;
 
 fn peer(n: u8) -> Peer {
     Peer { node: NodeId([n; 16]), boot: 1 }
 }
 
 fn alive(nodes: &[u8]) -> BTreeMap<NodeId, Member> {
-    let addr: crate::address::Address = "localhost:1".parse().unwrap();
+    let addr: crate::types::address::Address = "localhost:1".parse().unwrap();
     let member = |n: &u8| (peer(*n).node, Member { peer: peer(*n), addr: addr.clone() });
     nodes.iter().map(member).collect()
 }
@@ -30,7 +30,7 @@ fn down(statuses: &Statuses, now: Time) -> Vec<(u8, u64)> {
 
 /// Drains the sent updates as (recipient, nodes with a full record, number of deltas).
 fn drain_sent(env: &mut TestEnv) -> Vec<(u8, Vec<u8>, usize)> {
-    let summarize = |to: Peer, updates: crate::changes::StatusUpdates| {
+    let summarize = |to: Peer, updates: crate::wire::changes::StatusUpdates| {
         let full = updates.full.iter().map(|status| status.node.0[0]).collect();
         (to.node.0[0], full, updates.changes.len())
     };

@@ -90,25 +90,25 @@ fn dropped_events() {
     let current = stream(0xaa, 5, id::boot(3, 9));
     let parent = Some(Dot { stream: stream(0xaa, 4, id::boot(3, 9)), seq: 17 });
     let dropped = Dropped { stream: current, seq: 900, parent };
-    assert_golden(include_str!("frozen/dropped.hex"), &dropped);
+    assert_golden(include_str!("golden/dropped.hex"), &dropped);
     let key = EventKey { scope: "night_hunt".into(), n: 1_790_000_060_000 };
     let (keys, idempotency) = (vec![(1, key)], vec![(0, [7; 16])]);
     let dropped = DroppedKeys { stream: current, first_seq: 21, keys, idempotency };
-    assert_golden(include_str!("frozen/dropped-keys.hex"), &dropped);
+    assert_golden(include_str!("golden/dropped-keys.hex"), &dropped);
 }
 
 #[test]
 fn signed_batch_v2() {
     let body = batch().encode().unwrap();
     let signed = SignedBatch { format: 2, body, key: [0x11; 32], signature: Signature([0x22; 64]) };
-    assert_golden(include_str!("frozen/signed-batch-2.hex"), &signed);
+    assert_golden(include_str!("golden/signed-batch-2.hex"), &signed);
     assert_eq!(signed.batch(), Ok(batch()));
 }
 
 /// The initial build of 0.1.0 numbered incarnations from 1 and encoded the full causal context.
 #[test]
 fn signed_batch_v1() {
-    let sample = bytes(include_str!("frozen/signed-batch-1.hex"));
+    let sample = bytes(include_str!("golden/signed-batch-1.hex"));
     let signed = SignedBatch::from(postcard::from_bytes::<OldSignedBatch>(&sample).unwrap());
     let seen = [(stream(0xaa, 0, 1), 17), (stream(0xbb, 0, 4), 300)];
     let expected = Batch {
@@ -166,7 +166,7 @@ fn directives() {
         deleted: false,
         lineage: Default::default(),
     };
-    assert_golden(include_str!("frozen/directive-2.hex"), &directive);
+    assert_golden(include_str!("golden/directive-2.hex"), &directive);
     let first = Directive {
         format: 1,
         rollout: None,
@@ -176,7 +176,7 @@ fn directives() {
         delegation: None,
         ..directive
     };
-    assert_eq!(Directive::decode(&bytes(include_str!("frozen/directive-1.hex"))), Ok(first));
+    assert_eq!(Directive::decode(&bytes(include_str!("golden/directive-1.hex"))), Ok(first));
 }
 
 /// A directive signed by a bridge, and the policy that authorizes it.
@@ -195,7 +195,7 @@ fn delegated_directive() {
             limits: Default::default(),
         }),
     };
-    assert_golden(include_str!("frozen/policy-1.hex"), &policy);
+    assert_golden(include_str!("golden/policy-1.hex"), &policy);
     let digest = Digest([1; 32]);
     let target = BundleRef { digest, version: "1.4.0".into(), envelope_bytes: 5_000 };
     let body = policy.encode().unwrap();
@@ -228,7 +228,7 @@ fn delegated_directive() {
             },
         })),
     };
-    let sample = bytes(include_str!("frozen/directive-3.hex"));
+    let sample = bytes(include_str!("golden/directive-3.hex"));
     assert_eq!(hex(&directive.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample).as_ref(), Ok(&directive));
     extension_fields(policy, directive);
@@ -245,7 +245,7 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let RolloutStrategy { steps, bake_ms, gates, paused, .. } = policy.strategy.take().unwrap();
     (policy.format, policy.strategy) =
         (2, Some(RolloutStrategy { steps: steps.clone(), bake_ms, gates, paused, limits }));
-    let sample = bytes(include_str!("frozen/policy-2.hex"));
+    let sample = bytes(include_str!("golden/policy-2.hex"));
     assert_eq!(hex(&policy.encode().unwrap()), hex(&sample));
     assert_eq!(Policy::decode(&sample), Ok(policy));
 
@@ -263,13 +263,13 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     // Release 0.6 appends field 11.
     let mut ungated = staged.clone();
     ungated.rollout.as_mut().unwrap().limits.ignores_games = true;
-    let sample = bytes(include_str!("frozen/directive-4-no-game-gates.hex"));
+    let sample = bytes(include_str!("golden/directive-4-no-game-gates.hex"));
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
     let mut rollback = staged.clone();
     rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().baseline]);
     rollback.lineage.expects_receipt = true;
-    let sample = bytes(include_str!("frozen/directive-4-lineage.hex"));
+    let sample = bytes(include_str!("golden/directive-4-lineage.hex"));
     assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(rollback));
     let mut carrier = staged.clone();
@@ -279,12 +279,12 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
         actor: "ci".into(),
         reason: "job 7".into(),
     });
-    let sample = bytes(include_str!("frozen/directive-4-unreported.hex"));
+    let sample = bytes(include_str!("golden/directive-4-unreported.hex"));
     assert_eq!(hex(&carrier.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(carrier));
     let tombstone = Directive { format: 4, delegation: None, deleted: true, ..delegated };
     let actual = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
-    let samples: Vec<&str> = include_str!("frozen/directive-4.hex").lines().collect();
+    let samples: Vec<&str> = include_str!("golden/directive-4.hex").lines().collect();
     assert_eq!(actual[..], samples, "\n{}", actual.join("\n"));
     for (sample, directive) in samples.into_iter().zip([staged, tombstone]) {
         assert_eq!(Directive::decode(&bytes(sample)), Ok(directive));
@@ -426,9 +426,9 @@ fn frames_of_protocols_2_to_4() {
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();
     let samples = [
-        include_str!("frozen/protocol-2.hex"),
-        include_str!("frozen/protocol-3.hex"),
-        include_str!("frozen/protocol-4.hex"),
+        include_str!("golden/protocol-2.hex"),
+        include_str!("golden/protocol-3.hex"),
+        include_str!("golden/protocol-4.hex"),
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));
@@ -441,7 +441,7 @@ fn frames_of_protocols_2_to_4() {
 
 #[test]
 fn golden_hello_with_a_fleet_id() {
-    let sample = bytes(include_str!("frozen/hello-fleet.hex"));
+    let sample = bytes(include_str!("golden/hello-fleet.hex"));
     let frame = Frame::decode(&mut sample.clone()[4..]).unwrap().unwrap();
     let Body::Hello(hello) = &frame.body else { panic!("{frame:?}") };
     assert_eq!(hello.fleet, Some("33".repeat(16).parse().unwrap()));
@@ -454,7 +454,7 @@ fn epoch_notice() {
     let body = Bytes::from(postcard::to_stdvec(&epoch).unwrap());
     let signed = Signed { body, key: [0x11; 32], signature: Signature([0x22; 64]) };
     let body = Bytes::from(postcard::to_stdvec(&signed).unwrap());
-    assert_golden(include_str!("frozen/epoch.hex"), &Notice { kind: Notice::EPOCH, body });
+    assert_golden(include_str!("golden/epoch.hex"), &Notice { kind: Notice::EPOCH, body });
     assert_eq!(postcard::from_bytes(&signed.body), Ok(epoch));
 }
 
@@ -466,5 +466,5 @@ fn cursor_encoding() {
             .into_iter()
             .collect();
     seen.raise_horizon(3);
-    assert_golden(include_str!("frozen/cursor.hex"), &Cursor::from(&seen));
+    assert_golden(include_str!("golden/cursor.hex"), &Cursor::from(&seen));
 }

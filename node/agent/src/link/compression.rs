@@ -42,7 +42,7 @@ mod tests {
     /// bytes.
     #[test]
     fn decodes_golden_protocol_4_frame() {
-        let sample = include_bytes!("frozen/compressed-4.bin");
+        let sample = include_bytes!("golden/compressed-4.bin");
         let bytes = Bytes::from(b"level: 1\n".repeat(1_000));
         let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
         let mut expanded = expand(&sample[4..]).unwrap().unwrap();

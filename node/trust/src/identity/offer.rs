@@ -71,7 +71,7 @@ mod tests {
         let (key, signature) = ([0x11; 32], Signature([0x22; 64]));
         let head = BundleHead { bundle, ruleset: "hunt".into(), published_ms: 9, key, signature };
         let offer = Offer { head, envelope: "envelope".into(), included: vec![0, 300] };
-        let golden = include_bytes!("frozen/offer-2.bin");
+        let golden = include_bytes!("golden/offer-2.bin");
         assert_eq!(offer.encode(), golden);
         assert_eq!(Offer::decode(&golden[5..]).as_ref(), Ok(&offer));
         assert!(Offer::decode(&Offer { included: vec![1, 1], ..offer }.encode()[5..]).is_err());

@@ -1,0 +1,85 @@
+//! Fetches the keys and topics of evicted events from a peer, page by page.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::causality::vector::VersionVector;
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::records::evicted::{EvictedPage, REQUEST_STREAMS_MAX};
+use crate::records::keys::KeyKind;
+use crate::types::id::{Dot, Peer, Stream};
+use crate::types::time::Time;
+use crate::wire::frame::Body;
+
+/// Timeout after which the request goes to the next peer that reports a gap.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pages received for gaps that are not accepted yet. One request is outstanding at a time.
+#[derive(Debug, Default)]
+pub(crate) struct KeyDownload {
+    received: BTreeMap<Stream, EvictedPage>,
+    outstanding: Option<(Peer, Time, Vec<Dot>)>,
+}
+
+impl KeyDownload {
+    /// Returns the sequence number up to which a stream's keys are available, given that the log covers
+    /// `known`.
+    pub(crate) fn fetched_through(&self, stream: &Stream, known: u64) -> u64 {
+        self.received.get(stream).map_or(known, |page| page.through.max(known))
+    }
+
+    pub(crate) fn request(&mut self, peer: Peer, mut after: Vec<Dot>, fx: &mut Effects<'_>) {
+        let is_idle =
+            self.outstanding.as_ref().is_none_or(|(_, at, _)| fx.now.since(*at) >= TIMEOUT);
+        if is_idle && !after.is_empty() {
+            after.truncate(REQUEST_STREAMS_MAX);
+            fx.send(peer, Body::EvictedRequest(after.clone()), Class::Event);
+            self.outstanding = Some((peer, fx.now, after));
+        }
+    }
+
+    /// Stores a response, including a late one to an identical earlier request. Returns whether it made
+    /// progress.
+    pub(crate) fn receive(&mut self, pages: Vec<EvictedPage>, keys_max: usize) -> bool {
+        let Some((.., requested)) = &mut self.outstanding else { return false };
+        let key_count: usize = self.received.values().map(|page| page.keys.len()).sum();
+        let requested_count = requested.len();
+        for mut page in pages {
+            let is_valid = page.through > page.after.seq && page.summary.is_valid();
+            if !is_valid || requested.extract_if(.., |after| *after == page.after).count() == 0 {
+                continue;
+            }
+            // No correct peer has this many keys.
+            if key_count > keys_max.saturating_mul(KeyKind::ALL.len()) {
+                (page.keys, page.summary.keys_missing) = (Vec::new(), true);
+            }
+            if let Some(mut earlier) = self.received.remove(&page.after.stream) {
+                earlier.keys.append(&mut page.keys);
+                page.keys = earlier.keys;
+                page.summary.keys_missing |= earlier.summary.keys_missing;
+            }
+            self.received.insert(page.after.stream, page);
+        }
+        self.outstanding.take_if(|(.., requested)| requested.len() < requested_count).is_some()
+    }
+
+    /// Removes a stream's pages and cancels its outstanding request, whose response would no longer be
+    /// contiguous.
+    pub(crate) fn take(&mut self, stream: &Stream) -> Option<EvictedPage> {
+        if let Some((.., requested)) = &mut self.outstanding {
+            requested.retain(|after| after.stream != *stream);
+        }
+        self.outstanding.take_if(|(.., requested)| requested.is_empty());
+        self.received.remove(stream)
+    }
+
+    pub(crate) fn disconnected(&mut self, peer: Peer) {
+        self.outstanding.take_if(|(requested, ..)| *requested == peer);
+    }
+
+    /// Drops the pages of events that have arrived after all, or have expired.
+    pub(crate) fn prune(&mut self, log: &VersionVector) {
+        self.received.retain(|stream, page| page.through > log.get(stream));
+    }
+}

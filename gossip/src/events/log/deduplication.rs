@@ -1,0 +1,156 @@
+//! The log's deduplication keys, and the metadata that it retains for evicted events.
+
+use serde::{Deserialize, Serialize};
+
+use super::Log;
+use crate::causality::vector::DotRange;
+use crate::records::dropped::DroppedKeys;
+use crate::records::event::EventKey;
+use crate::records::evicted::{
+    EvictedPage, FetchedKeys, Label, PAGE_KEYS_MAX, REQUEST_STREAMS_MAX,
+};
+use crate::records::header::BatchHeader;
+use crate::records::keys::{FirstCopy, KeyDigest, KeyKind, NOT_IN_LOG};
+use crate::types::id::{Dot, Stream};
+
+/// Consecutive events of one batch that have the same label.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct LabelRun {
+    pub(super) position: u64,
+    pub(super) label: Label,
+    pub(super) count: u32,
+}
+
+impl Log {
+    pub(super) fn index_labels(&mut self, position: u64, header: &BatchHeader) {
+        let labels: Vec<Label> = header
+            .events
+            .iter()
+            .map(|one| Label::new(&one.topic, one.channel.as_deref()))
+            .collect();
+        let runs = labels.chunk_by(PartialEq::eq);
+        self.labels.extend(runs.map(|run| LabelRun {
+            position,
+            label: run[0],
+            count: run.len() as u32,
+        }));
+    }
+
+    /// Records the keys of the batch that starts at `first`. Returns the indexes of the events whose
+    /// keys were in use.
+    pub(super) fn index_keys(
+        &mut self,
+        (position, first): (u64, Dot),
+        keys: &[(u32, EventKey)],
+        idempotency: &[(u32, KeyDigest)],
+    ) -> Vec<u32> {
+        let dot = |index: u32| Dot { seq: first.seq + u64::from(index), ..first };
+        // Idempotency keys are scoped to the agent that accepted the event.
+        if self.own.contains(&first.stream.origin) {
+            for (index, key) in idempotency {
+                self.keys.insert_published(*key, dot(*index), position);
+            }
+        }
+        let copies = keys.iter().filter_map(|(index, key)| {
+            self.keys.insert(key.indexed(), dot(*index), (position, *index)).map(|_| *index)
+        });
+        copies.collect()
+    }
+
+    /// Restores the keys of an evicted batch. Call it before appending the retained ones.
+    pub(crate) fn restore_keys(&mut self, position: u64, batch: &DroppedKeys) {
+        let first = Dot { stream: batch.stream, seq: batch.first_seq };
+        self.index_keys((position, first), &batch.keys, &batch.idempotency);
+    }
+
+    /// Records keys from a peer. Returns the retained events that have one of them, each with the
+    /// evicted copy.
+    pub(crate) fn index_fetched(&mut self, fetched: &FetchedKeys) -> Vec<(Dot, Dot)> {
+        let FetchedKeys { kind, position, stream, .. } = *fetched;
+        let copies = fetched.keys.iter().filter_map(|&(seq, key)| {
+            let dot = Dot { stream, seq };
+            let first = self.keys.insert((kind, key), dot, (position, NOT_IN_LOG))?;
+            Some((self.dot_of(first)?, dot))
+        });
+        copies.collect()
+    }
+
+    /// Stores the summary of a gap, if a peer supplied one. Returns the keys to persist and index.
+    pub(crate) fn record_gap(
+        &mut self,
+        DotRange { stream, first, last }: DotRange,
+        page: Option<EvictedPage>,
+    ) -> Vec<FetchedKeys> {
+        let position = self.next_position();
+        let ours = self.evicted.entry(stream).or_default();
+        ours.keys_missing |= page.as_ref().is_none_or(|page| page.through < last);
+        let Some(EvictedPage { keys, mut summary, .. }) = page else { return Vec::new() };
+        summary.keys_missing |= ours.keys_missing;
+        *ours = summary;
+        let mut rows = Vec::new();
+        for kind in [KeyKind::Event, KeyKind::Forwarded] {
+            let inside = keys
+                .iter()
+                .filter(|(seq, key_kind, _)| *key_kind == kind && (first..=last).contains(seq));
+            let inside: Vec<_> = inside.map(|(seq, _, key)| (*seq, *key)).collect();
+            let row = |keys: &[_]| FetchedKeys { kind, position, stream, keys: keys.to_vec() };
+            rows.extend(inside.chunks(PAGE_KEYS_MAX).map(row));
+        }
+        rows
+    }
+
+    /// Returns the keys and labels of the evicted events after each `requested` dot, as far as they fit a
+    /// frame.
+    pub(crate) fn evicted_pages(&mut self, requested: &[Dot]) -> Vec<EvictedPage> {
+        let (mut pages, mut budget) = (Vec::new(), PAGE_KEYS_MAX);
+        let unexpired = requested
+            .iter()
+            .filter(|after| after.stream.incarnation.epoch >= self.dropped.horizon());
+        for &after in unexpired.take(REQUEST_STREAMS_MAX) {
+            let summary = self.evicted.get(&after.stream).cloned().unwrap_or_default();
+            let Some(capacity @ 1..) = budget.checked_sub(summary.weight()) else { break };
+            let (mut keys, dropped) =
+                (self.keys.after(after, capacity), self.dropped.get(&after.stream));
+            keys.retain(|(seq, ..)| *seq <= dropped);
+            budget = capacity - keys.len();
+            let through = keys.last().filter(|_| budget == 0).map_or(dropped, |(seq, ..)| *seq);
+            pages.push(EvictedPage { after, through, keys, summary });
+        }
+        pages
+    }
+
+    /// Displaces the oldest keys beyond the limit. Returns the streams whose summaries changed.
+    pub(crate) fn limit_keys(&mut self, keys_max: usize) -> Vec<Stream> {
+        let mut streams = self.keys.limit(keys_max);
+        streams.retain(|stream| {
+            !std::mem::replace(&mut self.evicted.entry(*stream).or_default().keys_missing, true)
+        });
+        streams
+    }
+
+    /// The most important kind of which unexpired keys are missing, and a position from which this
+    /// log has them all.
+    pub(crate) fn missing_keys(&self) -> Option<(KeyKind, u64)> {
+        KeyKind::ALL.into_iter().find_map(|kind| {
+            let has_holes =
+                kind == KeyKind::Event && self.evicted.values().any(|one| one.keys_missing);
+            let from = self.keys.complete_from(kind).or(has_holes.then_some(0))?;
+            Some((kind, from.max(self.first)))
+        })
+    }
+
+    /// Whether an event with this key was delivered, in the log or not.
+    pub(crate) fn contains_key(&self, key: &EventKey) -> bool {
+        self.keys.first(key.indexed()).is_some()
+    }
+
+    /// Returns the first event with this key, if it is still in the log.
+    pub(crate) fn first_copy(&self, key: &EventKey) -> Option<Dot> {
+        self.dot_of(self.keys.first(key.indexed())?)
+    }
+
+    fn dot_of(&self, first: FirstCopy) -> Option<Dot> {
+        let batch = self.entry(first.position).filter(|_| first.index != NOT_IN_LOG)?;
+        Some(Dot { stream: batch.stream, seq: batch.first_seq + u64::from(first.index) })
+    }
+}

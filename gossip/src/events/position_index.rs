@@ -1,0 +1,43 @@
+//! The positions of each stream's entries in the shared log.
+
+use std::collections::BTreeMap;
+
+use crate::types::id::{Dot, Stream};
+use crate::types::paged::{Paged, Paging};
+
+/// An index from dots to log positions. A lookup is O(log n) and reads at most one page.
+#[derive(Debug)]
+pub struct PositionIndex {
+    paging: Paging,
+    /// Sequence numbers and log positions, both ascending.
+    streams: BTreeMap<Stream, Paged<(u64, u64)>>,
+}
+
+impl PositionIndex {
+    pub fn new(paging: Paging) -> PositionIndex {
+        PositionIndex { paging, streams: BTreeMap::new() }
+    }
+
+    /// Adds a stream's next entry, which ends with the event `last`.
+    pub fn push(&mut self, last: Dot, position: u64) {
+        let stream = self.streams.entry(last.stream);
+        stream.or_insert_with(|| Paged::new(self.paging.clone())).push((last.seq, position));
+    }
+
+    /// Drops a stream's oldest entry.
+    pub fn drop_oldest(&mut self, stream: &Stream) {
+        let Some(entries) = self.streams.get_mut(stream) else { return };
+        entries.drop_front();
+        if entries.is_empty() {
+            self.streams.remove(stream);
+        }
+    }
+
+    /// Returns the position of the first entry that contains `dot` or a later event of its stream.
+    pub fn seek(&self, dot: &Dot) -> Option<u64> {
+        let entries = self.streams.get(&dot.stream)?;
+        entries
+            .get(entries.partition_point(|(seq, _)| *seq < dot.seq))
+            .map(|(_, position)| position)
+    }
+}

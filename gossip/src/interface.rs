@@ -1,0 +1,7 @@
+//! The boundary between a replica and its shell, which does the I/O.
+
+pub(crate) mod effects;
+pub mod input;
+pub mod output;
+pub mod recovered;
+pub mod stats;

@@ -1,0 +1,186 @@
+//! The effects available to a part of the replica: appending outputs, arming timers, opening
+//! tickets and drawing random numbers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cairn_merkle::Digest;
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use crate::config::Config;
+use crate::interface::input::Token;
+use crate::interface::output::{Alarm, Class, Output, Write};
+use crate::interface::stats::Stats;
+use crate::types::fault::Fault;
+use crate::types::id::Peer;
+use crate::types::identity::Identity;
+use crate::types::time::Time;
+use crate::wire::frame::{Body, Frame};
+
+/// The purpose of a timer. A timer that is obsolete when it fires has no effect.
+#[derive(Debug)]
+pub(crate) enum Due {
+    /// A foca timer and its deadline.
+    Swim(foca::Timer<Identity>, Time),
+    /// Announce to the seeds that are not members.
+    Announce,
+    /// Gossip membership updates ahead of foca's next period.
+    SwimGossip,
+    /// Reconnect to a peer in the view.
+    Redial(Peer),
+    /// Persist the ages of the epoch and the log, and evict expired events.
+    Ages,
+    /// The epoch or the join point is still unknown.
+    EpochWait,
+    /// Forwarded publishes are waiting.
+    Forward,
+    /// The periodic heartbeat.
+    Heartbeat,
+    /// The heartbeat soon after a change.
+    ChangeHeartbeat,
+    /// A publish may have timed out.
+    Publish,
+    /// Repair towards this peer may have been lost.
+    Repair(Peer),
+    /// A trie comparison may have stalled.
+    Diff(Peer, u64),
+    /// A chunk request may have timed out.
+    Fetch(Digest, u64),
+    /// Flood this channel's record, which anti-entropy found, unless a tree has delivered it.
+    Flood(String),
+    /// Retry the bundles that have no available source.
+    Retry,
+    /// Send the batched status updates.
+    Statuses,
+}
+
+/// The write that a ticket tracks.
+#[derive(Debug)]
+pub(crate) enum Done {
+    /// A write of the event log.
+    Journal,
+    /// A channel's register.
+    Channel(String),
+    Blob(Digest),
+    /// A bundle's envelope.
+    Envelope(Digest),
+    /// The head of a bundle that was added here, and its trace.
+    Head(Digest, Option<String>),
+    /// A notice, by kind and name, and its digest.
+    Notice((u8, String), Digest),
+    /// The position of forwarded events, and the responses that wait for it.
+    Forwarded(Vec<Output>),
+    /// A write that needs no action on completion.
+    Nothing,
+}
+
+/// Outstanding timers and write tickets. Each component holds a fixed number per peer, member, publish,
+/// channel or blob, which bounds both maps.
+#[derive(Debug, Default)]
+pub(crate) struct Pending {
+    token: u64,
+    ticket: u64,
+    timers: BTreeMap<u64, Due>,
+    tickets: BTreeMap<u64, Done>,
+}
+
+impl Pending {
+    /// Removes a timer. Returns `None` if the token is unknown or has already fired.
+    pub(crate) fn fired(&mut self, token: Token) -> Option<Due> {
+        self.timers.remove(&token.0)
+    }
+
+    /// Removes a ticket. Returns `None` if it is unknown or has already completed.
+    pub(crate) fn done(&mut self, ticket: u64) -> Option<Done> {
+        self.tickets.remove(&ticket)
+    }
+}
+
+/// The context of one call to the replica.
+pub(crate) struct Effects<'a> {
+    pub(crate) now: Time,
+    pub(crate) config: &'a Config,
+    pub(crate) out: &'a mut Vec<Output>,
+    pub(crate) pending: &'a mut Pending,
+    pub(crate) rng: &'a mut StdRng,
+    pub(crate) stats: &'a mut Stats,
+}
+
+impl Effects<'_> {
+    pub(crate) fn arm(&mut self, after: Duration, due: Due) {
+        self.pending.token += 1;
+        let token = Token(self.pending.token);
+        self.pending.timers.insert(token.0, due);
+        self.out.push(Output::Arm { token, at: self.now.plus(after) });
+    }
+
+    /// Requests a durable write.
+    pub(crate) fn persist(&mut self, writes: Vec<Write>, done: Done) {
+        self.pending.ticket += 1;
+        let ticket = self.pending.ticket;
+        self.pending.tickets.insert(ticket, done);
+        self.out.push(Output::Persist { ticket, writes });
+    }
+
+    /// Sends a message without a trace.
+    pub(crate) fn send(&mut self, to: Peer, body: Body, class: Class) {
+        self.send_traced(to, body, class, None);
+    }
+
+    pub(crate) fn send_traced(&mut self, to: Peer, body: Body, class: Class, trace: Option<&str>) {
+        let frame = Frame { trace: trace.map(str::to_owned), body };
+        self.out.push(Output::Send { to, at: None, frame, class });
+    }
+
+    /// Reports a protocol violation.
+    pub(crate) fn fault(&mut self, peer: Peer, fault: Fault) {
+        self.stats.faults += 1;
+        self.out.push(Output::Alarm(Alarm::PeerFault { peer, fault }));
+    }
+
+    /// Adds a random delay of up to `base / divisor` to `base`, so that nodes do not synchronize.
+    pub(crate) fn jitter(&mut self, base: Duration, divisor: u32) -> Duration {
+        let nanos = u64::try_from(base.as_nanos()).unwrap_or(u64::MAX) / u64::from(divisor.max(1));
+        base.saturating_add(Duration::from_nanos(self.rng.random_range(0..=nanos)))
+    }
+
+    /// Returns a random index below `count`, or 0 if `count` is 0.
+    pub(crate) fn pick(&mut self, count: usize) -> usize {
+        if count < 2 { 0 } else { self.rng.random_range(0..count) }
+    }
+}
+
+/// Owns the state that [`Effects`] borrows, for unit tests.
+#[cfg(test)]
+pub(crate) struct TestEnv {
+    pub(crate) config: Config,
+    pub(crate) out: Vec<Output>,
+    pending: Pending,
+    rng: StdRng,
+    stats: Stats,
+}
+
+#[cfg(test)]
+impl TestEnv {
+    pub(crate) fn new() -> TestEnv {
+        TestEnv {
+            config: Config::new(std::net::SocketAddr::from(([127, 0, 0, 1], 7_000)).into()),
+            out: Vec::new(),
+            pending: Pending::default(),
+            rng: rand::SeedableRng::seed_from_u64(1),
+            stats: Stats::default(),
+        }
+    }
+
+    pub(crate) fn fx(&mut self, now: Time) -> Effects<'_> {
+        Effects {
+            now,
+            config: &self.config,
+            out: &mut self.out,
+            pending: &mut self.pending,
+            rng: &mut self.rng,
+            stats: &mut self.stats,
+        }
+    }
+}

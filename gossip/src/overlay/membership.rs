@@ -1,0 +1,447 @@
+//! Membership: foca's SWIM, carried as frames over the existing links.
+//!
+//! Das, Gupta, Motivala: *SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
+//! Protocol* (DSN 2002). foca holds no clock and no socket, so it lives inside the core: it uses
+//! the core's timers and seeded RNG, and its packets are [`Body::Swim`].
+//!
+//! foca trusts every packet, so it receives only those whose sender is the connection's
+//! authenticated peer.
+
+mod lists;
+mod probe;
+mod roster;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_merkle::Digest;
+use foca::{
+    AccumulatingRuntime, Codec, Foca, NoCustomBroadcast, OwnedNotification, PostcardCodec, Timer,
+};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use self::roster::Roster;
+use crate::config::{Config, LEARNED_SEEDS_MAX, SWIM_PACKET_BYTES_MAX};
+use crate::interface::effects::{Due, Effects};
+use crate::interface::output::{Alarm, Class, Output};
+use crate::types::address::Address;
+use crate::types::fault::Fault;
+use crate::types::id::{NodeId, Peer};
+use crate::types::identity::Identity;
+use crate::types::member::Member;
+use crate::types::time::Time;
+use crate::wire::frame::{Body, Frame};
+
+/// Maximum backoff between announcements to a seed that is not a member.
+const ANNOUNCE_BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// Number of seeds contacted at a time. One response reveals the other members, and a coordinator's registry
+/// may list a whole fleet.
+const SEED_FANOUT: usize = 3;
+
+/// Interval between full member list syncs, per member, so that they cost about 80 B/s at any cluster size.
+/// The sync recovers lost membership updates.
+const SYNC_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(600);
+/// Minimum steady-state sync interval.
+const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
+/// Initial sync interval, which doubles each time. A starting node is the most likely to miss updates.
+const SYNC_INTERVAL_INITIAL: Duration = Duration::from_secs(1);
+
+/// Above this many members, gossip uses only open links and probes bypass foca. In a smaller fleet, dialing
+/// random members and scanning the member list are cheap.
+const LARGE_FLEET: usize = 64;
+
+/// The local SWIM state.
+pub(crate) struct Membership {
+    foca: Foca<Identity, PostcardCodec, StdRng, NoCustomBroadcast>,
+    runtime: AccumulatingRuntime<Identity>,
+    own: Peer,
+    roster: Roster,
+    /// Time at which the first member was discovered.
+    joined_at: Option<Time>,
+    /// Time of the last request for the paged member list.
+    paged_at: Option<Time>,
+    /// The member that foca probed last, until it responds.
+    probed: Option<Peer>,
+    /// Number of neighbor pings that bypassed foca.
+    pings_count: usize,
+    /// The member limit alarm was raised.
+    is_full: bool,
+    has_learned_seeds: bool,
+    announce_backoff: Duration,
+    /// Time of the last member list sync.
+    synced_at: Time,
+    sync_interval: Duration,
+    gossip_armed: bool,
+    /// The seed addresses, each with the peer that last responded there.
+    seeds: BTreeMap<Address, Option<Peer>>,
+    /// The connected peers and their advertised addresses.
+    open: BTreeMap<Peer, Address>,
+    /// Members that were missing from a peer's last list and have not been probed since.
+    unlisted: BTreeSet<Peer>,
+    /// The node considers itself CPU-starved until this time.
+    starved_until: Time,
+    /// Connected peers with unanswered probes, and the time of the first such probe.
+    unanswered: BTreeMap<Peer, Time>,
+}
+
+impl Membership {
+    pub(crate) fn new(config: &Config, own: Peer, seed: u64) -> Membership {
+        let identity = Identity { peer: own, rejoins: 0, addr: config.addr.clone() };
+        let rng = StdRng::seed_from_u64(seed);
+        Membership {
+            foca: Foca::new(identity, config.swim(), rng, PostcardCodec),
+            runtime: AccumulatingRuntime::new(),
+            own,
+            roster: Roster::default(),
+            joined_at: None,
+            paged_at: None,
+            probed: None,
+            pings_count: 0,
+            is_full: false,
+            has_learned_seeds: false,
+            announce_backoff: config.membership.announce_period,
+            synced_at: Time::ZERO,
+            sync_interval: SYNC_INTERVAL_INITIAL,
+            gossip_armed: false,
+            seeds: config.seeds.iter().map(|seed| (seed.clone(), None)).collect(),
+            open: BTreeMap::new(),
+            unlisted: BTreeSet::new(),
+            starved_until: Time::ZERO,
+            unanswered: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the members other than this node; at most `MembershipConfig::members_max`.
+    pub(crate) fn others(&self) -> &BTreeMap<NodeId, Member> {
+        &self.roster.members
+    }
+
+    /// Replaces the seeds learned at run time. A node without members contacts them immediately.
+    pub(crate) fn learn_seeds(&mut self, learned: Vec<Address>, fx: &mut Effects<'_>) {
+        self.has_learned_seeds = true;
+        let seeds = fx.config.seeds.iter().cloned();
+        let seeds = seeds.chain(learned.into_iter().take(LEARNED_SEEDS_MAX));
+        let known = std::mem::take(&mut self.seeds);
+        self.seeds =
+            seeds.map(|seed| (seed.clone(), known.get(&seed).copied().flatten())).collect();
+        if self.roster.members.is_empty() {
+            self.contact_seeds(fx);
+            self.drain(fx);
+        }
+    }
+
+    /// Records a new connection. Announces at once to a node that has restarted or replaced a member: without
+    /// seeds of its own, it would consider itself alone until that member is declared down.
+    pub(crate) fn connected(&mut self, peer: Peer, addr: Address, fx: &mut Effects<'_>) {
+        self.open.insert(peer, addr.clone());
+        if !self.is_member(&peer) && self.roster.members.values().any(|member| member.addr == addr)
+        {
+            self.announce_to(peer, addr);
+            self.drain(fx);
+        }
+    }
+
+    /// Records the peer at a seed address, and announces to it unless it is a member.
+    pub(crate) fn seed_resolved(&mut self, seed: &Address, peer: Peer, fx: &mut Effects<'_>) {
+        if let Some(responder) = self.seeds.get_mut(seed) {
+            *responder = Some(peer);
+        }
+        if let Some(addr) = self.open.get(&peer).cloned().filter(|_| !self.is_member(&peer)) {
+            self.announce_to(peer, addr);
+            self.drain(fx);
+        }
+    }
+
+    pub(crate) fn disconnected(&mut self, peer: &Peer) {
+        self.open.remove(peer);
+        self.unanswered.remove(peer);
+    }
+
+    /// Contacts a few of the seeds that are not members, and rearms the timer.
+    ///
+    /// foca does not retry a lost announcement, and having members does not prove that the node has joined:
+    /// two nodes may know only each other. Announcements therefore back off but never stop, which also merges
+    /// the sides of a healed partition.
+    pub(crate) fn announce(&mut self, fx: &mut Effects<'_>) {
+        if !self.contact_seeds(fx) {
+            self.announce_backoff = ANNOUNCE_BACKOFF_MAX;
+        }
+        self.sync_members(fx);
+        let after = fx.jitter(self.announce_backoff, 4);
+        fx.arm(after, Due::Announce);
+        self.announce_backoff = self.announce_backoff.saturating_mul(2).min(ANNOUNCE_BACKOFF_MAX);
+        self.drain(fx);
+    }
+
+    /// Requests the full member list from a random peer, if a sync is due.
+    fn sync_members(&mut self, fx: &mut Effects<'_>) {
+        let count = u32::try_from(self.roster.members.len()).unwrap_or(u32::MAX);
+        let interval_max = SYNC_INTERVAL_PER_MEMBER.saturating_mul(count).max(SYNC_INTERVAL_MIN);
+        if fx.now.since(self.synced_at) < self.sync_interval.min(interval_max) {
+            return;
+        }
+        let open = self.open.iter().filter(|(peer, _)| self.is_member(peer));
+        let open: Vec<_> = open.map(|(peer, addr)| (*peer, addr.clone())).collect();
+        if let Some((peer, addr)) = open.get(fx.pick(open.len())).cloned() {
+            (self.synced_at, self.sync_interval) = (fx.now, self.sync_interval.saturating_mul(2));
+            self.announce_to(peer, addr);
+        }
+    }
+
+    /// Announces to or dials some of the missing seeds. Returns whether any seed was missing.
+    fn contact_seeds(&mut self, fx: &mut Effects<'_>) -> bool {
+        let missing = self.missing_seeds(fx);
+        let mut missing: Vec<_> = missing.map(|(seed, by)| (seed.clone(), *by)).collect();
+        let is_complete = missing.is_empty();
+        for _ in 0..SEED_FANOUT.min(missing.len()) {
+            let (seed, responder) = missing.swap_remove(fx.pick(missing.len()));
+            match responder.and_then(|peer| Some((peer, self.open.get(&peer)?.clone()))) {
+                Some((peer, addr)) => self.announce_to(peer, addr),
+                None => fx.out.push(Output::Find { addr: seed }),
+            }
+        }
+        !is_complete
+    }
+
+    fn announce_to(&mut self, peer: Peer, addr: Address) {
+        let identity = Identity { peer, rejoins: 0, addr };
+        if let Err(error) = self.foca.announce(identity, &mut self.runtime) {
+            tracing::debug!(%peer, %error, "announce failed");
+        }
+    }
+
+    /// Returns whether this exact boot of a node is alive.
+    pub(crate) fn is_member(&self, peer: &Peer) -> bool {
+        self.roster.contains(peer)
+    }
+
+    /// Whether SWIM suspects a member to which this node has no connection either.
+    pub(crate) fn is_unresponsive(&self, peer: &Peer) -> bool {
+        let mut members = self.foca.iter_members();
+        !self.is_open(peer)
+            && members.any(|one| one.id().peer == *peer && one.state() == foca::State::Suspect)
+    }
+
+    /// Handles a foca timer. Members that match `must_probe` are probed even in steady state. Returns whether
+    /// the membership changed.
+    pub(crate) fn timer(
+        &mut self,
+        (timer, due): (&Timer<Identity>, Time),
+        must_probe: Option<impl Fn(&Peer) -> bool>,
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        self.record_timer_lag(due, fx);
+        if self.is_refuted(timer) || self.suppresses_suspicion(timer, fx) {
+            return false;
+        }
+        if must_probe.is_none() && self.ping_neighbour(timer, fx) {
+            return false;
+        }
+        if let Err(error) = self.foca.handle_timer(timer.clone(), &mut self.runtime) {
+            tracing::debug!(%error, "membership timer");
+        }
+        if matches!(timer, Timer::ProbeRandomMember(_)) {
+            self.skip_probes(
+                timer,
+                |peer| must_probe.as_ref().is_some_and(|must_probe| must_probe(peer)),
+                fx.now,
+            );
+        }
+        self.drain(fx)
+    }
+
+    /// Handles a SWIM packet. Returns whether the membership changed.
+    pub(crate) fn received(&mut self, peer: Peer, packet: &Bytes, fx: &mut Effects<'_>) -> bool {
+        let mut reader = packet.as_ref();
+        match PostcardCodec.decode_header(&mut reader) as Result<foca::Header<Identity>, _> {
+            Err(error) => fx.fault(peer, Fault::malformed("membership packet", &error)),
+            Ok(header) if header.src.peer != peer => {
+                let claimed = format!("sender is {}", header.src.peer);
+                fx.fault(peer, Fault::malformed("membership packet", &claimed));
+            }
+            Ok(header) => {
+                self.unanswered.remove(&peer);
+                self.probed.take_if(|probed| *probed == peer);
+                self.handle_packet(peer, packet, (&header.message, reader), fx);
+            }
+        }
+        self.drain(fx)
+    }
+
+    fn drain(&mut self, fx: &mut Effects<'_>) -> bool {
+        while let Some((to, packet)) = self.runtime.to_send() {
+            // Drop empty gossip: foca sends it to random members, each of which may need a new connection.
+            if bare_message(&packet) == Some(foca::Message::Gossip) {
+                continue;
+            }
+            let (to, packet) = self.over_open_link(&packet, fx).unwrap_or((to, packet));
+            send(to, packet, fx);
+        }
+        while let Some((after, timer)) = self.runtime.to_schedule() {
+            fx.arm(after, Due::Swim(timer, fx.now.plus(after)));
+        }
+        while let Some(notification) = self.runtime.to_notify() {
+            self.on_notification(notification, fx);
+        }
+        let changed = !self.roster.changed.is_empty();
+        if changed && !self.gossip_armed {
+            self.gossip_armed = true;
+            let after = fx.jitter(fx.config.membership.swim_update_delay, 1);
+            fx.arm(after, Due::SwimGossip);
+        }
+        changed
+    }
+
+    fn on_notification(&mut self, notification: OwnedNotification<Identity>, fx: &mut Effects<'_>) {
+        let (own, members_max) = (self.own.node, fx.config.membership.members_max);
+        match notification {
+            OwnedNotification::MemberUp(identity) => {
+                self.joined_at.get_or_insert(fx.now);
+                let is_full = !self.roster.up(identity, own, members_max);
+                if is_full && !std::mem::replace(&mut self.is_full, true) {
+                    fx.out.push(Output::Alarm(Alarm::MemberLimit { members_max }));
+                }
+            }
+            OwnedNotification::MemberDown(Identity { peer, .. }) => {
+                self.roster.down(peer, own);
+                self.unanswered.remove(&peer);
+                self.unlisted.remove(&peer);
+            }
+            OwnedNotification::Rename(_, identity) => self.roster.renamed(&identity),
+            _ => {}
+        }
+    }
+
+    /// Readdresses gossip to a member with a link. foca picks any, and in a large fleet with churn every update
+    /// would cost each node several TLS handshakes.
+    fn over_open_link(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
+        let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
+            .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
+        if header.message != foca::Message::Gossip {
+            return None;
+        }
+        let linked: Vec<Peer> = self
+            .open()
+            .filter(|peer| self.is_member(peer) && !self.unanswered.contains_key(peer))
+            .collect();
+        let dst = self.roster.identity(linked.get(fx.pick(linked.len()))?)?;
+        let packet = encode(&foca::Header { dst: dst.clone(), ..header }, packet)?;
+        (packet.len() <= SWIM_PACKET_BYTES_MAX).then_some((dst, packet))
+    }
+
+    /// Gossips a membership change immediately. foca would wait for its period, and a starting cluster would
+    /// need several periods to converge.
+    pub(crate) fn gossip(&mut self, fx: &mut Effects<'_>) {
+        self.gossip_armed = false;
+        if let Err(error) = self.foca.gossip(&mut self.runtime) {
+            tracing::debug!(%error, "membership update");
+        }
+        self.drain(fx);
+    }
+
+    /// Returns the members with this node's id and a lower boot number: previous boots that are not yet
+    /// declared down, or the node whose state directory was copied.
+    pub(crate) fn earlier_boots(&self) -> impl Iterator<Item = Member> {
+        self.roster
+            .spare
+            .range(Peer { boot: 0, ..self.own }..self.own)
+            .map(|(_, member)| member.clone())
+    }
+
+    /// The nodes that have joined, restarted or gone down since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
+        std::mem::take(&mut self.roster.changed)
+    }
+
+    /// Returns the connected peers.
+    pub(crate) fn open(&self) -> impl Iterator<Item = Peer> {
+        self.open.keys().copied()
+    }
+
+    pub(crate) fn is_open(&self, peer: &Peer) -> bool {
+        self.open.contains_key(peer)
+    }
+
+    /// Whether [`Membership::learn_seeds`] was called.
+    pub(crate) fn has_learned_seeds(&self) -> bool {
+        self.has_learned_seeds
+    }
+
+    /// Whether some seed is not a member.
+    pub(crate) fn has_missing_seeds(&self, fx: &Effects<'_>) -> bool {
+        self.missing_seeds(fx).next().is_some()
+    }
+
+    /// Returns the seeds that are neither members nor this node, each with the peer that last responded
+    /// there.
+    fn missing_seeds(&self, fx: &Effects<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
+        self.seeds.iter().filter(|(seed, responder)| {
+            // A new node at this address is discovered once the known peer is down.
+            let is_known = responder.is_some_and(|peer| peer == self.own || self.is_member(&peer));
+            **seed != fx.config.addr && !is_known
+        })
+    }
+}
+
+/// The members next to `own` on both sides of the ring of node ids.
+pub(crate) fn ring(own: NodeId, members: &BTreeMap<NodeId, Member>) -> Vec<&Member> {
+    let after = members.range((Excluded(own), Unbounded)).next().or(members.iter().next());
+    let before = members.range(..own).next_back().or(members.iter().next_back());
+    let mut ring: Vec<&Member> =
+        [after, before].into_iter().flatten().map(|(_, member)| member).collect();
+    ring.dedup();
+    ring
+}
+
+fn send(to: Identity, packet: Bytes, fx: &mut Effects<'_>) {
+    debug_assert!(packet.len() <= SWIM_PACKET_BYTES_MAX);
+    let frame = Frame::new(Body::Swim(packet));
+    fx.out.push(Output::Send { to: to.peer, at: Some(to.addr), frame, class: Class::Member });
+}
+
+/// Encodes a packet from `header` and `rest`.
+fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
+    let mut packet = Vec::new();
+    PostcardCodec.encode_header(header, &mut packet).ok()?;
+    packet.extend(rest);
+    Some(packet.into())
+}
+
+/// Returns the message of a packet that piggybacks no membership updates.
+fn bare_message(packet: &Bytes) -> Option<foca::Message<Identity>> {
+    let mut updates = packet.as_ref();
+    let header: foca::Header<Identity> = PostcardCodec.decode_header(&mut updates).ok()?;
+    // The header is followed by the number of updates.
+    (updates == [0, 0]).then_some(header.message)
+}
+
+/// Derives foca's seed from the replica's, so that both draw independently.
+pub(crate) fn seed(replica_seed: u64) -> u64 {
+    let digest = Digest::derive("cairn 2026 membership seed v1", &[&replica_seed.to_le_bytes()]);
+    let mut bytes = [0; 8];
+    bytes.copy_from_slice(&digest.0[..8]);
+    u64::from_le_bytes(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use foca::Identity as _;
+
+    use super::*;
+
+    #[test]
+    fn renewed_identity_always_wins() {
+        let peer = Peer { node: NodeId([1; 16]), boot: 1 };
+        let mut id = Identity { peer, rejoins: 0, addr: "localhost:1".parse().unwrap() };
+        for rejoins in 1..=10_000 {
+            let next = id.renew().unwrap();
+            assert!(next.rejoins == rejoins && next.win_addr_conflict(&id));
+            assert!(!id.win_addr_conflict(&next));
+            id = next;
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Member list exchange in large fleets.
+//!
+//! foca scans all members for each entry of a packet, retransmits every new entry, and answers an
+//! announcement with one packet, which holds about 1,300 members. In a large fleet this module therefore
+//! drops the entries that change nothing, keeps a joining node from gossiping the whole list back, and
+//! fetches the rest of the list in pages.
+
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::time::Duration;
+
+use bytes::Bytes;
+use foca::{Codec as _, Message, PostcardCodec, State};
+
+use super::Membership;
+use crate::interface::effects::Effects;
+use crate::interface::output::Class;
+use crate::types::id::{NodeId, Peer};
+use crate::types::identity::Identity;
+use crate::wire::frame::Body;
+
+/// A list of this size (a few hundred members) may have been truncated to fit its packet.
+const LONG_LIST_BYTES: usize = 16 * 1024;
+/// Minimum list size at which redundant updates are filtered out.
+const FILTERED_BYTES: usize = 512;
+/// Target size of a page.
+const PAGE_BYTES: usize = 48 * 1024;
+/// Period after joining in which received lists are not gossiped again, since they are new only to this node.
+const JOIN_PERIOD: Duration = Duration::from_secs(30);
+
+type Entry = foca::Member<Identity>;
+
+/// Decodes a member list, yielding each entry with its encoded bytes.
+fn entries(mut list: &[u8]) -> impl Iterator<Item = (Entry, &[u8])> {
+    std::iter::from_fn(move || {
+        let before = list;
+        let entry = PostcardCodec.decode_member(&mut list).ok()?;
+        Some((entry, &before[..before.len() - list.len()]))
+    })
+}
+
+impl Membership {
+    /// Passes a packet to foca. `rest` is the part after the header: a count and the entries.
+    pub(super) fn handle_packet(
+        &mut self,
+        peer: Peer,
+        packet: &[u8],
+        (message, rest): (&Message<Identity>, &[u8]),
+        fx: &mut Effects<'_>,
+    ) {
+        let (header, list) =
+            (&packet[..packet.len() - rest.len()], rest.get(2..).unwrap_or_default());
+        let is_truncated = *message == Message::Feed && list.len() >= LONG_LIST_BYTES;
+        if *message == Message::Feed && !is_truncated {
+            self.compare_lists(
+                peer,
+                (Unbounded, Unbounded),
+                entries(list).map(|(one, _)| one.id().peer),
+            );
+        }
+        let filtered = (list.len() >= FILTERED_BYTES).then(|| {
+            let updates = entries(list)
+                .take_while(|_| !is_truncated)
+                .filter(|(entry, _)| self.is_update(entry));
+            let updates: Vec<&[u8]> = updates.map(|(_, bytes)| bytes).collect();
+            [header, &(updates.len() as u16).to_be_bytes(), &updates.concat()].concat()
+        });
+        // These errors are routine, such as a packet for a previous identity of this node, or invalid
+        // members.
+        if let Err(error) =
+            self.foca.handle_data(filtered.as_deref().unwrap_or(packet), &mut self.runtime)
+        {
+            tracing::debug!(from = %peer, %error, "membership packet");
+        }
+        if is_truncated {
+            // The peer may run a release without pages.
+            self.apply(list, fx);
+            if self
+                .paged_at
+                .is_none_or(|at| fx.now.since(at) >= fx.config.membership.suspect_timeout)
+            {
+                self.paged_at = Some(fx.now);
+                fx.send(peer, Body::MembersRequest, Class::Member);
+            }
+        }
+    }
+
+    /// Returns `false` for an entry that only reports a known member as alive at incarnation 0.
+    fn is_update(&self, entry: &Entry) -> bool {
+        (entry.state(), entry.incarnation()) != (State::Alive, 0)
+            || self.roster.identity(&entry.id().peer).as_ref() != Some(entry.id())
+    }
+
+    fn apply(&mut self, list: &[u8], fx: &Effects<'_>) {
+        let updates: Vec<Entry> =
+            entries(list).map(|(entry, _)| entry).filter(|entry| self.is_update(entry)).collect();
+        let has_joined =
+            self.joined_at.is_some_and(|joined_at| fx.now.since(joined_at) >= JOIN_PERIOD);
+        if let Err(error) = self.foca.apply_many(updates.into_iter(), has_joined, &mut self.runtime)
+        {
+            tracing::debug!(%error, "list of members");
+        }
+    }
+
+    /// Responds to [`Body::MembersRequest`].
+    pub(crate) fn send_pages(&self, to: Peer, fx: &mut Effects<'_>) {
+        let mut all: Vec<&Entry> =
+            self.foca.iter_members().filter(|one| one.id().peer != to).collect();
+        all.sort_unstable_by_key(|one| one.id().peer);
+        let (mut after, mut list) = (None, Vec::new());
+        for boots in all.chunk_by(|one, other| one.id().peer.node == other.id().peer.node) {
+            for entry in boots {
+                if let Err(error) = PostcardCodec.encode_member(entry, &mut list) {
+                    tracing::debug!(%error, "list of members");
+                }
+            }
+            if list.len() >= PAGE_BYTES {
+                let through = boots.first().map(|entry| entry.id().peer.node);
+                let list = Bytes::from(std::mem::take(&mut list));
+                fx.send(to, Body::Members { after, through, list }, Class::Member);
+                after = through;
+            }
+        }
+        fx.send(to, Body::Members { after, through: None, list: list.into() }, Class::Member);
+    }
+
+    /// Handles a [`Body::Members`]. Returns whether the membership changed.
+    pub(crate) fn on_page(
+        &mut self,
+        from: Peer,
+        (after, through): (Option<NodeId>, Option<NodeId>),
+        list: &[u8],
+        fx: &mut Effects<'_>,
+    ) -> bool {
+        if after.zip(through).is_some_and(|(after, through)| after >= through) {
+            return false;
+        }
+        let range = (after.map_or(Unbounded, Excluded), through.map_or(Unbounded, Included));
+        self.compare_lists(from, range, entries(list).map(|(one, _)| one.id().peer));
+        self.apply(list, fx);
+        self.drain(fx)
+    }
+}

@@ -1,0 +1,287 @@
+//! The active view: the few peers that we keep a connection to and push to.
+//!
+//! The two ring neighbors by node id keep the overlay connected, and random peers keep its diameter at about
+//! log n. (HyParView, Leitão et al., DSN 2007, uses only random peers and repairs connectivity by shuffles.)
+//! All but [`DISTANT_PEERS`] of the random peers are gradually replaced by lower-latency members, so that updates cross
+//! a region in few hops.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::interface::effects::{Due, Effects};
+use crate::interface::output::Output;
+use crate::overlay::membership::ring;
+use crate::types::address::Address;
+use crate::types::id::{NodeId, Peer};
+use crate::types::member::Member;
+use crate::types::time::Time;
+
+/// Number of random peers that are kept regardless of latency, as links to other regions.
+const DISTANT_PEERS: usize = 2;
+/// Minimum interval between replacements of a distant peer.
+const OPTIMIZE_INTERVAL: Duration = Duration::from_secs(5);
+/// Round-trip time below which a peer is not replaced. It also exceeds a busy machine's response delay.
+const NEAR_RTT: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+struct Link {
+    addr: Address,
+    up: bool,
+    /// Time of the latest connect.
+    since: Time,
+    failures: u32,
+    redialling: bool,
+}
+
+/// The active view and all open connections.
+#[derive(Debug, Default)]
+pub(crate) struct View {
+    peers: BTreeMap<Peer, Link>,
+    /// All connected peers, including peers outside the view.
+    open: BTreeSet<Peer>,
+    /// Round-trip times, measured on connect.
+    round_trips: BTreeMap<Peer, Duration>,
+    /// Time at which a distant peer was last replaced.
+    optimized_at: Time,
+}
+
+impl View {
+    /// Reconciles the view with `members`. Returns the added peers that are already connected.
+    pub(crate) fn update(
+        &mut self,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+        fx: &mut Effects<'_>,
+    ) -> Vec<Peer> {
+        let max = fx.config.membership.active_view_max.max(2);
+        let is_current = |peer: &Peer, link: &Link| {
+            members.get(&peer.node).is_some_and(|m| m.peer == *peer && m.addr == link.addr)
+        };
+        // Prune lazily, because an autoscaled fleet changes every second.
+        if self.round_trips.len() > members.len() {
+            self.round_trips
+                .retain(|peer, _| members.get(&peer.node).is_some_and(|m| m.peer == *peer));
+        }
+        let stale: Vec<_> =
+            self.peers.iter().filter(|(p, link)| !is_current(p, link)).map(|(p, _)| *p).collect();
+        for peer in stale {
+            self.drop_peer(peer, fx);
+        }
+        let ring = ring(own, members);
+        let mut joined = Vec::new();
+        for member in &ring {
+            joined.extend(self.add(member, fx));
+        }
+        while self.peers.len() > max {
+            let spare = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
+            let spare: Vec<_> = self.peers.keys().filter(spare).copied().collect();
+            let Some(peer) = spare.get(fx.pick(spare.len())) else { break };
+            self.drop_peer(*peer, fx);
+        }
+        if self.peers.len() < max {
+            let outside = members.values().filter(|m| !self.peers.contains_key(&m.peer));
+            let mut rest: Vec<&Member> = outside.collect();
+            while self.peers.len() < max && !rest.is_empty() {
+                let member = rest.swap_remove(fx.pick(rest.len()));
+                joined.extend(self.add(member, fx));
+            }
+        }
+        joined
+    }
+
+    pub(crate) fn record_rtt(&mut self, peer: Peer, round_trip: Duration) {
+        self.round_trips.insert(peer, round_trip);
+    }
+
+    /// Replaces a distant peer with a nearer member, if any. Returns the new peer if it is already connected.
+    pub(crate) fn optimize(
+        &mut self,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+        fx: &mut Effects<'_>,
+    ) -> Option<Peer> {
+        if fx.now.since(self.optimized_at) < OPTIMIZE_INTERVAL {
+            return None;
+        }
+        let (current_rtt, farthest) = self.replacement_candidate(own, members)?;
+        let member = |peer: &Peer| members.get(&peer.node).filter(|member| member.peer == *peer);
+        let others = self
+            .round_trips
+            .iter()
+            .filter(|(peer, rtt)| **rtt < current_rtt / 2 && !self.peers.contains_key(peer));
+        let others = others.filter_map(|(peer, rtt)| Some((member(peer)?, *rtt)));
+        let (near, _) = others.min_by_key(|(_, rtt)| *rtt)?;
+        self.optimized_at = fx.now;
+        self.drop_peer(farthest, fx);
+        self.add(near, fx)
+    }
+
+    /// Returns the peer that a nearer member would replace, and its round-trip time.
+    pub(crate) fn replacement_candidate(
+        &self,
+        own: NodeId,
+        members: &BTreeMap<NodeId, Member>,
+    ) -> Option<(Duration, Peer)> {
+        let ring = ring(own, members);
+        let is_random = |peer: &&Peer| ring.iter().all(|member| member.peer != **peer);
+        let measured = |peer: &Peer| Some((*self.round_trips.get(peer)?, *peer));
+        let mut far: Vec<_> = self.peers.keys().filter(is_random).filter_map(measured).collect();
+        far.sort_unstable_by(|one, other| other.cmp(one));
+        far.get(DISTANT_PEERS).copied().filter(|(round_trip, _)| *round_trip >= NEAR_RTT)
+    }
+
+    pub(crate) fn has_rtt(&self, peer: &Peer) -> bool {
+        self.round_trips.contains_key(peer)
+    }
+
+    fn add(&mut self, member: &Member, fx: &mut Effects<'_>) -> Option<Peer> {
+        let (peer, addr) = (member.peer, member.addr.clone());
+        if self.peers.contains_key(&peer) {
+            return None;
+        }
+        let up = self.open.contains(&peer);
+        fx.out.push(Output::Connect { peer, addr: addr.clone() });
+        let link = Link { addr, up, since: fx.now, failures: 0, redialling: false };
+        self.peers.insert(peer, link);
+        up.then_some(peer)
+    }
+
+    fn drop_peer(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        self.peers.remove(&peer);
+        fx.out.push(Output::Disconnect { peer });
+    }
+
+    /// Records an open connection. Returns whether the peer is in the view.
+    pub(crate) fn connected(&mut self, peer: Peer, now: Time) -> bool {
+        self.open.insert(peer);
+        match self.peers.get_mut(&peer) {
+            Some(link) => {
+                (link.up, link.since) = (true, now);
+                true
+            }
+            None => false,
+        }
+    }
+
+    /// Handles a closed or failed connection, and schedules a redial with exponential backoff.
+    pub(crate) fn disconnected(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        self.open.remove(&peer);
+        let Some(link) = self.peers.get_mut(&peer) else { return };
+        // An established connection resets the backoff, so that it reconnects quickly.
+        link.failures = if link.up { 0 } else { link.failures.saturating_add(1) };
+        link.up = false;
+        if !link.redialling {
+            link.redialling = true;
+            let factor = 2_u32.saturating_pow(link.failures.min(20));
+            let after = fx
+                .config
+                .membership
+                .redial_min
+                .saturating_mul(factor)
+                .min(fx.config.membership.redial_max);
+            let after = fx.jitter(after, 2);
+            fx.arm(after, Due::Redial(peer));
+        }
+    }
+
+    /// Reconnects after the backoff.
+    pub(crate) fn redial(&mut self, peer: Peer, fx: &mut Effects<'_>) {
+        if let Some(link) = self.peers.get_mut(&peer) {
+            link.redialling = false;
+            if !link.up {
+                fx.out.push(Output::Connect { peer, addr: link.addr.clone() });
+            }
+        }
+    }
+
+    pub(crate) fn contains(&self, peer: &Peer) -> bool {
+        self.peers.contains_key(peer)
+    }
+
+    /// Returns the connected peers in the view, sorted.
+    pub(crate) fn up(&self) -> impl Iterator<Item = Peer> {
+        self.peers.iter().filter(|(_, link)| link.up).map(|(peer, _)| *peer)
+    }
+
+    /// Returns the peers in the view that have been connected for at least `time`.
+    pub(crate) fn up_for(&self, time: Duration, now: Time) -> impl Iterator<Item = Peer> {
+        let links = self.peers.iter().filter(move |(_, l)| l.up && now.since(l.since) >= time);
+        links.map(|(peer, _)| *peer)
+    }
+
+    /// Returns up to `count` random connected peers in the view.
+    pub(crate) fn sample(&self, count: usize, fx: &mut Effects<'_>) -> Vec<Peer> {
+        let mut up: Vec<_> = self.up().collect();
+        let mut chosen = Vec::with_capacity(count.min(up.len()));
+        while chosen.len() < count && !up.is_empty() {
+            chosen.push(up.swap_remove(fx.pick(up.len())));
+        }
+        chosen
+    }
+
+    /// Like [`Self::sample`], but prefers the ring neighbors, so that every node is selected by some peer.
+    pub(crate) fn neighbours_first(
+        &self,
+        own: Peer,
+        count: usize,
+        fx: &mut Effects<'_>,
+    ) -> Vec<Peer> {
+        let after = self.up().find(|peer| *peer > own).or(self.up().next());
+        let before = self.up().take_while(|peer| *peer < own).last().or(self.up().last());
+        let mut chosen = BTreeSet::new();
+        let peers = after.into_iter().chain(before).chain(self.sample(count, fx));
+        peers.filter(|peer| chosen.insert(*peer)).take(count).collect()
+    }
+
+    /// Returns all peers in the view, sorted, and whether each is connected.
+    pub(crate) fn all(&self) -> Vec<(Member, bool)> {
+        let member = |(peer, link): (&Peer, &Link)| {
+            (Member { peer: *peer, addr: link.addr.clone() }, link.up)
+        };
+        self.peers.iter().map(member).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn near_members_replace_all_but_two_distant_peers() {
+        let member = |n: u8| {
+            let addr = std::net::SocketAddr::from(([127, 0, 0, n], 7_601)).into();
+            (NodeId([n; 16]), Member { peer: Peer { node: NodeId([n; 16]), boot: 1 }, addr })
+        };
+        let members: BTreeMap<_, _> = (2..=40).map(member).collect();
+        let (own, mut view) = (NodeId([1; 16]), View::default());
+        let mut env = crate::interface::effects::TestEnv::new();
+        view.update(own, &members, &mut env.fx(Time::ZERO));
+        for (n, member) in (2..=40).zip(members.values()) {
+            let rtt = Duration::from_millis(if n % 3 == 0 { 10 } else { 130 });
+            view.record_rtt(member.peer, rtt);
+        }
+        for seconds in 0..100 {
+            view.optimize(own, &members, &mut env.fx(Time::from_millis(seconds * 1_000)));
+        }
+        let near = view.peers.keys().filter(|peer| peer.node.0[0] % 3 == 0).count();
+        assert_eq!((view.peers.len(), near), (8, 4), "2 ring, 2 distant and 4 near peers");
+    }
+
+    #[test]
+    fn ring_wraps_around() {
+        let member = |node| {
+            let addr = std::net::SocketAddr::from(([127, 0, 0, 1], 7_601)).into();
+            (node, Member { peer: Peer { node, boot: 1 }, addr })
+        };
+        let members: BTreeMap<_, _> = [1, 3, 9].map(|n| member(NodeId([n; 16]))).into();
+        let neighbors = |n: u8| -> Vec<u8> {
+            ring(NodeId([n; 16]), &members).iter().map(|member| member.peer.node.0[0]).collect()
+        };
+        for (own, expected) in [(2, vec![3, 1]), (0, vec![1, 9]), (10, vec![1, 9])] {
+            assert_eq!(neighbors(own), expected, "neighbours of {own}");
+        }
+        let one = members.into_iter().take(1).collect();
+        assert_eq!(ring(NodeId([5; 16]), &one).len(), 1);
+        assert!(ring(NodeId([5; 16]), &BTreeMap::new()).is_empty());
+    }
+}

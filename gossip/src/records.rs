@@ -1,0 +1,13 @@
+//! The replicated data, as it is signed, sent and stored.
+
+pub mod directive;
+pub(crate) mod dropped;
+pub mod event;
+pub mod evicted;
+pub mod head;
+pub(crate) mod header;
+pub(crate) mod keys;
+pub mod notice;
+pub mod status;
+pub mod tombstone;
+pub mod verify;

@@ -1,0 +1,128 @@
+//! Extension fields, which follow a directive of format 4 and a policy of format 2.
+//!
+//! Each field is a tag and a length-prefixed value, so a new field needs no new format. A reader skips an
+//! unknown field with an even tag. It rejects the record for an unknown field with an odd tag, because
+//! ignoring that field would change what the record means.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::records::directive::lineage::Lineage;
+use crate::records::directive::policy::DelegationProof;
+use crate::records::directive::rollout::{FULL_SHARE, Limits};
+use crate::types::fault::Fault;
+
+const DELEGATION: u16 = 1;
+const PROGRESS_DEADLINE: u16 = 2;
+const FAILING_SHARE: u16 = 3;
+const WIDENED: u16 = 5;
+const DELETED: u16 = 7;
+const EVALUATIONS_MIN: u16 = 9;
+const IGNORES_GAMES: u16 = 11;
+const LINE: u16 = 12;
+const EXPECTS_RECEIPT: u16 = 14;
+const UNREPORTED: u16 = 16;
+
+/// The encoded fields, in ascending order of their tags.
+pub(super) type Fields = Vec<(u16, Bytes)>;
+
+/// The fields that this release knows.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Extensions {
+    pub(super) delegation: Option<Box<DelegationProof>>,
+    pub(super) limits: Limits,
+    pub(super) widened: u16,
+    pub(super) deleted: bool,
+    pub(super) lineage: Lineage,
+}
+
+impl Extensions {
+    pub(super) fn encode(&self) -> Fields {
+        [
+            field(DELEGATION, self.delegation.as_ref()),
+            field(PROGRESS_DEADLINE, self.limits.progress_deadline_ms),
+            field(FAILING_SHARE, self.limits.failing_share),
+            field(WIDENED, (self.widened > 0).then_some(self.widened)),
+            field(DELETED, self.deleted.then_some(())),
+            field(EVALUATIONS_MIN, self.limits.evaluations_min),
+            field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
+            field(LINE, self.lineage.line.as_ref()),
+            field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
+            field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
+    pub(super) fn decode(subject: &'static str, fields: &Fields) -> Result<Extensions, Fault> {
+        if !fields.is_sorted_by(|(a, _), (b, _)| a < b) {
+            return Err(Fault::malformed(subject, &"its fields are repeated or out of order"));
+        }
+        let mut found = Extensions::default();
+        for (tag, bytes) in fields {
+            match *tag {
+                DELEGATION => found.delegation = Some(value(subject, bytes)?),
+                PROGRESS_DEADLINE => {
+                    found.limits.progress_deadline_ms = Some(value(subject, bytes)?)
+                }
+                FAILING_SHARE => found.limits.failing_share = Some(share(subject, bytes)?),
+                WIDENED => found.widened = share(subject, bytes)?,
+                DELETED => found.deleted = true,
+                EVALUATIONS_MIN => found.limits.evaluations_min = Some(value(subject, bytes)?),
+                IGNORES_GAMES => found.limits.ignores_games = true,
+                LINE => found.lineage.line = Some(value(subject, bytes)?),
+                EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
+                UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
+                optional if optional.is_multiple_of(2) => {}
+                required => {
+                    let reason = format!("it has field {required} of a later release; upgrade");
+                    return Err(Fault::Malformed { subject, reason });
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn field(tag: u16, value: Option<impl Serialize>) -> Option<(u16, Bytes)> {
+    // Serialising these types into memory cannot fail.
+    Some((tag, postcard::to_stdvec(&value?).unwrap_or_default().into()))
+}
+
+fn value<T: DeserializeOwned>(subject: &'static str, bytes: &[u8]) -> Result<T, Fault> {
+    postcard::from_bytes(bytes).map_err(|error| Fault::malformed(subject, &error))
+}
+
+fn share(subject: &'static str, bytes: &[u8]) -> Result<u16, Fault> {
+    match value(subject, bytes)? {
+        share @ ..=FULL_SHARE => Ok(share),
+        share => {
+            Err(Fault::OverLimit { subject: "share", actual: share.into(), max: FULL_SHARE.into() })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_fields_are_skipped_unless_they_are_required() {
+        let known = Extensions { widened: 250, deleted: true, ..Extensions::default() };
+        let with = |tag| {
+            let fields = [known.encode(), vec![(tag, Bytes::from_static(b"later"))]].concat();
+            Extensions::decode("directive", &fields)
+        };
+        assert_eq!(with(100).as_ref(), Ok(&known));
+        assert!(with(101).unwrap_err().to_string().contains("field 101"));
+        assert!(with(WIDENED).unwrap_err().to_string().contains("out of order"));
+    }
+
+    #[test]
+    fn share_above_100_percent_is_rejected() {
+        let fields = Extensions { widened: FULL_SHARE + 1, ..Extensions::default() }.encode();
+        assert!(matches!(Extensions::decode("directive", &fields), Err(Fault::OverLimit { .. })));
+    }
+}

@@ -1,0 +1,51 @@
+//! A channel's line: the earlier versions to which a rollback can move.
+//!
+//! [`Directive::prior`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
+//! has the versions that rollbacks abandoned, and only eight in all.
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::records::directive::Directive;
+use crate::records::head::BundleRef;
+
+/// Maximum length of a line. It exceeds Helm's revision history and the controllers' version retention.
+pub const LINE_MAX: usize = 24;
+
+/// The extension fields for rollbacks. Agents before 0.6 skip them. In a leader's directive, those of its plan apply.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The line, unless it is [`Directive::prior`] without the quarantined versions.
+    pub line: Option<Vec<BundleRef>>,
+    /// This is a rollback whose command sends a receipt once it has reported success.
+    pub expects_receipt: bool,
+    /// Earlier rollbacks that are still in effect and have no receipt, latest first. They are carried forward until
+    /// the next release, so that a retry is recognized after its first attempt has left the chain.
+    pub unreported: Vec<Unreported>,
+}
+
+/// A rollback whose command has not reported success.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unreported {
+    pub directive: Digest,
+    /// The public key that signed the directive.
+    pub key: Digest,
+    pub actor: String,
+    pub reason: String,
+}
+
+impl Directive {
+    /// Returns the rollback candidates that precede the target, latest first.
+    pub fn line(&self) -> Vec<BundleRef> {
+        let plan = self.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
+        let source = plan.as_ref().filter(|plan| plan.format > 1).unwrap_or(self);
+        let mut line = source.lineage.line.clone().unwrap_or_else(|| {
+            let is_good = |version: &&BundleRef| {
+                source.quarantined.iter().all(|one| one.version.digest != version.digest)
+            };
+            source.prior.iter().filter(is_good).cloned().collect()
+        });
+        line.retain(|version| version.digest != self.target.digest);
+        line
+    }
+}

@@ -1,0 +1,569 @@
+//! Staged rollouts: which nodes run which version, and which changes the leader may make.
+//!
+//! An operator signs the whole plan. The elected leader executes it with its own key: it advances
+//! one step per generation, completes the rollout after the last step, or rolls back to the version
+//! that the other nodes stayed on. The directive holds all the state, so a new leader resumes from
+//! it after a failover.
+//!
+//! A plan spans 17 generations, shared by steps and canary replacements. An operator who overrides it jumps
+//! 18 generations, which bounds what a stolen `controller.key` can do.
+
+use std::fmt;
+use std::str::FromStr;
+
+use cairn_merkle::Digest;
+use serde::{Deserialize, Serialize};
+
+use crate::records::directive::{
+    DIRECTIVE_FORMAT, Directive, EXTENDED_FORMAT, Quarantined, SignedDirective, prior_versions,
+};
+use crate::records::head::BundleRef;
+use crate::types::id::NodeId;
+
+/// Maximum number of steps in a rollout. Longer plans are rejected.
+pub const STEPS_MAX: usize = 16;
+/// Number of generations above an operator's plan that the leader may write.
+pub const PLAN_SPAN: u64 = STEPS_MAX as u64 + 1;
+/// 100% in basis points, the unit of [`Step::Part`].
+pub const FULL_SHARE: u16 = 10_000;
+
+/// The nodes that a step adds to the rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// A share of all nodes in basis points, chosen by a stable hash of their ids.
+    Part(u16),
+    /// The nodes of a zone.
+    Zone(String),
+    /// The nodes with a label.
+    Label(String),
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Part(part) => write!(f, "{}%", Share(*part)),
+            Step::Zone(zone) => write!(f, "zone={zone}"),
+            Step::Label(label) => write!(f, "label={label}"),
+        }
+    }
+}
+
+impl FromStr for Step {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Step, String> {
+        match text.split_once('=') {
+            Some(("zone", zone)) if !zone.is_empty() => Ok(Step::Zone(zone.to_owned())),
+            Some(("label", label)) if !label.is_empty() => Ok(Step::Label(label.to_owned())),
+            _ => match text.parse::<Share>() {
+                Ok(Share(0)) | Err(_) => {
+                    Err(format!("`{text}` is not a step; write 10%, zone=NAME or label=NAME"))
+                }
+                Ok(Share(part)) => Ok(Step::Part(part)),
+            },
+        }
+    }
+}
+
+/// A share in basis points, written as a percentage with at most two decimals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Share(pub u16);
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.0 / 100, self.0 % 100) {
+            (percent, 0) => write!(f, "{percent}"),
+            (percent, tenths) if tenths % 10 == 0 => write!(f, "{percent}.{}", tenths / 10),
+            (percent, hundredths) => write!(f, "{percent}.{hundredths:02}"),
+        }
+    }
+}
+
+impl FromStr for Share {
+    type Err = String;
+
+    /// Parses `10%` or `0.5%`. The percent sign is optional.
+    fn from_str(text: &str) -> Result<Share, String> {
+        let invalid = || format!("`{text}` is not a percentage; write 0% to 100%, as in 0.5%");
+        let number = text.strip_suffix('%').unwrap_or(text);
+        let (percent, decimals) = number.split_once('.').unwrap_or((number, "0"));
+        let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+        if !digits(percent) || !digits(decimals) || percent.len() > 3 || decimals.len() > 2 {
+            return Err(invalid());
+        }
+        let share = format!("{percent}{decimals:0<2}").parse::<u16>().map_err(|_| invalid())?;
+        if share > FULL_SHARE { Err(invalid()) } else { Ok(Share(share)) }
+    }
+}
+
+/// The thresholds for automatic rollback.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gates {
+    /// Number of nodes that may reject the version or fail one of the other gates.
+    pub failing_max: u16,
+    /// Allowed increase of a node's evaluation error rate, in basis points.
+    pub error_rate_max: u16,
+    /// Maximum p99 evaluation latency in microseconds. `None` disables this gate.
+    pub p99_us_max: Option<u32>,
+}
+
+/// Optional limits of a rollout. They are stored as extension fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// The share of a step's nodes that may fail, in basis points, if that exceeds [`Gates::failing_max`].
+    pub failing_share: Option<u16>,
+    /// Time that a step may spend not baking before it is reported as stalled.
+    pub progress_deadline_ms: Option<u32>,
+    /// The successful evaluations that a step's canaries must see together before it passes.
+    pub evaluations_min: Option<u32>,
+    /// Whether crashed games, hung games and health probes neither block nor fail a step.
+    pub ignores_games: bool,
+}
+
+/// The plan and progress of a staged rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollout {
+    /// The baseline version, which nodes serve until a step includes them.
+    pub baseline: BundleRef,
+    /// 1 to [`STEPS_MAX`] steps, the last of which includes every node.
+    pub steps: Vec<Step>,
+    /// Index of the current step.
+    pub step: u8,
+    /// Hashed with the node id to choose the canaries.
+    pub salt: u64,
+    /// Time for which a step must stay healthy before the next starts, measured by the leader's clock.
+    pub bake_ms: u32,
+    pub gates: Gates,
+    /// The leader does not advance the rollout, but may still roll it back.
+    pub paused: bool,
+    #[serde(skip)]
+    pub limits: Limits,
+    /// Nodes with a [`rank`] below this take part in every step. The leader raises it to replace canaries.
+    #[serde(skip)]
+    pub widened: u16,
+}
+
+/// The attributes by which a step selects a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Selector<'a> {
+    pub node: &'a NodeId,
+    pub zone: Option<&'a str>,
+    pub labels: &'a [String],
+    /// Whether games read from the node. A node without games is never a canary.
+    pub has_games: bool,
+}
+
+impl Rollout {
+    /// Returns how many of a step's `nodes` may fail without an automatic rollback.
+    #[must_use]
+    pub fn failing_allowed(&self, nodes: usize) -> usize {
+        let by_share =
+            nodes * usize::from(self.limits.failing_share.unwrap_or(0)) / usize::from(FULL_SHARE);
+        by_share.max(self.gates.failing_max.into())
+    }
+
+    /// Whether a node takes part in the current step. A later step never removes a node.
+    pub fn includes(&self, selector: &Selector<'_>) -> bool {
+        self.added_by(selector).is_some()
+    }
+
+    /// The step that added a node, if it takes part. A replacement canary belongs to the current step.
+    pub fn added_by(&self, selector: &Selector<'_>) -> Option<u8> {
+        let rank = selector.has_games.then(|| rank(self.salt, selector.node))?;
+        let mut begun = (0..=self.step).zip(&self.steps);
+        let found = begun.find(|(_, step)| match step {
+            Step::Part(part) => rank < *part,
+            Step::Zone(zone) => selector.zone == Some(zone.as_str()),
+            Step::Label(label) => selector.labels.contains(label),
+        });
+        found.map(|(index, _)| index).or((rank < self.widened).then_some(self.step))
+    }
+
+    pub fn remaining_steps(&self) -> u64 {
+        (self.steps.len() as u64).saturating_sub(u64::from(self.step) + 1)
+    }
+
+    pub(crate) fn check(&self, target: &BundleRef) -> Result<(), String> {
+        let count = self.steps.len();
+        if count == 0 || count > STEPS_MAX {
+            return Err(format!("a rollout has {count} steps; it must have 1 to {STEPS_MAX}"));
+        }
+        if usize::from(self.step) >= count {
+            return Err(format!(
+                "current step {} is beyond the last step, {count}",
+                u16::from(self.step) + 1
+            ));
+        }
+        if self.steps.last() != Some(&Step::Part(FULL_SHARE)) {
+            return Err("the last step of a rollout does not reach every node".to_owned());
+        }
+        if self.baseline.digest == target.digest {
+            return Err("a rollout starts and ends at the same version".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Returns a node's position in the canary order, below [`FULL_SHARE`].
+pub fn rank(salt: u64, node: &NodeId) -> u16 {
+    let digest = Digest::derive("cairn 2026 step of a release v1", &[&salt.to_le_bytes(), &node.0]);
+    let [a, b, c, d, ..] = digest.0;
+    let scaled = (u64::from(u32::from_le_bytes([a, b, c, d])) * u64::from(FULL_SHARE)) >> 32;
+    // The value is below 10,000, so it fits.
+    u16::try_from(scaled).unwrap_or(FULL_SHARE - 1)
+}
+
+/// A change that the leader makes to a rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RolloutAction {
+    /// Starts the next step, or completes the rollout after the last.
+    Advance,
+    /// Returns all nodes to the baseline.
+    RollBack,
+    /// The same step with more canaries: the new [`Rollout::widened`].
+    Widen(u16),
+}
+
+impl Directive {
+    /// Returns the version that a node should serve.
+    pub fn version_for(&self, selector: &Selector<'_>) -> &BundleRef {
+        match &self.rollout {
+            Some(rollout) if !rollout.includes(selector) => &rollout.baseline,
+            _ => &self.target,
+        }
+    }
+
+    /// Builds the leader's successor to this directive, whose signed form is `signed`. Returns `None` without
+    /// a rollout, or if a [`RolloutAction::Widen`] would leave too few of the plan's generations for the remaining
+    /// steps.
+    pub fn successor(
+        &self,
+        signed: &SignedDirective,
+        action: RolloutAction,
+        reason: String,
+        time_ms: u64,
+    ) -> Option<Directive> {
+        let rollout = self.rollout.as_ref()?;
+        let plan = self.plan.clone().unwrap_or_else(|| Box::new(signed.clone()));
+        let last_generation = Directive::peek(&plan.body)?.1.saturating_add(PLAN_SPAN);
+        let is_extended =
+            self.format == EXTENDED_FORMAT || matches!(action, RolloutAction::Widen(_));
+        let mut next = Directive {
+            format: if is_extended { EXTENDED_FORMAT } else { DIRECTIVE_FORMAT },
+            generation: self.generation + 1,
+            rollout: None,
+            freeze: false,
+            previous: Some(signed.digest()),
+            break_glass: false,
+            writer: CONTROLLER.to_owned(),
+            reason,
+            time_ms,
+            plan: Some(plan),
+            delegation: None,
+            lineage: Default::default(),
+            ..self.clone()
+        };
+        match action {
+            RolloutAction::Advance if rollout.remaining_steps() == 0 => {}
+            RolloutAction::Advance => {
+                next.rollout = Some(Rollout { step: rollout.step + 1, ..rollout.clone() })
+            }
+            RolloutAction::Widen(_)
+                if next.generation + rollout.remaining_steps() + 2 > last_generation =>
+            {
+                return None;
+            }
+            RolloutAction::Widen(widened) => {
+                next.rollout = Some(Rollout { widened, ..rollout.clone() })
+            }
+            RolloutAction::RollBack => {
+                // A rollback ranks above every other outcome of the plan.
+                next.generation = if is_extended {
+                    last_generation
+                } else {
+                    self.generation + rollout.remaining_steps() + 2
+                };
+                next.target = rollout.baseline.clone();
+                next.prior = prior_versions(next.prior, &rollout.baseline.digest);
+                let abandoned = Quarantined::new(&self.target, &next.reason);
+                next.quarantined = abandoned.prepend_to(next.quarantined, &rollout.baseline.digest);
+            }
+        }
+        Some(next)
+    }
+
+    /// Checks that the leader may derive this directive from an operator's `plan`.
+    ///
+    /// The generation encodes the number of transitions, and an operator ends a plan with a generation above
+    /// all of them ([`PLAN_SPAN`]). Even the holder of the controller key therefore cannot revive an ended
+    /// plan.
+    pub fn check_plan(&self, plan: &Directive) -> Result<(), String> {
+        if plan.break_glass && self.freeze {
+            return self.check_reapplies(plan);
+        }
+        if plan.delegation.is_some() && plan.rollout.is_none() {
+            return self.check_confirms(plan);
+        }
+        let Some(planned) = plan.rollout.as_ref().filter(|_| plan.plan.is_none()) else {
+            return Err("it continues a directive that is not a staged rollout plan".to_owned());
+        };
+        if plan.freeze {
+            return Err("the channel is frozen".to_owned());
+        }
+        if self.channel != plan.channel || self.freeze || self.break_glass {
+            return Err("it changes more than the step".to_owned());
+        }
+        let transitions = self.generation.saturating_sub(plan.generation);
+        let digests = |list: &[Quarantined]| -> Vec<Digest> {
+            list.iter().map(|one| one.version.digest).collect()
+        };
+        let same = self.target == plan.target
+            && self.prior == plan.prior
+            && digests(&self.quarantined) == digests(&plan.quarantined);
+        // Each canary replacement takes a generation, so the extended format only bounds their number.
+        let is_extended = self.format == EXTENDED_FORMAT;
+        let spans = |count: u64| {
+            if is_extended {
+                (count..PLAN_SPAN).contains(&transitions)
+            } else {
+                transitions == count
+            }
+        };
+        let is_valid = match &self.rollout {
+            _ if transitions == 0 => false,
+            Some(current) => {
+                let expected =
+                    Rollout { step: current.step, widened: current.widened, ..planned.clone() };
+                let steps = current.step.checked_sub(planned.step);
+                let is_reached = steps.is_some_and(|steps| spans(steps.into()))
+                    && current.widened >= planned.widened;
+                same && !planned.paused && *current == expected && is_reached
+            }
+            None if same => !planned.paused && spans(planned.remaining_steps() + 1),
+            None if transitions
+                != if is_extended { PLAN_SPAN } else { planned.remaining_steps() + 2 } =>
+            {
+                false
+            }
+            None => {
+                let abandoned = Quarantined::new(&plan.target, "");
+                let quarantined =
+                    abandoned.prepend_to(plan.quarantined.clone(), &planned.baseline.digest);
+                self.target == planned.baseline
+                    && self.prior == prior_versions(plan.prior.clone(), &planned.baseline.digest)
+                    && digests(&self.quarantined) == digests(&quarantined)
+            }
+        };
+        if is_valid {
+            Ok(())
+        } else {
+            Err("it does not follow the operator's rollout plan".to_owned())
+        }
+    }
+}
+
+/// The [`Directive::writer`] of the leader's directives.
+pub const CONTROLLER: &str = "controller";
+
+// Former names.
+#[doc(hidden)]
+pub use self::{RolloutAction as Move, Selector as Who};
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::types::signature::Signature;
+
+    fn version(n: u8) -> BundleRef {
+        BundleRef { digest: Digest([n; 32]), version: format!("{n}.0.0"), envelope_bytes: 1 }
+    }
+
+    fn plan() -> Directive {
+        Directive {
+            format: DIRECTIVE_FORMAT,
+            channel: "hunt/prod".to_owned(),
+            generation: 7,
+            target: version(3),
+            rollout: Some(Rollout {
+                baseline: version(2),
+                steps: vec![
+                    Step::Zone("test".to_owned()),
+                    Step::Part(1_000),
+                    Step::Part(FULL_SHARE),
+                ],
+                step: 0,
+                salt: 5,
+                bake_ms: 1,
+                gates: Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None },
+                paused: false,
+                limits: Default::default(),
+                widened: 0,
+            }),
+            freeze: false,
+            previous: None,
+            break_glass: false,
+            actor: "ops".to_owned(),
+            writer: "cli rollout".to_owned(),
+            reason: "autumn".to_owned(),
+            time_ms: 1,
+            prior: vec![version(2), version(1)],
+            quarantined: Vec::new(),
+            plan: None,
+            delegation: None,
+            deleted: false,
+            lineage: Default::default(),
+        }
+    }
+
+    fn signed(directive: &Directive) -> SignedDirective {
+        let body: Bytes = directive.encode().unwrap();
+        SignedDirective { body, key: [0; 32], signature: Signature::default() }
+    }
+
+    fn successor(directive: &Directive, action: RolloutAction) -> Directive {
+        let next =
+            directive.successor(&signed(directive), action, "because".to_owned(), 2).unwrap();
+        assert_eq!(Directive::decode(&next.encode().unwrap()), Ok(next.clone()));
+        next
+    }
+
+    #[test]
+    fn widening_reserves_generations_to_complete_or_roll_back() {
+        let plan = plan();
+        let (mut current, mut widened) = (plan.clone(), 1);
+        while let Some(next) =
+            current.successor(&signed(&current), RolloutAction::Widen(widened), String::new(), 2)
+        {
+            assert_eq!((next.format, next.check_plan(&plan)), (EXTENDED_FORMAT, Ok(())));
+            (current, widened) = (next, widened + 1);
+        }
+        assert_eq!(current.rollout.as_ref().unwrap().widened, 13);
+        let rollback = successor(&current, RolloutAction::RollBack);
+        assert_eq!(
+            (rollback.generation, rollback.check_plan(&plan)),
+            (plan.generation + PLAN_SPAN, Ok(()))
+        );
+        while current.rollout.is_some() {
+            current = successor(&current, RolloutAction::Advance);
+            assert_eq!(current.check_plan(&plan), Ok(()));
+        }
+        assert!(current.generation < rollback.generation);
+        assert!(
+            Directive { generation: rollback.generation, ..current }.check_plan(&plan).is_err()
+        );
+    }
+
+    #[test]
+    fn a_node_without_games_is_in_no_step() {
+        let last = Rollout { step: 2, widened: FULL_SHARE, ..plan().rollout.unwrap() };
+        let selector =
+            Selector { node: &NodeId([1; 16]), zone: Some("test"), labels: &[], has_games: true };
+        assert!(
+            last.includes(&selector) && !last.includes(&Selector { has_games: false, ..selector })
+        );
+    }
+
+    #[test]
+    fn leader_can_advance_or_roll_back_from_every_step() {
+        let plan = plan();
+        let mut current = plan.clone();
+        for step in 0..3 {
+            let rollback = successor(&current, RolloutAction::RollBack);
+            assert_eq!(rollback.check_plan(&plan), Ok(()), "rollback from step {step}");
+            assert_eq!((&rollback.target, rollback.rollout.is_none()), (&version(2), true));
+            assert_eq!(rollback.prior, [version(1)]);
+            assert_eq!(rollback.quarantined[0].version, version(3));
+            assert_eq!(
+                rollback.successor(&signed(&rollback), RolloutAction::Advance, String::new(), 3),
+                None
+            );
+            current = successor(&current, RolloutAction::Advance);
+            assert_eq!(current.check_plan(&plan), Ok(()), "after step {step}");
+        }
+        assert_eq!(
+            (&current.target, &current.rollout, current.generation),
+            (&version(3), &None, 10)
+        );
+        assert_eq!(current.prior, plan.prior);
+    }
+
+    #[test]
+    fn leader_cannot_deviate_from_the_plan() {
+        let plan = plan();
+        let next = successor(&plan, RolloutAction::Advance);
+        let assert_rejected = |change: &dyn Fn(&mut Directive)| {
+            let mut changed = next.clone();
+            change(&mut changed);
+            assert!(changed.check_plan(&plan).is_err(), "{changed:?}");
+        };
+        assert_rejected(&|next| next.target = version(9));
+        assert_rejected(&|next| next.generation += 1);
+        assert_rejected(&|next| next.generation = plan.generation);
+        assert_rejected(&|next| next.rollout = None);
+        assert_rejected(&|next| next.freeze = true);
+        assert_rejected(&|next| next.break_glass = true);
+        assert_rejected(&|next| next.channel.push('2'));
+        assert_rejected(&|next| next.prior.clear());
+        assert_rejected(&|next| next.quarantined = vec![Quarantined::new(&version(1), "")]);
+        assert_rejected(&|next| next.rollout.as_mut().unwrap().step = 2);
+        assert_rejected(&|next| next.rollout.as_mut().unwrap().bake_ms = 0);
+        assert_rejected(&|next| next.rollout.as_mut().unwrap().salt = 1);
+        // A superseded plan cannot outrank the directive that superseded it.
+        let mut late = successor(&plan, RolloutAction::RollBack);
+        late.generation += 3;
+        assert!(late.check_plan(&plan).is_err());
+
+        let mut paused = plan.clone();
+        paused.rollout.as_mut().unwrap().paused = true;
+        assert!(successor(&paused, RolloutAction::Advance).check_plan(&paused).is_err());
+        assert_eq!(successor(&paused, RolloutAction::RollBack).check_plan(&paused), Ok(()));
+        let mut frozen = plan.clone();
+        frozen.freeze = true;
+        for action in [RolloutAction::Advance, RolloutAction::RollBack] {
+            assert!(successor(&frozen, action).check_plan(&frozen).is_err());
+        }
+        assert!(next.check_plan(&next).is_err(), "a leader's directive is not a plan");
+    }
+
+    #[test]
+    fn steps_round_trip_through_text() {
+        for text in ["1%", "0.5%", "0.05%", "12.34%", "100%", "zone=eu west", "label=early"] {
+            assert_eq!(text.parse::<Step>().unwrap().to_string(), text);
+        }
+        assert_eq!("10".parse(), Ok(Step::Part(1_000)));
+        for text in
+            ["", "%", "0%", "101%", "100.01%", "-1%", "1.234%", ".5%", "zone=", "shard=1", "+5%"]
+        {
+            assert!(text.parse::<Step>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn steps_are_cumulative_and_match_their_share() {
+        let mut rollout = plan().rollout.unwrap();
+        let nodes: Vec<NodeId> = (0..10_000_u32)
+            .map(|n| {
+                let mut id = [0; 16];
+                id[..4].copy_from_slice(&n.to_le_bytes());
+                NodeId(id)
+            })
+            .collect();
+        let included = |rollout: &Rollout, zone| {
+            let selector = |node| Selector { has_games: true, node, zone, labels: &[] };
+            nodes.iter().filter(|node| rollout.includes(&selector(node))).count()
+        };
+        assert_eq!(included(&rollout, None), 0);
+        assert_eq!(included(&rollout, Some("test")), nodes.len());
+        rollout.step = 1;
+        assert!((900..1_100).contains(&included(&rollout, None)));
+        rollout.step = 2;
+        assert_eq!(included(&rollout, None), nodes.len());
+        rollout.steps = vec![Step::Label("early".to_owned()), Step::Part(FULL_SHARE)];
+        rollout.step = 0;
+        let early = [String::from("big"), String::from("early")];
+        let selector = |labels| Selector { has_games: true, node: &nodes[0], zone: None, labels };
+        assert!(rollout.includes(&selector(&early)) && !rollout.includes(&selector(&early[..1])));
+    }
+}

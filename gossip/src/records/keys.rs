@@ -1,0 +1,245 @@
+//! The index of used keys. A key outlives its event, and expires with its epoch.
+//!
+//! Each [`KeyKind`] has its own limit, so that the keys of ordinary traffic never displace the event
+//! keys that games and timers chose.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::id::{Dot, Stream};
+
+/// The first 16 bytes of a key's digest.
+pub type KeyDigest = [u8; 16];
+
+/// The purpose of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyKind {
+    /// An event key that a publisher set.
+    Event,
+    /// The key that identifies the copies of a forwarded event.
+    Forwarded,
+    /// An idempotency key of this node's own events.
+    Idempotency,
+}
+
+impl KeyKind {
+    /// All kinds, the most important first.
+    pub const ALL: [KeyKind; 3] = [KeyKind::Event, KeyKind::Forwarded, KeyKind::Idempotency];
+}
+
+/// For each [`KeyKind`], the log positions whose keys have been displaced since the previous
+/// [`Write::Drop`](crate::Write::Drop). The keys of all earlier positions are gone too.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Displaced(pub [Range<u64>; 3]);
+
+impl Displaced {
+    /// Whether a key of the batch at this position is still needed.
+    pub fn keeps(&self, kind: KeyKind, position: u64) -> bool {
+        position >= self.0[kind as usize].end
+    }
+}
+
+/// The first event with a given key. Every forwarded event has a key on every node, so this is kept small.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FirstCopy {
+    pub(crate) position: u64,
+    /// Index in the batch, or [`NOT_IN_LOG`].
+    pub(crate) index: u32,
+    /// The newest epoch with a copy: the key expires with it.
+    epoch: u32,
+}
+
+/// The index of an event whose key was fetched from a peer.
+pub(crate) const NOT_IN_LOG: u32 = u32::MAX;
+
+/// One event with a key.
+#[derive(Clone, Copy, Debug)]
+struct Use {
+    seq: u64,
+    position: u64,
+    key: KeyDigest,
+}
+
+/// The event keys of one kind.
+#[derive(Debug, Default)]
+struct Pool {
+    first: BTreeMap<KeyDigest, FirstCopy>,
+    /// Index by stream, for serving the keys of evicted events to peers.
+    uses: BTreeMap<Stream, Vec<Use>>,
+    uses_count: usize,
+    /// Fetched keys may be added before earlier events of their stream.
+    is_unsorted: bool,
+}
+
+/// The deduplication index.
+#[derive(Debug, Default)]
+pub(crate) struct Keys {
+    /// For [`KeyKind::Event`] and [`KeyKind::Forwarded`].
+    pools: [Pool; 2],
+    /// The dot and the batch's log position for each idempotency key.
+    idempotency: BTreeMap<KeyDigest, (Dot, u64)>,
+    displaced: Displaced,
+    /// For each kind, the newest unexpired epoch of which keys were displaced.
+    incomplete: [Option<u32>; 3],
+}
+
+impl Keys {
+    /// Records an event's key. Returns the first copy if the key was already used.
+    pub(crate) fn insert(
+        &mut self,
+        (kind, key): (KeyKind, KeyDigest),
+        Dot { stream, seq }: Dot,
+        (position, index): (u64, u32),
+    ) -> Option<FirstCopy> {
+        let pool = self.pools.get_mut(kind as usize)?;
+        let uses = pool.uses.entry(stream).or_default();
+        pool.is_unsorted |= uses.last().is_some_and(|last| last.seq > seq);
+        uses.push(Use { seq, position, key });
+        pool.uses_count += 1;
+        match pool.first.entry(key) {
+            Entry::Occupied(mut first) => {
+                first.get_mut().epoch = first.get().epoch.max(stream.incarnation.epoch);
+                Some(*first.get())
+            }
+            Entry::Vacant(vacant) => {
+                vacant.insert(FirstCopy { position, index, epoch: stream.incarnation.epoch });
+                None
+            }
+        }
+    }
+
+    pub(crate) fn first(&self, (kind, key): (KeyKind, KeyDigest)) -> Option<FirstCopy> {
+        self.pools.get(kind as usize)?.first.get(&key).copied()
+    }
+
+    pub(crate) fn insert_published(&mut self, key: KeyDigest, dot: Dot, position: u64) {
+        self.idempotency.entry(key).or_insert((dot, position));
+    }
+
+    pub(crate) fn published(&self, key: &KeyDigest) -> Option<Dot> {
+        self.idempotency.get(key).map(|(dot, _)| *dot)
+    }
+
+    /// The first `count_max` event keys of a stream that follow `after`, in order.
+    pub(crate) fn after(&mut self, after: Dot, count_max: usize) -> Vec<(u64, KeyKind, KeyDigest)> {
+        let mut found = Vec::new();
+        for (pool, kind) in self.pools.iter_mut().zip(KeyKind::ALL) {
+            if std::mem::take(&mut pool.is_unsorted) {
+                pool.uses.values_mut().for_each(|uses| uses.sort_by_key(|one| one.seq));
+            }
+            let uses = pool.uses.get(&after.stream).map_or(&[][..], Vec::as_slice);
+            let later = &uses[uses.partition_point(|one| one.seq <= after.seq)..];
+            found.extend(later.iter().take(count_max).map(|one| (one.seq, kind, one.key)));
+        }
+        found.sort_by_key(|(seq, ..)| *seq);
+        found.truncate(count_max);
+        found
+    }
+
+    /// Reduces each kind to about `keys_max` once it has a sixteenth more, which amortises the pass
+    /// over all its keys. Returns the streams that lost keys of [`KeyKind::Event`].
+    pub(crate) fn limit(&mut self, keys_max: usize) -> Vec<Stream> {
+        let is_full = |count: usize| count > keys_max.saturating_add(keys_max / 16);
+        let cutoff = |mut positions: Vec<u64>| {
+            let last_displaced = positions.len() - keys_max - 1;
+            *positions.select_nth_unstable(last_displaced).1 + 1
+        };
+        let mut displace = |kind: KeyKind, cutoff: u64, stream: &Stream| {
+            let (range, epoch) =
+                (&mut self.displaced.0[kind as usize], &mut self.incomplete[kind as usize]);
+            (range.end, *epoch) =
+                (range.end.max(cutoff), Some(stream.incarnation.epoch).max(*epoch));
+        };
+        let mut streams = Vec::new();
+        let pools = self.pools.iter_mut().zip(KeyKind::ALL);
+        for (pool, kind) in pools.filter(|(pool, _)| is_full(pool.uses_count)) {
+            let cutoff = cutoff(pool.uses.values().flatten().map(|one| one.position).collect());
+            pool.first.retain(|_, first| first.position >= cutoff);
+            for (stream, uses) in &mut pool.uses {
+                let count = uses.extract_if(.., |one| one.position < cutoff).count();
+                if count > 0 {
+                    uses.shrink_to_fit();
+                    pool.uses_count -= count;
+                    displace(kind, cutoff, stream);
+                    streams.extend((kind == KeyKind::Event).then_some(*stream));
+                }
+            }
+        }
+        if is_full(self.idempotency.len()) {
+            let cutoff = cutoff(self.idempotency.values().map(|(_, at)| *at).collect());
+            for (_, (dot, _)) in self.idempotency.extract_if(.., |_, (_, at)| *at < cutoff) {
+                displace(KeyKind::Idempotency, cutoff, &dot.stream);
+            }
+        }
+        streams
+    }
+
+    /// Returns the ranges of keys that the next write should delete from disk.
+    pub(crate) fn take_displaced(&mut self) -> Displaced {
+        let empty = Displaced(self.displaced.0.clone().map(|range| range.end..range.end));
+        std::mem::replace(&mut self.displaced, empty)
+    }
+
+    /// Returns the position from which all keys of this kind are retained, if any unexpired key was
+    /// displaced.
+    pub(crate) fn complete_from(&self, kind: KeyKind) -> Option<u64> {
+        self.incomplete[kind as usize].map(|_| self.displaced.0[kind as usize].end)
+    }
+
+    /// Expires the epochs below `horizon`.
+    pub(crate) fn expire(&mut self, horizon: u32) {
+        for pool in &mut self.pools {
+            pool.first.retain(|_, first| first.epoch >= horizon);
+            pool.uses.retain(|stream, _| stream.incarnation.epoch >= horizon);
+            pool.uses_count = pool.uses.values().map(Vec::len).sum();
+        }
+        self.idempotency.retain(|_, (dot, _)| dot.stream.incarnation.epoch >= horizon);
+        self.incomplete = self.incomplete.map(|epoch| epoch.filter(|epoch| *epoch >= horizon));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::id::{Incarnation, NodeId};
+
+    fn dot(seq: u8) -> Dot {
+        Dot {
+            stream: Stream { origin: NodeId([1; 16]), incarnation: Incarnation::default() },
+            seq: seq.into(),
+        }
+    }
+
+    #[test]
+    fn forwarded_events_do_not_displace_event_keys() {
+        let mut keys = Keys::default();
+        keys.insert((KeyKind::Event, [1; 16]), dot(1), (1, 0));
+        for n in 2..=20 {
+            keys.insert((KeyKind::Forwarded, [n; 16]), dot(n), (n.into(), 0));
+            keys.insert_published([n; 16], dot(n), n.into());
+            assert_eq!(keys.limit(3), []);
+        }
+        assert!(keys.first((KeyKind::Event, [1; 16])).is_some());
+        assert!(keys.first((KeyKind::Forwarded, [17; 16])).is_none());
+        assert_eq!([17, 18].map(|n| keys.published(&[n; 16])), [None, Some(dot(18))]);
+        assert_eq!(KeyKind::ALL.map(|kind| keys.complete_from(kind)), [None, Some(18), Some(18)]);
+        assert_eq!(keys.take_displaced().0, [0..0, 0..18, 0..18]);
+        assert_eq!(keys.take_displaced().0, [0..0, 18..18, 18..18]);
+        assert_eq!(keys.limit(0), [dot(1).stream]);
+        keys.expire(1);
+        assert_eq!(KeyKind::ALL.map(|kind| keys.complete_from(kind)), [None; 3]);
+    }
+
+    #[test]
+    fn keys_are_listed_in_stream_order() {
+        let mut keys = Keys::default();
+        for n in [5, 6, 1, 2, 3, 4] {
+            keys.insert((KeyKind::ALL[usize::from(n % 2)], [n; 16]), dot(n), (0, 0));
+        }
+        let listed: Vec<u64> = keys.after(dot(2), 3).iter().map(|(seq, ..)| *seq).collect();
+        assert_eq!(listed, [3, 4, 5]);
+    }
+}

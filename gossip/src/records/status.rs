@@ -1,0 +1,87 @@
+//! Status records of live and down nodes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::types::element::{Element, appended, is_default};
+use crate::types::id::NodeId;
+use crate::types::time::Time;
+
+/// Maximum size of a node's status. A longer status is truncated if set locally, and rejected if received.
+pub const STATUS_BYTES_MAX: usize = 48 * 1024;
+/// The status size limit of agents before 0.2, which drop a frame with a longer status.
+pub const LEGACY_STATUS_BYTES_MAX: usize = 1024;
+/// Maximum number of records in a [`Body::Status`](crate::Body::Status).
+pub const STATUSES_MAX: usize = 32;
+
+/// Retention of a down node's status, so that operators can see which nodes are missing. Replaced nodes stay
+/// listed just as long. One hour is a guess that balances outage visibility against stale entries.
+pub const DOWN_RETENTION: Duration = Duration::from_secs(3_600);
+
+/// Retention of the status of a down ephemeral node, which is not expected to return.
+pub const EPHEMERAL_DOWN_RETENTION: Duration = Duration::from_secs(60);
+
+/// A node's self-reported status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeStatus {
+    pub node: NodeId,
+    /// The node's boot number. The later boot wins.
+    pub boot: u64,
+    /// Incremented with every change within a boot.
+    pub seq: u64,
+    /// Opaque; at most [`STATUS_BYTES_MAX`].
+    pub bytes: Bytes,
+    /// See [`crate::Config::is_ephemeral`]. Releases before 0.5 drop it.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub is_ephemeral: bool,
+}
+
+impl Element for NodeStatus {
+    const IS_INDEPENDENT: bool = true;
+    const NAME: &'static str = "node status";
+}
+
+/// A report of a down node, for peers that may never have known it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// The downtime. It only grows as the report is relayed, so every report eventually expires.
+    pub down_ms: u64,
+    /// The node's last status.
+    pub status: NodeStatus,
+}
+
+impl Element for Missing {
+    const IS_INDEPENDENT: bool = true;
+    const NAME: &'static str = "missing node";
+}
+
+/// The downtime of a former member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Down {
+    pub(crate) since: Time,
+    /// The downtime before `since`, as observed by peers before this node started.
+    pub(crate) prior_downtime: Duration,
+    /// Whether the node was a member, or its grace period for joining has elapsed.
+    pub(crate) is_confirmed: bool,
+    /// Whether this node observed the failure directly, rather than through a peer's report.
+    pub(crate) was_member: bool,
+}
+
+impl Down {
+    pub fn downtime(&self, now: Time) -> Duration {
+        self.prior_downtime.saturating_add(now.since(self.since))
+    }
+
+    /// Returns whether this node knew the down node as a member.
+    pub fn was_member(&self) -> bool {
+        self.was_member
+    }
+}
+
+impl NodeStatus {
+    pub(crate) fn version(&self) -> (u64, u64) {
+        (self.boot, self.seq)
+    }
+}

@@ -1,0 +1,8 @@
+//! The wire protocol: frames and their parts.
+
+pub mod changes;
+pub mod frame;
+pub(crate) mod join_point;
+pub mod part;
+pub(crate) mod patch;
+pub mod tree;
