@@ -1,7 +1,8 @@
 //! The entry point for rule sets that may have files, data tables, or text and list parameters.
 
-use super::content::Access;
-use super::{Diagnostic, Record, Source, Span, Tested, cases, trace};
+use super::declare::content::Access;
+use super::lower::trace;
+use super::{Diagnostic, Record, Source, Span, Tested, cases};
 use crate::data::{Inputs, Problem};
 
 /// Selects the optional results of [`compile`]. The default selects none, like [`super::check`].
@@ -39,7 +40,7 @@ pub struct Compiled {
 /// A [`Span`] can only point into a rule source. Each problem is therefore also reported as a
 /// [`Diagnostic`] at its block's `from`, with a message that starts with `file:line:column`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Problems(pub(super) Vec<(Span, String, Problem)>);
+pub struct Problems(pub(crate) Vec<(Span, String, Problem)>);
 
 impl Problems {
     /// The problem that a diagnostic reports; `None` for a diagnostic about a rule source.
@@ -48,7 +49,7 @@ impl Problems {
         self.position(diagnostic).map(|index| &self.0[index].2)
     }
 
-    pub(super) fn position(&self, diagnostic: &Diagnostic) -> Option<usize> {
+    pub(crate) fn position(&self, diagnostic: &Diagnostic) -> Option<usize> {
         let mut all = self.0.iter();
         all.position(|(span, message, _)| {
             *span == diagnostic.span && *message == diagnostic.message
@@ -61,7 +62,7 @@ pub fn compile(sources: &[Source], inputs: &dyn Inputs, options: Options) -> Com
     run(sources, Access::Read(inputs), options)
 }
 
-pub(super) fn run(sources: &[Source], access: Access<'_>, options: Options) -> Compiled {
+pub(crate) fn run(sources: &[Source], access: Access<'_>, options: Options) -> Compiled {
     let (mut cases, mut content, mut trace) = (Vec::new(), Vec::new(), None);
     let record = Record { index: false, trace: options.trace };
     let (checked, session, scope) =

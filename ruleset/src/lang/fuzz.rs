@@ -2,10 +2,10 @@
 //!
 //! A violated property panics. See [`crate::fuzz`] for the callers.
 
-use super::lexer::{BYTE_ORDER_MARK, Lexer, Token, TokenKind};
 use super::limits::EXPRESSION_HEIGHT_MAX;
-use super::parser::{Parse, parse};
-use super::tree::{NODE_COUNT_MAX, NodeId, NodeKind, Tree};
+use super::syntax::lexer::{BYTE_ORDER_MARK, Lexer, Token, TokenKind};
+use super::syntax::parser::{Parse, parse};
+use super::syntax::tree::{NODE_COUNT_MAX, NodeId, NodeKind, Tree};
 use super::{Diagnostic, Span};
 
 /// Asserts that tokens are ordered, non-empty and on character boundaries, that only whitespace and comments

@@ -5,13 +5,14 @@
 //! depends only on relative paths. Repeated and circular imports load a file once: all files share
 //! one namespace.
 
-use super::declare::schema;
+use super::declare::blocks::schema;
+use super::declare::shape::{self, Schema};
 use super::session::{At, Session};
-use super::shape::{self, Schema};
-use super::tree::{NodeKind, Tree};
-use super::{Code, SUFFIX, Source, limits, literal, parser};
+use super::syntax::tree::{NodeKind, Tree};
+use super::syntax::{literal, parser};
+use super::{Code, SUFFIX, Source, limits};
 
-pub(super) const IMPORT: Schema = schema("import", &[], &[], &[]);
+pub(crate) const IMPORT: Schema = schema("import", &[], &[], &[]);
 
 /// Returns the files that `source` imports, relative to the rule set's folder, in order and without
 /// duplicates. Invalid paths are skipped; [`super::check`] reports them. The source is parsed only if it
@@ -66,7 +67,7 @@ fn resolve(from: &str, path: &str) -> Result<String, &'static str> {
 }
 
 /// Checks that the import at `at` names an existing file.
-pub(super) fn read(session: &mut Session<'_>, at: At) {
+pub(crate) fn read(session: &mut Session<'_>, at: At) {
     let block = shape::read(session, at, &IMPORT);
     let Some(&label) = block.labels.first() else { return };
     if session.is_malformed(label) {
@@ -78,7 +79,10 @@ pub(super) fn read(session: &mut Session<'_>, at: At) {
         Err(reason) => session.error(
             Code::ImportPath,
             label,
-            format!("\"{}\" cannot be imported: {reason}", super::constant::shorten(&path)),
+            format!(
+                "\"{}\" cannot be imported: {reason}",
+                super::declare::constant::shorten(&path)
+            ),
             "an import names one file, beside the rule set's folder or in it",
             "write for example import \"../shared/zones.rules.hcl\" {}",
         ),

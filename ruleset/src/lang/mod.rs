@@ -10,96 +10,42 @@
 //! matter. Table sources and plain files come from the caller's [`crate::data::Inputs`] (`content`).
 //! No input panics; every cap is in [`limits`].
 
-mod blocks;
-mod brackets;
-mod budget;
-mod builtins;
 pub(crate) mod cases;
-mod clauses;
-mod code;
+mod check;
 mod compile;
-mod conditions;
-mod constant;
-mod constant_conditions;
-mod content;
-mod content_params;
-mod cron;
-mod data_tables;
-mod dates;
 mod declare;
-mod diagnostic;
-mod error_regions;
-mod except;
-mod expressions;
-mod file_sets;
-mod foreign;
+mod diagnostics;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 pub mod ide;
 mod imports;
-mod index;
-mod infer;
-mod interval;
-mod lex_errors;
-mod lexer;
 pub mod limits;
-mod literal;
-mod lookup;
-mod loot;
-mod loot_odds;
 mod lower;
-mod names;
-mod operators;
-mod outline;
-mod overrides;
-mod page;
-mod params;
-mod parser;
-mod payload_typos;
-mod pity;
-mod raw_blocks;
-mod recovery;
-mod references;
-mod repair;
-mod ruleset_block;
-mod scope;
 mod session;
-mod shape;
-mod timers;
-mod trace;
-mod trailing;
-mod tree;
-mod triggers;
-mod truth;
-mod unevaluated;
-mod until;
-mod uses;
-mod value_type;
-mod warnings;
-mod witness;
+mod syntax;
 
 use cases::Case;
-pub use code::Code;
 pub use compile::{Compiled, Options, Problems, compile};
-pub use diagnostic::{Diagnostic, Edit, Severity, Span, line_col};
+pub use diagnostics::code::Code;
+pub use diagnostics::diagnostic::{Diagnostic, Edit, Severity, Span, line_col};
+pub(crate) use diagnostics::names::{Names, is_name};
+pub use diagnostics::page::{page, page_names};
 pub use format::{FormatError, format};
 pub use imports::imports;
-pub(crate) use names::{Names, is_name};
-pub use outline::{ConditionDef, Outline};
-pub use page::{page, page_names};
-pub(crate) use raw_blocks::{RawBlock, scan_blocks};
-pub use trace::{Clause, Owner, Part, Shape, TRACE_SIZE_MAX, Trace};
+pub use lower::outline::{ConditionDef, Outline};
+pub use lower::trace::{Clause, Owner, Part, Shape, TRACE_SIZE_MAX, Trace};
+pub(crate) use syntax::raw_blocks::{RawBlock, scan_blocks};
 
 pub use crate::value::is_id;
 
 use crate::ir::Program;
-use content::Access;
-use index::Index;
+use check::index::Index;
+use declare::content::Access;
+use declare::scope::Scope;
 use limits::{
     ERROR_COUNT_MAX, FILE_COUNT_MAX, NAME_BYTES_MAX, RULESET_BYTES_MAX, SOURCE_BYTES_MAX,
 };
-use scope::Scope;
 use session::{File, Session};
 
 /// One source file.
@@ -204,13 +150,13 @@ fn run<'a>(
     let parsed = read(sorted, &mut found);
     let mut session = Session::new(parsed, found);
     session.index = record.index.then(Index::default);
-    session.recorder = record.trace.then(trace::Recorder::new);
-    let mut scope = declare::declare(&mut session, access);
-    let program = lower::lower(&mut session, &mut scope);
+    session.recorder = record.trace.then(lower::trace::Recorder::new);
+    let mut scope = declare::blocks::declare(&mut session, access);
+    let program = lower::program::lower(&mut session, &mut scope);
     let is_valid = session.rules_are_valid();
     // Run the lints before `then`, so that errors in tests do not suppress warnings about the rules.
-    budget::check(&mut session, &scope, &program);
-    warnings::report(&mut session, &scope);
+    lower::budget::check(&mut session, &scope, &program);
+    diagnostics::warnings::report(&mut session, &scope);
     then(&mut session, &mut scope, &program, is_valid);
     let outline = std::mem::take(&mut session.outline);
     let mut diagnostics = session.finish();
@@ -283,7 +229,7 @@ fn read<'a>(sorted: &[&'a Source], diagnostics: &mut Vec<Diagnostic>) -> Vec<Fil
                         .help(help),
                 );
             }
-            let mut parse = parser::parse(&source.text, number);
+            let mut parse = syntax::parser::parse(&source.text, number);
             if diagnostics.len() < ERROR_COUNT_MAX {
                 diagnostics.append(&mut parse.errors);
             }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use super::error_regions::ErrorRegions;
-use super::index::{Index, Symbol};
+use super::check::index::{Index, Symbol};
+use super::check::truth::Truth;
+use super::diagnostics::names;
 use super::limits::ERROR_COUNT_MAX;
-use super::outline::Outline;
-use super::parser::Parse;
-use super::trace::Recorder;
-use super::tree::{NodeId, NodeKind, Tree};
-use super::truth::Truth;
-use super::{
-    Code, Diagnostic, Edit, Problems, Severity, Source, Span, TEST_SUFFIX, literal, names,
-};
+use super::lower::outline::Outline;
+use super::lower::trace::Recorder;
+use super::syntax::error_regions::ErrorRegions;
+use super::syntax::literal;
+use super::syntax::parser::Parse;
+use super::syntax::tree::{NodeId, NodeKind, Tree};
+use super::{Code, Diagnostic, Edit, Problems, Severity, Source, Span, TEST_SUFFIX};
 use crate::data::Problem;
 
 /// Maximum number of warnings per compilation. The rest appear once these are fixed.
@@ -24,25 +24,25 @@ const WARNING_COUNT_MAX: usize = 200;
 const LABEL_COUNT_MAX: usize = 8;
 
 /// One parsed file.
-pub(super) struct File<'a> {
-    pub(super) name: &'a str,
-    pub(super) text: &'a str,
-    pub(super) tree: Tree,
+pub(crate) struct File<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) text: &'a str,
+    pub(crate) tree: Tree,
     /// Labels of blocks that failed to parse.
-    pub(super) failed_names: Vec<String>,
-    pub(super) error_regions: ErrorRegions,
+    pub(crate) failed_names: Vec<String>,
+    pub(crate) error_regions: ErrorRegions,
     /// Sorted byte ranges of the properly terminated tests. Their errors affect nothing outside them.
     tests: Vec<(u32, u32)>,
 }
 
 impl<'a> File<'a> {
-    pub(super) fn new(source: &'a Source, parse: Parse) -> File<'a> {
+    pub(crate) fn new(source: &'a Source, parse: Parse) -> File<'a> {
         let Parse { tree, errors: _, failed_names, error_regions, tests } = parse;
         File { name: &source.name, text: &source.text, tree, failed_names, error_regions, tests }
     }
 
     /// Returns an empty placeholder for a file that exceeds a limit.
-    pub(super) fn rejected(source: &'a Source) -> File<'a> {
+    pub(crate) fn rejected(source: &'a Source) -> File<'a> {
         let mut error_regions = ErrorRegions::default();
         error_regions.truncate(0);
         let (tree, failed_names, tests) = (Tree::new(0), Vec::new(), Vec::new());
@@ -50,7 +50,7 @@ impl<'a> File<'a> {
     }
 
     /// Whether this is a test file, whose parse errors cannot affect the rules.
-    pub(super) fn is_test(&self) -> bool {
+    pub(crate) fn is_test(&self) -> bool {
         self.name.ends_with(TEST_SUFFIX)
     }
 
@@ -63,19 +63,19 @@ impl<'a> File<'a> {
 
 /// A reference to a syntax node in one of the session's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct At {
-    pub(super) file: u32,
-    pub(super) node: NodeId,
+pub(crate) struct At {
+    pub(crate) file: u32,
+    pub(crate) node: NodeId,
 }
 
 /// All files with the diagnostics about them.
-pub(super) struct Session<'a> {
-    pub(super) files: Vec<File<'a>>,
+pub(crate) struct Session<'a> {
+    pub(crate) files: Vec<File<'a>>,
     /// Grows while declarations are lowered.
-    pub(super) outline: Outline,
+    pub(crate) outline: Outline,
     diagnostics: Vec<Diagnostic>,
     /// The real locations of the diagnostics about files that are not rule sources.
-    pub(super) problems: Problems,
+    pub(crate) problems: Problems,
     /// Remaining budget of spelling searches, the only operation with superlinear cost.
     searches: u32,
     /// Names of invalid declarations. References to them are not reported.
@@ -87,15 +87,15 @@ pub(super) struct Session<'a> {
     /// Remaining budget of counterexample searches.
     witnesses: u32,
     /// Whether each operand of `&&` and `||` was constant in all of its uses.
-    pub(super) clauses: BTreeMap<At, Truth>,
+    pub(crate) clauses: BTreeMap<At, Truth>,
     /// The symbol index, if requested for an editor.
-    pub(super) index: Option<Index>,
+    pub(crate) index: Option<Index>,
     /// The trace recorder, if requested for explanations.
-    pub(super) recorder: Option<Recorder>,
+    pub(crate) recorder: Option<Recorder>,
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(mut files: Vec<File<'a>>, diagnostics: Vec<Diagnostic>) -> Session<'a> {
+    pub(crate) fn new(mut files: Vec<File<'a>>, diagnostics: Vec<Diagnostic>) -> Session<'a> {
         // Rules cannot reference anything in a test file.
         let rules = files.iter_mut().filter(|file| !file.is_test());
         let failed_names = rules.flat_map(|file| std::mem::take(&mut file.failed_names)).collect();
@@ -120,32 +120,32 @@ impl<'a> Session<'a> {
         &self.files[at.file as usize]
     }
 
-    pub(super) fn kind(&self, at: At) -> NodeKind {
+    pub(crate) fn kind(&self, at: At) -> NodeKind {
         self.file(at).tree.kind(at.node)
     }
 
-    pub(super) fn span(&self, at: At) -> Span {
+    pub(crate) fn span(&self, at: At) -> Span {
         let (start, end) = self.file(at).tree.bytes(at.node);
         Span { file: at.file, start, end }
     }
 
-    pub(super) fn text(&self, at: At) -> &'a str {
+    pub(crate) fn text(&self, at: At) -> &'a str {
         let file = self.file(at);
         let (start, end) = file.tree.bytes(at.node);
         file.text.get(start as usize..end as usize).unwrap_or("")
     }
 
     /// Returns the decoded value of a string literal.
-    pub(super) fn string(&self, at: At) -> String {
+    pub(crate) fn string(&self, at: At) -> String {
         literal::string(self.text(at))
     }
 
-    pub(super) fn children(&self, at: At) -> SmallVec<[At; 8]> {
+    pub(crate) fn children(&self, at: At) -> SmallVec<[At; 8]> {
         let children = self.file(at).tree.children(at.node);
         children.map(|node| At { file: at.file, node }).collect()
     }
 
-    pub(super) fn child(&self, at: At, index: usize) -> Option<At> {
+    pub(crate) fn child(&self, at: At, index: usize) -> Option<At> {
         self.file(at).tree.child(at.node, index).map(|node| At { file: at.file, node })
     }
 
@@ -166,7 +166,7 @@ impl<'a> Session<'a> {
     }
 
     /// Records that the name at `at` declares `symbol`.
-    pub(super) fn record_def(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
+    pub(crate) fn record_def(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
         let span = self.name_span(at);
         if let (Some(index), Some(symbol)) = (&mut self.index, symbol.into()) {
             index.declare(symbol, span);
@@ -174,7 +174,7 @@ impl<'a> Session<'a> {
     }
 
     /// Records that the name at `at` refers to `symbol`.
-    pub(super) fn record_use(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
+    pub(crate) fn record_use(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
         let span = self.name_span(at);
         if let (Some(index), Some(symbol)) = (&mut self.index, symbol.into()) {
             index.refer(symbol, span);
@@ -182,7 +182,7 @@ impl<'a> Session<'a> {
     }
 
     /// Records that the 0-based segment `part` of a path refers to `symbol`.
-    pub(super) fn record_segment_use(&mut self, at: At, part: usize, symbol: Symbol) {
+    pub(crate) fn record_segment_use(&mut self, at: At, part: usize, symbol: Symbol) {
         let span = self.span(at);
         let mut lengths = self.text(at).split('.').map(|part| part.len() as u32);
         let start = span.start + lengths.by_ref().take(part).map(|length| length + 1).sum::<u32>();
@@ -192,23 +192,23 @@ impl<'a> Session<'a> {
     }
 
     /// Discards all diagnostics after the first `count`.
-    pub(super) fn truncate_diagnostics(&mut self, count: usize) {
+    pub(crate) fn truncate_diagnostics(&mut self, count: usize) {
         self.diagnostics.truncate(count);
     }
 
     /// Adds a label to all diagnostics after the first `count`.
-    pub(super) fn label_after(&mut self, count: usize, span: Span, note: &str) {
+    pub(crate) fn label_after(&mut self, count: usize, span: Span, note: &str) {
         for diagnostic in self.diagnostics.iter_mut().skip(count) {
             diagnostic.labels.push((span, note.to_owned()));
         }
     }
 
-    pub(super) fn diagnostic_count(&self) -> usize {
+    pub(crate) fn diagnostic_count(&self) -> usize {
         self.diagnostics.len()
     }
 
     /// Whether the node is a malformed literal, which has been reported and has no usable value.
-    pub(super) fn is_malformed(&self, at: At) -> bool {
+    pub(crate) fn is_malformed(&self, at: At) -> bool {
         let text = self.text(at);
         match self.kind(at) {
             NodeKind::Number => literal::number(text).is_none(),
@@ -227,13 +227,13 @@ impl<'a> Session<'a> {
     }
 
     /// Whether the enclosing declaration has a reported syntax error.
-    pub(super) fn in_error_region(&self, at: At) -> bool {
+    pub(crate) fn in_error_region(&self, at: At) -> bool {
         let file = self.file(at);
         file.error_regions.contains(file.tree.bytes(at.node).0)
     }
 
     /// Whether a rule file was only partly parsed, so that declarations may be missing.
-    pub(super) fn is_truncated(&self) -> bool {
+    pub(crate) fn is_truncated(&self) -> bool {
         self.files.iter().any(|file| file.error_regions.is_truncated() && !file.is_test())
     }
 
@@ -249,7 +249,7 @@ impl<'a> Session<'a> {
         unparsed || (undeclared && self.is_truncated())
     }
 
-    pub(super) fn report(&mut self, diagnostic: Diagnostic) {
+    pub(crate) fn report(&mut self, diagnostic: Diagnostic) {
         if self.is_follow_on(&diagnostic) {
             return;
         }
@@ -276,7 +276,7 @@ impl<'a> Session<'a> {
     }
 
     /// Reports a problem in another file. Unlike other diagnostics, many may share a code and a span.
-    pub(super) fn report_problem(&mut self, diagnostic: Diagnostic, problem: Problem) {
+    pub(crate) fn report_problem(&mut self, diagnostic: Diagnostic, problem: Problem) {
         if self.has_capacity(diagnostic.severity) {
             self.problems.0.push((diagnostic.span, diagnostic.message.clone(), problem));
             self.diagnostics.push(diagnostic);
@@ -296,12 +296,12 @@ impl<'a> Session<'a> {
         self.diagnostics.iter().filter(|found| found.severity == severity).count()
     }
 
-    pub(super) fn error_count(&self) -> usize {
+    pub(crate) fn error_count(&self) -> usize {
         self.count(Severity::Error)
     }
 
     /// Whether no error so far affects the rules.
-    pub(super) fn rules_are_valid(&self) -> bool {
+    pub(crate) fn rules_are_valid(&self) -> bool {
         let mut errors = self.diagnostics.iter().filter(|found| found.severity == Severity::Error);
         // At the error limit, some errors may have been dropped.
         let complete = self.error_count() < ERROR_COUNT_MAX;
@@ -329,7 +329,7 @@ impl<'a> Session<'a> {
     }
 
     /// Reports one error at a node.
-    pub(super) fn error(
+    pub(crate) fn error(
         &mut self,
         code: Code,
         at: At,
@@ -342,37 +342,37 @@ impl<'a> Session<'a> {
     }
 
     /// Records the name of an invalid declaration, to suppress errors about references to it.
-    pub(super) fn mark_failed(&mut self, name: &str) {
+    pub(crate) fn mark_failed(&mut self, name: &str) {
         self.failed_names.insert(name.to_owned());
     }
 
     /// Records that a test file has a declaration other than `test`.
-    pub(super) fn mark_misplaced(&mut self) {
+    pub(crate) fn mark_misplaced(&mut self) {
         self.misplaced = true;
     }
 
     /// Whether the error limit has been reached.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.error_count() >= 2 * ERROR_COUNT_MAX
     }
 
     /// Records that a declaration of this kind has no label.
-    pub(super) fn mark_unnamed(&mut self, kind: &str) {
+    pub(crate) fn mark_unnamed(&mut self, kind: &str) {
         self.unnamed.insert(kind.to_owned());
     }
 
     /// Whether `name` may refer to an invalid or unlabeled declaration of `kind`.
-    pub(super) fn may_have_failed(&self, kind: &str, name: &str) -> bool {
+    pub(crate) fn may_have_failed(&self, kind: &str, name: &str) -> bool {
         self.has_failed(name) || self.unnamed.contains(kind)
     }
 
     /// Whether `name` belongs to a declaration with a reported error.
-    pub(super) fn has_failed(&self, name: &str) -> bool {
+    pub(crate) fn has_failed(&self, name: &str) -> bool {
         self.failed_names.contains(name)
     }
 
     /// Attaches a fix to the last diagnostic at `at`, which replaces the node with `text`.
-    pub(super) fn fix(&mut self, at: At, text: Option<String>) {
+    pub(crate) fn fix(&mut self, at: At, text: Option<String>) {
         let (span, Some(text)) = (self.span(at), text) else { return };
         let last = self.diagnostics.iter_mut().rfind(|found| found.span == span);
         if let Some(found) = last.filter(|found| found.fix.is_none()) {
@@ -381,7 +381,7 @@ impl<'a> Session<'a> {
     }
 
     /// Returns a spelling suggestion for `word`, unless the search budget is exhausted.
-    pub(super) fn similar<'n>(
+    pub(crate) fn similar<'n>(
         &mut self,
         word: &str,
         candidates: impl Iterator<Item = &'n str>,
@@ -392,14 +392,14 @@ impl<'a> Session<'a> {
 
     /// Consumes one unit of the counterexample search budget, or returns false. Only pathological input
     /// exhausts it.
-    pub(super) fn may_search(&mut self) -> bool {
+    pub(crate) fn may_search(&mut self) -> bool {
         let left = self.witnesses > 0;
         self.witnesses = self.witnesses.saturating_sub(1);
         left
     }
 
     /// Returns all diagnostics, followed by `TooManyErrors` if the limit was reached.
-    pub(super) fn finish(&mut self) -> Vec<Diagnostic> {
+    pub(crate) fn finish(&mut self) -> Vec<Diagnostic> {
         if self.is_full() {
             let span =
                 self.diagnostics.last().map_or(Span { file: 0, start: 0, end: 0 }, |d| d.span);

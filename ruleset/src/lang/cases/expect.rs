@@ -6,10 +6,10 @@ use std::rc::Rc;
 use super::{Expect, Meant, RuleAt, Wanted};
 use super::{Reader, TableSet};
 use crate::ir::{Loot, On, OutcomeDef, Slot, Type};
-use crate::lang::index::Symbol;
+use crate::lang::check::index::Symbol;
+use crate::lang::declare::shape::{self, Block, Schema};
 use crate::lang::limits::LOOT_COUNT_MAX;
 use crate::lang::session::At;
-use crate::lang::shape::{self, Block, Schema};
 use crate::lang::{Code, Diagnostic, Span, is_name};
 
 pub(in crate::lang) const EXPECT: Schema = Schema {

@@ -3,11 +3,12 @@
 use super::Given;
 use super::Reader;
 use crate::ir::{INSTANT_MAX, On, Slot, Type};
-use crate::lang::index::Symbol;
+use crate::lang::Code;
+use crate::lang::check::index::Symbol;
+use crate::lang::declare::shape::Block;
+use crate::lang::declare::{constant, overrides};
 use crate::lang::session::At;
-use crate::lang::shape::Block;
-use crate::lang::tree::NodeKind;
-use crate::lang::{Code, constant, overrides};
+use crate::lang::syntax::tree::NodeKind;
 use crate::limits::MISSES_MAX;
 use crate::scope::Scope;
 

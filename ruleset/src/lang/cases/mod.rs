@@ -4,17 +4,19 @@
 //! program is built, so they can neither change it nor fail its build.
 
 mod case;
-pub(super) mod expect;
+pub(crate) mod expect;
 mod inputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::scope::Scope;
+use super::declare::constant;
+use super::declare::scope::Scope;
+use super::declare::shape::{self, Block, Schema};
+use super::diagnostics::names;
 use super::session::{At, Session};
-use super::shape::{self, Block, Schema};
-use super::tree::{NodeKind, Tree};
-use super::{Code, Diagnostic, Span, TEST_SUFFIX, constant, names};
+use super::syntax::tree::{NodeKind, Tree};
+use super::{Code, Diagnostic, Span, TEST_SUFFIX};
 use crate::ir::{On, Program};
 
 pub use case::{
@@ -22,7 +24,7 @@ pub use case::{
     ROW_COUNT_MAX, RuleAt, TEST_COUNT_MAX, TEST_NAME_BYTES_MAX, Wanted,
 };
 
-pub(super) const TEST: Schema = Schema {
+pub(crate) const TEST: Schema = Schema {
     kind: "test",
     labels: 1,
     required: &["on"],
@@ -46,7 +48,7 @@ pub(super) const TEST: Schema = Schema {
     blocks: &["expect"],
 };
 
-pub(super) const ROW: Schema = Schema {
+pub(crate) const ROW: Schema = Schema {
     kind: "cases",
     labels: 0,
     required: &[],
@@ -77,12 +79,12 @@ pub(super) const ROW: Schema = Schema {
 };
 
 /// Whether the node is in a test file.
-pub(super) fn is_test_file(session: &Session<'_>, at: At) -> bool {
+pub(crate) fn is_test_file(session: &Session<'_>, at: At) -> bool {
     session.files.get(at.file as usize).is_some_and(|file| file.is_test())
 }
 
 /// Reports a declaration other than `test` in a test file.
-pub(super) fn report_non_test(session: &mut Session<'_>, at: At) {
+pub(crate) fn report_non_test(session: &mut Session<'_>, at: At) {
     let name = session.text(at);
     session.error(
         Code::NotATest,
@@ -96,7 +98,7 @@ pub(super) fn report_non_test(session: &mut Session<'_>, at: At) {
 }
 
 /// Reads every test of every file.
-pub(super) fn read(session: &mut Session<'_>, scope: &Scope, program: &Program) -> Vec<Case> {
+pub(crate) fn read(session: &mut Session<'_>, scope: &Scope, program: &Program) -> Vec<Case> {
     let mut reader = Reader::new(session, scope, program);
     let mut seen: BTreeMap<String, At> = BTreeMap::new();
     let mut count = 0;
@@ -121,7 +123,7 @@ pub(super) fn read(session: &mut Session<'_>, scope: &Scope, program: &Program) 
     reader.cases
 }
 
-pub(super) struct Reader<'c, 'a> {
+pub(crate) struct Reader<'c, 'a> {
     session: &'c mut Session<'a>,
     scope: &'c Scope,
     program: &'c Program,
@@ -237,8 +239,9 @@ impl<'c, 'a> Reader<'c, 'a> {
         (self.pending, self.expects_valid) = (0, true);
         let block = shape::read(self.session, at, &TEST);
         let name = block.labels.first().and_then(|label| self.name(*label, seen));
-        let Some(on) =
-            block.value("on").and_then(|at| super::lower::on(self.session, self.scope, at))
+        let Some(on) = block
+            .value("on")
+            .and_then(|at| super::lower::program::on(self.session, self.scope, at))
         else {
             return Ok(());
         };

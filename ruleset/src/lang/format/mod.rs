@@ -11,9 +11,9 @@
 mod read;
 mod write;
 
-use super::lexer::{Lexer, TokenKind};
 use super::limits::SOURCE_BYTES_MAX;
-use super::parser::{Parse, parse};
+use super::syntax::lexer::{Lexer, TokenKind};
+use super::syntax::parser::{Parse, parse};
 use super::{Code, Diagnostic, Span};
 
 /// The reason that a file cannot be formatted. The file is left unchanged.

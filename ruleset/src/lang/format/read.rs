@@ -3,7 +3,7 @@
 //! The text has already parsed without errors, so brackets pair and statements end at line ends.
 //! Anything unexpected is skipped, and the comparison of the syntax trees catches it.
 
-use crate::lang::lexer::{Lexer, Token, TokenKind};
+use crate::lang::syntax::lexer::{Lexer, Token, TokenKind};
 
 /// The contents of a file, block or object.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Prints the formatter's tree.
 
 use super::read::{Body, Bracket, Item, ItemKind, Piece};
-use crate::lang::lexer::TokenKind;
+use crate::lang::syntax::lexer::TokenKind;
 
 const INDENT: &str = "  ";
 /// Maximum alignment padding. It keeps one long line from pushing its neighbors off screen, and keeps the

@@ -3,10 +3,10 @@
 use super::cursor::{self, Context, Cursor, EnclosingBlock};
 use super::{Analysis, keywords};
 use crate::ir::Type;
-use crate::lang::builtins::BUILTINS;
-use crate::lang::names::Names;
-use crate::lang::parser::TOP_BLOCKS;
-use crate::lang::scope::Trigger;
+use crate::lang::check::builtins::BUILTINS;
+use crate::lang::declare::scope::Trigger;
+use crate::lang::diagnostics::names::Names;
+use crate::lang::syntax::parser::TOP_BLOCKS;
 use crate::lang::{Edit, Span};
 use crate::schedule;
 

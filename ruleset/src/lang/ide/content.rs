@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use super::Analysis;
 use super::describe::{LISTED_MAX, append_omitted, sanitize};
-use crate::lang::content_params::{ContentParam, display_value};
-use crate::lang::data_tables::{Column, DataTable, Target};
-use crate::lang::value_type::{Item, ValueType};
+use crate::lang::declare::content_params::{ContentParam, display_value};
+use crate::lang::declare::data_tables::{Column, DataTable, Target};
+use crate::lang::declare::value_type::{Item, ValueType};
 
 impl Analysis {
     pub(super) fn content_param(&self, param: &ContentParam) -> String {

@@ -2,8 +2,8 @@
 //! It works on the incomplete statements that exist while the user types.
 
 use super::lines::floor;
-use crate::lang::lexer::{Lexer, Token, TokenKind};
-use crate::lang::parser::TOP_BLOCKS;
+use crate::lang::syntax::lexer::{Lexer, Token, TokenKind};
+use crate::lang::syntax::parser::TOP_BLOCKS;
 
 /// A block that encloses the cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use chrono::DateTime;
 
 use super::Analysis;
 use crate::ir::{EnumDef, Missed, Schedule, Slot, TimerDef, Type};
-use crate::lang::index::Symbol;
-use crate::lang::interval::Interval;
-use crate::lang::literal;
-use crate::lang::scope::{Entry, Table, Trigger};
+use crate::lang::check::index::Symbol;
+use crate::lang::check::interval::Interval;
+use crate::lang::declare::scope::{Entry, Table, Trigger};
+use crate::lang::syntax::literal;
 use crate::schedule::{Clockwork, Zone};
 
 /// Maximum number of enum values or trigger fields listed. The rest are only counted.

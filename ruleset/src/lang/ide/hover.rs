@@ -3,7 +3,7 @@
 use super::cursor::{self, Context};
 use super::{Analysis, keywords};
 use crate::lang::Span;
-use crate::lang::lexer::{Lexer, TokenKind};
+use crate::lang::syntax::lexer::{Lexer, TokenKind};
 
 /// A hover tooltip.
 #[derive(Clone, Debug, PartialEq, Eq)]

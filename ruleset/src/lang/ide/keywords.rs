@@ -3,35 +3,36 @@
 //! Attributes and blocks come from the checker's schemas, and functions from its table of
 //! built-ins. A test fails if one of them is undocumented here.
 
-use crate::lang::builtins::BUILTINS;
-use crate::lang::parser::TOP_BLOCKS;
-use crate::lang::shape::Schema;
-use crate::lang::{
-    budget, cases, data_tables, declare, file_sets, imports, loot, lower, overrides, params, pity,
-    ruleset_block, timers, triggers,
+use crate::lang::check::builtins::BUILTINS;
+use crate::lang::declare::shape::Schema;
+use crate::lang::declare::{
+    blocks, data_tables, file_sets, loot, overrides, params, pity, ruleset_block, timers, triggers,
 };
+use crate::lang::lower::{budget, program};
+use crate::lang::syntax::parser::TOP_BLOCKS;
+use crate::lang::{cases, imports};
 
 /// Every kind of block.
 pub(super) const SCHEMAS: [&Schema; 22] = [
     &ruleset_block::RULESET,
     &imports::IMPORT,
     &budget::BUDGET,
-    &declare::ENUM,
+    &blocks::ENUM,
     &triggers::TRIGGER,
     &params::PARAM,
     &overrides::OVERRIDE,
-    &declare::COUNTER,
-    &declare::CONDITION,
+    &blocks::COUNTER,
+    &blocks::CONDITION,
     &timers::TIMER,
     &loot::TABLE,
     &data_tables::DATA_TABLE,
     &data_tables::COLUMN,
     &file_sets::FILES,
-    &lower::RULE,
+    &program::RULE,
     &loot::ENTRY,
     &pity::PITY,
-    &lower::EMIT,
-    &lower::BROADCAST,
+    &program::EMIT,
+    &program::BROADCAST,
     &cases::TEST,
     &cases::ROW,
     &cases::expect::EXPECT,

@@ -1,6 +1,6 @@
 //! Editor support: one analysis of a whole rule set, and pure queries on it.
 //!
-//! Every result comes from what the checker recorded (`super::index`) or, where a statement is half
+//! Every result comes from what the checker recorded (`super::check::index`) or, where a statement is half
 //! written and the parser abandoned it, from the tokens before the cursor (`cursor`). Locations are
 //! byte offsets; `lines` translates them to the positions that editors use. Nothing here reads a
 //! file or a clock, and no offset in any text panics.
@@ -26,14 +26,14 @@ pub use lines::{Encoding, LineStarts, Lines};
 pub use outline::{Fold, Outline};
 pub use rename::RenameError;
 
-use super::content::Access;
-use super::index::Index;
-use super::scope::Scope;
-use super::tree::Tree;
+use super::cases::Case;
+use super::check::index::Index;
+use super::declare::content::Access;
+use super::declare::scope::Scope;
+use super::syntax::tree::Tree;
 use super::{Checked, Diagnostic, Problems, Source, Span};
 use crate::data::Inputs;
 use crate::ir::Program;
-use crate::lang::cases::Case;
 use recorded::{Recorded, Recorder};
 
 /// A checked rule set, with the data needed to answer editor queries.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Analysis;
 use crate::lang::Span;
-use crate::lang::index::Symbol;
+use crate::lang::check::index::Symbol;
 
 impl Analysis {
     /// Returns the declaration of the name at a position. There are several only if a condition reads a field

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::Analysis;
 use crate::lang::Span;
-use crate::lang::lexer::{Lexer, TokenKind};
-use crate::lang::tree::{NodeId, NodeKind, Tree};
+use crate::lang::syntax::lexer::{Lexer, TokenKind};
+use crate::lang::syntax::tree::{NodeId, NodeKind, Tree};
 
 /// A block, with the blocks and fields in it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,12 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Analysis;
 use crate::draw_keys::draw_keys;
-use crate::lang::content::Access;
-use crate::lang::index::Symbol;
+use crate::lang::check::index::Symbol;
+use crate::lang::declare::content::Access;
+use crate::lang::diagnostics::names;
 use crate::lang::limits::NAME_BYTES_MAX;
-use crate::lang::{
-    Checked, Code, Diagnostic, Edit, Options, Severity, Source, Span, compile, names,
-};
+use crate::lang::{Checked, Code, Diagnostic, Edit, Options, Severity, Source, Span, compile};
 
 /// The reason that a rename was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,8 +1,8 @@
 //! Syntax borrowed from other languages and tools. Each case yields one error that suggests the fix.
 
-use super::super::trailing::UNOPENED;
 use super::help::{HEAD, hints, when};
 use super::{Code, check, source};
+use crate::lang::syntax::trailing::UNOPENED;
 
 /// Returns a loot table with one valid entry followed by `entry`.
 fn table(entry: &str) -> String {

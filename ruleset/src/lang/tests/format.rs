@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::{BASE, GAME, source};
-use crate::lang::lexer::{Lexer, TokenKind};
 use crate::lang::limits::SOURCE_BYTES_MAX;
+use crate::lang::syntax::lexer::{Lexer, TokenKind};
 use crate::lang::{Code, FormatError, check, format};
 
 /// A badly formatted file with every construct. `TIDY` is the expected output.

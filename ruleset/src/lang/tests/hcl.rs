@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::{BASE, GAME, source};
 use crate::lang::check;
-use crate::lang::parser::parse;
+use crate::lang::syntax::parser::parse;
 
 /// Fails when we accept a file that hcl-edit does not.
 fn assert_hcl_subset(text: &str) {

@@ -1,0 +1,69 @@
+//! Detects likely typos in payload names, such as `cuont` next to `table`.
+//!
+//! A payload may use any names, so a misspelled `count` is not an error: it silently adds a value
+//! and loses rolls.
+
+use super::names;
+use super::uses;
+use crate::lang::session::{At, Session};
+use crate::lang::syntax::tree::NodeKind;
+use crate::lang::{Code, Diagnostic};
+
+/// Checks a rule's outcomes. Returns whether one has a `count` but no `table`.
+pub(crate) fn report(session: &mut Session<'_>, rule: At) -> bool {
+    let mut missing_table = false;
+    for block in session.children(rule) {
+        let word = session.child(block, 0).map_or("", |name| session.text(name));
+        if session.kind(block) == NodeKind::Block && matches!(word, "emit" | "broadcast") {
+            missing_table |= outcome(session, block);
+        }
+    }
+    missing_table
+}
+
+fn outcome(session: &mut Session<'_>, at: At) -> bool {
+    let has_table = uses::attribute(session, at, "table").is_some();
+    let has_count = uses::attribute(session, at, "count").is_some();
+    let attribute = |child: &At| session.kind(*child) == NodeKind::Attribute;
+    let is_only = session.children(at).iter().filter(|child| attribute(child)).count() == 1;
+    for child in session.children(at) {
+        let Some(name_at) = session.child(child, 0) else { continue };
+        if session.kind(child) != NodeKind::Attribute {
+            continue;
+        }
+        let name = session.text(name_at);
+        let (cause, help) = match name {
+            // Next to other values, `count` is probably an ordinary quantity.
+            "count" if !has_table && is_only => (
+                "without `table` it is a value of the payload, and nothing is rolled",
+                "add `table = …` to roll that many times, or give the value another name",
+            ),
+            "rolls" if has_table => (
+                "`count` sets how often an outcome rolls its table; `rolls` belongs to tables",
+                "write `count`, or give the value another name",
+            ),
+            _ if has_table && !has_count && names::is_typo(name, "count") => (
+                "it is a value of the payload; only `count` sets how often the table is rolled",
+                "write `count`, or give the value another name",
+            ),
+            "when" | "on" => (
+                "it is a value of the payload; a rule's `on` and `when` go directly in the rule",
+                "move it out of the block, or give the value another name",
+            ),
+            _ => continue,
+        };
+        let span = session.span(name_at);
+        let is_rule_key = matches!(name, "when" | "on");
+        let message = match is_rule_key {
+            true => format!("`{name}` is sent to the game and does not affect the rule"),
+            false => format!("`{name}` is sent to the game, not used for a roll"),
+        };
+        let warning =
+            Diagnostic::warning(Code::PayloadSetting, span, message).cause(cause).help(help);
+        session.report(match has_table && !has_count && !is_rule_key {
+            true => warning.edit(span, "count"),
+            false => warning,
+        });
+    }
+    has_count && !has_table && is_only
+}
