@@ -1,5 +1,5 @@
 //! Benchmarks SDK reads in nanoseconds and allocations: parameters, checked contexts, loot and
-//! images. `benches/rivals` compares bare evaluation with other engines.
+//! images. `tests/rivals` compares bare evaluation with other engines.
 //!
 //! `cargo bench -p cairn-sdk`. Results are the best of several rounds of many calls; the counting
 //! allocator proves that the hot paths allocate nothing (the run fails otherwise).

@@ -87,7 +87,7 @@ fn spread(parts: &[String]) -> Result<(), String> {
     bench.args(["bench", "--locked", "-p", "cairn-tests", "--bench", SPREAD, "--"]).args(parts);
     bench.env("CAIRN_ETCD", tools::etcd()?);
     if parts.is_empty() {
-        let manifest = root().join("benches/rivals/chitchat/Cargo.toml");
+        let manifest = root().join("tests/rivals/chitchat/Cargo.toml");
         let dir = target().join(BASELINES);
         let mut build = cargo();
         build.args(["build", "--release", "--manifest-path"]).arg(manifest);
@@ -115,7 +115,7 @@ fn baseline_section(section: &str) -> Result<(), String> {
         // No `--locked`: this lock file may be missing new dependencies of our crates. Nothing else reads it,
         // and its existing entries stay pinned.
         .args(["run", "--release", "--manifest-path"])
-        .arg(root().join("benches/rivals/Cargo.toml"))
+        .arg(root().join("tests/rivals/Cargo.toml"))
         .arg("--")
         .arg(section)
         .env("CARGO_TARGET_DIR", target().join(BASELINES))

@@ -93,7 +93,7 @@ mod tests {
     fn a_file_belongs_to_the_innermost_crate() {
         check(&["node/core/src/lib.rs"], &["core"], 0);
         check(&["node/core.rs", "sdk/Cargo.toml"], &["cairn", "sdk"], 0);
-        check(&["docs/games.md", "nodes/a.rs", "fuzz/Cargo.toml"], &[], 3);
+        check(&["docs/games.md", "nodes/a.rs", "tests/fuzz/Cargo.toml"], &[], 3);
     }
 
     #[test]

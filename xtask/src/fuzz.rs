@@ -12,7 +12,7 @@ use crate::step::{cargo, root, run};
 struct Target {
     name: &'static str,
     dictionary: &'static str,
-    /// Seed corpora in `fuzz/corpus`.
+    /// Seed corpora in `tests/fuzz/corpus`.
     corpora: &'static [&'static str],
     len_bytes_max: u32,
     /// Whether to trace comparisons, which finds magic numbers but doubles the run time. Text targets rely on
@@ -72,13 +72,13 @@ Usage: cargo xtask fuzz TARGET [--runs N] [--planted]
   TARGET       lexer, parser, compiler, loader or decoder
   --runs N     stop after N inputs (default: 10000000)
   --planted    enable this target's seeded defect; the run must find it
-  seeds        regenerate fuzz/corpus from the documentation, the examples and what they compile to
+  seeds        regenerate tests/fuzz/corpus from the documentation, the examples and what they compile to
 ";
 
 /// Runs one target, or writes the seeds.
 ///
 /// New inputs go to `target/fuzz/corpus/TARGET`, and failing inputs to `target/fuzz/TARGET-*`. After fixing
-/// the cause, move a failing input to `fuzz/corpus/TARGET`, where the tests replay it.
+/// the cause, move a failing input to `tests/fuzz/corpus/TARGET`, where the tests replay it.
 ///
 /// # Errors
 /// Fails on a usage error or a failing input. With `--planted`, fails if the seeded defect is not found.
@@ -141,7 +141,7 @@ fn crashes(target: &Target) -> Result<Vec<PathBuf>, String> {
 }
 
 fn manifest() -> PathBuf {
-    root().join("fuzz/Cargo.toml")
+    root().join("tests/fuzz/Cargo.toml")
 }
 
 /// Returns the build directory, which builds with and without a seeded defect share.
@@ -190,7 +190,7 @@ fn launch(target: &Target, with_defect: bool, runs: u64) -> Result<(), String> {
     }
     std::fs::create_dir_all(&work_corpus)
         .map_err(|error| format!("cannot create {}: {error}", work_corpus.display()))?;
-    let corpora = target.corpora.iter().map(|name| format!("fuzz/corpus/{name}"));
+    let corpora = target.corpora.iter().map(|name| format!("tests/fuzz/corpus/{name}"));
     let corpora = corpora.filter(|corpus| root().join(corpus).is_dir());
     let program = target_dir().join(host()).join("release").join(target.name);
     let mut command = std::process::Command::new(program);
@@ -200,7 +200,7 @@ fn launch(target: &Target, with_defect: bool, runs: u64) -> Result<(), String> {
         .arg(format!("-rss_limit_mb={MEMORY_MIB_MAX}"))
         .arg(format!("-timeout={SECONDS_MAX}"))
         .arg(format!("-max_len={}", target.len_bytes_max))
-        .arg(format!("-dict=fuzz/dict/{}.dict", target.dictionary))
+        .arg(format!("-dict=tests/fuzz/dict/{}.dict", target.dictionary))
         .arg(format!("-artifact_prefix={}/{}-", out.display(), target.name))
         // Entropic scheduling takes a tenth of the `compiler` target's time without improving its coverage.
         .arg("-entropic=0")

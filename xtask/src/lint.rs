@@ -9,7 +9,7 @@ use crate::tools;
 
 /// The separate workspaces, with the compiler flags that they need.
 const SEPARATE: [(&str, &str); 2] =
-    [("fuzz/Cargo.toml", "--cfg=fuzzing"), ("benches/rivals/Cargo.toml", "")];
+    [("tests/fuzz/Cargo.toml", "--cfg=fuzzing"), ("tests/rivals/Cargo.toml", "")];
 
 /// Runs rustfmt on everything, with these flags.
 pub(crate) fn format(flags: &[&str]) -> Result<(), String> {

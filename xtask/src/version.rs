@@ -32,7 +32,7 @@ const COPIES: [(&str, &[&str]); 16] = [
 ];
 
 /// The workspaces whose lock files name our crates.
-const WORKSPACES: [&str; 3] = ["Cargo.toml", "fuzz/Cargo.toml", "benches/rivals/Cargo.toml"];
+const WORKSPACES: [&str; 3] = ["Cargo.toml", "tests/fuzz/Cargo.toml", "tests/rivals/Cargo.toml"];
 
 /// Sets the release number everywhere.
 ///

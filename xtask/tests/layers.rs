@@ -71,7 +71,7 @@ fn clients_do_not_depend_on_the_agent() {
     }
 }
 
-/// `circles.rs` keeps the other modules from reaching the agent through `serving`, which imports them.
+/// `cycles.rs` keeps the other modules from reaching the agent through `serving`, which imports them.
 #[test]
 fn only_the_serving_commands_use_the_agent() {
     let source = root().join("node/src");

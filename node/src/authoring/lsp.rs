@@ -6,7 +6,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
-  cairn lsp  # started by an editor; see editors/README.md
+  cairn lsp  # started by an editor; see ruleset/editors/README.md
 
 Settings (the editor's initialization options):
   { \"rules\": [\"rules\"] }    rule set directories; the default is the nearest directory

@@ -92,7 +92,7 @@ fn vscode_client_completes_an_lsp_session() {
 
 /// Returns the file, line, text and innermost scope of every token.
 fn tokenize(files: &[PathBuf]) -> Vec<(String, u64, String, String)> {
-    let grammar = Path::new(ROOT).join("editors/cairn.tmLanguage.json");
+    let grammar = Path::new(ROOT).join("ruleset/editors/cairn.tmLanguage.json");
     let script = tools().join("grammar.mjs");
     let out = run(Command::new("node").arg(script).arg(grammar).args(files));
     out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
@@ -155,7 +155,7 @@ fn grammar_covers_every_keyword() {
             let special = keyword_scopes().contains(&found.as_str());
             assert!(!special, "`{word}` is not a keyword, but has the scope {found}");
         } else {
-            assert_eq!(found, scope, "`{word}`: add it to editors/cairn.tmLanguage.json");
+            assert_eq!(found, scope, "`{word}`: add it to ruleset/editors/cairn.tmLanguage.json");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Fuzz targets: each asserts properties that must hold for any input.
 //!
 //! A finding is a panic. This module exists for `cargo xtask fuzz` (which sets `cfg(fuzzing)`) and
-//! for the unit tests, which replay the corpus in `fuzz/corpus` without any fuzzing engine, as
+//! for the unit tests, which replay the corpus in `tests/fuzz/corpus` without any fuzzing engine, as
 //! regression tests. docs/fuzz.md has the results.
 //!
 //! Each target has a seeded defect behind `cfg(cairn_planted = "TARGET")`, which only
@@ -16,7 +16,7 @@ pub mod mutate;
 
 /// A fuzz target.
 pub struct Target {
-    /// The name of the binary in `fuzz/targets`, and of its own corpus.
+    /// The name of the binary in `tests/fuzz/targets`, and of its own corpus.
     pub name: &'static str,
     /// The corpora that the target reads.
     pub corpora: &'static [&'static str],
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn corpus_inputs_pass_their_targets() {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus");
+        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus");
         for target in TARGETS {
             let mut count = 0;
             for folder in target.corpora.iter().map(|name| corpus.join(name)) {
@@ -87,7 +87,7 @@ mod tests {
     /// The fuzzer is very unlikely to generate a keyword that is not in the dictionary.
     #[test]
     fn dictionary_has_every_keyword() {
-        let dictionary = include_str!("../../../fuzz/dict/hcl.dict");
+        let dictionary = include_str!("../../../tests/fuzz/dict/hcl.dict");
         let known = ide::vocabulary();
         let words = known.blocks.iter().chain(&known.attributes).chain(&known.functions);
         let words = words.chain(&known.types).chain(&known.roots).chain(&known.constants);
@@ -95,13 +95,13 @@ mod tests {
             .map(|word| format!("\"{word}\""))
             .filter(|word| !dictionary.lines().any(|line| line == word))
             .collect();
-        assert!(missing.is_empty(), "add to fuzz/dict/hcl.dict\n{}", missing.join("\n"));
+        assert!(missing.is_empty(), "add to tests/fuzz/dict/hcl.dict\n{}", missing.join("\n"));
     }
 
     /// Keeps the seeds up to date as the language grows.
     #[test]
     fn the_seeds_use_every_block_and_attribute() {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/source");
+        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus/source");
         let entries = std::fs::read_dir(corpus).expect("a folder").flatten();
         let texts = entries.map(|entry| std::fs::read(entry.path()).expect("a readable file"));
         let seeds =

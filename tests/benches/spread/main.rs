@@ -4,7 +4,7 @@
 //!
 //! `cargo xtask bench spread [part…]`; the parts are in [`PARTS`]. `CAIRN_UNDER_TEST` names another build of
 //! this version. The baselines are `CAIRN_RIVAL` (another `cairn`), `CAIRN_SERF` (the serf binary) and
-//! `CAIRN_CHITCHAT` (the binary of `benches/rivals/chitchat`); each is skipped if unset. Every fleet has its
+//! `CAIRN_CHITCHAT` (the binary of `tests/rivals/chitchat`); each is skipped if unset. Every fleet has its
 //! own network namespace. All share this machine's CPUs, and keep their files on tmpfs if available.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 

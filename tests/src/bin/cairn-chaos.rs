@@ -1,4 +1,4 @@
-//! `cairn-chaos run scenarios/`: injects faults into real processes and writes a one-page report.
+//! `cairn-chaos run chaos/scenarios/`: injects faults into real processes and writes a one-page report.
 #![allow(clippy::disallowed_methods, reason = "the default seed comes from the OS")]
 
 use std::io::Write as _;
@@ -15,9 +15,9 @@ use cairn_tests::shutdown::unless_stopped;
 use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "Examples:
-  cairn-chaos run scenarios/                          all scenarios (30 minutes; needs root)
-  cairn-chaos run scenarios/halves.toml --seed 7      one scenario, with repeatable host selection
-  cairn-chaos run scenarios/ --small --out /tmp/a.html";
+  cairn-chaos run chaos/scenarios/                          all scenarios (30 minutes; needs root)
+  cairn-chaos run chaos/scenarios/halves.toml --seed 7      one scenario, with repeatable host selection
+  cairn-chaos run chaos/scenarios/ --small --out /tmp/a.html";
 
 /// Run fault-injection scenarios on real agents, each in its own network namespace
 #[derive(Parser)]

@@ -33,7 +33,7 @@ const BYTES_MAX: usize = 16 * 1024;
 /// Prefix of a selector for a random count or percentage of hosts.
 const ANY: &str = "any ";
 
-/// A scenario file, as in `scenarios/`.
+/// A scenario file, as in `chaos/scenarios/`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {

@@ -44,7 +44,7 @@ do = "kill"
 hosts = ["1", "4"]
 "#;
 
-/// A small version of `scenarios/canary.toml`: three of five hosts are canaries. `OPTIONS` and `DOWN` vary.
+/// A small version of `chaos/scenarios/canary.toml`: three of five hosts are canaries. `OPTIONS` and `DOWN` vary.
 const CANARY: &str = r#"
 about = "The leader and a canary are killed during a staged rollout"
 hosts = 5
@@ -153,7 +153,7 @@ async fn check_canary_scenario(options: &str, down: &str, expected: &str) -> Res
 async fn roaming_consumer_survives_lost_zone_and_replaced_hosts() -> Result<()> {
     let _serial = deadline::lock();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
-    let scenario = include_str!("../../../scenarios/lost-zone.toml");
+    let scenario = include_str!("../../../chaos/scenarios/lost-zone.toml");
     let (output, report) = run(dir.path(), scenario, None).await?;
     ensure!(output.status.code() == Some(0), "{}", output_text(&output));
     let (_, count) =
@@ -178,7 +178,7 @@ async fn invalid_scenario_starts_nothing() -> Result<()> {
 
 #[test]
 fn bundled_scenarios_parse_and_scale_down() -> Result<()> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../chaos/scenarios");
     let mut count = 0;
     for entry in std::fs::read_dir(folder)? {
         Scenario::read(&entry?.path())?.small()?;

@@ -58,7 +58,7 @@ mod tests {
     /// Some mutants must be accepted, and some must fail only the final checks.
     #[test]
     fn mutations_get_past_the_root() {
-        let start = include_bytes!("../../../../fuzz/corpus/decoder/game-manifest");
+        let start = include_bytes!("../../../../tests/fuzz/corpus/decoder/game-manifest");
         let (mut other, mut padded, mut unsorted, mut root) = (0, 0, 0, 0);
         for seed in 0..4_000 {
             let mut rng = Rng::new(!seed);

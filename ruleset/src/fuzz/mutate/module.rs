@@ -235,7 +235,7 @@ mod tests {
     use crate::whitelist::{WhitelistError, examine};
 
     fn seed(name: &str) -> Vec<u8> {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/loader");
+        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus/loader");
         std::fs::read(corpus.join(name)).expect(name)
     }
 

@@ -128,7 +128,7 @@ mod tests {
     use crate::fuzz::mutate::rng::Rng;
     use crate::lang::{self, Code, Source};
 
-    const START: &str = include_str!("../../../../fuzz/corpus/source/language-22");
+    const START: &str = include_str!("../../../../tests/fuzz/corpus/source/language-22");
 
     #[test]
     fn tokens_cover_the_input() {

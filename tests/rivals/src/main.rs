@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod alloc;
-mod compiling;
+mod compile;
 mod decide;
 mod engines;
 mod rolls;
@@ -18,7 +18,7 @@ mod support;
 use std::process::ExitCode;
 
 const SECTIONS: [(&str, fn()); 3] =
-    [("decide", decide::run), ("compile", compiling::run), ("sim", rolls::run)];
+    [("decide", decide::run), ("compile", compile::run), ("sim", rolls::run)];
 
 fn main() -> ExitCode {
     let selected: Vec<String> = std::env::args().skip(1).collect();

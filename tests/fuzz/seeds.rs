@@ -18,7 +18,7 @@ use cairn_ruleset::upload::Upload;
 use cairn_ruleset::whitelist;
 
 fn main() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let texts = texts(&root);
     for (name, text) in &texts {
         put(&root, "source", name, text.as_bytes());
@@ -134,7 +134,7 @@ fn keys(root: &Path) {
 }
 
 fn put(root: &Path, corpus: &str, name: &str, bytes: &[u8]) {
-    let folder: PathBuf = root.join("fuzz/corpus").join(corpus);
+    let folder: PathBuf = root.join("tests/fuzz/corpus").join(corpus);
     fs::create_dir_all(&folder).expect("a folder");
     fs::write(folder.join(name), bytes).expect("a writable corpus");
 }

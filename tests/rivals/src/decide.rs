@@ -38,7 +38,7 @@ fn inputs() -> Vec<Input> {
 }
 
 fn fixture(files: &[(String, String)]) -> Fixture {
-    let mut program = crate::compiling::program(files);
+    let mut program = crate::compile::program(files);
     rules::merge(&mut program);
     Fixture::new(program)
 }
