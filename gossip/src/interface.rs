@@ -4,4 +4,5 @@ pub(crate) mod effects;
 pub mod input;
 pub mod output;
 pub mod recovered;
+pub(crate) mod send_queue;
 pub mod stats;

@@ -76,6 +76,7 @@ pub use interface::output::{
     Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
 };
 pub use interface::recovered::{Recovered, StoredBundle};
+pub use interface::send_queue::SendQueue;
 pub use interface::stats::Stats;
 pub use interface::{input, output, recovered, stats};
 pub use records::directive::policy::{self, DelegationProof, Policy, RolloutStrategy};

@@ -28,7 +28,6 @@ mod machine;
 mod network;
 mod node;
 mod observer;
-mod outbox;
 mod publisher;
 mod queue;
 mod regions;

@@ -9,14 +9,23 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cairn_gossip::frame::KIND_NAMES;
-use cairn_gossip::{Frame, Peer, Time};
-
-use super::outbox::{Outbox, Packet};
+use cairn_gossip::{Frame, Peer, SendQueue, Time};
 
 /// Maximum number of frames resent on the next connection.
 const RECENT_MAX: usize = 6;
 /// Older frames are known to have arrived, and are never resent.
 const RECENT_FOR: Duration = Duration::from_secs(10);
+/// Maximum queued bytes per peer. An eighth of the agent's limit, so that a small fleet reaches it.
+pub(crate) const OUTBOX_BYTES_MAX: usize = 1 << 20;
+
+/// A frame and its encoded size.
+#[derive(Clone, Debug)]
+pub(crate) struct Packet {
+    pub(crate) frame: Frame,
+    pub(crate) kind: u8,
+    pub(crate) bytes: usize,
+}
+
 /// Send window: the limit on unread bytes. Further frames wait in the outbox.
 pub(crate) const WINDOW_BYTES: usize = 256 << 10;
 
@@ -35,7 +44,7 @@ pub(crate) struct Link {
     pub(crate) state: State,
     /// Whether the core wants the connection kept open while idle.
     pub(crate) keep_alive: bool,
-    pub(crate) outbox: Outbox,
+    pub(crate) outbox: SendQueue<Packet>,
     recent: VecDeque<(Time, Packet)>,
 }
 
@@ -43,7 +52,7 @@ impl Link {
     /// Drops the connection and all queued frames.
     pub(crate) fn reset(&mut self) {
         self.state = State::Idle;
-        self.outbox.clear();
+        self.outbox = SendQueue::default();
     }
 
     /// Takes the last frames of the previous connection, which may already have arrived.

@@ -2,7 +2,7 @@
 //! agree.
 
 use super::coordinator::EPOCHS_KEPT;
-use super::outbox::OUTBOX_BYTES_MAX;
+use super::network::OUTBOX_BYTES_MAX;
 use super::world::World;
 use crate::history::{Observation, Quantity};
 use crate::invariant::i17_merkle_diff;

@@ -6,9 +6,8 @@ use cairn_gossip::frame::pack_events;
 use cairn_gossip::{Address, Body, Class, Frame, Input, Notice, Peer};
 
 use super::bugs::Bug;
-use super::network::{Connection, End, State, WINDOW_BYTES};
+use super::network::{Connection, End, OUTBOX_BYTES_MAX, Packet, State, WINDOW_BYTES};
 use super::node::{address, index_of};
-use super::outbox::{OUTBOX_BYTES_MAX, Packet};
 use super::regions;
 use super::tap::Tapped;
 use super::trace::hash_bytes;
@@ -164,7 +163,8 @@ impl World {
             link.record_sent(&packet, now);
         }
         let bytes_max = if has_limit { OUTBOX_BYTES_MAX } else { usize::MAX };
-        let fits = link.outbox.push(class, packet, bytes_max);
+        let size = packet.bytes;
+        let fits = link.outbox.push(class, packet, size, bytes_max);
         node.outbox_peak = node.outbox_peak.max(link.outbox.bytes());
         if fits {
             return self.write(from, to);
@@ -188,7 +188,7 @@ impl World {
             if connection.unread[side] >= WINDOW_BYTES {
                 return;
             }
-            let Some(packet) = link.outbox.pop() else { return };
+            let Some(packet) = link.outbox.pop(usize::MAX) else { return };
             self.transmit(number, side, packet);
         }
     }

@@ -1,11 +1,10 @@
 //! The send queue of one peer: bounded in bytes, prioritized by class.
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use cairn_gossip::Class;
+use cairn_gossip::{Class, SendQueue};
 use tokio::sync::Notify;
 
 use crate::telemetry::Metrics;
@@ -16,7 +15,7 @@ const COALESCE_BYTES_MAX: usize = 128 << 10;
 
 /// The queue between the agent's loop and one peer's connections.
 pub(crate) struct Queue {
-    backlog: Mutex<Backlog>,
+    backlog: Mutex<SendQueue<Bytes>>,
     /// Id of the connection that writes. A single writer preserves frame order.
     writer: AtomicU64,
     filled: Notify,
@@ -25,13 +24,6 @@ pub(crate) struct Queue {
     total_bytes: Arc<AtomicUsize>,
     total_bytes_max: usize,
     metrics: Arc<Metrics>,
-}
-
-#[derive(Debug, Default)]
-struct Backlog {
-    /// In the order of [`Class`].
-    classes: [VecDeque<Bytes>; 4],
-    bytes: usize,
 }
 
 /// The frame did not fit, because the peer reads too slowly.
@@ -59,40 +51,26 @@ impl Queue {
         }
     }
 
-    /// Adds an encoded frame, or returns `Full` without adding it. A directive is always accepted: it evicts
-    /// other frames, which anti-entropy repairs later.
+    /// Adds an encoded frame as [`SendQueue::push`] does, also within the limit for all peers.
     pub(crate) fn push(&self, class: Class, frame: Bytes) -> Result<(), Full> {
-        {
-            let mut backlog = self.lock();
-            if class == Class::Directive {
-                self.evict(&mut backlog, frame.len());
-            } else if backlog.bytes + frame.len() > self.bytes_max {
-                return Err(Full { queued_bytes: backlog.bytes, bytes_max: self.bytes_max });
-            }
-            // An empty queue is exempt from the total limit, so that slow peers cannot starve the others.
-            // Each queue exceeds the limit by at most one frame.
-            let total = self.total_bytes.load(Ordering::Relaxed);
-            let over_limit = backlog.bytes > 0 && total + frame.len() > self.total_bytes_max;
-            if over_limit && class != Class::Directive {
-                return Err(Full { queued_bytes: total, bytes_max: self.total_bytes_max });
-            }
-            self.metrics.frame_sent(&frame);
-            backlog.bytes += frame.len();
-            self.total_bytes.fetch_add(frame.len(), Ordering::Relaxed);
-            backlog.classes[rank(class)].push_back(frame);
+        let mut backlog = self.lock();
+        let queued_bytes = backlog.bytes();
+        // An empty queue is exempt from the total limit, so that slow peers cannot starve the others.
+        // Each queue exceeds the limit by at most one frame.
+        let total = self.total_bytes.load(Ordering::Relaxed);
+        let over_limit = queued_bytes > 0 && total + frame.len() > self.total_bytes_max;
+        if over_limit && class != Class::Directive {
+            return Err(Full { queued_bytes: total, bytes_max: self.total_bytes_max });
         }
+        if !backlog.push(class, frame.clone(), frame.len(), self.bytes_max) {
+            return Err(Full { queued_bytes, bytes_max: self.bytes_max });
+        }
+        // Evictions can make the difference negative; the atomic addition wraps too.
+        self.total_bytes.fetch_add(backlog.bytes().wrapping_sub(queued_bytes), Ordering::Relaxed);
+        drop(backlog);
+        self.metrics.frame_sent(&frame);
         self.filled.notify_waiters();
         Ok(())
-    }
-
-    /// Drops frames until `bytes` more fit: lowest priority first, and oldest first within a class.
-    fn evict(&self, backlog: &mut Backlog, bytes: usize) {
-        while backlog.bytes + bytes > self.bytes_max {
-            let dropped = backlog.classes.iter_mut().rev().find_map(VecDeque::pop_front);
-            let Some(dropped) = dropped else { return };
-            backlog.bytes -= dropped.len();
-            self.total_bytes.fetch_sub(dropped.len(), Ordering::Relaxed);
-        }
     }
 
     /// Waits until `writer` is the current writer and the queue is not empty, then dequeues a batch by class
@@ -113,24 +91,17 @@ impl Queue {
     fn try_take(&self, batch: &mut Vec<Bytes>) -> bool {
         batch.clear();
         let mut backlog = self.lock();
-        let mut bytes = 0;
-        for class in 0..backlog.classes.len() {
-            while let Some(frame) = backlog.classes[class].front() {
-                if !batch.is_empty() && bytes + frame.len() > COALESCE_BYTES_MAX {
-                    break;
-                }
-                bytes += frame.len();
-                if let Some(frame) = backlog.classes[class].pop_front() {
-                    batch.push(frame);
-                }
-            }
+        let (mut bytes, mut budget) = (0, usize::MAX);
+        while let Some(frame) = backlog.pop(budget) {
+            bytes += frame.len();
+            budget = COALESCE_BYTES_MAX.saturating_sub(bytes);
+            batch.push(frame);
         }
-        backlog.bytes -= bytes;
         self.total_bytes.fetch_sub(bytes, Ordering::Relaxed);
         !batch.is_empty()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Backlog> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, SendQueue<Bytes>> {
         // Poisoning means a bug elsewhere. The plain data inside is still consistent.
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -138,17 +109,8 @@ impl Queue {
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        let bytes = self.lock().bytes;
+        let bytes = self.lock().bytes();
         self.total_bytes.fetch_sub(bytes, Ordering::Relaxed);
-    }
-}
-
-fn rank(class: Class) -> usize {
-    match class {
-        Class::Directive => 0,
-        Class::Member => 1,
-        Class::Event => 2,
-        Class::Bulk => 3,
     }
 }
 
