@@ -5,6 +5,7 @@ use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
 use crate::types::address::Address;
+use crate::types::defect::Defect;
 
 /// The configuration of a replica. Start from [`Config::new`].
 #[derive(Clone, Debug)]
@@ -201,20 +202,20 @@ pub struct ContentConfig {
 pub struct Defects {
     /// Deduplicate events only per connection. Reproduces the production bug in which reconnects replayed
     /// spawn events.
-    pub dedupe_per_connection: bool,
+    pub dedupe_per_connection: Defect,
     /// Mark events as seen, deliver and acknowledge them before the fsync, so that a crash loses acknowledged
     /// events.
-    pub seen_before_fsync: bool,
+    pub seen_before_fsync: Defect,
     /// Accept a directive even if its generation is lower than the current one.
-    pub accept_lower_generation: bool,
+    pub accept_lower_generation: Defect,
     /// Forward events without an event key, so that a retry at another host is delivered again.
-    pub forward_without_key: bool,
+    pub forward_without_key: Defect,
     /// Accept a gap without fetching the keys of its events.
-    pub gap_without_keys: bool,
+    pub gap_without_keys: Defect,
     /// Scope every idempotency key to one node, so that a retry at its replacement is a new event.
-    pub retry_keys_per_node: bool,
+    pub retry_keys_per_node: Defect,
     /// Forward the first events after a start without ordering them after earlier ones.
-    pub forward_unordered: bool,
+    pub forward_unordered: Defect,
 }
 
 impl Config {

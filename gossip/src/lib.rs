@@ -94,6 +94,8 @@ pub use records::verify::{Sign, Verify};
 pub use records::{directive, event, evicted, head, notice, status, tombstone, verify};
 pub use replica::{Replica, Replication};
 pub use types::address::Address;
+#[doc(hidden)]
+pub use types::defect::Defect;
 pub use types::fault::Fault;
 pub use types::id::{Dot, FleetId, Incarnation, NodeId, Peer, Stream};
 pub use types::member::Member;

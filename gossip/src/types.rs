@@ -1,6 +1,7 @@
 //! Identifiers, time, errors and containers that every subsystem uses.
 
 pub mod address;
+pub(crate) mod defect;
 pub(crate) mod element;
 pub(crate) mod fault;
 pub mod id;

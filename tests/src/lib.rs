@@ -14,6 +14,7 @@ pub mod agent;
 pub mod catalog;
 pub mod chaos;
 pub mod check;
+pub mod conformance;
 pub mod consumer;
 pub mod cpu;
 pub mod etcd;

@@ -337,29 +337,31 @@ pub const BUGS: [SeededDefect; 35] = [
 impl Bug {
     /// Returns the defect flags for `cairn-gossip`.
     pub(crate) fn in_gossip(bug: Option<Bug>) -> cairn_gossip::Defects {
+        let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
         cairn_gossip::Defects {
-            dedupe_per_connection: bug == Some(Bug::DedupePerConnection),
-            seen_before_fsync: bug == Some(Bug::SeenBeforeFsync),
-            accept_lower_generation: bug == Some(Bug::AcceptLowerGeneration),
-            forward_without_key: bug == Some(Bug::ForwardWithoutKey),
-            gap_without_keys: bug == Some(Bug::GapWithoutKeys),
-            retry_keys_per_node: bug == Some(Bug::RetryKeysPerNode),
-            forward_unordered: bug == Some(Bug::ForwardUnordered),
+            dedupe_per_connection: seeded(Bug::DedupePerConnection),
+            seen_before_fsync: seeded(Bug::SeenBeforeFsync),
+            accept_lower_generation: seeded(Bug::AcceptLowerGeneration),
+            forward_without_key: seeded(Bug::ForwardWithoutKey),
+            gap_without_keys: seeded(Bug::GapWithoutKeys),
+            retry_keys_per_node: seeded(Bug::RetryKeysPerNode),
+            forward_unordered: seeded(Bug::ForwardUnordered),
         }
     }
 
     /// Returns the defect flags for `cairn-core` (consumers and activation).
     pub(crate) fn in_core(bug: Option<Bug>) -> cairn_core::Defects {
+        let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
         cairn_core::Defects {
-            ack_before_fsync: bug == Some(Bug::AckBeforeFsync),
-            cursor_in_memory: bug == Some(Bug::CursorInMemory),
-            activate_before_verify: bug == Some(Bug::ActivateBeforeVerify),
+            ack_before_fsync: seeded(Bug::AckBeforeFsync),
+            cursor_in_memory: seeded(Bug::CursorInMemory),
+            activate_before_verify: seeded(Bug::ActivateBeforeVerify),
             // Otherwise sessions would filter the duplicates and mask the defect.
-            deliver_again: bug == Some(Bug::DedupePerConnection),
-            polls_wait_forever: bug == Some(Bug::PollsWaitForever),
-            cut_lost_incarnations: bug == Some(Bug::CutLostIncarnations),
-            forget_instants: bug == Some(Bug::ForgetInstants),
-            no_fencing: bug == Some(Bug::NoFencing),
+            deliver_again: seeded(Bug::DedupePerConnection),
+            polls_wait_forever: seeded(Bug::PollsWaitForever),
+            cut_lost_incarnations: seeded(Bug::CutLostIncarnations),
+            forget_instants: seeded(Bug::ForgetInstants),
+            no_fencing: seeded(Bug::NoFencing),
         }
     }
 }

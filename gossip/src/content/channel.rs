@@ -266,7 +266,7 @@ impl Channels {
                 return Ok((name, OfferOutcome::Duplicate));
             }
             let offered: Order = (decoded.generation, decoded.break_glass, digest);
-            if offered < highest.order() && !fx.config.defects.accept_lower_generation {
+            if offered < highest.order() && !fx.config.defects.accept_lower_generation.is_on() {
                 if decoded.break_glass && highest.record.is_concurrent_with(newest) {
                     let break_glass = newest.clone();
                     Checked::verified(record, verify)?;

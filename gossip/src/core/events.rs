@@ -125,7 +125,7 @@ impl Core {
                 &mut self.retention.replicated,
                 fx,
             );
-            if !started || !fx.config.defects.seen_before_fsync {
+            if !started || !fx.config.defects.seen_before_fsync.is_on() {
                 return;
             }
             self.on_log_persisted(fx);

@@ -39,7 +39,7 @@ impl Core {
         trace: Option<&str>,
         fx: &mut Effects<'_>,
     ) {
-        if forward.is_first && !fx.config.defects.forward_unordered {
+        if forward.is_first && !fx.config.defects.forward_unordered.is_on() {
             self.events.publisher.follow_all(&self.events.log);
         }
         let publishes = self.events.forward_host.accept(from, forward, trace, fx);

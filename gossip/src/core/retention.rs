@@ -166,7 +166,7 @@ impl Core {
             return fx.fault(peer, Fault::Malformed { subject: "gap", reason });
         }
         self.observe_lamport(lamport, Some(peer), fx);
-        if has_keys && !fx.config.defects.gap_without_keys {
+        if has_keys && !fx.config.defects.gap_without_keys.is_on() {
             self.retention.gaps.with_keys.insert(peer);
         }
         self.accept_gaps(peer, incarnations, fx);

@@ -99,9 +99,9 @@ impl Forwarder {
         let unique = [self.own.boot.to_le_bytes(), request.to_le_bytes(), [0; 8]].concat();
         let is_fleet_wide = publish.has_fleet_key
             && publish.event.idempotency.is_some()
-            && !fx.config.defects.retry_keys_per_node;
+            && !fx.config.defects.retry_keys_per_node.is_on();
         publish.event.stamp(if is_fleet_wide { ANY_NODE } else { self.own.node }, &unique);
-        publish.event.key.take_if(|_| fx.config.defects.forward_without_key && !has_key);
+        publish.event.key.take_if(|_| fx.config.defects.forward_without_key.is_on() && !has_key);
         if self.hosts.is_none() {
             return Some(publish);
         }
@@ -220,7 +220,7 @@ impl Forwarder {
                 Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
             }
         }
-        if self.confirmed == stored || fx.config.defects.forward_unordered {
+        if self.confirmed == stored || fx.config.defects.forward_unordered.is_on() {
             fx.out.extend(responses);
         } else {
             fx.persist(vec![Write::Forwarded(self.confirmed.clone())], Done::Forwarded(responses));

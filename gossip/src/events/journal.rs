@@ -97,7 +97,7 @@ impl Journal {
             return false;
         }
         writes.extend(replicated.take_write());
-        let defect = fx.config.defects.seen_before_fsync;
+        let defect = fx.config.defects.seen_before_fsync.is_on();
         fx.persist(writes, if defect { Done::Nothing } else { Done::Journal });
         true
     }

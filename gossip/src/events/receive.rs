@@ -158,7 +158,7 @@ impl Receiver {
         }
         let next = journal.staged.get(&ready.batch.stream).saturating_add(1);
         let in_order = ready.batch.first_seq == next
-            || (fx.config.defects.dedupe_per_connection && ready.batch.first_seq < next);
+            || (fx.config.defects.dedupe_per_connection.is_on() && ready.batch.first_seq < next);
         if !in_order || !ready.batch.is_ready(&journal.staged) {
             let limits = (fx.config.buffers.window_batches_max, fx.config.buffers.window_bytes_max);
             return self.window.insert(ready, &journal.staged, limits);
@@ -199,7 +199,7 @@ impl Receiver {
         fx: &Effects<'_>,
     ) -> Lookup {
         // The defect exempts this node's own events, which would otherwise look like a clone's.
-        if fx.config.defects.dedupe_per_connection && stream.origin != target.own.node {
+        if fx.config.defects.dedupe_per_connection.is_on() && stream.origin != target.own.node {
             let seen = self.connections.entry(from).or_default();
             return if seen.insert((stream, first_seq)) {
                 Lookup::Unknown

@@ -508,18 +508,23 @@ fn idle_cluster_sends_few_frames() {
 #[test]
 fn seeded_defects_are_observable() {
     // Deduplicate per connection: a batch that comes from two peers is delivered twice.
-    let mut net = Net::new(4, |config| config.defects.dedupe_per_connection = true);
+    let mut net = Net::new(4, |config| {
+        config.defects.dedupe_per_connection = cairn_gossip::Defect::new(true)
+    });
     net.until(10_000, "all join", Net::joined);
     net.publish(1, 1, event("t"), Level::Local);
     net.run(500);
     assert!(net.nodes.values().any(|node| node.delivered.len() > 1));
     // Seen before the fsync: acknowledged, then lost in a crash.
-    let mut net = Net::new(1, |config| config.defects.seen_before_fsync = true);
+    let mut net =
+        Net::new(1, |config| config.defects.seen_before_fsync = cairn_gossip::Defect::new(true));
     net.publish(1, 1, event("t"), Level::Local);
     assert!(net.nodes[&1].published[&1].is_ok());
     assert!(net.crash(1).log.is_empty());
     // A lower generation is accepted.
-    let mut net = Net::new(1, |config| config.defects.accept_lower_generation = true);
+    let mut net = Net::new(1, |config| {
+        config.defects.accept_lower_generation = cairn_gossip::Defect::new(true)
+    });
     let head = net.add_bundle(1, 1, &[1]);
     for generation in [2, 1] {
         let record = directive(None, generation, &head.bundle);

@@ -144,7 +144,7 @@ fn new_node_fetches_evicted_keys_or_reports_them_missing() {
     let key = |n| cairn_gossip::EventKey { scope: "season".into(), n };
     let mut net = joined(|config| {
         config.retention.log_age_max = Duration::from_secs(20);
-        config.defects.gap_without_keys = config.addr == addr(5);
+        config.defects.gap_without_keys = cairn_gossip::Defect::new(config.addr == addr(5));
     });
     // More than one page.
     let publish = |request| cairn_gossip::Publish {

@@ -10,7 +10,7 @@
 //! | [`embedded`] | one process: `dev`, tests, a single controller (with a directory) |
 //! | [`etcd`] | a fleet |
 //!
-//! Both pass the suite in [`conformance`], which checks these guarantees:
+//! Both pass the suite in `tests/src/conformance.rs`, which checks these guarantees:
 //! - a registered version never changes;
 //! - of several proposals that expect the same [`Revision`], at most one succeeds;
 //! - a watcher receives the whole state first and later states in order; it may skip an intermediate state
@@ -26,7 +26,6 @@
 )]
 
 pub mod codec;
-pub mod conformance;
 pub mod embedded;
 mod error;
 pub mod etcd;

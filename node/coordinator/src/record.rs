@@ -54,8 +54,8 @@ pub enum Registered {
 /// content digest, because a coordinator restored from a backup reuses numbers for other content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Revision {
-    pub(crate) number: u64,
-    pub(crate) content: Digest,
+    pub number: u64,
+    pub content: Digest,
 }
 
 impl Revision {

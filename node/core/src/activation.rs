@@ -83,7 +83,7 @@ pub(crate) struct Activation {
     has_games: bool,
     versions_kept: usize,
     tickets: u64,
-    activate_before_verify: bool,
+    activate_before_verify: cairn_gossip::Defect,
 }
 
 /// Distinguishes activation tickets from cursor tickets.
@@ -213,7 +213,7 @@ impl Activation {
             return;
         }
         channel.candidate = Some(Candidate { record: record.clone(), step: Step::Waiting });
-        if self.activate_before_verify {
+        if self.activate_before_verify.is_on() {
             out.push(Output::Activate { channel: directive.channel.clone(), record });
         }
         self.progress(&directive.channel, out);

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_gossip::Defect;
+
 /// Settings of the agent's core. [`Config::new`] returns the production defaults.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -82,19 +84,19 @@ impl Config {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Defects {
     /// Confirms an ack when the cursor write is submitted, before it is durable.
-    pub ack_before_fsync: bool,
+    pub ack_before_fsync: Defect,
     /// Never writes a cursor.
-    pub cursor_in_memory: bool,
+    pub cursor_in_memory: Defect,
     /// Activates a version as soon as its directive arrives.
-    pub activate_before_verify: bool,
+    pub activate_before_verify: Defect,
     /// Skips the cursor check for events that arrive during a session.
-    pub deliver_again: bool,
+    pub deliver_again: Defect,
     /// Starts the lost-event timer only when a session times out, which short polls never do.
-    pub polls_wait_forever: bool,
+    pub polls_wait_forever: Defect,
     /// Removes lost incarnations from a cursor, and with them the predecessors that they imply.
-    pub cut_lost_incarnations: bool,
+    pub cut_lost_incarnations: Defect,
     /// Ignores the timer instants that a cursor has seen.
-    pub forget_instants: bool,
+    pub forget_instants: Defect,
     /// Lets a replaced instance take its name back.
-    pub no_fencing: bool,
+    pub no_fencing: Defect,
 }

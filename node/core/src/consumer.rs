@@ -154,7 +154,8 @@ impl Consumers {
         let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
         self.mark_lost(&mut from, log)?;
 
-        let (filter, redelivers) = (Filter { topics, channels }, self.defects.deliver_again);
+        let (filter, redelivers) =
+            (Filter { topics, channels }, self.defects.deliver_again.is_on());
         let mut session = Session::new(name.clone(), filter, from.clone(), log, redelivers);
         let cutoff_ms = |age: Duration| wall_ms.checked_sub(age.as_millis().try_into().ok()?);
         session.cutoff = age_max.and_then(cutoff_ms).map(|cutoff_ms| (self.node.now, cutoff_ms));
@@ -193,7 +194,11 @@ impl Consumers {
         });
         cursor.subscribed.take_if(|start| !is_recent(start.at_ms));
         let limit_ms = wall_ms.saturating_add(INSTANT_AHEAD_MS_MAX);
-        cursor.clear_instants_after(if self.defects.forget_instants { 0 } else { limit_ms });
+        cursor.clear_instants_after(if self.defects.forget_instants.is_on() {
+            0
+        } else {
+            limit_ms
+        });
         cursor
     }
 
@@ -351,7 +356,7 @@ impl Consumers {
         for (slot, _) in overdue.iter().filter(|_| is_synchronized || !has_peers) {
             cursor.get_mut(slot).into_iter().for_each(|entry| entry.is_lost = true);
         }
-        if self.defects.cut_lost_incarnations {
+        if self.defects.cut_lost_incarnations.is_on() {
             let lost = log.unresolved(cursor).into_iter().filter(|(_, entry)| entry.is_lost);
             lost.for_each(|(slot, _)| cursor.rewind(&slot, 0));
         }
@@ -379,7 +384,7 @@ impl Consumers {
         let Some(Session { position, .. }) = self.sessions.get(&id) else { return Ok(()) };
         let mut awaiting = position.awaited().next().map(|_| position.cursor.clone());
         if let Some(cursor) = &mut awaiting {
-            if !self.defects.polls_wait_forever {
+            if !self.defects.polls_wait_forever.is_on() {
                 self.absent.track(position.awaited(), self.node.now);
             }
             self.mark_lost(cursor, log)?;

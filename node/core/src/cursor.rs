@@ -130,7 +130,7 @@ impl Cursors {
     }
 
     pub(crate) fn owner(&self, name: &str) -> Owner {
-        let consumer = self.known.get(name).filter(|_| !self.defects.no_fencing);
+        let consumer = self.known.get(name).filter(|_| !self.defects.no_fencing.is_on());
         consumer.map(|consumer| consumer.owner).unwrap_or_default()
     }
 
@@ -260,10 +260,10 @@ impl Cursors {
             Some(cursor) => Write::Cursor { name: name.clone(), cursor },
             None => Write::RemoveConsumer { name: name.clone() },
         }];
-        if self.defects.cursor_in_memory {
+        if self.defects.cursor_in_memory.is_on() {
             writes.clear();
         }
-        if self.defects.ack_before_fsync {
+        if self.defects.ack_before_fsync.is_on() {
             let early = cursor.in_flight.extract_if(.., |waiter| matches!(waiter, Waiter::Ack(_)));
             out.extend(early.filter_map(|waiter| match waiter {
                 Waiter::Ack(request) => Some(Output::Acked { request, result: Ok(()) }),

@@ -11,9 +11,9 @@ fn main() -> ExitCode {
     let mut defects = Defects::default();
     match std::env::var("CAIRN_TEST_DEFECT").as_deref() {
         Ok("dedupe-per-connection") => {
-            defects.gossip.dedupe_per_connection = true;
+            defects.gossip.dedupe_per_connection = cairn_gossip::Defect::new(true);
             // Otherwise the consumer session would filter out the duplicates.
-            defects.core.deliver_again = true;
+            defects.core.deliver_again = cairn_gossip::Defect::new(true);
         }
         Ok(other) => {
             eprintln!(

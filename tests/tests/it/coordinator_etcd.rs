@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cairn::coordinator::conformance::{generation_of, record, suite, until, version, with_timeout};
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, WatchEvent,
@@ -13,6 +12,7 @@ use cairn::coordinator::{
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
 use cairn_harness::deadline;
+use cairn_tests::conformance::{generation_of, record, suite, until, version, with_timeout};
 use cairn_tests::etcd::EtcdServer;
 use etcd_client::Permission;
 use futures::StreamExt;

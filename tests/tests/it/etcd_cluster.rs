@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cairn::coordinator::conformance::{generation_of, record, until, version, with_timeout};
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, NodeRecord, WatchEvent};
 use cairn_chaos::proxy::Proxy;
 use cairn_gossip::NodeId;
 use cairn_harness::deadline;
+use cairn_tests::conformance::{generation_of, record, until, version, with_timeout};
 use cairn_tests::etcd::EtcdServer;
 use cairn_tests::fleet::{CHANNEL, Fleet};
 use etcd_client::{Client, ConnectOptions, Permission};

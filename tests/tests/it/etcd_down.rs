@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn::agent::WATCHERS;
-use cairn::coordinator::conformance::until;
 use cairn::coordinator::etcd::{Etcd, EtcdConfig};
 use cairn::coordinator::{Coordinator, WatchEvent};
 use cairn_gossip::Directive;
 use cairn_harness::{deadline, exit, http};
+use cairn_tests::conformance::until;
 use cairn_tests::consumer::Consumer;
 use cairn_tests::fleet::{CHANNEL, Fleet, example};
 use cairn_tests::recorder::Recorder;

@@ -332,19 +332,20 @@ pub const BUGS: [SeededDefect; 41] = [
 
 /// Returns the defect flags for `cairn-control`.
 pub(super) fn defects(bug: Option<Bug>) -> Defects {
+    let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
     Defects {
-        truncate_reports: bug == Some(Bug::TruncateReports),
-        bake_without_canary: bug == Some(Bug::BakeWithoutCanary),
-        pass_without_traffic: bug == Some(Bug::PassWithoutTraffic),
-        forget_failures: bug == Some(Bug::ForgetFailures),
-        wait_forever: bug == Some(Bug::WaitForever),
-        extend_revoked_chain: bug == Some(Bug::ExtendRevokedChain),
-        evidence_forgotten: bug == Some(Bug::EvidenceForgotten),
-        silence_passes: bug == Some(Bug::SilencePasses),
-        crashes_ignored: bug == Some(Bug::CrashesIgnored),
-        baseline_ignored: bug == Some(Bug::BaselineIgnored),
-        bake_not_restarted: bug == Some(Bug::BakeNotRestarted),
-        members_forgotten: bug == Some(Bug::MembersForgotten),
-        reuse_generations: bug == Some(Bug::ReuseGenerations),
+        truncate_reports: seeded(Bug::TruncateReports),
+        bake_without_canary: seeded(Bug::BakeWithoutCanary),
+        pass_without_traffic: seeded(Bug::PassWithoutTraffic),
+        forget_failures: seeded(Bug::ForgetFailures),
+        wait_forever: seeded(Bug::WaitForever),
+        extend_revoked_chain: seeded(Bug::ExtendRevokedChain),
+        evidence_forgotten: seeded(Bug::EvidenceForgotten),
+        silence_passes: seeded(Bug::SilencePasses),
+        crashes_ignored: seeded(Bug::CrashesIgnored),
+        baseline_ignored: seeded(Bug::BaselineIgnored),
+        bake_not_restarted: seeded(Bug::BakeNotRestarted),
+        members_forgotten: seeded(Bug::MembersForgotten),
+        reuse_generations: seeded(Bug::ReuseGenerations),
     }
 }

@@ -32,7 +32,7 @@ impl Control {
     /// Loads the census from this node's disk, or from the archive. `value` is empty if there is known to be
     /// none.
     pub fn load_census(&mut self, value: &[u8], now: Time) {
-        let value = if self.profile.defects.members_forgotten { &[] } else { value };
+        let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
         self.discovery.may_be_lost = self.profile.start == Start::Rebuilt && value.is_empty();
         self.discovery.load(Census::decode(value), now);
     }
@@ -61,7 +61,7 @@ impl Control {
             self.discovery.check(&self.fleet, own, replica.has_unlisted(), now);
         }
         self.awaits_members =
-            self.discovery.is_waiting(now) && !self.profile.defects.members_forgotten;
+            self.discovery.is_waiting(now) && !self.profile.defects.members_forgotten.is_on();
     }
 
     /// Updates the census if the members have changed.

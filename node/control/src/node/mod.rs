@@ -320,7 +320,7 @@ impl Control {
             no_games: !selector.has_games,
             labels: Some(selector.labels.to_vec()),
             read_only: self.election.own_read_only().cloned(),
-            relayed: match self.profile.defects.forget_failures {
+            relayed: match self.profile.defects.forget_failures.is_on() {
                 false => self.rollouts.relayed(self.election.watches()),
                 true => Vec::new(),
             },
@@ -382,7 +382,7 @@ impl Control {
             return bytes.clone();
         }
         self.own = report.clone();
-        if self.profile.defects.truncate_reports {
+        if self.profile.defects.truncate_reports.is_on() {
             report.channels.truncate(1);
         }
         let bytes = Bytes::from(report.encode(is_legacy));

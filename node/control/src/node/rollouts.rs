@@ -21,7 +21,7 @@ impl Control {
         let mut parts = Vec::new();
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
-            if self.profile.defects.crashes_ignored {
+            if self.profile.defects.crashes_ignored.is_on() {
                 liveness.vanished = 0;
             }
             let version = host.serving(channel).map(|serving| serving.digest);
@@ -85,8 +85,8 @@ impl Control {
         let mut decisions = self.leader.reapply(core.replica(), leads, now);
         if leads {
             self.observe(core, now);
-            let may_widen =
-                self.fleet.outdated().next().is_none() && !self.profile.defects.wait_forever;
+            let may_widen = self.fleet.outdated().next().is_none()
+                && !self.profile.defects.wait_forever.is_on();
             decisions.extend(Leader::lead(
                 core.replica(),
                 &self.rollouts,

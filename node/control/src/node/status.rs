@@ -180,7 +180,7 @@ impl Control {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
                 revoked: replica.revoked(channel).is_some()
-                    && !self.profile.defects.extend_revoked_chain,
+                    && !self.profile.defects.extend_revoked_chain.is_on(),
                 floor: used.max(recovery_floor),
                 restored: used == recorded && recovery_floor > used,
                 presumed_floor: self.recovery.presumed(),

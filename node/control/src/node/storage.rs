@@ -147,8 +147,8 @@ impl Control {
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
         self.recovery.observe(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
-        let is_disabled =
-            self.profile.defects.reuse_generations || self.fleet.outdated().next().is_some();
+        let is_disabled = self.profile.defects.reuse_generations.is_on()
+            || self.fleet.outdated().next().is_some();
         if is_disabled { 0 } else { self.recovery.floor() }
     }
 

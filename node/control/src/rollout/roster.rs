@@ -89,13 +89,13 @@ impl Roster {
         let mut incidents = Vec::new();
         self.evidence.generation = directive.generation;
         self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
-        if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten)
+        if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on())
             && stored.identity == self.evidence.identity
             && stored.generation >= self.first_generation
         {
             self.evidence.merge(stored, &mut incidents);
         }
-        if view.defects.forget_failures {
+        if view.defects.forget_failures.is_on() {
             self.evidence.failures.clear();
         }
         self.record_failures(directive, view);
@@ -158,7 +158,7 @@ impl Roster {
         rollout: &Rollout,
         view: &View<'_>,
     ) -> Baselines {
-        if view.defects.baseline_ignored {
+        if view.defects.baseline_ignored.is_on() {
             return Baselines::default();
         }
         let (channel, version) = (&directive.channel, rollout.baseline.digest);
@@ -218,7 +218,8 @@ impl Roster {
     fn apply_game_states(&mut self, gates: &GateResult, defects: Defects) {
         for one in self.nodes.iter_mut().filter(|one| one.stage == Stage::Active) {
             let state = self.evidence.boots_of(one.node).next_back().map(|stats| stats.state);
-            one.hold = gates.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes);
+            one.hold =
+                gates.hold(&self.evidence, one.node).filter(|_| !defects.silence_passes.is_on());
             one.is_starting = state == Some(GameState::Starting);
             one.confirmed.take_if(|_| state == Some(GameState::Silent));
         }

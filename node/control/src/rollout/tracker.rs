@@ -210,21 +210,21 @@ impl Tracked {
         let nodes = &self.roster.nodes;
         (self.health, self.detail) = assess(rollout, directive.freeze, nodes);
         self.step.advance(rollout, rollout.paused || directive.freeze, self.health, nodes, now);
-        if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted) {
+        if let Some(cause) = restart_cause.filter(|_| !defects.bake_not_restarted.is_on()) {
             self.step.restart(cause);
             self.challenge = None;
         }
-        if defects.bake_without_canary {
+        if defects.bake_without_canary.is_on() {
             self.step.baked = now.since(self.step.began);
         }
-        if defects.wait_forever {
+        if defects.wait_forever.is_on() {
             self.step.waited = Duration::ZERO;
         }
         if let Some(cause) = &self.step.restart_cause {
             self.remark(&format!("the bake time restarted after {cause}"));
         }
         self.count_traffic(rollout);
-        self.has_traffic |= defects.pass_without_traffic;
+        self.has_traffic |= defects.pass_without_traffic.is_on();
         self.confirm(directive, rollout, view);
         if rollout.limits.ignores_games {
             self.remark("game gates are off");
@@ -270,7 +270,7 @@ impl Tracked {
             let nonce = if view.is_leader { Some(nonce(directive, view)) } else { foreign };
             self.challenge = nonce.map(|nonce| Challenge::new(nonce, nodes, view.now));
         }
-        self.is_confirmed = is_ready && view.defects.silence_passes;
+        self.is_confirmed = is_ready && view.defects.silence_passes.is_on();
         let Some(challenge) = &self.challenge else { return };
         let pending = challenge.pending(nodes);
         self.is_confirmed |= pending.is_empty();

@@ -9,17 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn::coordinator::{
+    Coordinator, CoordinatorError, Leadership, NodeRecord, RECORD_BYTES_MAX, Registered, Revision,
+    VersionRecord, WatchEvent,
+};
 use cairn_gossip::{ChannelRecord, NodeId, Signature, SignedDirective};
 use cairn_merkle::Digest;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::time::timeout;
-
-use crate::{
-    Coordinator, CoordinatorError, Leadership, NodeRecord, RECORD_BYTES_MAX, Registered, Revision,
-    VersionRecord, WatchEvent,
-};
 
 /// Opens a handle on the named namespace. Handles with the same name share a store; others are isolated.
 pub type Open<'a> = &'a (dyn Fn(&str) -> Arc<dyn Coordinator> + Sync);

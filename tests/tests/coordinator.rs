@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use cairn::coordinator::conformance::{record, suite, until, version};
 use cairn::coordinator::embedded::Embedded;
 use cairn::coordinator::{Coordinator, CoordinatorError, Leadership, Registered};
+use cairn_tests::conformance::{record, suite, until, version};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_memory_passes_the_suite() {
