@@ -138,7 +138,7 @@ fn documentation() -> Result<(), String> {
 }
 
 /// Returns the directory in which each simulation test records its node-hours; see
-/// `chaos/tests/it/simulated.rs`.
+/// `chaos/tests/it/node_hours.rs`.
 fn simulated_dir() -> PathBuf {
     root().join("target/tmp/simulated")
 }

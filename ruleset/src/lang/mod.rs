@@ -1,10 +1,8 @@
 //! The front end: source text in, a typed [`Program`] and diagnostics out.
 //!
-//! Each phase is a module: characters to tokens (`lexer`), tokens to an arena tree with error recovery
-//! (`parser`, `expressions`), blocks to declarations (`declare`), names to indices, types and intervals to
-//! lowered expressions (`infer`), declarations to the program (`lower`). One run reports all errors in all
-//! files: a phase continues past an error with a placeholder that suppresses follow-on errors. A partially
-//! parsed declaration is such a placeholder (`error_regions`).
+//! Each phase is a module: `syntax` parses each file, `declare` turns blocks into declarations, `check`
+//! resolves and types expressions, and `lower` builds the program. `diagnostics` has the lints. One run reports
+//! the errors of all files: a phase continues past an error with a placeholder that suppresses follow-on errors.
 //!
 //! Nothing here reads a clock, a file or a random source, and the order of the sources does not
 //! matter. Table sources and plain files come from the caller's [`crate::data::Inputs`] (`content`).

@@ -32,6 +32,6 @@ pub(super) async fn next(
         stream.read_exact(body).await.map_err(failed)?;
         Ok(Frame::decode(compression::expand(body)?.as_mut().unwrap_or(body))?)
     };
-    let timed_out = |_| LinkError::Timeout { action: "finish a frame", limit: limit };
+    let timed_out = |_| LinkError::Timeout { action: "finish a frame", limit };
     timeout(limit, rest).await.map_err(timed_out)?
 }

@@ -203,12 +203,8 @@ pub(in crate::agent) fn launch(
         start,
         defects: Default::default(),
     };
-    let games = Games {
-        state: dir.root().to_owned(),
-        shared: games,
-        channels: channels.clone(),
-        boot: boot,
-    };
+    let games =
+        Games { state: dir.root().to_owned(), shared: games, channels: channels.clone(), boot };
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
     let fx = Effects::new(clock, completions.clone());
