@@ -166,11 +166,11 @@ typedef enum cairn_receipt_kind {
      */
     CAIRN_RECEIPT_STORED = 1,
     /**
-     * It was not stored. Publishing it again is safe.
+     * The event was not stored. Publishing it again is safe.
      */
     CAIRN_RECEIPT_FAILED = 2,
     /**
-     * It may have been stored. Publishing it again is safe only if it has a key.
+     * The event may have been stored. Publishing it again is safe only if it has a key.
      */
     CAIRN_RECEIPT_UNKNOWN = 3,
 } cairn_receipt_kind;
@@ -359,7 +359,7 @@ typedef struct cairn_outcome {
      */
     bool broadcast;
     /**
-     * Its values.
+     * The outcome's payload values.
      */
     const struct cairn_value *values;
     /**
@@ -428,7 +428,7 @@ typedef struct cairn_answer {
  */
 typedef struct cairn_cell {
     /**
-     * Says which of `raw` and `text` hold the value.
+     * Determines which of `raw` and `text` hold the value.
      */
     enum cairn_cell_type type;
     /**
@@ -450,11 +450,11 @@ typedef struct cairn_cell {
  */
 typedef struct cairn_file {
     /**
-     * The name of its `files` block, `/`, and its path in that directory.
+     * The name of the file's `files` block, `/`, and its path in that directory.
      */
     struct cairn_text path;
     /**
-     * Its bytes, which are read-only and not NUL-terminated.
+     * The file's bytes, which are read-only and not NUL-terminated.
      */
     const uint8_t *data;
     /**
@@ -468,11 +468,11 @@ typedef struct cairn_file {
  */
 typedef struct cairn_table {
     /**
-     * The content that it belongs to.
+     * The content that owns the table.
      */
     const struct cairn_content *content;
     /**
-     * Its position among the content's tables.
+     * The table's position in the content.
      */
     size_t index;
     /**
@@ -494,11 +494,11 @@ typedef struct cairn_table {
  */
 typedef struct cairn_column {
     /**
-     * Its name.
+     * The column name.
      */
     struct cairn_text name;
     /**
-     * The type of its cells, or of their items if `list` is set.
+     * The cell type, or the item type if `list` is set.
      */
     enum cairn_cell_type type;
     /**
@@ -538,11 +538,11 @@ typedef struct cairn_event {
      */
     const char *payload;
     /**
-     * Delivers it only to consumers of the channel `RULESET/NAME`.
+     * Delivers the event only to consumers of the channel `RULESET/NAME`.
      */
     const char *channel;
     /**
-     * With `key_n`, deduplicates it across games and agents. Up to 128 bytes.
+     * With `key_n`, deduplicates the event across games and agents. Up to 128 bytes.
      */
     const char *key_scope;
     /**
@@ -550,7 +550,7 @@ typedef struct cairn_event {
      */
     uint64_t key_n;
     /**
-     * Orders it after all events that this cursor has seen.
+     * Orders the event after all events that this cursor has seen.
      */
     const char *after;
 } cairn_event;
@@ -572,7 +572,7 @@ typedef struct cairn_receipt {
      */
     struct cairn_text id;
     /**
-     * The problem code of any other, such as `unreachable`.
+     * The problem code of an unconfirmed event, such as `unreachable`.
      */
     struct cairn_text code;
     /**
@@ -590,7 +590,7 @@ typedef struct cairn_health {
      */
     uint64_t pending;
     /**
-     * The current obstacle as `CODE: DETAIL`, truncated and NUL-terminated; empty while healthy.
+     * The current error as `CODE: DETAIL`, truncated and NUL-terminated; empty while healthy.
      */
     char problem[256];
 } cairn_health;
@@ -620,23 +620,23 @@ typedef struct cairn_message {
      */
     struct cairn_text id;
     /**
-     * Its topic.
+     * The event's topic.
      */
     struct cairn_text topic;
     /**
-     * Its channel; empty if it is for all.
+     * The event's channel; empty if it is for all channels.
      */
     struct cairn_text channel;
     /**
-     * Its payload, as JSON text.
+     * The event's payload, as JSON text.
      */
     struct cairn_text payload;
     /**
-     * The scope of its key; empty without a key.
+     * The scope of the deduplication key; empty without a key.
      */
     struct cairn_text key_scope;
     /**
-     * The number of its key.
+     * The number of the deduplication key.
      */
     uint64_t key_n;
     /**
@@ -702,7 +702,7 @@ enum cairn_status cairn_tick(struct cairn_rules *rules,
                              bool *changed);
 
 /**
- * Reports the game's own verdict on the handle's version. A failure (`ok` is false) fails this host's
+ * Reports the game's own health check of the handle's version. A failure (`ok` is false) fails this host's
  * canary in a staged rollout, with `reason`, which may be null. It lasts until this handle signals `ok` or
  * another version is live. The call never waits for the agent.
  */
@@ -1002,7 +1002,7 @@ enum cairn_status cairn_consumer_ack(struct cairn_consumer *consumer,
 enum cairn_status cairn_consumer_flush(struct cairn_consumer *consumer, uint32_t timeout_ms);
 
 /**
- * Reports the number of unacknowledged events, and any obstacle to delivery.
+ * Reports the number of unacknowledged events, and any problem that blocks delivery.
  */
 enum cairn_status cairn_consumer_health(struct cairn_consumer *consumer,
                                         struct cairn_health *health);
