@@ -38,7 +38,6 @@ pub fn tagged(mut response: Response, tag: &str) -> Response {
     response
 }
 
-/// The 304 response for a tag.
 pub fn not_modified(tag: &str) -> Response {
     tagged(StatusCode::NOT_MODIFIED.into_response(), tag)
 }

@@ -10,7 +10,6 @@ use serde::Deserialize;
 
 use crate::Api;
 
-/// Query of `/readyz`.
 #[derive(Debug, Deserialize)]
 pub struct Verbosity {
     verbose: Option<String>,

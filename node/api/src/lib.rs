@@ -202,7 +202,6 @@ impl Api {
         })
     }
 
-    /// Completes when the server stops.
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.clone();
         // An error means that the server has already stopped.

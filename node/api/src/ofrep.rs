@@ -42,7 +42,6 @@ struct FlagRequest {
     context: BTreeMap<String, Box<RawValue>>,
 }
 
-/// The result of evaluating one flag.
 #[derive(Debug, Serialize)]
 struct Flag {
     key: String,

@@ -28,7 +28,6 @@ pub struct Route {
     handler: fn(MethodFilter) -> MethodRouter<Api>,
 }
 
-/// The HTTP methods that routes use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     Get,

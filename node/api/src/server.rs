@@ -26,7 +26,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of connections for [`probes`]. They are unauthenticated, and must not starve games.
 const PROBES_COUNT_MAX: usize = 64;
 
-/// The API's listener settings.
 #[derive(Clone)]
 pub struct ApiConfig {
     /// A non-loopback address requires `https`. With port 0 the OS picks a port.
@@ -62,7 +61,6 @@ pub enum ApiError {
 }
 
 impl ApiError {
-    /// Returns advice for the operator.
     pub fn hint(&self) -> String {
         match self {
             ApiError::NoCertificate { addr } => format!(

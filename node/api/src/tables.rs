@@ -25,7 +25,6 @@ use crate::content::{self, ContentQuery};
 
 /// Default `limit`, in rows per page.
 const ROWS_COUNT_DEFAULT: usize = 1_000;
-/// Maximum `limit`.
 const ROWS_COUNT_MAX: usize = 10_000;
 /// A page ends with the row that takes it to this size.
 const PAGE_BYTES: usize = 1 << 20;

@@ -63,7 +63,6 @@ pub async fn list(
     Ok(Json(Versions { ruleset, versions }).into_response())
 }
 
-/// Returns the error response of a node that cannot use a coordinator.
 pub fn no_coordinator(error: &NoCoordinator) -> Problem {
     let (status, code) = match error {
         NoCoordinator::NotController { .. } => {

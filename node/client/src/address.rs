@@ -7,7 +7,6 @@ use std::str::FromStr;
 /// The default API port. It is below 32768, outside the ephemeral port range.
 pub const API_PORT: u16 = 7600;
 
-/// The default gossip port.
 pub const GOSSIP_PORT: u16 = 7601;
 
 /// The address of one agent.
@@ -17,7 +16,6 @@ pub enum Address {
     Http(String),
     /// Host and port of an agent on another machine.
     Https(String),
-    /// Path of a Unix socket.
     Unix(PathBuf),
 }
 

@@ -15,7 +15,6 @@ const ZONES_MAX: usize = 60;
 /// Maximum number of versions counted separately.
 const VERSIONS_MAX: usize = 6;
 
-/// A node of the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInfo {
     pub id: String,

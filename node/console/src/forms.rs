@@ -18,7 +18,6 @@ pub struct Form<'a> {
     pub action: Action,
     /// The channel's nodes and rules. The view is cached, so versions and steps come from `current`.
     pub view: &'a View,
-    /// The channel's current record.
     pub current: &'a Channel,
     /// The snapshot of `current` that the form is bound to.
     pub snapshot: &'a Snapshot,
@@ -162,7 +161,6 @@ impl Form<'_> {
         }
     }
 
-    /// Renders the action-specific fields.
     fn action_fields(&self) -> Markup {
         let hidden =
             |name: &str| html! { input type="hidden" name=(name) value=(self.field(name)); };

@@ -72,7 +72,6 @@ pub struct Outage {
     pub reason: String,
 }
 
-/// Renders the full page.
 #[must_use]
 pub fn page(view: &View, ctx: &PageContext) -> String {
     let query = format!("channel={}", escape(&view.channel));

@@ -223,7 +223,6 @@ impl CachedView {
     }
 }
 
-/// Query parameters that select a channel.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct ChannelQuery {
     /// `<ruleset>/<name>`.

@@ -10,7 +10,6 @@ const SETTLED_PERCENT_MIN: usize = 90;
 /// Maximum number of disabled rules named in the headline. The rest are only counted.
 const DISABLED_NAMED_MAX: usize = 3;
 
-/// Derives the headline from the rest of the view.
 #[must_use]
 pub fn headline(view: &View) -> Headline {
     let Some(version) = &view.version else {
@@ -79,7 +78,6 @@ fn steady_headline(version: &str, fleet: &Fleet, problems: &[Problem]) -> Headli
     Headline { health, sentence, advice, notes: Vec::new() }
 }
 
-/// Builds the headline during a staged rollout.
 fn rollout_headline(release: &Release, fleet: &Fleet) -> Headline {
     let Release { version, from, .. } = release;
     let canaries = grouped(release.canaries);

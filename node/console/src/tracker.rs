@@ -21,7 +21,6 @@ const NAMED_MAX: usize = 5;
 /// State accumulated across polls of one channel.
 #[derive(Clone, Debug, Default)]
 pub struct Tracker {
-    /// Time of the last poll.
     polled_ms: Option<u64>,
     generation: u64,
     /// Time of the last poll before the newest generation appeared; `None` if there was no such poll.

@@ -103,7 +103,6 @@ pub struct Release {
     pub steps: Vec<String>,
     /// The current step, 1-based.
     pub step: usize,
-    /// Number of canary nodes.
     #[serde(rename = "tried")]
     pub canaries: usize,
     /// Time for which a step must stay healthy.
@@ -242,7 +241,6 @@ pub struct KillSwitch {
     pub until: Option<Timestamp>,
     /// Number of nodes that have applied the kill switch.
     pub confirmed: usize,
-    /// Total number of nodes.
     pub nodes: usize,
     /// Some of the nodes that have not applied the kill switch yet.
     pub behind: Vec<String>,
@@ -269,7 +267,6 @@ pub struct Change {
     pub frozen: bool,
 }
 
-/// An entry of the activity feed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Activity {
     pub at: Timestamp,

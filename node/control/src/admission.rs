@@ -20,7 +20,6 @@ use crate::report::names;
 pub struct ChannelView {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// The channel's durable record.
     pub record: Option<ChannelRecord>,
     /// Whether the key list no longer authorizes `record`.
     pub revoked: bool,
@@ -81,11 +80,7 @@ pub enum Refusal {
     },
     /// No node is known to have the version.
     #[error("the content of {version} is missing: it is no longer retained, or was lost")]
-    NoContent {
-        version: String,
-        /// Whether this node is still fetching the version.
-        is_fetching: bool,
-    },
+    NoContent { version: String, is_fetching: bool },
     /// The signature, the chain or the content is invalid.
     #[error("{0}")]
     Invalid(String),

@@ -29,7 +29,6 @@ pub enum Document {
     Directive,
     /// A bridge's [`Policy`].
     Policy,
-    /// A [`Kill`](crate::kill::Kill).
     Kill,
     Receipt,
 }

@@ -57,15 +57,12 @@ pub struct Report {
     pub is_paused: bool,
     /// Whether the problem is local to this bridge, so that another bridge may not have it.
     pub is_tentative: bool,
-    /// The condition's reason.
     pub reason: &'static str,
-    /// The condition's message.
     pub message: String,
     /// The node counts, if they are known.
     pub nodes: Option<Nodes>,
 }
 
-/// The node counts of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Nodes {
     /// Nodes that are expected to serve the version.

@@ -52,7 +52,6 @@ pub trait Host {
     /// Returns the key list in effect.
     fn key_list(&self) -> Notice;
 
-    /// Returns the node-wide state.
     fn facts(&self) -> Facts;
 }
 
@@ -77,7 +76,6 @@ pub struct Facts {
     pub epoch_age: Option<Duration>,
     /// The serial of the key list, if a `controller.key` was revoked after the current epoch was signed.
     pub epoch_revoked_by: Option<u64>,
-    /// Whether the node belongs to a fleet.
     pub has_fleet_id: bool,
 }
 

@@ -22,7 +22,6 @@ pub struct Tolerance {
     pub threshold: u32,
 }
 
-/// The state of one channel's probe.
 #[derive(Debug)]
 pub struct Probe {
     tolerance: Tolerance,

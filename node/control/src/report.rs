@@ -86,7 +86,6 @@ pub(crate) struct Report {
     pub(crate) stored: Option<Stored>,
     /// The connected games and used triggers of each channel.
     pub(crate) usage: Vec<Usage>,
-    /// The health of each channel's games.
     pub(crate) games: Vec<GameHealth>,
     /// Set by the leader: the nonce that each channel's canaries must confirm.
     pub(crate) challenges: Vec<(String, u64)>,
@@ -166,7 +165,6 @@ pub(crate) struct Participation {
 pub(crate) struct Reachability {
     /// The node watches the coordinator, which responded within the last seconds.
     pub(crate) reaches: bool,
-    /// The node is the elected leader.
     pub(crate) is_leader: bool,
     /// Failed attempts since the last success or backoff. Nodes with fewer try first.
     pub(crate) failures: u32,

@@ -20,7 +20,6 @@ pub const PANEL_MAX: usize = 64;
 /// The longest reply, which must fit a gossip frame.
 const REPLY_BYTES_MAX: usize = 60 << 10;
 
-/// The request that a survey sends to each node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurveyRequest {
     /// `<ruleset>/<name>`.
@@ -30,7 +29,6 @@ pub struct SurveyRequest {
     pub topic: Topic,
 }
 
-/// The subject of a [`SurveyRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Topic {
     /// The counts of the live generation.
@@ -39,7 +37,6 @@ pub enum Topic {
     Preview(Digest),
 }
 
-/// A node's response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The reason why the node has no result.
@@ -178,7 +175,6 @@ impl Panel {
         Some(reply)
     }
 
-    /// Ends the survey.
     pub fn finish(mut self) -> Coverage {
         for Respondent { name, .. } in std::mem::take(&mut self.waiting).into_values() {
             self.miss(name, "it did not answer in time");

@@ -7,7 +7,6 @@ use thiserror::Error;
 
 use crate::record::Revision;
 
-/// A call on a coordinator failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CoordinatorError {
     /// No endpoint responded in time. A write may have been applied, but is safe to retry: all writes are
@@ -70,7 +69,6 @@ pub enum CoordinatorError {
 }
 
 impl CoordinatorError {
-    /// Returns the suggested fix.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {

@@ -100,7 +100,6 @@ pub trait Coordinator: Send + Sync {
     /// a disk with its controller, which already stores that state.
     fn archive(&self) -> Option<etcd::Archive>;
 
-    /// Returns an id for a new fleet.
     fn new_fleet_id(&self) -> FleetId;
 
     /// Checks that a write would be accepted now, without changing anything.

@@ -13,9 +13,7 @@ pub struct VersionRecord {
     pub ruleset: String,
     /// The semantic version, verbatim.
     pub version: String,
-    /// The bundle's digest.
     pub digest: Digest,
-    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
     /// Publication time by the publisher's clock, in milliseconds since the Unix epoch.
     pub published_ms: u64,
@@ -36,7 +34,6 @@ impl From<&BundleHead> for VersionRecord {
     }
 }
 
-/// The outcome of registering a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Registered {
     Created,

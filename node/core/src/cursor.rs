@@ -56,7 +56,6 @@ impl Consumer {
 /// Maximum interval between writes of idle times. A restart can delay a name's expiry by this much.
 const SWEEP_PERIOD_MAX: Duration = Duration::from_secs(3_600);
 
-/// All cursors of this node.
 #[derive(Debug)]
 pub(crate) struct Cursors {
     known: BTreeMap<String, Consumer>,

@@ -18,7 +18,6 @@ pub enum ConsumerError {
     /// Acks arrive faster than cursors can be written.
     #[error("consumer `{name}` has reached the limit of {max} acks waiting to be persisted")]
     TooManyAcks { name: String, max: usize },
-    /// This node has no cursor for the name.
     #[error("consumer `{name}` is unknown on this node")]
     UnknownConsumer { name: String },
     /// The cursor covers events that this node does not have.
@@ -48,13 +47,11 @@ pub enum ConsumerError {
     /// The session has been idle for so long that its last cursor will soon expire.
     #[error("the session has had no event for two epochs")]
     Idle,
-    /// The session id is in use.
     #[error("session {session} is already open")]
     SessionInUse { session: u64 },
 }
 
 impl ConsumerError {
-    /// Returns a suggested remedy.
     #[must_use]
     pub fn hint(&self) -> &'static str {
         match self {

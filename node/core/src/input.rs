@@ -14,7 +14,6 @@ pub struct Ticket(pub u64);
 /// The id of a consumer's connection. The shell assigns it and never reuses it within a process.
 pub type SessionId = u64;
 
-/// Maximum length of a consumer's name.
 pub const NAME_BYTES_MAX: usize = 128;
 /// Maximum number of topics per session.
 pub const TOPICS_MAX: usize = 64;

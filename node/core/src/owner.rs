@@ -14,7 +14,6 @@ pub struct Instance {
     pub resumes: bool,
 }
 
-/// The owner of a consumer name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
     /// `None` for a client without an [`Instance`].

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::input::StageFault;
 
-/// A channel's activation status on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelStatus {
     /// `<ruleset>/<name>`.
@@ -26,12 +25,10 @@ pub struct ChannelStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejection {
     pub generation: u64,
-    /// The bundle's digest.
     pub digest: Digest,
     pub fault: StageFault,
 }
 
-/// A consumer's status on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerStatus {
     pub name: String,
@@ -49,7 +46,6 @@ pub struct ConsumerStatus {
 pub struct ActivationRecord {
     /// Generation of the directive that activated the version.
     pub generation: u64,
-    /// The bundle's digest.
     pub digest: Digest,
     /// The human-readable version number.
     pub version: String,

@@ -77,16 +77,12 @@ struct Summary {
     params: usize,
     tables: usize,
     timers: usize,
-    /// Number of test cases.
     cases: usize,
     plain_files: usize,
     data_tables: usize,
 }
 
 /// Runs `cairn check`. Returns exit code 3 for errors, and for warnings with `--deny-warnings`.
-///
-/// # Errors
-/// When the files cannot be read.
 pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     if matches!(output, Output::Junit | Output::Csv) {
         return output.format().map(|_| Exit::Ok);

@@ -20,7 +20,6 @@ const BUILDER: &str = "cairn 0.1.0";
 pub struct Compilation {
     /// The source files, sorted by name. Spans index into this list.
     pub sources: Vec<Source>,
-    /// All errors and warnings.
     pub diagnostics: Vec<Diagnostic>,
     /// The program; absent when there is an error.
     pub program: Option<Program>,
@@ -89,9 +88,6 @@ impl Compilation {
 
     /// Builds the bundle of one version with its content. Equal inputs, version and revision give equal
     /// bytes.
-    ///
-    /// # Errors
-    /// If there are errors, or the bundle is over a limit.
     pub fn bundle(self, version: &str, revision: &str) -> Result<(Program, Built), CompileError> {
         let Some(program) = self.program else { return Err(CompileError::Rules(Box::new(self))) };
         let built = with_content(bundle(&program, version, revision)?, &self.content)?;
@@ -109,9 +105,6 @@ pub fn with_content(mut built: Built, content: &[u8]) -> Result<Built, BuildErro
 }
 
 /// Builds a bundle without content, for local evaluation. Use [`Compilation::bundle`] for a publishable version.
-///
-/// # Errors
-/// If the rules exceed a bundle limit.
 pub fn bundle(program: &Program, version: &str, revision: &str) -> Result<Built, BuildError> {
     emit::bundle(program, version, provenance(revision))
 }

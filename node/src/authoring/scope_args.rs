@@ -40,7 +40,6 @@ pub fn zone(text: &str) -> Result<String, String> {
     name("zone", text)
 }
 
-/// Parses a shard name.
 pub fn shard(text: &str) -> Result<String, String> {
     name("shard", text)
 }

@@ -145,7 +145,6 @@ struct Excluded {
     reads: Option<Reads>,
 }
 
-/// Statistics of one loot entry.
 #[derive(Serialize)]
 struct EntryStats {
     entry: String,

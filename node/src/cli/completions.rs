@@ -39,9 +39,6 @@ pub struct ManArgs {
 }
 
 /// Writes `cairn.1` and a page for each subcommand, such as `cairn-agent.1`.
-///
-/// # Errors
-/// When the directory cannot be written.
 pub fn man(args: &ManArgs, command: Command) -> Result<Exit, Failure> {
     // Man pages must not leak the build machine's environment values.
     let command = without_environment(command);

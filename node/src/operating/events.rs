@@ -136,7 +136,6 @@ struct DeadLetterArgs {
     node: NodeArgs,
 }
 
-/// Runs `cairn events`.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match &args.action {
         Action::Publish(publish) => publish_one(publish, format).await,

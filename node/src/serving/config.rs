@@ -18,7 +18,6 @@ pub const EXAMPLES: &str = "Examples:
   cairn config                             # list every setting with its value and source
   cairn config && systemctl restart cairn  # validate first: an invalid setting exits with 2";
 
-/// A failure to parse the settings.
 pub enum ParseError {
     /// An invalid argument or environment variable.
     Args(clap::Error),

@@ -47,7 +47,6 @@ impl NodeError {
         text
     }
 
-    /// Returns a suggested fix.
     pub fn hint(&self) -> Option<String> {
         match self {
             NodeError::Api(error) => Some(error.hint()),
@@ -112,15 +111,11 @@ impl Node {
         }
     }
 
-    /// Returns the gossip address.
     pub fn gossip(&self) -> SocketAddr {
         self.agent.gossip_addr()
     }
 
     /// Applies a new log filter and reloads the node's keys and certificates.
-    ///
-    /// # Errors
-    /// [`NodeError::Log`].
     pub async fn reload(&self, log: &str) -> Result<(), NodeError> {
         telemetry::set_filter(log)?;
         self.agent.reload();

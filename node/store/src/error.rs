@@ -33,7 +33,6 @@ pub enum StoreError {
         "{} has {free_bytes} bytes left on its disk, {needed_bytes} are needed", dir.display()
     )]
     Full { dir: PathBuf, free_bytes: u64, needed_bytes: u64 },
-    /// The database failed.
     #[error("database: cannot {action}")]
     Database {
         /// The attempted action, as a verb.
@@ -93,7 +92,6 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Returns the suggested remedy.
     pub fn hint(&self) -> Option<String> {
         match self {
             StoreError::Locked { dir, pid } => Some(format!(
@@ -150,7 +148,6 @@ impl StoreError {
         matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
     }
 
-    /// Returns whether the database is corrupt.
     pub(super) fn is_corruption(&self) -> bool {
         match self {
             StoreError::Damaged { .. } => true,

@@ -60,7 +60,6 @@ impl StateDir {
         Err(StoreError::Full { dir: self.root().to_owned(), free_bytes, needed_bytes })
     }
 
-    /// Checks that there is space for a write of `bytes`.
     pub(super) fn check_write_space(&self, bytes: usize) -> Result<(), StoreError> {
         self.require_free(WRITE_HEADROOM_BYTES + bytes as u64)
     }

@@ -17,7 +17,6 @@ pub(super) enum DecodeError {
     /// The record is intact, but was written by a later release.
     #[error("record format {0} is newer than this binary supports")]
     Newer(u8),
-    /// The record is corrupt.
     #[error("{0}")]
     Damaged(String),
 }

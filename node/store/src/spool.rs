@@ -20,7 +20,6 @@ pub struct Spool {
 }
 
 impl Store {
-    /// Creates an empty spool.
     pub fn spool(&self) -> Spool {
         Spool { dir: self.inner.dir.clone(), files: Vec::new() }
     }

@@ -33,7 +33,6 @@ pub enum Done {
     Failed(StoreError),
 }
 
-/// The writing side of a store.
 #[derive(Debug)]
 pub struct Writer {
     queue: Option<mpsc::Sender<Vec<Persist>>>,

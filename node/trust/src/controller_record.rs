@@ -8,7 +8,6 @@ use cairn_merkle::Digest;
 
 use crate::identity::{Signed, Verifier};
 
-/// A kind of record.
 pub(crate) struct Kind {
     /// The name of the record kind in errors.
     pub(crate) label: &'static str,

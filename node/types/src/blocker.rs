@@ -8,13 +8,10 @@ pub struct Blocker {
     pub kind: BlockerKind,
     /// The affected channel; absent if all are affected.
     pub channel: Option<String>,
-    /// A description of the problem.
     pub cause: String,
-    /// The remedy.
     pub fix: String,
 }
 
-/// The kinds of [`Blocker`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockerKind {

@@ -24,7 +24,6 @@ pub struct Channel {
     pub generation: u64,
     /// The desired version.
     pub version: Option<String>,
-    /// The digest of `version`.
     pub digest: Option<Digest>,
     /// The latest directives, newest first. Entries of staged rollouts name their baseline, except for the
     /// newest entry.
@@ -197,7 +196,6 @@ fn unquarantined<'a>(
 pub struct Quarantined {
     pub version: String,
     pub digest: Digest,
-    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
     /// The reason for the rollback.
     pub reason: String,
@@ -262,9 +260,6 @@ impl From<&cairn_gossip::Rollout> for Rollout {
 
 impl Rollout {
     /// Converts to the form that directives store.
-    ///
-    /// # Errors
-    /// A step does not parse.
     pub fn planned(&self) -> Result<cairn_gossip::Rollout, String> {
         let (failing_max, error_rate_max) = (self.failing_max, self.refused_max);
         Ok(cairn_gossip::Rollout {
@@ -285,7 +280,6 @@ impl Rollout {
         })
     }
 
-    /// Formats the current step for display.
     #[must_use]
     pub fn step_label(&self) -> String {
         let step = self.steps.get(usize::from(self.step.saturating_sub(1)));
@@ -302,9 +296,7 @@ pub struct Step {
     pub directive: Digest,
     /// The version that the directive made live.
     pub version: String,
-    /// The digest of `version`.
     pub digest: Digest,
-    /// Size of the bundle's envelope.
     pub envelope_bytes: u32,
     /// The user or system that requested the change.
     pub actor: String,
@@ -336,7 +328,6 @@ pub struct Step {
 /// A key that signed a directive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signer {
-    /// The key's id.
     pub id: String,
     /// The key's name in the key list, also after a revocation; absent if the list does not have it.
     pub name: Option<String>,

@@ -11,7 +11,6 @@ pub struct DeadLetters {
     pub events: Vec<DeadLetter>,
 }
 
-/// A dead-lettered event.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DeadLetter {
     /// The id that was returned to the publisher.

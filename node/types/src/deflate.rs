@@ -42,9 +42,6 @@ pub fn compress(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Reverses [`compress`]. Allocates at most `bytes_max + 1` bytes for any input.
-///
-/// # Errors
-/// See [`ExpandError`].
 pub fn expand(compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ExpandError> {
     let mut bytes = Vec::with_capacity(bytes_max + 1);
     let is_complete = DECOMPRESSOR.with_borrow_mut(|stream| {

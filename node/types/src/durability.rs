@@ -24,11 +24,8 @@ pub struct Durability {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decisions {
-    /// Releases and rollbacks.
     Channels,
-    /// Kill switches.
     Kills,
-    /// The key list.
     Keys,
     /// The content of the channels' desired versions.
     Content,
@@ -88,7 +85,6 @@ pub struct Skipped {
 }
 
 impl Skipped {
-    /// Returns the remedy.
     pub fn fix(&self) -> &'static str {
         match self.key.contains("v1/channel/") {
             true => "`cairn rollout VERSION` with a valid key replaces it",

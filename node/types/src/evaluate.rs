@@ -16,7 +16,6 @@ use crate::value::JsonValue;
 /// Maximum number of evaluations in one request. A larger batch is rejected.
 pub const REQUESTS_COUNT_MAX: usize = 1_024;
 
-/// The request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Batch<'a> {
@@ -32,7 +31,6 @@ pub type Fields<'a> = BTreeMap<FieldName<'a>, &'a RawValue>;
 #[serde(transparent)]
 pub struct FieldName<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
-/// The request for one evaluation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
@@ -43,7 +41,6 @@ pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
     /// The trigger's fields.
     #[serde(default)]
     pub context: C,
-    /// The random seed.
     #[serde(default)]
     pub seed: Seed,
     /// The player id, for `bucket`.
@@ -66,7 +63,6 @@ pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
     pub pity: BTreeMap<String, JsonInts>,
 }
 
-/// The response body.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BatchResponse<R = BatchItem> {
     /// The version that evaluated the whole batch.
@@ -135,7 +131,6 @@ pub struct Emitted<P, S = String> {
     pub name: S,
     /// `caller` or `cluster`.
     pub audience: Cow<'static, str>,
-    /// The items that dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loot: Vec<Dropped>,
     pub payload: P,

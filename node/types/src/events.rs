@@ -10,7 +10,6 @@ use crate::bounded::Bounded;
 /// Maximum number of events in a [`PublishBatch`].
 pub const BATCH_COUNT_MAX: usize = 256;
 
-/// Body of a publish.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Publish {
@@ -45,7 +44,6 @@ pub struct PublishBatch {
     pub cursor: Option<String>,
 }
 
-/// One event of a batch.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BatchEvent {
@@ -59,7 +57,6 @@ pub struct BatchEvent {
     pub key: Option<Key>,
 }
 
-/// An accepted batch.
 #[derive(Debug, Serialize)]
 pub struct AcceptedBatch {
     /// The id of each event, in order.
@@ -96,7 +93,6 @@ pub struct Key {
     pub n: u64,
 }
 
-/// An accepted event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {
     /// Opaque, and the same for every consumer.
@@ -176,7 +172,6 @@ pub struct Ack {
 /// The response to an acknowledgement.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Acked {
-    /// The consumer's name.
     pub consumer: String,
     /// The position that was acknowledged.
     pub cursor: String,

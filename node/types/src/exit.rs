@@ -6,7 +6,6 @@ use std::process::ExitCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Success.
     Ok = 0,
     /// A bug in Cairn, or a system failure (disk full, out of memory).
     Internal = 1,

@@ -14,7 +14,6 @@ pub struct Failure {
     pub exit: Exit,
     /// A description of the error, with the actual values.
     pub message: String,
-    /// The suggested remedy.
     pub hint: Option<String>,
     /// Compiler diagnostics, for JSON output.
     pub findings: Vec<Finding>,
@@ -40,7 +39,6 @@ struct Body<'a> {
 }
 
 impl Failure {
-    /// Creates a failure without a hint.
     pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: message.into(), hint: None, findings: Vec::new(), rendered: None }
     }
@@ -55,7 +53,6 @@ impl Failure {
         Failure::new(Exit::Internal, message)
     }
 
-    /// Sets the hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hint = Some(hint.into());

@@ -9,15 +9,12 @@ pub struct Finding {
     pub code: String,
     /// `error` or `warning`.
     pub severity: &'static str,
-    /// A summary of the problem.
     pub message: String,
     #[serde(flatten)]
     pub span: SourceSpan,
     /// Related spans, each with a note.
     pub labels: Vec<Label>,
-    /// An explanation of the problem.
     pub cause: String,
-    /// The suggested remedy.
     pub fix: String,
 }
 
@@ -39,7 +36,6 @@ pub struct SourceSpan {
     pub line: usize,
     /// Column of the first character, in characters.
     pub column: usize,
-    /// Line of the end.
     pub end_line: usize,
     /// Column after the last character.
     pub end_column: usize,

@@ -10,7 +10,6 @@ pub struct KeysResponse {
     pub serial: u64,
 }
 
-/// The outcome of offering a key list to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyListOutcome {

@@ -45,7 +45,6 @@ pub struct Totals {
     pub truncated: bool,
 }
 
-/// The results for one trigger.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriggerTotals {
     /// The inputs that the live version accepts.

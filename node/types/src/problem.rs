@@ -12,13 +12,11 @@ use serde::{Deserialize, Serialize};
 pub struct Problem {
     /// A human-readable summary of the kind of error.
     pub title: String,
-    /// The HTTP status.
     pub status: u16,
     /// A description of this occurrence, with the values.
     pub detail: String,
     /// A stable, machine-readable code.
     pub code: String,
-    /// The suggested remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
     /// The error's location in the request. Boxed to keep `Result`s small.
@@ -50,7 +48,6 @@ struct Document<'a> {
 }
 
 impl Problem {
-    /// Returns a problem without detail.
     pub fn of(status: StatusCode, code: &str, title: &str) -> Problem {
         Problem {
             title: title.to_owned(),
@@ -90,14 +87,12 @@ impl Problem {
             .hint("retry after it restarts, or use another agent")
     }
 
-    /// Sets the detail.
     #[must_use]
     pub fn detail(mut self, detail: impl Into<String>) -> Problem {
         self.detail = detail.into();
         self
     }
 
-    /// Sets the hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Problem {
         self.hint = Some(hint.into());

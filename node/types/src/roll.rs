@@ -10,13 +10,10 @@ use crate::evaluate::{Dropped, PityMap, UnknownCounter};
 use crate::number::{JsonInt, JsonInts};
 use crate::served::Served;
 
-/// The request body.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
-    /// The loot table.
     pub table: String,
-    /// The random seed.
     #[serde(default)]
     pub seed: Seed,
     /// Number of rolls.
@@ -51,24 +48,19 @@ fn once() -> JsonInt<u32> {
     JsonInt(1)
 }
 
-/// The response body.
 #[derive(Debug, Serialize)]
 pub struct RollResponse {
     /// The version that was rolled on.
     #[serde(flatten)]
     pub served: Served,
-    /// The loot table.
     pub table: String,
-    /// The seed that was used.
     pub seed: u64,
     #[serde(flatten)]
     pub result: RollResult,
 }
 
-/// The result of a roll.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RollResult {
-    /// The items that dropped.
     pub loot: Vec<Dropped>,
     /// The player's updated pity counters.
     #[serde(default, skip_serializing_if = "PityMap::is_empty")]

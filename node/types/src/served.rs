@@ -8,12 +8,10 @@ use serde::{Deserialize, Serialize};
 pub struct Served {
     /// `<ruleset>/<name>`.
     pub channel: String,
-    /// Name of the rule set.
     pub ruleset: String,
     pub version: String,
     /// Position in the channel's history.
     pub generation: u64,
-    /// Digest of the bundle.
     pub digest: Digest,
     /// Milliseconds since the last update about the channel from the coordinator or a peer.
     pub staleness_ms: u64,

@@ -171,7 +171,6 @@ pub struct ChannelStatus {
     /// The version that this node should serve. In a staged rollout, the baseline until a step includes the
     /// node.
     pub desired: Option<String>,
-    /// The digest of `desired`.
     pub desired_digest: Option<Digest>,
     /// The local progress of the desired version.
     #[serde(default)]
@@ -182,7 +181,6 @@ pub struct ChannelStatus {
     pub active_generation: u64,
     /// Version that serves reads.
     pub active: Option<String>,
-    /// The digest of `active`.
     pub active_digest: Option<Digest>,
     /// Versions that can become live here without a download.
     #[serde(default)]
@@ -290,7 +288,6 @@ impl MemberState {
         }
     }
 
-    /// Returns the display text.
     pub fn label(self) -> &'static str {
         match self {
             MemberState::Up => "up",
@@ -327,7 +324,6 @@ pub struct MemberStatus {
     /// The last known gossip address. Empty for a down peer whose release did not report one.
     #[serde(default)]
     pub addr: String,
-    /// The peer's health.
     #[serde(default)]
     pub state: MemberState,
     /// An explanation of `state`, if there is a problem.
@@ -335,7 +331,6 @@ pub struct MemberStatus {
     /// Whether the peer is a live member and has not announced its shutdown.
     #[serde(default = "yes")]
     pub alive: bool,
-    /// Whether this node is connected to the peer.
     #[serde(default)]
     pub connected: bool,
     /// Milliseconds since the peer was declared down; absent while it is live.

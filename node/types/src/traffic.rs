@@ -89,7 +89,6 @@ impl Counts {
         *total = total.saturating_add(count);
     }
 
-    /// Adds all of `other`.
     pub fn merge(&mut self, other: &Counts) {
         for (own, other) in [
             (&mut self.evaluations, &other.evaluations),

@@ -45,9 +45,7 @@ impl Serialize for JsonCell<'_> {
 /// The value of a parameter of any type. Text is a [`Value::Symbol`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParamValue {
-    /// A single value.
     One(Value),
-    /// The items of a list.
     List(Vec<Value>),
 }
 

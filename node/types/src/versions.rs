@@ -11,7 +11,6 @@ pub const UPLOAD_BYTES_MAX: usize = (64 << 20) + (2 << 20);
 /// All versions of one rule set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
-    /// The rule set.
     pub ruleset: String,
     /// Oldest publication first.
     pub versions: Vec<Version>,
@@ -20,9 +19,7 @@ pub struct Versions {
 /// One published version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// The version number.
     pub version: String,
-    /// Digest of the bundle.
     pub digest: Digest,
     /// Size of the envelope, which a directive includes in its reference to the bundle.
     pub envelope_bytes: u32,
@@ -37,13 +34,10 @@ pub struct Version {
 /// A bundle that is verified, durable and announced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
-    /// The rule set's name.
     pub ruleset: String,
     /// The version number, which is permanently bound to the content.
     pub version: String,
-    /// The bundle's digest.
     pub digest: Digest,
-    /// Bytes of the envelope.
     pub envelope_bytes: u32,
     /// Whether the identical bundle was already stored; publishing is idempotent.
     pub already: bool,

@@ -16,25 +16,47 @@ use cairn_store::Done;
 pub(crate) enum Completion {
     /// The writer finished a group of writes.
     Disk(Done),
-    /// Staging of a bundle has finished.
-    Staged { channel: String, generation: u64, digest: Digest, result: Result<Staged, StageError> },
+    Staged {
+        channel: String,
+        generation: u64,
+        digest: Digest,
+        result: Result<Staged, StageError>,
+    },
     /// Prestaging of a rule set's newest version has finished.
-    Prestaged { ruleset: String, digest: Digest, result: Result<Staged, StageError> },
+    Prestaged {
+        ruleset: String,
+        digest: Digest,
+        result: Result<Staged, StageError>,
+    },
     /// A step on a channel's plain files has ended.
-    Files { channel: String, done: FilesDone },
+    Files {
+        channel: String,
+        done: FilesDone,
+    },
     /// A preview has finished. `took` is its evaluation time.
-    Previewed { requester: Requester, reply: Reply, took: Duration },
+    Previewed {
+        requester: Requester,
+        reply: Reply,
+        took: Duration,
+    },
     /// An envelope from a peer was verified.
-    EnvelopeOpened { digest: Digest, result: Result<Vec<BlobRef>, String> },
+    EnvelopeOpened {
+        digest: Digest,
+        result: Result<Vec<BlobRef>, String>,
+    },
     /// The nodes in the coordinator's registry at startup.
     Registry(Option<Vec<NodeRecord>>),
     /// Writing a record back to the coordinator has ended.
-    WrittenBack { channel: String, expected: Option<Revision> },
+    WrittenBack {
+        channel: String,
+        expected: Option<Revision>,
+    },
     /// The revision of a channel's corrupt value at the coordinator.
-    CorruptAt { channel: String, revision: Revision },
-    /// The result of the leader election.
+    CorruptAt {
+        channel: String,
+        revision: Revision,
+    },
     Leadership(Leadership),
-    /// A consumer was dropped.
     SessionDropped(SessionId),
     /// The number of dead-lettered events has changed.
     DeadLetters(u64),
@@ -53,6 +75,5 @@ pub(crate) struct Requester {
 pub(crate) enum FilesDone {
     /// The files are current. Contains their folder if the server has yet to reload them.
     Swapped(Result<Option<PathBuf>, StageFault>),
-    /// The reload command has ended.
     Reloaded(Result<(), StageFault>),
 }

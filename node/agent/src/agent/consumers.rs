@@ -96,7 +96,6 @@ impl Consumers {
         }
     }
 
-    /// Handles the core's closing of a session.
     pub(super) fn closed(&mut self, session: SessionId, reason: &ConsumerError) {
         let Some(closed) = self.sessions.remove(&session) else { return };
         match closed.opening {

@@ -204,7 +204,6 @@ impl Coordination {
         self.watch_task.is_some() && self.watch == watch
     }
 
-    /// Handles an event of the running watch.
     pub(super) fn on_watch_event(
         &mut self,
         event: WatchEvent,

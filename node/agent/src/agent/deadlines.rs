@@ -33,7 +33,6 @@ pub(super) struct Timers {
     core: Option<Time>,
 }
 
-/// A timer that is due.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Due {
     Replica(Token),

@@ -42,7 +42,6 @@ impl Effects {
         self.clock.instant(at)
     }
 
-    /// Queues an input for the core.
     pub(super) fn input(&mut self, input: impl Into<Input>) {
         self.inputs.push_back(input.into());
     }

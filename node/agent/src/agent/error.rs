@@ -57,7 +57,6 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<String> {
         match self {
             StartError::NoSecret { .. } => Some(
@@ -127,7 +126,6 @@ pub enum NoCoordinator {
 }
 
 impl NoCoordinator {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             NoCoordinator::NotController { .. } => {
@@ -205,7 +203,6 @@ impl From<cairn_gossip::PublishError> for PublishError {
 }
 
 impl PublishError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             PublishError::Timeout { .. }
@@ -234,7 +231,6 @@ pub enum ConsumeError {
     /// The core rejected the request.
     #[error("consumer {name:?} refused: {reason}")]
     Refused { name: String, reason: cairn_core::ConsumerError },
-    /// The disk is full.
     #[error("cursor refused: {reason}")]
     DiskFull { reason: String },
     #[error(transparent)]
@@ -242,7 +238,6 @@ pub enum ConsumeError {
 }
 
 impl ConsumeError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ConsumeError::Refused { reason, .. } => Some(reason.hint()),
@@ -290,7 +285,6 @@ pub enum AddBundleError {
         /// The reason why the version is not in etcd.
         reason: String,
     },
-    /// This node cannot use a coordinator.
     #[error(transparent)]
     NoCoordinator(#[from] NoCoordinator),
     /// The coordinator is unreachable, so create-only cannot be enforced.
@@ -311,7 +305,6 @@ impl From<CoordinatorError> for AddBundleError {
 }
 
 impl AddBundleError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
@@ -379,7 +372,6 @@ impl From<CoordinatorError> for ProposeError {
 }
 
 impl ProposeError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             ProposeError::Conflict { .. } => {
@@ -438,7 +430,6 @@ impl KillError {
         }
     }
 
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             KillError::Refused { .. } => {
@@ -468,7 +459,6 @@ pub enum RenewKeysError {
 }
 
 impl RenewKeysError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             RenewKeysError::Refused(refusal) => refusal.hint(),

@@ -33,7 +33,6 @@ use super::timer_channels::TimerChannels;
 
 /// A message on the loop's bounded queue.
 pub(crate) enum Event {
-    /// A caller's request.
     Request(Request),
     /// An event from the coordinator watch with id `watch`.
     Coordinator {

@@ -91,7 +91,6 @@ impl AgentHandle {
         self.shared.node
     }
 
-    /// Returns this node's display name.
     pub fn name(&self) -> &str {
         &self.shared.name
     }

@@ -10,7 +10,6 @@ use cairn_store::Store;
 const FILE: &str = "peers";
 const PEERS_MAX: usize = 3;
 
-/// The persisted peer list.
 pub(super) struct LastPeers {
     store: Store,
     saved: Vec<Member>,

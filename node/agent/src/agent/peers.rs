@@ -73,7 +73,6 @@ impl Peers {
         }
     }
 
-    /// Returns the fleet that this node belongs to.
     pub(super) fn fleet(&self) -> Option<FleetId> {
         self.links.fleet()
     }

@@ -10,7 +10,6 @@ use std::time::Instant;
 use cairn_gossip::{BundleHead, Replica};
 use cairn_merkle::Digest;
 
-/// The queue of versions to prestage.
 #[derive(Debug, Default)]
 pub(super) struct Prestaging {
     /// The prestaged version of each rule set.

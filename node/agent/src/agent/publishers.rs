@@ -29,7 +29,6 @@ pub(super) struct Publishers {
 }
 
 impl Publishers {
-    /// Publishes one or more events.
     pub(super) fn publish(
         &mut self,
         events: Vec<PublishEvent>,

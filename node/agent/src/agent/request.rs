@@ -20,7 +20,6 @@ pub const IDEMPOTENCY_BYTES_MAX: usize = 256;
 /// The state that determines whether clients may scope events to a channel.
 #[derive(Debug, Clone)]
 pub struct EventChannel {
-    /// Whether this node has a record of the channel.
     pub has_record: bool,
     /// Whether this node has synchronized with the fleet, so that `has_record` is reliable.
     pub is_synchronized: bool,
@@ -28,7 +27,6 @@ pub struct EventChannel {
     pub older_agents: Option<String>,
 }
 
-/// A request to publish an event.
 #[derive(Debug, Clone)]
 pub struct PublishEvent {
     /// The topic that consumers filter by: 1 to 128 bytes.

@@ -56,7 +56,6 @@ pub(super) struct Retries {
 }
 
 impl Retries {
-    /// Returns the time of the next attempt.
     pub(super) fn next(&self) -> Option<Time> {
         self.attempts.values().filter_map(|attempt| attempt.due_at).min()
     }

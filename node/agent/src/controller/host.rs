@@ -32,7 +32,6 @@ pub enum FireError {
     Transient(String),
     /// Not retryable: the evaluation failed, or the event exceeds a limit.
     Permanent(String),
-    /// The agent has stopped.
     Stopped,
 }
 
@@ -50,7 +49,6 @@ pub trait Host: Send + Sync + 'static {
     /// Runs in the leader election.
     fn campaign(&self) -> BoxStream<'static, Leadership>;
 
-    /// Reports the current leader to the node.
     fn report_leadership(&self, leadership: &Leadership);
 
     /// Yields whenever a channel's live version may have changed. Ends when the agent stops.

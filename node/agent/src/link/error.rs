@@ -90,7 +90,6 @@ impl LinkError {
         }
     }
 
-    /// Returns advice for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             LinkError::Handshake(error) => Some(error.hint()),

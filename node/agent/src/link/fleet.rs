@@ -11,7 +11,6 @@ use cairn_types::status::LockedOut;
 use super::Links;
 
 impl Links {
-    /// The fleet that this node belongs to.
     pub fn fleet(&self) -> Option<FleetId> {
         *self.handshaker.fleet.borrow()
     }

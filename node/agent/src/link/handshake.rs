@@ -23,7 +23,6 @@ use super::{LinkError, reader};
 pub(super) struct Handshaker {
     /// Template for the hello. The proof and the fleet are filled in per connection.
     pub(super) hello: Hello,
-    /// This node's fleet.
     pub(super) fleet: watch::Sender<Option<FleetId>>,
     /// Deadline until which a node without a fleet prefers its coordinator's fleet id to a peer's. `None`
     /// once etcd has responded.
@@ -44,7 +43,6 @@ pub struct Authenticated {
     pub(super) addr: Address,
     /// The highest protocol version that both sides support.
     pub(super) protocol: u16,
-    /// The peer's fleet.
     pub(super) fleet: Option<FleetId>,
     /// The fleet that this node named in its hello.
     pub(super) announced: Option<FleetId>,

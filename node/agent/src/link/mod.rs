@@ -82,7 +82,6 @@ pub enum LinkEvent {
     },
 }
 
-/// The destination of a dial.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
     Peer(Peer),
@@ -97,7 +96,6 @@ const SEED_ERRORS_MAX: usize = 256;
 /// Timeout at shutdown for flushing the queues, and again for closing the links.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Limits and timeouts for links.
 #[derive(Debug, Clone)]
 pub struct LinkLimits {
     /// Maximum size of one peer's send queue.
@@ -272,7 +270,6 @@ impl Links {
         Some(LinkQueue { queue: link.queue.clone(), protocol: link.protocol })
     }
 
-    /// Returns the total size of all send queues.
     pub fn queued_bytes(&self) -> usize {
         self.queued_bytes.load(Ordering::Relaxed)
     }

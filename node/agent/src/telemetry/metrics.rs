@@ -334,13 +334,11 @@ impl Metrics {
         self.generation(channel, generation);
     }
 
-    /// Sets a channel's active generation.
     pub fn generation(&self, channel: &str, generation: u64) {
         let label = ChannelLabel { channel: channel.to_owned() };
         self.generation.get_or_create(&label).set(gauge(generation));
     }
 
-    /// Counts events delivered on this node.
     pub fn delivered(&self, count: u64) {
         self.delivered.inc_by(count);
     }
@@ -350,7 +348,6 @@ impl Metrics {
         self.duplicates.inc_by(total.saturating_sub(self.duplicates.get()));
     }
 
-    /// Counts an alarm raised by the core.
     pub fn alarm(&self) {
         self.alarms.inc();
     }
@@ -378,12 +375,10 @@ impl Metrics {
         self.api_refused.get_or_create(&ReasonLabel { reason: reason.to_owned() }).inc();
     }
 
-    /// Counts timer instants fired by this node.
     pub fn timers_fired(&self, count: u64) {
         self.timers_fired.inc_by(count);
     }
 
-    /// Counts timer instants skipped by this node.
     pub fn timers_skipped(&self, count: u64) {
         self.timers_skipped.inc_by(count);
     }
@@ -415,7 +410,6 @@ impl Metrics {
         self.log_age_seconds.set(gauge(age_ms / 1_000));
     }
 
-    /// Sets the numbers of event streams, consumers and dead-lettered events.
     pub fn events(&self, streams: usize, consumers: usize, dead_letters: u64) {
         self.consumers.set(gauge(consumers as u64));
         self.event_streams.set(gauge(streams as u64));

@@ -35,7 +35,6 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
-    /// Human-readable text.
     #[default]
     Text,
     /// One JSON object per line.
@@ -45,7 +44,6 @@ pub enum LogFormat {
 /// Logging could not be set up. Nothing was installed.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
-    /// The log filter is invalid.
     #[error("{reason}; expected error, warn, info, debug or trace, or MODULE=LEVEL,…")]
     Filter { reason: String },
     /// The collector's settings do not parse.
@@ -79,7 +77,6 @@ impl Drop for Guard {
 /// Reload handle for the log filter, set by [`init`].
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
-/// Whether this process exports spans.
 static EXPORTS_SPANS: AtomicBool = AtomicBool::new(false);
 
 /// Returns whether [`init`] has enabled the export of spans.

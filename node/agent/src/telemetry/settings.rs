@@ -12,7 +12,6 @@ use percent_encoding::percent_decode_str;
 /// The specified default of `OTEL_EXPORTER_OTLP_TIMEOUT`.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// The transport of OTLP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Grpc,

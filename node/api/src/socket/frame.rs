@@ -233,7 +233,6 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Begins a frame.
     pub fn new(outbox: &'a mut Vec<u8>, kind: u32) -> Writer<'a> {
         let start = outbox.len();
         outbox.extend_from_slice(&[0; 4]);

@@ -49,7 +49,6 @@ pub struct Bundle {
     pub blobs: Vec<BlobRef>,
 }
 
-/// Returns the key of a version's entry.
 pub fn key(digest: &Digest) -> String {
     format!("{BUNDLES}{digest}")
 }

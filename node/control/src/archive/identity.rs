@@ -108,7 +108,6 @@ pub fn reconcile(
     }
 }
 
-/// The result of [`claim`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Claim {
     /// The fleet that owns the prefix. The caller must pass it to [`reconcile`].

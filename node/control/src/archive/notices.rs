@@ -20,7 +20,6 @@ pub const KEYS_PREFIX: &str = "notice/keys/";
 /// Maximum size of an entry.
 pub const VALUE_BYTES_MAX: usize = NOTICE_BYTES_MAX + 16;
 
-/// Returns the key of a notice.
 pub fn key(notice: &Notice) -> String {
     let kind = match notice.kind {
         Notice::KEYS => "/keys",

@@ -17,7 +17,6 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Creates an origin from an object's metadata.
     pub fn new(namespace: &str, name: &str, generation: i64, uid: &str) -> Origin {
         let uid = uid.chars().take(UID_CHARS).collect();
         Origin { namespace: namespace.to_owned(), name: name.to_owned(), generation, uid }

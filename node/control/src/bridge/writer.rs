@@ -22,7 +22,6 @@ const DISPUTE_DELAY: Duration = Duration::from_secs(300);
 pub enum Stored {
     /// The status describes an earlier generation.
     Outdated,
-    /// The request is queued.
     Queued,
     /// The request is handled, and not ready.
     Handled,

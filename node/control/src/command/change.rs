@@ -23,7 +23,6 @@ pub const WITHDRAWN: &str = "is no longer requested";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
 
-/// A change of a channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The version to make live.

@@ -54,7 +54,6 @@ impl GateOptions {
 /// The number of nodes that may fail without an automatic rollback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failing {
-    /// A fixed number.
     Count(u16),
     /// A share of the step's nodes.
     Share(Share),

@@ -55,7 +55,6 @@ pub struct Tally {
     pub nodes: Vec<NodeProgress>,
     /// Whether other nodes stay on the baseline until a later step.
     pub is_partial: bool,
-    /// The nodes of the channel that are down.
     pub down: Vec<String>,
     /// Whether the agent has just started, and may not know all nodes yet.
     is_joining: bool,

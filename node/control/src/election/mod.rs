@@ -18,7 +18,6 @@ use crate::report::{LEVEL_ARCHIVE, Reachability};
 /// that it is alone.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A node's role in the leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Candidacy {
     /// The node runs for leader.
@@ -181,7 +180,6 @@ impl Election {
         self.others_reach
     }
 
-    /// Returns whether this node is the elected leader.
     pub fn is_leader(&self) -> bool {
         self.watches() && self.leader.as_ref() == Some(&self.node)
     }

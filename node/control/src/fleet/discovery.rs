@@ -22,7 +22,6 @@ pub const REDIAL_PERIOD: Duration = Duration::from_secs(20);
 /// Grace period after a peer's own report for the reports of its members.
 const REPORTS_GRACE: Duration = Duration::from_millis(500);
 
-/// The state of member discovery.
 #[derive(Debug)]
 pub(crate) struct Discovery {
     /// The part of the last census that is not accounted for; `None` until one has been read.

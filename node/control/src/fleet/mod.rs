@@ -47,7 +47,6 @@ impl Member {
         self.report.as_ref().is_some_and(|report| report.reachability.is_some())
     }
 
-    /// Returns the boot number of the member's report.
     pub(crate) fn boot(&self) -> Option<u64> {
         self.version.map(|(boot, _)| boot)
     }

@@ -40,7 +40,6 @@ const JOINING_PERIOD: Duration = Duration::from_millis(50);
 /// Maximum length of a node's name in its report.
 const NAME_CHARS_MAX: usize = 64;
 
-/// A node's role in its fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
     /// Has no coordinator, and holds only the versions of its own channels.
@@ -57,7 +56,6 @@ pub struct Profile {
     pub node: NodeId,
     /// The display name.
     pub name: String,
-    /// The channels that the node serves.
     pub channels: Vec<String>,
     pub role: NodeRole,
     /// The URL of the node's API, if it has one.

@@ -93,7 +93,6 @@ impl Evidence {
         format!("rollouts/{channel}")
     }
 
-    /// Encodes the evidence for storage.
     pub fn encode(&self, channel: &str) -> Vec<u8> {
         let mut stored = self.clone();
         stored.boots = stored.boots.into_iter().take(BOOTS_MAX).collect();

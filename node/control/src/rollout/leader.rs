@@ -14,7 +14,6 @@ const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Jitter range of the followers' delay. All write the same directive, and once is enough.
 const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
 
-/// The purpose of a controller's directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Starts a rollout's next step.

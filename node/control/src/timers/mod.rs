@@ -42,7 +42,6 @@ pub const SKIPS_COUNTED_MAX: usize = 1_000;
 /// Maximum clock skew: a timestamp in a directive or a checkpoint that is further ahead is not trusted.
 const AHEAD_MAX_MS: i64 = 60_000;
 
-/// The scheduler's limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum number of one timer's instants queued at once. Default 60: a minute of a one-second timer
@@ -96,7 +95,6 @@ impl Timer {
 /// A version that is or was live on a channel. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct LiveVersion {
-    /// Generation of the directive.
     pub generation: u64,
     /// The bundle; during a staged rollout, the baseline.
     pub digest: Digest,
@@ -154,14 +152,12 @@ pub struct Skipped {
     pub first_ms: i64,
     /// The newest instant.
     pub last_ms: i64,
-    /// Number of counted instants.
     pub count: usize,
     /// Whether there are older instants that were not counted.
     pub more: bool,
     pub reason: SkipReason,
 }
 
-/// The reason for skipping instants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SkipReason {
     /// The instants passed without a leader, and the timer declares `skip`.

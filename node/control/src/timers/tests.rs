@@ -299,15 +299,15 @@ fn a_timer_begins_with_its_version_and_a_skewed_directive_does_not_stop_it() {
 /// An event in the simulated fleet.
 #[derive(Debug, Clone)]
 enum Step {
-    /// Time passes.
     Advance(i64),
     /// The leader publishes this many queued instants.
     Publish(usize),
     /// The leader is partitioned, and its successor has missed this many of the latest events.
-    Elect { missed: usize },
+    Elect {
+        missed: usize,
+    },
     /// The leader writes a checkpoint, which reaches every node.
     Checkpoint,
-    /// The fleet loses its leader.
     LoseLeader,
     /// A new version, live everywhere at once.
     Release,

@@ -112,7 +112,6 @@ fn encode(durable: &Durable) -> Result<Vec<u8>, String> {
 enum DecodeError {
     /// The file was written by a later release.
     Newer(String),
-    /// The file is corrupt.
     Damaged(String),
 }
 

@@ -60,7 +60,6 @@ struct Writer {
 }
 
 impl Embedded {
-    /// Creates a coordinator without persistence.
     #[must_use]
     pub fn in_memory() -> Arc<Embedded> {
         Embedded::with(State::default(), None)

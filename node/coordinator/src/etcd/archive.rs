@@ -67,7 +67,6 @@ impl Archive {
         Ok(response.await?.take_kvs().pop())
     }
 
-    /// Returns the value of a key.
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, CoordinatorError> {
         Ok(self.find(key).await?.map(|kv| kv.into_key_value().1.into()))
     }
@@ -112,7 +111,6 @@ impl Archive {
             .collect())
     }
 
-    /// Returns the keys under a prefix.
     pub async fn keys(&self, prefix: &str) -> Result<Vec<String>, CoordinatorError> {
         let entries =
             self.range(prefix, GetOptions::new().with_limit(PAGE_KEYS).with_keys_only()).await?;

@@ -8,7 +8,6 @@ use std::io;
 
 use etcd_client::Error;
 
-/// The cause of a failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Cause {
     /// Whether a retry may succeed: no connection, no leader, a timeout or expired credentials. Otherwise the

@@ -8,7 +8,6 @@ use super::cause::Cause;
 use super::link::Link;
 use crate::CoordinatorError;
 
-/// A granted lease.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lease {
     pub(super) id: i64,

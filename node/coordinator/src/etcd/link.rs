@@ -48,7 +48,6 @@ impl Connection {
     }
 }
 
-/// A failed attempt.
 #[derive(Debug)]
 pub(super) struct Failure {
     endpoint: String,

@@ -44,7 +44,6 @@ const WATCH_QUEUE_MAX: usize = 256;
 /// Maximum attempts to create a key that is being created and deleted concurrently.
 const CREATE_ATTEMPTS_MAX: usize = 8;
 
-/// The etcd-backed coordinator.
 pub struct Etcd {
     link: Arc<Link>,
 }

@@ -71,7 +71,6 @@ pub enum ServerError {
 }
 
 impl ServerError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             ServerError::Account { .. } => {

@@ -28,7 +28,6 @@ pub(super) enum Event {
     Listed(Vec<RulesetRelease>),
     /// An object was created or modified.
     Applied(Box<RulesetRelease>),
-    /// An object was deleted.
     Deleted(Box<RulesetRelease>),
 }
 

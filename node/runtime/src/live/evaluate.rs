@@ -59,7 +59,6 @@ pub struct EvalRequest<S = String> {
     pub pity: PityMap,
 }
 
-/// The result of an evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evaluated<'a> {
     /// Rules that fired, in order.

@@ -59,7 +59,6 @@ pub enum SignalSource {
     Others,
 }
 
-/// A failed rollout gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GateFailure {
     /// `signal`, `check_errors` (error rate) or `check_latency` (p99 latency).

@@ -82,7 +82,6 @@ impl Live {
         self.record.generation
     }
 
-    /// Digest of the bundle.
     pub fn digest(&self) -> Digest {
         self.record.digest
     }

@@ -8,7 +8,6 @@ use cairn_types::value::{JsonType, ParamValue};
 
 use super::Live;
 
-/// A parameter's value and metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParamInfo {
     pub name: String,
@@ -46,7 +45,6 @@ impl Live {
         self.image().timers().collect()
     }
 
-    /// The names of all parameters.
     pub fn param_names(&self) -> Vec<&str> {
         let others = self.content().params().map(|param| param.def().name.as_str());
         self.image().params().map(|param| param.name).chain(others).collect()
@@ -68,7 +66,6 @@ impl Live {
             .collect()
     }
 
-    /// Looks up a parameter by name in a scope.
     pub fn param(&self, name: &str, scope: &Scope) -> Option<ParamInfo> {
         if let Some(param) = self.content().param(name) {
             return Some(ParamInfo::of_content(param, scope));

@@ -14,14 +14,12 @@ use super::evaluate::{EvalRequest, InputValue};
 use super::location::Location;
 use super::pity::UnknownPity;
 
-/// A request to roll a loot table.
 #[derive(Debug, Clone, Default)]
 pub struct RollRequest {
     /// The table's id in the game, or its name.
     pub table: String,
     /// Seed for all draws. Equal seeds give equal results.
     pub seed: u64,
-    /// Number of rolls.
     pub count: u32,
     /// The trigger for evaluating conditional entries. Without it, they are excluded.
     pub trigger: Option<String>,
@@ -73,7 +71,6 @@ pub struct Eligible {
     pub(crate) evaluated: bool,
 }
 
-/// A dropped item and its quantity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ItemDrop {
     pub item: String,

@@ -223,7 +223,6 @@ impl Loaded {
     }
 }
 
-/// Returns the path of a fragment's machine code.
 pub(crate) fn code_path(code_dir: &Path, fragment: &Digest) -> PathBuf {
     code_dir.join(format!("{fragment}.cwasm"))
 }

@@ -196,7 +196,6 @@ pub fn problem(problem: Problem) -> Failure {
     failure
 }
 
-/// Builds the JSON request from the arguments.
 fn request_for(args: &Args, rule: Option<&str>, trigger: Option<&str>) -> Result<String, Failure> {
     let mut fields = Map::new();
     if let Some(rule) = rule {

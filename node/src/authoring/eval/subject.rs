@@ -72,7 +72,6 @@ pub(super) fn is_rule(name: &str) -> bool {
     !name.contains('.')
 }
 
-/// Returns a trigger's context fields.
 pub(super) fn fields(program: &Program, on: On) -> &[FieldDef] {
     match on {
         On::Trigger(at) => program.triggers.get(usize::from(at)).map_or(&[], |def| &def.fields),

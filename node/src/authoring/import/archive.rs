@@ -12,7 +12,6 @@ use zip::result::ZipError;
 
 use super::folder::{self, Document, Game};
 
-/// Maximum number of entries in an archive.
 const ENTRY_COUNT_MAX: usize = 200_000;
 
 /// Returns whether the path has an archive extension.

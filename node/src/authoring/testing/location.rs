@@ -5,7 +5,6 @@ use std::fmt;
 use cairn_ruleset::lang::{Source, Span, line_col};
 use serde::Serialize;
 
-/// A file and a line in it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Location {
     /// The file's name, relative to the rule folder.

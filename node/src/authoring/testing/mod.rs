@@ -28,10 +28,8 @@ pub use coverage::{Coverage, Missing};
 pub use excerpt::excerpt;
 pub use location::Location;
 
-/// The result of one test case.
 #[derive(Clone, Debug)]
 pub struct CaseResult {
-    /// The test's name.
     pub test: String,
     /// The row's name, in a table-driven test.
     pub row: Option<String>,
@@ -59,7 +57,6 @@ pub struct Mismatch {
     pub location: Location,
 }
 
-/// The results of a test run.
 #[derive(Debug)]
 pub struct Report<'a> {
     pub ruleset: &'a str,
@@ -72,13 +69,11 @@ pub struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// Returns the number of failed cases.
     #[must_use]
     pub fn failed(&self) -> usize {
         self.results.iter().filter(|result| !result.differences.is_empty()).count()
     }
 
-    /// Returns the number of passed cases.
     #[must_use]
     pub fn passed(&self) -> usize {
         self.results.len() - self.failed()
@@ -142,7 +137,6 @@ fn run_case(
     })
 }
 
-/// The compiled fragments.
 struct Compiled<'a> {
     program: &'a Program,
     live: Live,

@@ -140,7 +140,6 @@ impl Session {
         Ok(())
     }
 
-    /// Records the result of a submission.
     pub(super) fn finish(&self, id: u64, took: Duration, result: Result<Exit, Failure>) {
         let mut submissions = self.submissions.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, submission)) = submissions.iter_mut().find(|(known, _)| *known == id) {

@@ -35,7 +35,6 @@ use report::{Report, Step};
 
 pub use args::Args;
 
-/// Configuration of a `dev` fleet.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The rule directory to watch.

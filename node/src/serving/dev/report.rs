@@ -43,7 +43,6 @@ pub(super) enum Step<'a> {
     Stopped { took: Duration, state: Option<&'a Path> },
 }
 
-/// Prints steps.
 pub(super) struct Report {
     format: Format,
 }

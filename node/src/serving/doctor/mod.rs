@@ -43,7 +43,6 @@ pub struct Args {
     timeout: Duration,
 }
 
-/// The name and outcome of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Check {
     check: &'static str,

@@ -33,7 +33,6 @@ pub struct ConfigError {
     pub line: Option<usize>,
     /// The error message. Never contains a secret's value.
     pub reason: String,
-    /// A suggested fix.
     pub hint: String,
 }
 
@@ -47,7 +46,6 @@ pub struct Layer {
 /// One setting in the file.
 #[derive(Debug)]
 struct FileValue {
-    /// The argument's id.
     id: String,
     line: usize,
     values: Vec<String>,

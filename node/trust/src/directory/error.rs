@@ -42,7 +42,6 @@ pub enum TrustDirError {
 }
 
 impl TrustDirError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> String {
         match self {
             TrustDirError::File { .. } => {

@@ -39,7 +39,6 @@ const ROOT_KEY: &str = "root.key";
 const KEYS_LIST: &str = "keys.list";
 const CLUSTER_KEY: &str = "cluster.key";
 
-/// Returns the file name of a role's secret key.
 pub fn key_file(role: Role) -> &'static str {
     match role {
         Role::Publisher => "publisher.key",

@@ -187,7 +187,6 @@ pub fn sign_directive(directive: &Directive, key: &SecretKey) -> Result<SignedDi
     Ok(sign_directive_body(directive.encode()?, key))
 }
 
-/// Signs an encoded directive.
 pub fn sign_directive_body(body: Bytes, key: &SecretKey) -> SignedDirective {
     let signature = Signature(key.sign(DIRECTIVE_DOMAIN, &body).bytes);
     SignedDirective { body, key: key.public().to_bytes(), signature }

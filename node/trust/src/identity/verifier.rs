@@ -64,7 +64,6 @@ impl Verifier {
         }
     }
 
-    /// Returns the number of revoked controller keys.
     pub fn revoked_controllers(&self) -> usize {
         self.keyring
             .load()

@@ -37,7 +37,6 @@ pub enum CredentialError {
 }
 
 impl CredentialError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> String {
         let hint = match self {
             CredentialError::File(TrustDirError::File { .. }) => {
@@ -107,7 +106,6 @@ impl From<io::Error> for HandshakeError {
 }
 
 impl HandshakeError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             HandshakeError::Tls(Error::InvalidCertificate(_)) => {

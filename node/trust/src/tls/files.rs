@@ -11,7 +11,6 @@ use super::error::CredentialError;
 use super::name::NamePattern;
 use crate::directory;
 
-/// The paths of the credential files.
 #[derive(Clone, Debug)]
 pub struct CredentialFiles {
     /// The path of `cluster.key`, which need not exist.
@@ -28,7 +27,6 @@ pub struct CredentialFiles {
 pub struct PkiFiles {
     /// This node's certificate, followed by its intermediates.
     pub certificate: PathBuf,
-    /// The certificate's private key.
     pub key: PathBuf,
     /// The CAs that issue agent certificates.
     pub authority: PathBuf,

@@ -12,7 +12,6 @@ const SPIFFE: &str = "spiffe://";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern(String);
 
-/// An invalid name pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid agent name pattern: {reason}")]
 pub struct PatternError {
@@ -21,7 +20,6 @@ pub struct PatternError {
 }
 
 impl PatternError {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         "use a DNS name such as *.cairn.game.example or a SPIFFE id such as \
          spiffe://game/ns/*/sa/cairn, where * matches one whole segment"

@@ -51,7 +51,6 @@ impl SecureStream {
         &self.proof
     }
 
-    /// Returns the underlying socket.
     #[must_use]
     pub fn tcp(&self) -> &TcpStream {
         self.tls.get_ref().0.get_ref()

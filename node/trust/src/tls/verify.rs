@@ -60,7 +60,6 @@ pub enum CertificateFault {
 }
 
 impl CertificateFault {
-    /// Returns the suggested fix.
     pub fn hint(&self) -> &'static str {
         match self {
             CertificateFault::OtherCluster { .. } => {

@@ -19,7 +19,6 @@ use crate::agent::floor_file;
 use crate::telemetry::release_context;
 
 impl EventLoop {
-    /// Applies an effect of the control plane.
     pub(super) fn apply(&mut self, effect: Effect) {
         let EventLoop { io, fx, .. } = self;
         match effect {
@@ -57,7 +56,6 @@ impl EventLoop {
         }
     }
 
-    /// Performs an output of the core.
     pub(super) fn perform(&mut self, output: Output) {
         let EventLoop { core, control, io, fx, .. } = self;
         match output {

@@ -55,7 +55,6 @@ struct EventLoop {
     link_inputs: Vec<cairn_gossip::Input>,
 }
 
-/// The loop's queues.
 struct Queues {
     events: mpsc::Receiver<Event>,
     links: mpsc::Receiver<LinkEvent>,

@@ -105,7 +105,6 @@ impl Files {
         Some(FileStaging { check: files.check(arrival), superseded })
     }
 
-    /// Handles the activation of a generation.
     pub(super) fn activated(
         &mut self,
         channel: &str,

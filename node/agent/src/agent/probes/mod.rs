@@ -40,7 +40,6 @@ struct Channel {
     due: Option<Time>,
 }
 
-/// The result of one probe.
 pub(super) struct Outcome {
     channel: String,
     version: Digest,

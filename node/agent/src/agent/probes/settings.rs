@@ -19,7 +19,6 @@ pub struct ProbeConfig {
     pub tolerance: Tolerance,
 }
 
-/// The check that a probe performs.
 #[derive(Clone, Debug)]
 pub enum ProbeTarget {
     /// A command line that must exit with 0.
