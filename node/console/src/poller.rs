@@ -32,7 +32,7 @@ pub const FAST_PERIOD: Duration = Duration::from_millis(200);
 /// Minimum poll timeout. With [`PERIOD`], the loss of a fast agent is detected within three seconds.
 const POLL_TIMEOUT_MIN: Duration = Duration::from_millis(1_500);
 /// Maximum poll timeout, also used for the first poll. Between the bounds, the timeout is [`IDLE_RATIO`] times the
-/// duration of the last successful poll.
+/// duration of the last poll that succeeded or timed out.
 const POLL_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// Minimum ratio of idle time to poll duration. Throttles the slow polls of a large fleet.
 const IDLE_RATIO: u32 = 3;
@@ -127,6 +127,7 @@ impl<A: AgentApi> Poller<A> {
         });
         let took = began.elapsed();
         let due = [PERIOD, FAST_PERIOD].map(|period| began + period.max(took + took * IDLE_RATIO));
+        let timeout = (took * IDLE_RATIO).clamp(POLL_TIMEOUT_MIN, POLL_TIMEOUT_MAX);
         match responses {
             Ok(responses) => {
                 let name = responses.channel.channel.clone();
@@ -145,7 +146,6 @@ impl<A: AgentApi> Poller<A> {
                 let cached = Arc::new(CachedView { view, outage: None });
                 let history = (responses.channel.generation, responses.history);
                 cache.first = first;
-                let timeout = (took * IDLE_RATIO).clamp(POLL_TIMEOUT_MIN, POLL_TIMEOUT_MAX);
                 let entry =
                     Entry { tracker, history, cached: cached.clone(), due, traffic_at, timeout };
                 cache.channels.insert(name, entry);
@@ -161,6 +161,9 @@ impl<A: AgentApi> Poller<A> {
                 let outage = Some(Outage { since, reason: failure.message });
                 known.cached = Arc::new(CachedView { view: known.cached.view.clone(), outage });
                 known.due = [Instant::now() + PERIOD; 2];
+                if failure.exit == Exit::Timeout {
+                    known.timeout = timeout;
+                }
                 Ok(known.cached.clone())
             }
         }
@@ -232,3 +235,32 @@ pub struct ChannelQuery {
 // Former names.
 #[doc(hidden)]
 pub use self::{AgentApi as Ask, CachedView as Seen, ChannelQuery as Which, Poller as Lookout};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Unresponsive;
+
+    impl AgentApi for Unresponsive {
+        async fn fetch(&self, _path: &str) -> Result<ApiResponse, Failure> {
+            std::future::pending().await
+        }
+    }
+
+    #[tokio::test]
+    async fn timeout_grows_after_a_poll_times_out() {
+        let poller = Poller::new(Unresponsive);
+        let entry = Entry {
+            tracker: Tracker::default(),
+            history: (0, Vec::new()),
+            cached: Arc::new(CachedView { view: View::default(), outage: None }),
+            due: [Instant::now(); 2],
+            traffic_at: Instant::now(),
+            timeout: POLL_TIMEOUT_MIN / 2,
+        };
+        poller.cache.lock().await.channels.insert("hunt/prod".to_owned(), entry);
+        assert!(poller.poll(Some("hunt/prod"), false).await.unwrap().outage.is_some());
+        assert!(poller.cache.lock().await.channels["hunt/prod"].timeout > POLL_TIMEOUT_MIN);
+    }
+}
