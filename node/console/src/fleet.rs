@@ -12,7 +12,7 @@ use crate::view::{Fleet, Node, NodeState, Zone};
 pub const NAMED_MAX: usize = 60;
 /// Maximum number of zones shown. The remaining zones share one row.
 const ZONES_MAX: usize = 60;
-/// Maximum number of versions counted separately.
+/// Maximum number of versions counted separately. The remaining versions share one entry.
 const VERSIONS_MAX: usize = 6;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,7 +133,10 @@ pub fn fleet(nodes: &[NodeInfo], desired: Option<&str>, reached: &BTreeMap<Strin
         .for_each(|one| *counts.entry(one).or_default() += 1);
     let mut versions: Vec<(&str, usize)> = counts.into_iter().collect();
     versions.sort_by_key(|(name, count)| (Some(*name) != desired, std::cmp::Reverse(*count)));
-    versions.truncate(VERSIONS_MAX);
+    if versions.len() > VERSIONS_MAX {
+        versions.truncate(VERSIONS_MAX);
+        versions.push(("other versions", 0));
+    }
     let versions: Vec<String> = versions.into_iter().map(|(name, _)| name.to_owned()).collect();
     let mut zones: BTreeMap<&str, Zone> = BTreeMap::new();
     for node in nodes {
@@ -147,7 +150,10 @@ pub fn fleet(nodes: &[NodeInfo], desired: Option<&str>, reached: &BTreeMap<Strin
             ..Zone::default()
         });
         zone.nodes += 1;
-        let at = node.version.as_ref().and_then(|own| versions.iter().position(|one| one == own));
+        let at = node
+            .version
+            .as_ref()
+            .map(|own| versions.iter().position(|one| one == own).unwrap_or(VERSIONS_MAX));
         match at.and_then(|at| zone.serving.get_mut(at)) {
             Some(serving) => *serving += 1,
             None => zone.inactive += 1,

@@ -301,3 +301,15 @@ fn heat_map_counts_each_node_once_by_zone_and_delay() {
     let all = r#"all nodes</th><td class="heat2">3</td><td></td><td class="heat1">2</td>"#;
     assert!(page(&view, &PageContext::default()).contains(all));
 }
+
+#[test]
+fn nodes_on_unlisted_versions_count_as_serving() {
+    let mut responses = responses(8);
+    for member in &mut responses.status.members {
+        member.channels[0].active_digest = Some(digest(&member.node));
+    }
+    let fleet = view_of(&responses).fleet;
+    assert_eq!(fleet.versions[6], "other versions");
+    assert_eq!(fleet.zones.iter().map(|zone| zone.serving[6]).sum::<usize>(), 2);
+    assert!(fleet.zones.iter().all(|zone| zone.inactive == 0));
+}

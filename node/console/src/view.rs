@@ -131,7 +131,8 @@ pub struct Fleet {
     pub settled: usize,
     #[serde(rename = "coming")]
     pub updating: usize,
-    /// Served versions: the desired version first, then by node count.
+    /// Served versions: the desired version first, then by node count. Those beyond the sixth share
+    /// the entry `other versions`.
     pub versions: Vec<String>,
     /// Sorted by name.
     pub zones: Vec<Zone>,
@@ -145,7 +146,7 @@ pub struct Zone {
     pub nodes: usize,
     /// Node count for each entry of [`Fleet::versions`].
     pub serving: Vec<usize>,
-    /// Number of nodes that are down or serve no listed version.
+    /// Number of nodes that are down or serve no version.
     #[serde(rename = "silent")]
     pub inactive: usize,
     #[serde(rename = "unwell")]
