@@ -24,7 +24,7 @@ impl Hints {
     pub(super) fn suggest(&self, hint: impl FnOnce() -> String) -> String {
         match self.0.replace(self.0.get() + 1) {
             ..HINTS_MAX => hint(),
-            _ => "GET /v1/ruleset lists the names".to_owned(),
+            _ => "send this request alone to get a suggestion".to_owned(),
         }
     }
 }
