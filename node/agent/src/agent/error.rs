@@ -274,7 +274,7 @@ pub enum AddBundleError {
         /// Digest of this upload.
         offered: Digest,
     },
-    /// The disk is full. Nothing was stored, and the version number is still available.
+    /// The disk is full, or a write failed. Nothing was stored, and the version number is still available.
     #[error("bundle refused: {reason}")]
     DiskFull { reason: String },
     /// The version is published, but only this controller's disk has it.
@@ -307,7 +307,10 @@ impl From<CoordinatorError> for AddBundleError {
 impl AddBundleError {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            AddBundleError::DiskFull { .. } => Some(DISK_FULL_HINT),
+            AddBundleError::DiskFull { .. } => Some(
+                "check that the agent's state directory is writable and has free disk space, or \
+                 use another agent",
+            ),
             AddBundleError::NotDurable { .. } => {
                 Some("start another controller or raise --etcd-budget, then publish again")
             }
