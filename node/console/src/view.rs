@@ -283,16 +283,6 @@ pub struct Timestamp {
 }
 
 impl Health {
-    #[must_use]
-    pub fn label(self) -> &'static str {
-        match self {
-            Health::Healthy => "well",
-            Health::Progressing => "under way",
-            Health::Warning => "look",
-            Health::Critical => "act",
-        }
-    }
-
     /// Returns a symbol that is readable without color.
     #[must_use]
     pub fn symbol(self) -> &'static str {

@@ -2,7 +2,7 @@
 
 mod components;
 mod dispatch;
-mod effects;
+mod outputs;
 mod setup;
 mod status;
 
