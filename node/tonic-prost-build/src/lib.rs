@@ -1,4 +1,4 @@
-//! Stands in for the crate of the same name in etcd-client's build script (see the `[patch]` in
+//! Replaces the crate of the same name in etcd-client's build script (see the `[patch]` in
 //! the workspace manifest).
 //!
 //! The original shells out to a system `protoc`. This one parses the files with `protox`, in Rust,

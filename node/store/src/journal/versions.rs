@@ -100,7 +100,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeId([1; 16]);
         let (journal, _) = Journal::open(dir.path(), node, Paging::default()).unwrap();
-        let (first, remote) = (head("1.0.0", b"first"), head("0.9.0", b"told"));
+        let (first, remote) = (head("1.0.0", b"first"), head("0.9.0", b"remote"));
         journal.commit(|tx| tx.head(&first)).unwrap();
         journal.commit(|tx| tx.remove_head(&first.bundle.digest)).unwrap();
         journal.insert_versions(&[head("1.0.0", b"second"), remote.clone()]).unwrap();

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use cairn_harness::blocking::{Cli, until};
 use cairn_harness::{TIMEOUT, deadline};
-use cairn_sdk::{Agent as Heard, Context, Outcome, Reader};
+use cairn_sdk::{Agent as AgentState, Context, Outcome, Reader};
 
 use super::host::{Agent, command};
 use crate::cairn;
@@ -39,7 +39,7 @@ fn games_receive_updates_through_the_state_and_games_directories() {
     let mut readers = [&state, &games].map(|dir| Reader::open(dir, CHANNEL).unwrap());
     assert_eq!(readers.each_mut().map(coins), [Some(60); 2]);
     let run = |reader: &Reader| match reader.agent() {
-        Heard::Running { run, .. } => Some(run),
+        AgentState::Running { run, .. } => Some(run),
         _ => None,
     };
     let first = run(&readers[0]);
