@@ -81,9 +81,6 @@ pub struct Proxy {
 impl Proxy {
     /// Listens on a free loopback port and forwards to `target`, initially without faults. Without a target,
     /// it closes every connection until [`Proxy::retarget`] sets one.
-    ///
-    /// # Errors
-    /// When no loopback port can be bound.
     pub async fn start(target: impl Into<Option<SocketAddr>>, seed: u64) -> io::Result<Proxy> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let address = listener.local_addr()?;

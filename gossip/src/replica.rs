@@ -88,7 +88,6 @@ impl Replica {
         &self.config
     }
 
-    /// Returns this node's id and boot.
     pub fn own(&self) -> Peer {
         self.core.own
     }
@@ -170,7 +169,6 @@ impl Replica {
         self.core.overlay.membership.others().keys().copied()
     }
 
-    /// Returns the latest known status of a node.
     pub fn status(&self, node: &NodeId) -> Option<&NodeStatus> {
         self.core.statuses.get(node)
     }
@@ -218,7 +216,6 @@ impl Replica {
         self.core.records.channels.generation(channel)
     }
 
-    /// Returns the current notice of a kind and name.
     pub fn notice(&self, kind: u8, name: &str) -> Option<&Notice> {
         self.core.records.notices.get(&(kind, name.to_owned()))
     }

@@ -47,7 +47,6 @@ pub(crate) struct Statuses {
     own: NodeStatus,
     /// The highest status version that a peer has attributed to this node.
     highest_claim: (u64, u64),
-    /// Time of the last refutation.
     refuted_at: Option<Time>,
     pub(crate) table: Table,
     /// Nodes with an update to forward, each with the peer that sent it.

@@ -106,7 +106,6 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Sorts `all` and returns the median.
 fn median(all: &mut [f64]) -> Option<f64> {
     all.sort_by(f64::total_cmp);
     all.get(all.len() / 2).copied()

@@ -56,7 +56,6 @@ impl Agent {
         &self.name
     }
 
-    /// Returns the state directory.
     pub fn state(&self) -> &Path {
         &self.state
     }
@@ -76,7 +75,6 @@ impl Agent {
         self.api.subscribe()
     }
 
-    /// Returns the current API endpoint.
     pub fn endpoint(&self) -> Result<Endpoint> {
         self.api.borrow().clone().with_context(|| format!("{} is not running", self.name))
     }

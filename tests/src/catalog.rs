@@ -43,9 +43,6 @@ impl Catalog {
     }
 
     /// Writes the catalog as a content-only bundle file, and returns the encoded content.
-    ///
-    /// # Errors
-    /// Fails if the content exceeds a limit or the file cannot be written.
     pub fn write(&mut self, ruleset: &str, version: &str, path: &Path) -> Result<Vec<u8>> {
         let int = |max| CellType::new(Kind::Int).within(0, max);
         let columns = [

@@ -30,7 +30,6 @@ pub fn find<'a>(array: &'a Value, field: &str, value: &str) -> Result<&'a Value>
     found.with_context(|| format!("no element with {field} = {value:?} in {array}"))
 }
 
-/// Checks that `text` contains every one of `parts`.
 pub fn assert_contains(text: &str, parts: &[&str]) -> Result<()> {
     let missing = parts.iter().find(|part| !text.contains(*part));
     missing.map_or(Ok(()), |part| Err(anyhow!("no {part:?} in: {text}")))

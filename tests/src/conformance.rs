@@ -27,9 +27,6 @@ pub type Open<'a> = &'a (dyn Fn(&str) -> Arc<dyn Coordinator> + Sync);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs every case in sequence.
-///
-/// # Panics
-/// When a case fails.
 pub async fn suite(open: Open<'_>) {
     versions_are_create_only(open).await;
     channels_change_by_compare_and_swap(open).await;

@@ -17,7 +17,6 @@ use crate::recorder::{Recorder, payload_hash};
 /// Delay before reconnecting to an agent.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// One event as delivered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delivery {
     /// The event id.

@@ -52,7 +52,6 @@ impl EtcdServer {
         EtcdServer::start_in(directory()?, arguments).await
     }
 
-    /// Starts a three-member cluster.
     pub async fn start_three(arguments: &[&str]) -> Result<[EtcdServer; 3]> {
         for attempt in 1.. {
             let new_server = || EtcdServer::prepare(directory()?, arguments);

@@ -6,12 +6,10 @@ use cairn_merkle::Digest;
 
 use crate::fleet::CHANNEL;
 
-/// The version that an agent serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Served {
     pub version: String,
     pub generation: u64,
-    /// The bundle's digest.
     pub digest: Digest,
 }
 

@@ -94,7 +94,6 @@ impl Recorder {
         Ok(())
     }
 
-    /// Returns a snapshot of the history.
     #[must_use]
     pub fn history(&self) -> History {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).history.clone()

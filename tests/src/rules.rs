@@ -32,7 +32,6 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Copies the example to `folder`.
     pub fn example(folder: PathBuf) -> Result<Rules> {
         copy(&example(), folder)
     }

@@ -13,9 +13,6 @@ const PREFIX: &str = "figure: ";
 const MACHINE: &str = "Machine of the last run: ";
 
 /// Writes the results in a benchmark's output to the page.
-///
-/// # Errors
-/// Fails on an I/O error, or if the results are missing or malformed.
 pub(crate) fn write(bench: &str, output: &str) -> Result<(), String> {
     let path = root().join(PAGE);
     let page = fs::read_to_string(&path).map_err(|error| format!("{PAGE}: {error}"))?;

@@ -16,9 +16,6 @@ pub(crate) struct Changes {
 }
 
 /// Everything that changed since the history of `revision` and `HEAD` diverged.
-///
-/// # Errors
-/// If git is missing, `root` is not in a repository, or there is no such revision.
 pub(crate) fn since(root: &Path, revision: &str) -> Result<Changes, String> {
     let git = |arguments: &[&str]| text(Command::new("git").current_dir(root).args(arguments));
     let base = git(&["merge-base", "--end-of-options", revision, "HEAD"])?;
@@ -32,9 +29,6 @@ pub(crate) fn since(root: &Path, revision: &str) -> Result<Changes, String> {
 
 /// Returns the uncommitted changes. In a clean tree, falls back to the commits that are not on `main` or
 /// `origin/main`, then to the last commit.
-///
-/// # Errors
-/// If git is missing or `root` is not in a repository.
 pub(crate) fn latest(root: &Path) -> Result<Changes, String> {
     let uncommitted = Changes { scope: "uncommitted changes".to_owned(), ..since(root, "HEAD")? };
     if !uncommitted.files.is_empty() {

@@ -12,12 +12,10 @@ use std::sync::OnceLock;
 
 use crate::step::{root, run, text};
 
-/// Returns the directory for fetched tools.
 pub(crate) fn tools_dir() -> PathBuf {
     root().join("target").join("tools")
 }
 
-/// The path of an executable on `PATH`.
 pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())

@@ -27,9 +27,6 @@ const NODE_RUNTIME: &str =
     "containerd runc containernetworking-plugins iptables conntrack busybox-static";
 
 /// Finds each program through its variable, or fetches it. `PATH` is not searched, because versions matter.
-///
-/// # Errors
-/// If a variable does not name a file, or a program cannot be fetched.
 pub(crate) fn programs() -> Result<Programs, String> {
     let mut programs = Programs::new();
     for (variable, directory, name, packages) in PROGRAMS {

@@ -42,9 +42,6 @@ pub(crate) fn separate_workspaces() -> Result<(), String> {
 }
 
 /// Runs ShellCheck and Luacheck.
-///
-/// # Errors
-/// If there is a finding, or a linter cannot be fetched.
 pub(crate) fn scripts() -> Result<(), String> {
     let shellcheck = conda("shellcheck", &["shellcheck=0.11"])?.join("bin/shellcheck");
     let scripts = [

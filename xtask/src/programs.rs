@@ -90,7 +90,6 @@ fn require<'a>(programs: impl Iterator<Item = &'a (&'a str, &'a str)>) -> Result
     Err(format!("the tests need these programs on PATH: {}", missing.join(", ")))
 }
 
-/// Whether this process runs as root.
 pub(crate) fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt as _;
     std::fs::metadata("/proc/self").is_ok_and(|metadata| metadata.uid() == 0)

@@ -39,9 +39,6 @@ pub(crate) const OLDEST: Release = Release {
 impl Release {
     /// Returns the binary from the environment variable, or else a copy cached in `target/tools`. The copy is
     /// unpacked from [`PREBUILT`] or built from the git history.
-    ///
-    /// # Errors
-    /// If the variable names no file, or the build fails.
     pub(crate) fn binary(&self) -> Result<PathBuf, String> {
         let variable = self.variable;
         if let Some(configured) = std::env::var_os(variable).map(PathBuf::from) {

@@ -14,9 +14,6 @@ const TOOL: &str = "cargo-semver-checks";
 const TOOL_VERSION: &str = "0.51.0";
 
 /// Runs cargo-semver-checks on every publishable crate.
-///
-/// # Errors
-/// If a crate has a breaking change, or the check cannot run.
 pub(crate) fn check() -> Result<(), String> {
     let tool = tool()?;
     let mut public = workspace::crates()?;

@@ -38,9 +38,6 @@ impl Target {
     const ALL: [Target; 4] = [Target::LINUX_X86, Target::LINUX_ARM, Target::WINDOWS, Target::MACOS];
 
     /// Parses the value of `--target`.
-    ///
-    /// # Errors
-    /// If there are no packages for that triple.
     pub(crate) fn parse(triple: &str) -> Result<Target, String> {
         Target::ALL.into_iter().find(|target| target.triple == triple).ok_or_else(|| {
             let known = Target::ALL.map(|target| target.triple).join(", ");
@@ -63,7 +60,6 @@ impl Target {
         if self.arch == "aarch64" { "arm64" } else { "amd64" }
     }
 
-    /// The platform tag of a wheel.
     pub(crate) fn wheel_tag(self) -> String {
         match self.os {
             Os::Linux => format!("manylinux_{}_{}", GLIBC.replace('.', "_"), self.arch),
@@ -72,7 +68,6 @@ impl Target {
         }
     }
 
-    /// The file name of the binary.
     pub(crate) fn binary(self) -> &'static str {
         if self.os == Os::Windows { "cairn.exe" } else { "cairn" }
     }

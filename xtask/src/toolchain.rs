@@ -79,9 +79,6 @@ pub(crate) fn strip(target: Target, file: &Path) -> Result<(), String> {
 }
 
 /// Type-checks the shipped crates for the MSVC target, which is rustup's default on Windows.
-///
-/// # Errors
-/// If it does not compile, or the standard library cannot be fetched.
 pub(crate) fn check_windows() -> Result<(), String> {
     const TRIPLE: &str = "x86_64-pc-windows-msvc";
     let mut check = cargo();

@@ -114,7 +114,6 @@ pub(crate) fn openfeature() -> Result<PathBuf, String> {
     pip("openfeature", &["openfeature-sdk==0.11.*", "openfeature-provider-ofrep==0.3.*"])
 }
 
-/// Finds the `go` command.
 pub(crate) fn go() -> Result<PathBuf, String> {
     let [go] = resolve("golang", "golang-go", &["golang"], [("CAIRN_GO", "go")], |into| {
         let lib = into.join("usr").join("lib");
@@ -144,7 +143,6 @@ pub(crate) fn mono() -> Result<[PathBuf; 2], String> {
     })
 }
 
-/// Finds Prometheus's `promtool`.
 pub(crate) fn promtool() -> Result<PathBuf, String> {
     let names = [("CAIRN_PROMTOOL", "promtool")];
     let [promtool] = resolve("prometheus", "prometheus", &[], names, |into| {
@@ -318,9 +316,6 @@ pub(crate) fn launchers(bin: &Path, lines: &[(&str, String)]) -> Result<(), Stri
 
 /// `cargo nextest run` on the build that `cargo test --workspace --locked` makes, with `first` in front
 /// of `PATH`.
-///
-/// # Errors
-/// If nextest is missing and cannot be built.
 pub(crate) fn nextest(first: Option<PathBuf>) -> Result<Command, String> {
     let mut command = cargo();
     command.args(["nextest", "run", "--workspace", "--locked"]);

@@ -5,7 +5,6 @@ use std::fs;
 
 use crate::step::{cargo, root, run};
 
-/// The current release number.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.

@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use crate::step::{cargo, text};
 
-/// A member of the workspace.
 #[derive(Debug, Default)]
 pub(crate) struct Crate {
     pub(crate) name: String,
@@ -19,7 +18,6 @@ pub(crate) struct Crate {
     pub(crate) is_public: bool,
 }
 
-/// Lists the members of the workspace.
 pub(crate) fn crates() -> Result<Vec<Crate>, String> {
     let json = text(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
     let metadata = serde_json::from_str(&json).ok();

@@ -38,7 +38,6 @@ impl Seen {
 struct Lost<'a> {
     replaced: BTreeSet<NodeId>,
     destroyed: BTreeSet<Dot>,
-    /// The final version vector of each node.
     final_vectors: Vec<&'a VersionVector>,
 }
 

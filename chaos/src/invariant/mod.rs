@@ -41,7 +41,6 @@ use cairn_gossip::Time;
 use crate::history::History;
 use crate::timeline::Timeline;
 
-/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The invariant's id: `I1` to `I19`, or `C1` to `C10`.

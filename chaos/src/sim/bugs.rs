@@ -335,7 +335,6 @@ pub const BUGS: [SeededDefect; 35] = [
 ];
 
 impl Bug {
-    /// Returns the defect flags for `cairn-gossip`.
     pub(crate) fn in_gossip(bug: Option<Bug>) -> cairn_gossip::Defects {
         let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
         cairn_gossip::Defects {

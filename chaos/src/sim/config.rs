@@ -24,7 +24,6 @@ pub struct SimConfig {
     pub has_disasters: bool,
     /// Whether a leader signs new epochs. Without them nothing expires.
     pub has_leader: bool,
-    /// Whether wall clocks jump.
     pub clocks_jump: bool,
     /// The enabled seeded defect.
     pub bug: Option<Bug>,

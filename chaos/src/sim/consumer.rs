@@ -130,7 +130,6 @@ impl World {
         self.add_consumer(CursorMode::WithEffect, node, Vec::new()).is_pinned = true;
     }
 
-    /// Moves the first consumer to a node.
     pub(super) fn send_consumer_to(&mut self, node: usize) {
         (self.consumers[0].node, self.consumers[0].is_pinned) = (node, true);
         self.lose_session(0);
@@ -397,7 +396,6 @@ impl World {
         true
     }
 
-    /// Drops the sessions of a crashed node.
     pub(super) fn drop_sessions_of(&mut self, node: usize) {
         for index in 0..self.consumers.len() {
             let consumer = &self.consumers[index];

@@ -12,7 +12,6 @@ use super::rng::Rng;
 use super::trust::{OPERATOR, sign, sign_epoch, sign_kill};
 use super::world::World;
 
-/// The one channel of the simulation.
 pub(crate) const CHANNEL: &str = "simulated/prod";
 
 /// Number of past epochs retained, as in the agent.
@@ -27,7 +26,6 @@ const FRAGMENT_BYTES: usize = 1_000;
 /// The rules that kill switches target.
 const RULES: [&str; 3] = ["loot", "spawn", "hunt"];
 
-/// The state of the coordinator and its operators.
 #[derive(Debug, Default)]
 pub(crate) struct Coordinator {
     /// Every bundle that was ever published.
@@ -62,7 +60,6 @@ impl Coordinator {
         self.bundles.iter().any(|bundle| bundle.head.bundle.digest == *digest && bundle.stages)
     }
 
-    /// Returns the digests of a bundle's blobs.
     pub(crate) fn blobs_of(&self, digest: &Digest) -> Vec<Digest> {
         let bundle = self.bundles.iter().find(|bundle| bundle.head.bundle.digest == *digest);
         bundle.into_iter().flat_map(|one| &one.blobs).map(|(blob, _)| blob.digest).collect()
@@ -97,7 +94,6 @@ impl Coordinator {
     }
 }
 
-/// Returns a record's order key within its channel.
 fn order_key(record: &ChannelRecord) -> Option<(u64, Digest)> {
     let newest = record.newest()?;
     Some((Directive::decode(&newest.body).ok()?.generation, newest.digest()))

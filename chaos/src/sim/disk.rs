@@ -60,10 +60,8 @@ pub(crate) struct CrashLoss {
     pub(crate) is_torn: bool,
 }
 
-/// One node's disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
-    /// The node's identity key.
     pub(crate) key: [u8; 32],
     /// The node's ids under earlier keys.
     former_ids: Vec<NodeId>,
@@ -100,7 +98,6 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Creates an empty disk with a node key.
     pub(crate) fn new(key: [u8; 32]) -> Disk {
         Disk { key, ..Disk::default() }
     }
@@ -151,7 +148,6 @@ impl Disk {
         lost
     }
 
-    /// Returns the digests of all stored files.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Digest> {
         self.envelopes.keys().chain(self.blobs.keys())
     }
@@ -288,12 +284,10 @@ impl Disk {
         retained.chain(self.dropped.values().map(|one| (one.stream, one.seq))).collect()
     }
 
-    /// Returns the first batch of the log.
     pub(crate) fn oldest(&self) -> Option<&SignedBatch> {
         self.log.front().map(|(batch, _)| batch)
     }
 
-    /// Returns the number of batches in the log.
     pub(crate) fn log_batches(&self) -> usize {
         self.log.len()
     }

@@ -21,7 +21,6 @@ fn fault(code: &str, detail: impl Into<String>) -> StageFault {
 }
 
 impl World {
-    /// Starts staging a version on a node.
     pub(super) fn stage(&mut self, index: usize, channel: String, generation: u64, digest: Digest) {
         let (node, boot) = (index, self.nodes[index].boot);
         let delay = self.rng.duration(self.faults.stage_delay);

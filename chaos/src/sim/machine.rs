@@ -20,7 +20,6 @@ pub(super) const START_MS: u64 = 1_900_000_000_000;
 const SKEW_MS_MAX: u64 = 10 * 3_600_000;
 
 impl World {
-    /// Returns a machine's wall-clock time.
     pub(super) fn wall_ms(&self, index: usize) -> u64 {
         let ahead = if self.config.clocks_jump { self.nodes[index].wall_ahead_ms } else { 0 };
         START_MS + self.now.as_millis() + ahead

@@ -59,7 +59,6 @@ pub use spread::{Spread, Wave, spread};
 use crate::history::History;
 use crate::invariant::{self, Violation, i14_clocks, i18_same_trace};
 
-/// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Report {
     pub seed: u64,
@@ -69,7 +68,6 @@ pub struct Report {
     pub trace_hash: u64,
     /// Virtual time at the end of the run.
     pub virtual_time: Time,
-    /// Number of simulation events processed.
     pub events: u64,
     /// The fault schedule.
     pub injections: Vec<InjectedFault>,
@@ -88,7 +86,6 @@ pub struct Counts {
     pub frames: u64,
     /// Connections that broke.
     pub cuts: u64,
-    /// Connections closed as idle.
     pub idle_closed: u64,
     /// Connections dropped because the peer read too slowly.
     pub slow: u64,
@@ -100,7 +97,6 @@ pub struct Counts {
     pub published: u64,
     /// Publishes that were refused, or not confirmed in time.
     pub refused: u64,
-    /// Deliveries to consumers.
     pub delivered: u64,
     pub activated: u64,
     /// Candidates that failed staging.
@@ -111,7 +107,6 @@ pub struct Counts {
     pub repeated: u64,
     /// Content requests dropped at the read limit.
     pub unread: u64,
-    /// Alarms that replicas raised.
     pub alarms: u64,
     /// Transactions that were handed to a disk.
     pub writes: u64,
@@ -202,7 +197,6 @@ impl Counts {
         ]
     }
 
-    /// Adds another run's counts.
     pub fn add(&mut self, other: &Counts) {
         for (sum, more) in self.injected.iter_mut().zip(other.injected) {
             *sum += more;

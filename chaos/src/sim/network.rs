@@ -87,7 +87,6 @@ pub(crate) struct End {
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) ends: [End; 2],
-    /// Arrival time of the last frame sent.
     pub(crate) last_arrival: [Time; 2],
     /// Bytes that were sent and are not read yet.
     pub(crate) unread: [usize; 2],
@@ -103,7 +102,6 @@ impl Connection {
         Connection { ends, last_arrival, unread: [0; 2], lost: [false; 2], corrupts }
     }
 
-    /// Returns the index of `node` in `ends`.
     pub(crate) fn side_of(&self, node: usize) -> usize {
         usize::from(self.ends[0].node != node)
     }

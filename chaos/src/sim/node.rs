@@ -43,7 +43,6 @@ pub(crate) struct Node {
     /// Peak outbox size in bytes since the last measurement.
     pub(crate) outbox_peak: usize,
     pub(crate) disk: Disk,
-    /// A saved copy of the disk.
     pub(crate) snapshot: Option<Box<Disk>>,
     /// Time at which the last in-flight transaction becomes durable.
     pub(crate) disk_free: Time,

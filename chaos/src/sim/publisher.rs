@@ -68,7 +68,6 @@ impl Publisher {
 /// Time that a publisher waits for a response before it retries.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The topic of fired timers.
 const TIMER: &str = "timer";
 
 /// Number of events in a flood; more than the publish queue holds.
@@ -344,7 +343,6 @@ impl World {
         self.wake_publisher_in(index, delay);
     }
 
-    /// Adds the fleet's publishers and consumers.
     pub(super) fn add_clients(&mut self) {
         self.publishers.resize_with(self.nodes.len(), Publisher::default);
         self.add_consumers();

@@ -22,7 +22,6 @@ impl<T> Queue<T> {
         Queue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), added: 0 }
     }
 
-    /// Schedules `event` at time `at`.
     pub(crate) fn add(&mut self, at: Time, event: T) {
         let slot = match self.free.pop() {
             Some(slot) => slot,
@@ -40,7 +39,6 @@ impl<T> Queue<T> {
         self.heap.len()
     }
 
-    /// Returns the time of the next event.
     pub(crate) fn next_at(&self) -> Option<Time> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }

@@ -29,7 +29,6 @@ impl Rng {
         low + ((u128::from(self.next()) * u128::from(high.saturating_sub(low) + 1)) >> 64) as u64
     }
 
-    /// Returns true with a probability of `percent` %.
     pub(crate) fn percent(&mut self, percent: u64) -> bool {
         self.between(0, 99) < percent
     }

@@ -18,7 +18,6 @@ pub enum Fault {
     Crash,
     /// A host is permanently replaced by a new one at the same address.
     Replace,
-    /// A disk snapshot is taken.
     Snapshot,
     /// A disk reverts to its snapshot.
     Rewind,
@@ -26,19 +25,16 @@ pub enum Fault {
     Clone,
     /// A stored file is damaged.
     BitRot,
-    /// A disk is full for a while.
     FullDisk,
     /// The next fsync of a machine fails.
     FailedSync,
     /// A machine temporarily has too little memory to stage a version.
     OutOfMemory,
-    /// A wall clock jumps.
     JumpClock,
     /// A consumer's connection breaks.
     CutSession,
     /// A node's publish queue overflows just as a timer comes due.
     Flood,
-    /// A node sends a forged frame.
     Forgery,
     /// A timer comes due.
     Timer,
@@ -61,7 +57,6 @@ pub enum Fault {
     /// A zone is partitioned, and then fails. This and the following need
     /// [`SimConfig::with_disasters`](super::SimConfig::with_disasters).
     LoseZone,
-    /// Every disk is lost.
     LoseAllDisks,
     /// An ephemeral node restarts during a publish, with or without its disk.
     RestartSidecar,
@@ -74,7 +69,6 @@ pub enum Fault {
 /// Number of [`Fault`] variants.
 pub const FAULTS: usize = Fault::Hang as usize + 1;
 
-/// An entry of the fault schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InjectedFault {
     pub at: Time,

@@ -35,7 +35,6 @@ impl World {
         }
     }
 
-    /// Passes an input to the node's replica.
     pub(super) fn handle_gossip(&mut self, index: usize, input: cairn_gossip::Input) {
         self.handle(index, Input::Gossip(input));
     }

@@ -11,9 +11,7 @@ pub struct Sizes {
     pub cursor: usize,
     /// Encoded size of a caught-up consumer's cursor.
     pub cursor_bytes: usize,
-    /// Batches in the log.
     pub log_batches: usize,
-    /// Bytes in the log.
     pub log_bytes: u64,
     /// Live members plus former members still tracked as down.
     pub members: usize,

@@ -23,7 +23,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 const WAVE_DURATION: Duration = Duration::from_secs(3);
 const IDLE_FOR: Duration = Duration::from_secs(20);
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// One in this many nodes fails.
 const LOST_ONE_IN: usize = 5;
 /// Number of fragments in the released version.
 const FRAGMENTS: usize = 6;
@@ -119,7 +118,6 @@ pub fn spread(seed: u64, nodes: u32) -> Spread {
 }
 
 impl World {
-    /// Advances virtual time.
     fn advance(&mut self, duration: Duration) {
         let end = self.now.plus(duration);
         while self.queue.next_at().is_some_and(|at| at <= end) {

@@ -31,7 +31,6 @@ pub(super) struct FleetTimers {
     record: Option<Progress>,
     /// Keyed by node and boot.
     leaders: BTreeMap<(usize, u32), Leader>,
-    /// Number of firings that have come due.
     due_count: i64,
 }
 

@@ -31,7 +31,6 @@ pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
     Signature(bytes)
 }
 
-/// Signs a leader's notice for the next epoch.
 pub(crate) fn sign_epoch(next: Epoch) -> Notice {
     sign_notice(Notice::EPOCH, &next)
 }
@@ -62,7 +61,6 @@ pub(crate) fn read_kill(notice: &Notice) -> Option<(String, (u64, bool))> {
     Some((rule, (order, off)))
 }
 
-/// Signs with one node's key.
 pub(crate) struct Signer(pub(crate) [u8; 32]);
 
 impl Sign for Signer {

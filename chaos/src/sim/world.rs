@@ -154,7 +154,6 @@ const EVENT_RATE_MAX: u64 = 150;
 /// Maximum number of queued events per node. Exceeding it fails the run.
 const PENDING_MAX: usize = 10_000;
 
-/// A delivery on its way to a consumer.
 #[derive(Debug)]
 pub(super) struct InFlightDelivery {
     pub(super) delivery: Delivery,
@@ -295,7 +294,6 @@ impl World {
         }
     }
 
-    /// Schedules `event` after `delay`.
     pub(super) fn after(&mut self, delay: Duration, event: SimEvent) {
         self.queue.add(self.now.plus(delay), event);
     }
@@ -305,7 +303,6 @@ impl World {
         self.history.record(self.now, observation);
     }
 
-    /// Returns a new request id.
     pub(super) fn request(&mut self) -> u64 {
         self.requests += 1;
         self.requests

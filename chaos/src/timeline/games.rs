@@ -20,7 +20,6 @@ pub struct Outage {
 pub enum Ending {
     /// The last step passed.
     Completed,
-    /// The leader rolled the version back.
     RolledBack,
     /// The rollout is still running.
     Held,
@@ -32,9 +31,7 @@ pub struct RolloutResult {
     /// The end of the run.
     pub at: Time,
     pub version: BundleRef,
-    /// The acceptable outcomes.
     pub allowed: &'static [Ending],
-    /// The actual outcome.
     pub ending: Ending,
     /// The scenario and the control plane's explanation, for messages.
     pub description: String,

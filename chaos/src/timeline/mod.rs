@@ -116,7 +116,6 @@ impl Timeline {
         self.during(from, to).iter().all(holds)
     }
 
-    /// Returns the write of a directive.
     #[must_use]
     pub fn write_of(&self, directive: &Directive) -> Option<&Write> {
         self.writes.iter().rfind(|write| write.directive == *directive)
@@ -128,7 +127,6 @@ impl Timeline {
         self.writes.get(write.parent?)
     }
 
-    /// Iterates over a write and its ancestors.
     pub fn ancestry<'a>(&'a self, write: &'a Write) -> impl Iterator<Item = &'a Write> {
         std::iter::successors(Some(write), |write| self.parent(write))
     }

@@ -62,7 +62,6 @@ pub enum Purpose {
     Apply,
     /// A bridge ends a rollout that the object no longer requests.
     Withdraw,
-    /// Anything else.
     #[default]
     Other,
 }
@@ -165,7 +164,6 @@ impl fmt::Display for Command {
     }
 }
 
-/// The result of `status --check`.
 #[derive(Clone, Debug)]
 pub struct StatusCheck {
     pub at: Time,

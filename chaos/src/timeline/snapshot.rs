@@ -11,7 +11,6 @@ use super::Stored;
 /// Identifies an agent process. Each restart gets a new id.
 pub type ProcessId = u32;
 
-/// The state of etcd itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EtcdHealth {
     /// Serves reads and writes.
@@ -32,14 +31,12 @@ pub struct Snapshot {
     /// The number of the current partition, if there is one.
     pub partition: Option<u64>,
     pub etcd: EtcdHealth,
-    /// The contents of etcd.
     pub stored: Arc<Stored>,
     /// The serial number of the newest key list.
     pub key_serial: u64,
 }
 
 impl Snapshot {
-    /// Returns the state of a process, if it is running.
     #[must_use]
     pub fn node(&self, process: ProcessId) -> Option<&NodeState> {
         self.nodes.iter().map(Arc::as_ref).find(|node| node.process == process)
@@ -83,7 +80,6 @@ pub struct NodeState {
     pub channels: BTreeMap<&'static str, ChannelState>,
 }
 
-/// One channel on one node.
 #[derive(Clone, Debug, Default)]
 pub struct ChannelState {
     /// Whether the node is configured to serve the channel.
@@ -120,7 +116,6 @@ impl NodeState {
         serving.is_some_and(|(_, served)| served == *digest)
     }
 
-    /// Whether the node's games see a rule as disabled.
     #[must_use]
     pub fn disables(&self, channel: &str, rule: &str) -> bool {
         self.served(channel).is_some_and(|state| state.disabled.iter().any(|name| name == rule))

@@ -13,15 +13,12 @@ use super::ProcessId;
 pub struct Stored {
     /// The fleet that owns the etcd prefix.
     pub fleet: Option<FleetId>,
-    /// The record of each channel.
     pub records: BTreeMap<String, StoredRecord>,
     /// Serial number of the newest stored key list.
     pub key_serial: u64,
-    /// Ids of the stored kill records.
     pub kills: BTreeSet<Digest>,
 }
 
-/// A channel's record in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredRecord {
     pub generation: u64,
@@ -43,7 +40,6 @@ pub struct Decision {
     pub durable: Option<Time>,
 }
 
-/// The subject of a [`Decision`].
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A release, a rollback or another change of a channel.
@@ -59,7 +55,6 @@ pub enum Subject {
     Revocation { serial: u64 },
 }
 
-/// A loss of stored state.
 #[derive(Clone, Debug)]
 pub struct Loss {
     pub at: Time,
@@ -86,7 +81,6 @@ pub struct Publication {
     pub at: Time,
     /// The controller that served the command.
     pub agent: ProcessId,
-    /// The version's name.
     pub version: String,
     /// The storage locations that the command reported.
     pub claim: Storage,

@@ -54,7 +54,6 @@ impl Absent {
         self.awaited.get(&(*slot, seq)).is_some_and(|since| now.since(*since) >= wait_max)
     }
 
-    /// Expires the epochs below `horizon`.
     pub fn expire(&mut self, horizon: u32) {
         self.awaited = self.awaited.split_off(&((horizon, 0), 0));
     }

@@ -59,7 +59,6 @@ impl Implies {
         Implies(origin.0[0].clamp(1, u8::MAX - 1))
     }
 
-    /// Whether `origin` is among the publishers.
     pub fn includes(self, origin: &NodeId) -> bool {
         self == Implies::ANY || self == Implies::publisher(origin)
     }
@@ -136,7 +135,6 @@ impl Cursor {
         Some(entry)
     }
 
-    /// Merges `other` into this cursor.
     pub fn join(&mut self, other: &Cursor) {
         self.raise_horizon(other.horizon);
         // A lost entry may imply more of a stream than the other cursor has recorded.
@@ -175,7 +173,6 @@ impl Cursor {
         }
     }
 
-    /// Clears the timer instants after `limit_ms`.
     pub fn clear_instants_after(&mut self, limit_ms: u64) {
         let future = self.entries.values_mut().filter(|entry| entry.instant_ms > limit_ms);
         future.for_each(|entry| entry.instant_ms = 0);

@@ -43,7 +43,6 @@ impl Incarnations {
         self.streams.insert(stream, Info { parent, slot, rank: self.inserted_count });
     }
 
-    /// Expires the epochs below `horizon`.
     pub fn expire(&mut self, horizon: u32) {
         self.streams.retain(|stream, _| stream.incarnation.epoch >= horizon);
         self.tags.retain(|_, stream| stream.incarnation.epoch >= horizon);
@@ -105,7 +104,6 @@ impl Incarnations {
         self.tags.get(tag).map_or(0, |stream| delivered.get(stream))
     }
 
-    /// The cursor that covers `vector`.
     pub fn cursor(&self, vector: &VersionVector) -> Cursor {
         let mut cursor = Cursor::new();
         cursor.raise_horizon(vector.horizon());

@@ -35,7 +35,6 @@ pub struct VersionVector {
 /// An invalid version vector encoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VectorError {
-    /// The vector exceeds [`STREAMS_MAX`].
     #[error("a version vector of {actual} streams, limit {STREAMS_MAX}")]
     TooManyStreams { actual: usize },
     /// An entry is out of order, duplicated, zero or below the GC horizon.

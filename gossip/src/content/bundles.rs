@@ -32,7 +32,6 @@ const BAN_DOUBLINGS_MAX: u32 = 8;
 /// Threshold of missing bytes for [`Bundle::is_large`]. Such a transfer takes many round trips.
 const LARGE_BYTES: u64 = 1 << 20;
 
-/// The download progress of a bundle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleProgress {
     /// The envelope is durable.
@@ -51,7 +50,6 @@ pub struct BundleProgress {
     pub starved: bool,
 }
 
-/// A retained bundle.
 #[derive(Debug)]
 pub(crate) struct Bundle {
     pub(crate) reference: BundleRef,
@@ -140,7 +138,6 @@ impl Bundle {
     }
 }
 
-/// The catalog of retained bundles.
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
     heads: BTreeMap<Digest, BundleHead>,

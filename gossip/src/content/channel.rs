@@ -33,7 +33,6 @@ pub(crate) struct Checked {
     record: ChannelRecord,
     directive: Directive,
     digest: Digest,
-    /// The target of each directive.
     chain_targets: Vec<Digest>,
     /// The directives' targets and the previously live versions, deduplicated.
     targets: Vec<BundleRef>,
@@ -177,7 +176,6 @@ pub(crate) struct Installed {
     pub(crate) trace: Option<String>,
 }
 
-/// The registers of all channels.
 #[derive(Debug, Default)]
 pub(crate) struct Channels {
     registers: BTreeMap<String, Register>,

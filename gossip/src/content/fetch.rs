@@ -83,7 +83,6 @@ impl Fetch {
         (0..self.total.max(1)).step_by(step)
     }
 
-    /// Returns the number of outstanding requests.
     pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }

@@ -142,7 +142,6 @@ impl DeltaCache {
         patch
     }
 
-    /// Caches a patch for later requests.
     pub(crate) fn cache_patch(&mut self, digest: &Digest, base: Digest, patch: Option<Bytes>) {
         self.patches.insert(*digest, (base, patch));
     }

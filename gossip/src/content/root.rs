@@ -64,7 +64,6 @@ impl Content {
         self.trie.root()
     }
 
-    /// Looks up a key by its digest.
     pub(crate) fn find(&self, key: &Digest) -> Option<&ContentKey> {
         self.keys.get(key)
     }

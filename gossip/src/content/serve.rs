@@ -68,7 +68,6 @@ impl Uploads {
         digests.iter().for_each(|digest| self.refuse(digest, fx));
     }
 
-    /// Removes and returns the requests for `digest`.
     pub(crate) fn take(&mut self, digest: &Digest) -> Vec<Waiter> {
         let waiters = self.waiters.remove(digest).unwrap_or_default();
         self.count -= waiters.len();

@@ -42,7 +42,6 @@ const BUSY_TIMEOUTS: u32 = 40;
 /// Time for which a peer is deprioritized after failing a large transfer.
 const AVOID_PERIOD: Duration = Duration::from_secs(10);
 
-/// The state of all content transfers.
 #[derive(Debug, Default)]
 pub(crate) struct Transfer {
     fetches: BTreeMap<Digest, Fetch>,

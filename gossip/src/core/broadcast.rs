@@ -68,7 +68,6 @@ impl Core {
         self.overlay.view.up().chain(others)
     }
 
-    /// Returns whether `peer` is an eager peer in the tree of `origin`.
     pub(crate) fn is_eager(&self, peer: &Peer, origin: &NodeId) -> bool {
         match self.overlay.view.contains(peer) {
             true => self.overlay.trees.is_eager(peer, origin),

@@ -28,7 +28,6 @@ struct Register {
     durable: bool,
 }
 
-/// The result of offering a notice to its register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OfferOutcome {
     /// Carries the epoch that the notice starts, if any.
@@ -144,7 +143,6 @@ fn stored_epoch(notice: &Notice) -> Option<NoticeInfo> {
     Some(NoticeInfo { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
 }
 
-/// A notice restored from disk.
 pub(crate) struct Restored {
     /// The notice's key in the content root, if any.
     pub(crate) key: Option<ContentKey>,

@@ -301,7 +301,6 @@ impl Core {
         (is_confirmed || !is_live && !is_own) && timed_out
     }
 
-    /// Expires the epochs below `horizon`.
     pub(crate) fn expire_gaps(&mut self, horizon: u32) {
         self.retention.gaps.expire(horizon);
     }

@@ -305,7 +305,6 @@ impl AntiEntropy {
         }
     }
 
-    /// Expires the epochs below `horizon`.
     pub(crate) fn expire(&mut self, horizon: u32) {
         for peer in self.peers.values_mut() {
             peer.known.raise_horizon(horizon);

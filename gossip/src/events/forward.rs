@@ -61,7 +61,6 @@ pub(crate) struct Forwarder {
     last_seen: Time,
     /// Nothing is sent before this time.
     paused_until: Time,
-    /// The reason for the last failure.
     failure: Option<String>,
     /// Keyed by request number, and therefore in publish order.
     pending: BTreeMap<u64, Pending>,

@@ -32,7 +32,6 @@ impl Frontier {
         }
     }
 
-    /// Expires the epochs below `horizon`.
     pub(crate) fn expire(&mut self, horizon: u32) {
         self.0.raise_horizon(horizon);
     }

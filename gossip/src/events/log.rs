@@ -28,9 +28,7 @@ use crate::types::time::Time;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Located {
     pub position: u64,
-    /// Sequence number of the first event.
     pub first_seq: u64,
-    /// Number of events.
     pub count: u32,
 }
 
@@ -262,7 +260,6 @@ impl Log {
         (entry.first_seq == first_seq).then_some(entry.digest)
     }
 
-    /// The batch that holds this event.
     pub(crate) fn locate(&self, dot: &Dot) -> Option<Located> {
         let position = self.positions.seek(dot)?;
         let entry = self.entry(position).filter(|entry| entry.first_seq <= dot.seq)?;

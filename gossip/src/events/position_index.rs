@@ -24,7 +24,6 @@ impl PositionIndex {
         stream.or_insert_with(|| Paged::new(self.paging.clone())).push((last.seq, position));
     }
 
-    /// Drops a stream's oldest entry.
     pub fn drop_oldest(&mut self, stream: &Stream) {
         let Some(entries) = self.streams.get_mut(stream) else { return };
         entries.drop_front();

@@ -49,7 +49,6 @@ struct Waiting {
     requests: Vec<u64>,
 }
 
-/// A batch of locally published events.
 #[derive(Debug)]
 pub(crate) struct OwnBatch {
     pub(crate) batch: Batch,

@@ -38,7 +38,6 @@ enum Lookup {
     Conflict(Digest),
 }
 
-/// The outcome of receiving a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReceiveOutcome {
     Accepted,

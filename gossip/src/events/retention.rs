@@ -57,7 +57,6 @@ impl Ages {
         Ages { marks: ages.iter().map(mark).collect(), is_size_limited: false }
     }
 
-    /// Resumes aging at startup.
     pub(crate) fn start(&mut self, now: Time) {
         self.marks.iter_mut().for_each(|mark| mark.at = now);
     }
@@ -180,7 +179,6 @@ impl Gaps {
         self.last_connect = now;
     }
 
-    /// Discards the reports of a disconnected peer.
     pub(crate) fn disconnected(&mut self, peer: &Peer) {
         self.claims.remove(peer);
         self.with_keys.remove(peer);
@@ -215,7 +213,6 @@ impl ReplicationWatermark {
         }
     }
 
-    /// Records that another node is reachable.
     pub(crate) fn record_contact(&mut self, now: Time) {
         self.last_contact = Some(now);
     }

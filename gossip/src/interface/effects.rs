@@ -35,7 +35,6 @@ pub(crate) enum Due {
     EpochWait,
     /// Forwarded publishes are waiting.
     Forward,
-    /// The periodic heartbeat.
     Heartbeat,
     /// The heartbeat soon after a change.
     ChangeHeartbeat,
@@ -60,10 +59,8 @@ pub(crate) enum Due {
 pub(crate) enum Done {
     /// A write of the event log.
     Journal,
-    /// A channel's register.
     Channel(String),
     Blob(Digest),
-    /// A bundle's envelope.
     Envelope(Digest),
     /// The head of a bundle that was added here, and its trace.
     Head(Digest, Option<String>),
@@ -115,7 +112,6 @@ impl Effects<'_> {
         self.out.push(Output::Arm { token, at: self.now.plus(after) });
     }
 
-    /// Requests a durable write.
     pub(crate) fn persist(&mut self, writes: Vec<Write>, done: Done) {
         self.pending.ticket += 1;
         let ticket = self.pending.ticket;

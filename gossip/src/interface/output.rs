@@ -46,12 +46,13 @@ pub enum Write {
         batch: SignedBatch,
     },
     /// Replaces a channel's register.
-    Channel { name: String, record: ChannelRecord },
-    /// Stores a bundle's head.
+    Channel {
+        name: String,
+        record: ChannelRecord,
+    },
     Head(BundleHead),
     /// Stores a bundle's envelope under the bundle's digest.
     Envelope {
-        /// The bundle's digest.
         digest: Digest,
         /// The envelope, verified by `OpenEnvelope`.
         bytes: Bytes,
@@ -99,9 +100,13 @@ pub enum Write {
     /// Replaces the age checkpoints: log positions with their minimum ages.
     LogAges(Vec<(u64, Duration)>),
     /// Records that all of this node's events before a log position are replicated to another node.
-    Replicated { before: u64 },
+    Replicated {
+        before: u64,
+    },
     /// Dead-letters local batches that no peer will accept. A subsequent write drops them from the log.
-    DeadLetter { positions: Vec<u64> },
+    DeadLetter {
+        positions: Vec<u64>,
+    },
     /// Stores the age of the current epoch.
     EpochAge(Duration),
     /// Deletes an unreferenced bundle: its head, its envelope and `blobs`.
@@ -112,7 +117,6 @@ pub enum Write {
     },
 }
 
-/// The result of a successful publish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
     /// The event's position in the log; for a retry, that of the first attempt.
@@ -125,7 +129,6 @@ pub struct Published {
     pub retry: bool,
 }
 
-/// A failed publish.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
     /// A field of the event exceeds its size limit. Nothing was written.
@@ -185,7 +188,6 @@ pub enum PublishError {
         dot: Dot,
         /// Number of peers that confirmed the event.
         confirmed: u8,
-        /// Number of confirmations required.
         required: u8,
     },
     /// An ephemeral node found no host that accepts the event. Nothing was written.
@@ -206,7 +208,6 @@ pub enum PublishError {
 }
 
 impl PublishError {
-    /// Returns a suggested remedy.
     pub fn hint(&self) -> &'static str {
         match self {
             PublishError::TooLarge { .. } => "put large content elsewhere and publish its address",

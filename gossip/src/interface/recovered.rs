@@ -24,7 +24,6 @@ pub struct StoredBundle {
     pub blobs: Vec<BlobRef>,
 }
 
-/// A node's state as recovered from its store.
 #[derive(Clone, Debug)]
 pub struct Recovered {
     /// This node's id, derived from the key of [`crate::Sign`].
@@ -35,7 +34,6 @@ pub struct Recovered {
     pub boot: u64,
     /// The last persisted age of the current epoch.
     pub epoch_age: Duration,
-    /// Position of the first batch in `log`.
     pub log_first: u64,
     /// The truncated stream prefixes that [`crate::Write::Drop`] recorded.
     pub dropped: Vec<Dropped>,

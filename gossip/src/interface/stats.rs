@@ -9,7 +9,6 @@ pub struct Stats {
     pub delivered: u64,
     /// Events suppressed because of a duplicate key.
     pub suppressed: u64,
-    /// Duplicate batches received.
     pub duplicates: u64,
     /// Batches rejected because their epoch is below the GC horizon.
     pub expired: u64,

@@ -72,7 +72,6 @@ pub(crate) struct Membership {
     is_full: bool,
     has_learned_seeds: bool,
     announce_backoff: Duration,
-    /// Time of the last member list sync.
     synced_at: Time,
     sync_interval: Duration,
     gossip_armed: bool,
@@ -357,7 +356,6 @@ impl Membership {
         std::mem::take(&mut self.roster.changed)
     }
 
-    /// Returns the connected peers.
     pub(crate) fn open(&self) -> impl Iterator<Item = Peer> {
         self.open.keys().copied()
     }
@@ -366,7 +364,6 @@ impl Membership {
         self.open.contains_key(peer)
     }
 
-    /// Whether [`Membership::learn_seeds`] was called.
     pub(crate) fn has_learned_seeds(&self) -> bool {
         self.has_learned_seeds
     }
@@ -403,7 +400,6 @@ fn send(to: Identity, packet: Bytes, fx: &mut Effects<'_>) {
     fx.out.push(Output::Send { to: to.peer, at: Some(to.addr), frame, class: Class::Member });
 }
 
-/// Encodes a packet from `header` and `rest`.
 fn encode(header: &foca::Header<Identity>, rest: &[u8]) -> Option<Bytes> {
     let mut packet = Vec::new();
     PostcardCodec.encode_header(header, &mut packet).ok()?;

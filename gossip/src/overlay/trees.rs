@@ -100,12 +100,10 @@ impl Trees {
         self.links.iter().filter(|(_, link)| !link.grafted.is_empty()).map(|(peer, _)| *peer)
     }
 
-    /// Returns whether `peer` has grafted its link for `origin`.
     pub(crate) fn is_grafted(&self, peer: &Peer, origin: &NodeId) -> bool {
         self.links.get(peer).is_some_and(|link| link.grafted.contains(origin))
     }
 
-    /// Returns this node's parent in the tree of `origin`.
     pub(crate) fn parent(&self, origin: &NodeId) -> Option<Peer> {
         self.parents.get(origin).copied()
     }

@@ -355,7 +355,6 @@ impl ChannelRecord {
         ChannelRecord { chain }
     }
 
-    /// Returns the current directive.
     pub fn newest(&self) -> Option<&SignedDirective> {
         self.chain.first()
     }

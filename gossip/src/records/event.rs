@@ -132,7 +132,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Sequence number of the last event.
     pub fn last_seq(&self) -> u64 {
         self.first_seq.saturating_add(self.events.len() as u64).saturating_sub(1)
     }

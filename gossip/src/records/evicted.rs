@@ -57,7 +57,6 @@ pub struct Evicted {
 }
 
 impl Evicted {
-    /// Adds the events from `first` to `last`.
     pub fn record(&mut self, label: Label, first: u64, last: u64) {
         if first > self.through.saturating_add(1) {
             self.unlabelled = first - 1;

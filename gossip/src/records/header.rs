@@ -12,9 +12,7 @@ use crate::types::id::{Dot, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchHeader {
     pub stream: Stream,
-    /// Sequence number of the first event.
     pub first_seq: u64,
-    /// Number of events.
     pub count: u32,
     /// Set in an incarnation's first batch: the last event of the preceding incarnation.
     pub parent: Option<Dot>,
@@ -35,11 +33,9 @@ pub struct BatchHeader {
 /// The fields that decide whether a consumer receives an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventHeader {
-    /// See [`Event::topic`].
     pub topic: String,
     /// See [`Routing::channel`](crate::Routing::channel).
     pub channel: Option<String>,
-    /// See [`Event::time_ms`].
     pub time_ms: u64,
     /// See [`Routing::may_repeat`](crate::Routing::may_repeat).
     pub may_repeat: bool,

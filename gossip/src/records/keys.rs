@@ -14,7 +14,6 @@ use crate::types::id::{Dot, Stream};
 /// The first 16 bytes of a key's digest.
 pub type KeyDigest = [u8; 16];
 
-/// The purpose of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyKind {
     /// An event key that a publisher set.
@@ -189,7 +188,6 @@ impl Keys {
         self.incomplete[kind as usize].map(|_| self.displaced.0[kind as usize].end)
     }
 
-    /// Expires the epochs below `horizon`.
     pub(crate) fn expire(&mut self, horizon: u32) {
         for pool in &mut self.pools {
             pool.first.retain(|_, first| first.epoch >= horizon);

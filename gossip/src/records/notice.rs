@@ -15,7 +15,6 @@ pub const NOTICE_BYTES_MAX: usize = 32 * 1024;
 /// Maximum number of registers per kind. Further notices are rejected, with an alarm if sent by a peer.
 pub const NOTICES_MAX: usize = 1_024;
 
-/// A signed record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
     /// [`Notice::EPOCH`], [`Notice::KEYS`], [`Notice::KILL`], [`Notice::TIMERS`] or [`Notice::RECEIPT`].
@@ -81,7 +80,6 @@ pub struct NoticeInfo {
     pub name: String,
     /// The precedence within the register. The highest value wins.
     pub order: u64,
-    /// The decoded payload of an epoch notice.
     pub epoch: Option<Epoch>,
 }
 

@@ -57,7 +57,6 @@ impl Element for Missing {
     const NAME: &'static str = "missing node";
 }
 
-/// The downtime of a former member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Down {
     pub(crate) since: Time,

@@ -6,7 +6,6 @@
 use crate::records::event::{EventKey, TIMER_SCOPE};
 use crate::types::id::Dot;
 
-/// The topic of tombstones.
 pub const TOPIC: &str = "cairn.lost";
 const PREFIX: &str = "lost:";
 

@@ -24,12 +24,10 @@ const REQUEST_IDS_MAX: usize = 1_024;
 const RANGES_THRESHOLD: usize = 256;
 
 impl Statuses {
-    /// Returns this node's status, once set.
     fn own(&self) -> Option<&NodeStatus> {
         Some(&self.own).filter(|own| own.seq > 0)
     }
 
-    /// Returns the records with this boot id.
     pub(super) fn by_boot_id(&self, id: u32) -> impl Iterator<Item = &NodeStatus> + Clone {
         self.table.by_boot_id(id).chain(self.own().filter(|own| boot_id(&own.node, own.boot) == id))
     }

@@ -37,7 +37,6 @@ impl Checksums {
     }
 }
 
-/// Returns the range that contains a boot id.
 pub(super) fn range_of(id: u32) -> usize {
     (id >> RANGE_BITS) as usize
 }

@@ -24,7 +24,6 @@ pub enum Fault {
     /// A batch whose sequence numbers start at 0 or overflow, or whose predecessor is invalid.
     #[error("batch of {stream} starts at sequence {first_seq}")]
     BatchSequence { stream: Stream, first_seq: u64 },
-    /// A field of an event is too long.
     #[error("event {subject} is {actual_bytes} bytes, limit {bytes_max}")]
     EventTooLarge { subject: &'static str, actual_bytes: usize, bytes_max: usize },
     #[error("{subject} has an invalid signature")]
@@ -35,7 +34,6 @@ pub enum Fault {
     /// The signing key of a batch does not hash to its origin.
     #[error("batch of {stream} is signed by a key of another origin")]
     WrongOrigin { stream: Stream },
-    /// A record in an unsupported format.
     #[error("{subject} has format {actual}, this node reads {supported}; update this node")]
     UnknownFormat { subject: &'static str, actual: u16, supported: u16 },
     /// A channel record whose directives do not form a valid chain.

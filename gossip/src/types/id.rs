@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 pub struct ParseIdError {
     /// The input, truncated to 80 characters.
     pub text: String,
-    /// The form that was expected.
     pub expected: &'static str,
 }
 
@@ -73,7 +72,6 @@ id16!(
 );
 
 impl NodeId {
-    /// The node that owns `public_key`.
     pub fn of_key(public_key: &[u8; 32]) -> NodeId {
         let mut bytes = [0; 16];
         bytes.copy_from_slice(&Digest::of(public_key).0[..16]);

@@ -40,10 +40,8 @@ pub struct Change {
     pub patch: Bytes,
 }
 
-/// A batch of node status updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusUpdates {
-    /// Complete statuses.
     #[serde(with = "crate::types::element")]
     pub full: Vec<NodeStatus>,
     /// Deltas against statuses that the receiver has.

@@ -40,7 +40,6 @@ pub use codec::{FrameError, body_length};
 pub const FRAME_BYTES_MAX: usize = 64 * 1024;
 /// Maximum length of a trace context (a W3C `traceparent` is 55). Longer contexts are rejected.
 pub const TRACE_BYTES_MAX: usize = 64;
-/// The frame carries a trace context.
 pub const FLAG_TRACE: u8 = 1;
 /// Everything after the flags is compressed, from protocol 4 on. The shell compresses such frames, and expands
 /// them before they are decoded.
@@ -156,7 +155,6 @@ pub enum Outcome {
 /// A replicated record, sent by broadcast or anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The register of a channel.
     Channel(ChannelRecord),
     /// A bundle that the sender holds in full.
     Bundle(BundleHead),
@@ -214,7 +212,6 @@ pub enum Body {
         /// Requests a [`Body::Durable`] once the batches are persisted.
         ack: bool,
     },
-    /// A channel's register.
     Channel(ChannelRecord),
     /// Requests the summaries of trie nodes.
     TrieRequest {
@@ -222,15 +219,15 @@ pub enum Body {
         root: Digest,
         prefixes: Vec<Prefix>,
     },
-    /// The response to [`Body::TrieRequest`].
     TrieResponse {
         /// The sender's current root. The session ends if it differs from the requested root.
         root: Digest,
         /// In request order.
         summaries: Vec<cairn_merkle::Summary>,
     },
-    /// Requests the records for these trie keys.
-    RecordRequest { keys: Vec<Digest> },
+    RecordRequest {
+        keys: Vec<Digest>,
+    },
     /// The response to [`Body::RecordRequest`]. Records that no longer exist are omitted.
     RecordResponse {
         #[serde(with = "crate::types::element")]
@@ -252,7 +249,9 @@ pub enum Body {
         bytes: Bytes,
     },
     /// The sender neither has the content nor is fetching it.
-    BlobNotFound { digest: Digest },
+    BlobNotFound {
+        digest: Digest,
+    },
     /// A cumulative acknowledgment of the listed streams. It implies nothing about other streams.
     Durable(VersionVector),
     /// A small, signed, cluster-wide register.
@@ -302,7 +301,9 @@ pub enum Body {
         patch: Bytes,
     },
     /// Requests a channel's full record, because the sender could not apply a delta.
-    ChannelRequest { channel: String },
+    ChannelRequest {
+        channel: String,
+    },
     /// Requests content as a patch. The response is a [`Body::Patch`], or a [`Body::BlobChunk`] with the first
     /// chunk.
     PatchRequest {
@@ -311,7 +312,10 @@ pub enum Body {
         base: Digest,
     },
     /// The response to [`Body::PatchRequest`].
-    Patch { digest: Digest, patch: Bytes },
+    Patch {
+        digest: Digest,
+        patch: Bytes,
+    },
     /// Status updates that travel up the tree to the aggregator.
     StatusUpdates(StatusUpdates),
     /// A checksum over the statuses of all live nodes, for anti-entropy.
@@ -338,7 +342,9 @@ pub enum Body {
     /// Each side's first frame after the handshake, or the reply to it. It measures the round-trip time, and
     /// resets the link's graft and prune state, since the peer may not have noticed that an earlier
     /// connection ended.
-    Echo { is_reply: bool },
+    Echo {
+        is_reply: bool,
+    },
     /// A compact [`Body::StatusBatch`], from protocol 3 on.
     PackedStatusBatch {
         aggregator: Peer,
@@ -354,7 +360,10 @@ pub enum Body {
         length: u32,
     },
     /// Redirects a blob request to a peer to which the sender has already served the blob.
-    Referral { digest: Digest, peer: Peer },
+    Referral {
+        digest: Digest,
+        peer: Peer,
+    },
     /// A query about a node's games, from protocol 4 on. The shell handles it.
     Query {
         /// Correlates the reply.
@@ -460,7 +469,6 @@ pub const KEEPALIVE: [u8; 6] = [2, 0, 0, 0, u8::MAX, 0];
 pub const KEEPALIVE_ACK: [u8; 6] = [2, 0, 0, 0, u8::MAX, 1];
 
 impl Frame {
-    /// A frame without a trace.
     pub fn new(body: Body) -> Frame {
         Frame { trace: None, body }
     }

@@ -57,7 +57,6 @@ impl JoinPoint {
         &self.awaited
     }
 
-    /// Returns this node's state, given its version vector.
     pub(crate) fn state(&self, local: &VersionVector) -> JoinState {
         match self.is_known {
             false => JoinState::Joining,

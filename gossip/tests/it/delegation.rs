@@ -79,7 +79,6 @@ fn append_delegated(base: Option<&ChannelRecord>, target: u8) -> ChannelRecord {
     append(base, &bridge_directive(base, target))
 }
 
-/// Returns the validation error of `record`.
 fn rejection(record: &ChannelRecord) -> String {
     record.check(&Keys([0; 32])).unwrap_err().to_string()
 }

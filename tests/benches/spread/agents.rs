@@ -87,7 +87,6 @@ impl Releases {
         Ok(())
     }
 
-    /// Returns the version number for a round.
     pub(crate) fn version(round: usize) -> String {
         format!("1.0.{round}")
     }

@@ -47,12 +47,10 @@ impl Machine {
         self.directory.path()
     }
 
-    /// Returns a runner for the fleet's host.
     pub(crate) fn on_fleet(&self) -> Cli {
         self.network.enter(Some(FLEET))
     }
 
-    /// Returns a runner for the auxiliary host.
     pub(crate) fn on_auxiliary(&self) -> Cli {
         self.network.enter(Some(AUXILIARY))
     }

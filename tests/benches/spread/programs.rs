@@ -57,7 +57,6 @@ pub(crate) fn publisher(program: &mut Child) -> Result<Publisher> {
     Ok(Publisher::Program(program.stdin.take().context("no stdin")?))
 }
 
-/// Prints and flushes a line.
 pub(crate) fn print_line(line: impl std::fmt::Display) -> Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}")?;

@@ -14,7 +14,6 @@ struct Row {
     values: Vec<Option<f64>>,
 }
 
-/// Rows that have a budget.
 const BUDGETS: [(&str, &str); 7] = [
     ("idle, traffic per node", "2 KB/s"),
     ("idle, private dirty memory", "8 MB"),

@@ -4,7 +4,6 @@ use std::ffi::{OsStr, OsString};
 
 /// A command line, which is split at whitespace, or a list, whose elements are passed unchanged.
 pub trait Args {
-    /// Returns the individual arguments.
     fn to_args(&self) -> Vec<OsString>;
 }
 

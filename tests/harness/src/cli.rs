@@ -13,7 +13,6 @@ use serde_json::Value;
 
 use crate::{Args, Output, Process, TIMEOUT, exit};
 
-/// A [`Runner`] for asynchronous tests.
 pub type Cli = Runner<Async>;
 
 /// Selects the methods of a [`Runner`] that return futures.
@@ -70,7 +69,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.with(|cli| cli.leading_args.extend(args.to_args()))
     }
 
-    /// Sets the working directory.
     pub fn dir(&self, directory: impl AsRef<Path>) -> Self {
         self.with(|cli| cli.directory = Some(directory.as_ref().to_owned()))
     }
@@ -80,7 +78,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.with(|cli| cli.environment.push((name.as_ref().into(), Some(value.as_ref().into()))))
     }
 
-    /// Removes an environment variable.
     pub fn env_remove(&self, name: &str) -> Self {
         self.with(|cli| cli.environment.push((name.into(), None)))
     }
@@ -106,7 +103,6 @@ impl<Mode: Clone> Runner<Mode> {
         self.env("CAIRN_CHANNEL", channel)
     }
 
-    /// Sets the standard input.
     pub fn stdin(&self, input: impl AsRef<[u8]>) -> Self {
         self.with(|cli| cli.stdin = Some(input.as_ref().to_owned()))
     }

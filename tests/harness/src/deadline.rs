@@ -17,9 +17,6 @@ pub struct Guard {
 /// Call it first in the test, so that the guard outlives everything the test starts. It is a file
 /// lock on the directory of the test binaries: it excludes threads (`cargo test`) and processes
 /// (nextest) alike, and a test that fails or is killed releases it. It is not reentrant.
-///
-/// # Panics
-/// If that directory cannot be opened or locked.
 pub fn lock() -> Guard {
     let binary = std::env::current_exe().expect("the path of the test binary");
     let directory = binary.parent().expect("the test binary is in a directory");

@@ -1,6 +1,5 @@
 //! The documented exit codes of `cairn`, repeated here so that tests notice a change.
 
-/// Success.
 pub const OK: i32 = 0;
 /// An internal error, or a failure of the machine.
 pub const INTERNAL: i32 = 1;

@@ -82,7 +82,6 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// A complete response.
 #[derive(Debug)]
 pub struct HttpResponse {
     pub status: u16,
@@ -102,7 +101,6 @@ impl HttpResponse {
         self.headers.get(name)?.to_str().ok()
     }
 
-    /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -137,9 +135,6 @@ impl Connection {
     }
 
     /// Sends one request and reads the full response. A broken connection is dropped, not retried.
-    ///
-    /// # Errors
-    /// The connection failed before the response was complete.
     pub async fn send(
         &mut self,
         method: &str,
@@ -189,9 +184,6 @@ impl Connection {
 }
 
 /// Sends one request on a new connection.
-///
-/// # Errors
-/// The connection failed or timed out before the response was complete.
 pub async fn send(
     endpoint: impl Into<Endpoint>,
     method: &str,

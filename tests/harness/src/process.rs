@@ -56,7 +56,6 @@ impl Process {
         Ok(Process { command_line, child, id, stdout, stderr, log, ready_file, timeout })
     }
 
-    /// Returns the process id.
     pub fn id(&self) -> u32 {
         self.id
     }
@@ -109,7 +108,6 @@ impl Process {
         serde_json::from_slice(&bytes).with_context(|| format!("parse {}", file.display()))
     }
 
-    /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let id = self.child.id().with_context(|| format!("`{}` has exited", self.command_line))?;
         Ok(signal::send(id, signal)?)
@@ -121,7 +119,6 @@ impl Process {
         self.wait().await
     }
 
-    /// Returns the exit status if the process has exited.
     pub fn try_wait(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }

@@ -43,7 +43,6 @@ fn fixture(files: &[(String, String)]) -> Fixture {
     Fixture::new(program)
 }
 
-/// Encodes the inputs as contexts for `version`.
 fn contexts(version: &Arc<Version>, inputs: &[Input]) -> Vec<Vec<u8>> {
     let mut context = Context::for_trigger(version, "kill").expect("a trigger");
     let each = inputs.iter().map(|input| {

@@ -59,7 +59,6 @@ const EXIT_OK: u8 = 0;
 const EXIT_FAILED: u8 = 1;
 /// A file or an option is invalid; nothing was started.
 const EXIT_USAGE: u8 = 2;
-/// An invariant was violated.
 const EXIT_VIOLATED: u8 = 3;
 
 /// Maximum number of findings printed per scenario.

@@ -21,7 +21,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The state of the channel, as the exit codes of the commands so far report it.
 #[derive(Debug)]
 pub(super) struct Reported {
-    /// The version that is live.
     pub(super) live: String,
     /// The version that was live before.
     previous: String,

@@ -27,7 +27,6 @@ pub const REQUESTS: (&str, &str) =
 pub const ROLLOUTS: (&str, &str) =
     ("rollouts", "every staged rollout ends, and its exit code agrees with what every host serves");
 
-/// One run of a scenario.
 #[derive(Debug)]
 pub struct Outcome {
     pub scenario: Scenario,
@@ -80,7 +79,6 @@ pub struct Latency {
     pub last: Duration,
 }
 
-/// An invariant violation.
 #[derive(Clone, Debug)]
 pub struct Finding {
     pub invariant: String,
@@ -111,7 +109,6 @@ impl Outcome {
     }
 }
 
-/// Formats a duration for display.
 #[must_use]
 pub fn format_time(time: Duration) -> String {
     match time.as_millis() {

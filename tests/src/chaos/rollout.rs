@@ -8,7 +8,6 @@ use serde::Deserialize;
 use super::fleet::Fleet;
 use crate::fleet::CHANNEL;
 
-/// The final state of a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EndState {
@@ -33,7 +32,6 @@ pub(super) struct Rollout {
     pub(super) version: String,
     /// The state that the exit code implies.
     pub(super) reported: EndState,
-    /// The state that the scenario expects.
     pub(super) expected: Option<EndState>,
 }
 

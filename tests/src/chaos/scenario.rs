@@ -222,7 +222,6 @@ impl Scenario {
         Scenario::parse(name, &text).with_context(|| file.display().to_string())
     }
 
-    /// Parses and validates a scenario.
     pub fn parse(name: String, text: &str) -> Result<Scenario> {
         let document = DeTable::parse(text).map_err(|error| anyhow!("{error}"))?;
         let document = json(DeValue::Table(document.into_inner()))?;
@@ -259,7 +258,6 @@ impl Scenario {
         steps.fold(self.load.duration, Duration::max)
     }
 
-    /// Whether any release is staged.
     #[must_use]
     pub fn has_staged_rollout(&self) -> bool {
         self.steps.iter().any(|step| step.action.staged().is_some())
@@ -430,14 +428,12 @@ impl fmt::Display for Step {
 }
 
 impl Action {
-    /// The options of a release that is staged.
     pub(super) fn staged(&self) -> Option<Staged> {
         let Action::Release { steps, bake, max_failing, expect, .. } = self else { return None };
         let max_failing = max_failing.unwrap_or(0);
         Some(Staged { steps: steps.clone()?, bake: *bake, max_failing, expect: *expect })
     }
 
-    /// Returns the action's host selectors.
     fn hosts(&self) -> &[Hosts] {
         match self {
             Action::Partition { groups } => groups,

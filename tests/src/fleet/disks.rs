@@ -32,7 +32,6 @@ impl Fleet {
         Ok(std::fs::write(self.state(agent).join("census"), "")?)
     }
 
-    /// An agent's state directory.
     pub fn state(&self, agent: usize) -> &Path {
         self.agents[agent].state()
     }

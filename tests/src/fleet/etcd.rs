@@ -17,7 +17,6 @@ impl Fleet {
         }
     }
 
-    /// The fleet's own etcd server.
     pub fn etcd_server(&self) -> Result<&EtcdServer> {
         match &self.coordinator {
             Coordinator::Etcd(etcd) => Ok(etcd),
@@ -36,13 +35,11 @@ impl Fleet {
             .collect()
     }
 
-    /// Writes one key.
     pub async fn etcd_put(&self, key: &str, value: &[u8]) -> Result<()> {
         self.etcd_server()?.client().await?.put(key, value, None).await?;
         Ok(())
     }
 
-    /// Deletes one key.
     pub async fn etcd_delete(&self, key: &str) -> Result<()> {
         self.etcd_server()?.client().await?.delete(key, None).await?;
         Ok(())

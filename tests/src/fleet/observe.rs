@@ -75,7 +75,6 @@ impl Fleet {
         Ok(value.with_context(|| format!("no metric {series}"))?.parse()?)
     }
 
-    /// Checks that an agent serves `version`.
     pub async fn assert_serves(&self, agent: usize, channel: &str, version: &str) -> Result<()> {
         let served = &self.ruleset(agent, channel).await?["version"];
         ensure!(served == version, "node-{agent} serves {served} on {channel}, not {version}");

@@ -40,7 +40,6 @@ const CUT_COUNT_MIN: u64 = 20;
 /// Maximum number of ticks for the nodes to converge after the last fault (invariant I10 allows 30 s).
 const SETTLE_TICKS_MAX: usize = 30;
 
-/// The observations from one run.
 struct Run {
     /// The history up to the converged state.
     history: History,

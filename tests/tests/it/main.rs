@@ -24,5 +24,4 @@ mod transfer;
 mod upgrade;
 mod watchers;
 
-/// The `cairn` binary under test.
 const BINARY: &str = env!("CARGO_BIN_EXE_cairn-under-test");

@@ -102,7 +102,6 @@ pub(crate) fn package(args: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Builds the binary with the `dist` profile.
 fn build_dist(target: Target) -> Result<PathBuf, String> {
     let selection = ["-p", "cairn", "--bin", "cairn", "--profile", "dist"];
     if target == Target::HOST {

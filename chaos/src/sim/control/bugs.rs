@@ -330,7 +330,6 @@ pub const BUGS: [SeededDefect; 41] = [
     ),
 ];
 
-/// Returns the defect flags for `cairn-control`.
 pub(super) fn defects(bug: Option<Bug>) -> Defects {
     let seeded = |defect| cairn_gossip::Defect::new(bug == Some(defect));
     Defects {

@@ -30,7 +30,6 @@ use crate::timeline::ProcessId;
 /// Duration of the final fault-free phase: long enough for membership to settle and a step to pass.
 pub(super) const SETTLE_PERIOD: Duration = Duration::from_secs(60);
 
-/// A scheduled control-plane event.
 #[derive(Debug)]
 pub(super) enum Event {
     /// The agent in a slot starts.
@@ -71,14 +70,10 @@ pub(super) enum Event {
     SendKeys,
 }
 
-/// An event of one process.
 #[derive(Debug)]
 pub(super) enum ProcessEvent {
-    /// The timer of `Control::poll`.
     Poll,
-    /// The timer of `Control::decide`.
     Tick,
-    /// The bridge's timer.
     Bridge,
     /// The etcd watch has updates.
     Watch,
@@ -283,7 +278,6 @@ impl Cluster {
         self.queue.add(self.world.now.plus(delay), event);
     }
 
-    /// Schedules an event for the process in a slot.
     pub(super) fn after_at(&mut self, delay: Duration, slot: usize, event: ProcessEvent) {
         if let Some(process) = self.processes[slot].as_ref().map(Process::id) {
             self.after(delay, Event::At(slot, process, event));
@@ -294,7 +288,6 @@ impl Cluster {
         self.processes.iter().position(|process| process.as_ref().is_some_and(|one| one.id() == id))
     }
 
-    /// Returns the slots of the fleet.
     pub(super) fn slots(&self) -> Range<usize> {
         0..self.machines.len() - 1
     }
@@ -303,7 +296,6 @@ impl Cluster {
         self.slots().find(|slot| self.machines[*slot].is_none())
     }
 
-    /// Returns the name of the machine in a slot.
     pub(super) fn name(&self, slot: usize) -> String {
         format!("n{}", self.world.nodes[slot].host)
     }
@@ -324,7 +316,6 @@ impl Cluster {
         self.slots().filter(is_running).collect()
     }
 
-    /// Returns a random element of `items`.
     pub(super) fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
         items.get(self.rng.below(items.len())).cloned()
     }
@@ -338,7 +329,6 @@ impl Cluster {
         self.config.bug == Some(bug)
     }
 
-    /// Adds a line to the trace.
     pub(super) fn log(&mut self, line: String) {
         self.observer.log(self.world.now, line);
     }

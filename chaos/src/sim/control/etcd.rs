@@ -40,7 +40,6 @@ impl Data {
     }
 }
 
-/// Etcd has refused a write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OutOfSpace;
 
@@ -50,7 +49,6 @@ pub(super) struct Etcd {
     pub(super) health: EtcdHealth,
     /// Whether both sides of a partition reach etcd, or only side 0.
     pub(super) spans_partition: bool,
-    /// Number of data losses.
     pub(super) losses: u64,
     /// Number of changes to records, notices and the fleet identity.
     pub(super) changes: u64,
@@ -63,7 +61,6 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    /// Whether etcd is reachable from this side of the partition.
     pub(super) fn is_reachable(&self, side: u8) -> bool {
         self.health != EtcdHealth::Unreachable && (side == 0 || self.spans_partition)
     }
@@ -72,7 +69,6 @@ impl Etcd {
         self.data.entries.get(channel)
     }
 
-    /// Returns an entry of the archive.
     pub(super) fn get(&self, key: String) -> Option<archive::Entry> {
         let value = self.data.archive.get(&key)?.clone();
         Some((key, value))
@@ -90,7 +86,6 @@ impl Etcd {
         self.list(prefix).into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Applies writes to the archive.
     pub(super) fn write(&mut self, writes: &[archive::Write]) -> Result<(), OutOfSpace> {
         if self.health == EtcdHealth::OutOfSpace && !writes.is_empty() {
             return Err(OutOfSpace);
@@ -152,7 +147,6 @@ impl Etcd {
         self.candidates.retain(|candidate| candidate.process != process);
     }
 
-    /// Returns the leader's process and node.
     pub(super) fn leader(&self) -> Option<(ProcessId, NodeId)> {
         self.candidates.first().map(|candidate| (candidate.process, candidate.node))
     }

@@ -16,7 +16,6 @@ use crate::timeline::{EtcdHealth, NodeState, Subject};
 /// Scale-in and host loss never reduce the fleet below this size.
 const MACHINES_MIN: usize = 3;
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Crash,

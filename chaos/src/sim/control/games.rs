@@ -13,7 +13,6 @@ use crate::timeline::{CanaryFailure, REPORT_LATENCY};
 
 /// Minimum duration of a detectable gate failure: gates are sampled every 200 ms.
 const GATE_SAMPLED: Duration = Duration::from_millis(250);
-/// Duration of a transient gate failure.
 const BRIEF_FAILURE: Duration = Duration::from_millis(600);
 /// The shortest downtime in which a node can be declared down: the suspicion timeout.
 const DOWN_AFTER: Duration = Duration::from_secs(7);

@@ -24,7 +24,6 @@ pub(super) enum Holder {
     /// The operator who also signs the bridges' policies.
     Admin,
     Operator,
-    /// An operator whose key is scoped.
     ScopedOperator,
     /// A bridge whose policy prescribes steps.
     StagedBridge,
@@ -99,7 +98,6 @@ pub(super) struct KeyList {
 }
 
 impl KeyList {
-    /// Returns a holder's current key.
     pub(super) fn key(&self, holder: Holder) -> Key {
         let mut key = [0; 32];
         (key[0], key[1]) = (holder as u8, self.rotations[holder as usize]);
@@ -114,7 +112,6 @@ impl KeyList {
         self.serial += 1;
     }
 
-    /// Whether a key is authorized to sign a document.
     pub(super) fn authorises(&self, key: &[u8; 32], digest: &Digest) -> bool {
         let is_valid = |holder| {
             let Key(current) = self.key(holder);
@@ -154,7 +151,6 @@ impl KeyList {
         Notice { kind: Notice::KEYS, body: postcard::to_stdvec(self).unwrap_or_default().into() }
     }
 
-    /// Returns the list in a notice, if it is one.
     pub(super) fn of(notice: &Notice) -> Option<KeyList> {
         (notice.kind == Notice::KEYS).then(|| postcard::from_bytes(&notice.body).ok())?
     }

@@ -20,7 +20,6 @@ const CONTROLLERS: usize = 3;
 const CHANNEL: &str = CHANNELS[1];
 /// Period over which the sidecars start.
 const RAMP: Duration = Duration::from_secs(20);
-/// Timeout for each stage.
 const STAGE_MAX: Duration = Duration::from_secs(180);
 const BAKE: Duration = Duration::from_secs(5);
 

@@ -21,7 +21,6 @@ use crate::sim::node::address;
 use crate::sim::trust::{Signer, node_key};
 use crate::timeline::{ChannelState, NodeState, ProcessId};
 
-/// The zones of the fleet.
 pub(super) const ZONES: [&str; 2] = ["east", "west"];
 /// The label that some nodes have.
 pub(super) const LABEL: &str = "canary";

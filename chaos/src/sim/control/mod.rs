@@ -45,7 +45,6 @@ pub use self::search::{run_with_defect, run_without_defect};
 use crate::invariant::{self, Violation};
 use crate::timeline::Timeline;
 
-/// The channels of the simulated cluster.
 const CHANNELS: [&str; 3] = ["arena/prod", "hunt/prod", "hunt/test"];
 
 /// Simulation parameters. The seed determines everything else.
@@ -110,7 +109,6 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Report {
     pub seed: u64,

@@ -26,7 +26,6 @@ pub(super) struct Observer {
     pub(super) timeline: Timeline,
     pub(super) coverage: Coverage,
     pub(super) trace: Trace,
-    /// The contents of etcd.
     pub(super) stored: Arc<Stored>,
     /// Etcd's change count and the key list's serial number when `stored` was read.
     pub(super) inspected: (u64, u64),

@@ -32,7 +32,6 @@ pub(super) struct Machine {
     /// Whether etcd is configured. Other machines have only seeds.
     pub(super) is_controller: bool,
     pub(super) controller_key: Option<Key>,
-    /// The saved key list.
     pub(super) keys: KeyList,
     /// Stored directives, by channel and generation.
     pub(super) history: BTreeMap<String, BTreeMap<u64, SignedDirective>>,
@@ -155,7 +154,6 @@ pub(super) struct Process {
     pub(super) started: Time,
     /// Channels on which this process has a controller decision in flight.
     pub(super) proposing: BTreeSet<String>,
-    /// Time of the next scheduled poll.
     pub(super) poll_at: Option<Time>,
     /// The ground truth, shared with the timeline's snapshots.
     pub(super) truth: Arc<NodeState>,
@@ -208,7 +206,6 @@ impl Node<'_> {
 }
 
 impl Cluster {
-    /// Returns the verifier of the agent in a slot.
     pub(super) fn verifier(&self, slot: usize) -> Option<Verifier> {
         Some(self.processes[slot].as_ref()?.verifier.clone())
     }

@@ -23,7 +23,6 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Poll interval while waiting for content.
 const CONTENT_POLL_PERIOD: Duration = Duration::from_millis(100);
 
-/// A pending proposal.
 #[derive(Debug)]
 pub(super) struct InFlight {
     agent: ProcessId,
@@ -35,7 +34,6 @@ pub(super) struct InFlight {
     step: Step,
 }
 
-/// The next step of a proposal.
 #[derive(Debug)]
 enum Step {
     /// Reads the agent's state of the channel.
@@ -54,7 +52,6 @@ enum Step {
 #[derive(Debug)]
 struct Admitted {
     record: ChannelRecord,
-    /// Digest of the replaced directive.
     replaced: Option<Digest>,
     changes_version: bool,
     has_content: bool,

@@ -32,7 +32,6 @@ struct Version {
     is_everywhere: bool,
 }
 
-/// Every version of the run.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     all: BTreeMap<Digest, Version>,

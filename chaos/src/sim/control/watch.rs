@@ -14,10 +14,8 @@ use super::etcd::{Entry, LEASE};
 use super::{Bug, CHANNELS};
 use crate::timeline::EtcdHealth;
 
-/// The period of the write probe.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
 
-/// The state of a controller's etcd watch.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     /// `None` before the first attempt.

@@ -73,7 +73,6 @@ impl Roster {
         self.members.get(&peer.node).is_some_and(|member| member.peer == *peer)
     }
 
-    /// Returns a member's foca identity.
     pub(super) fn identity(&self, peer: &Peer) -> Option<Identity> {
         let addr = self.members.get(&peer.node).filter(|member| member.peer == *peer)?.addr.clone();
         Some(Identity { peer: *peer, rejoins: self.rejoins.get(peer).copied().unwrap_or(0), addr })

@@ -32,9 +32,7 @@ pub const FULL_SHARE: u16 = 10_000;
 pub enum Step {
     /// A share of all nodes in basis points, chosen by a stable hash of their ids.
     Part(u16),
-    /// The nodes of a zone.
     Zone(String),
-    /// The nodes with a label.
     Label(String),
 }
 
@@ -225,7 +223,6 @@ pub enum RolloutAction {
 }
 
 impl Directive {
-    /// Returns the version that a node should serve.
     pub fn version_for(&self, selector: &Selector<'_>) -> &BundleRef {
         match &self.rollout {
             Some(rollout) if !rollout.includes(selector) => &rollout.baseline,

@@ -38,7 +38,6 @@ pub(crate) struct Node {
     pub(crate) duplicate: Option<DuplicateIdentity>,
     pub(crate) gaps: Vec<Dropped>,
     pub(crate) chunk_requests: u64,
-    /// Bytes of content sent.
     pub(crate) served_bytes: usize,
     /// Time at which the uplink becomes idle.
     uplink_free: Time,

@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::{Process, RUNTIME, or_panic};
 use crate::{Args, Output, Runner};
 
-/// A [`Runner`] for blocking tests.
 pub type Cli = Runner<Blocking>;
 
 /// Selects the methods of a [`Runner`] that block.

@@ -13,7 +13,6 @@ use crate::signal::Signal;
 pub struct Process(pub(super) crate::Process);
 
 impl Process {
-    /// Returns the process id.
     pub fn id(&self) -> u32 {
         self.0.id()
     }
@@ -71,7 +70,6 @@ impl Process {
         or_panic(self.0.ready_file())
     }
 
-    /// Sends a signal.
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
         or_panic(self.0.signal(signal));

@@ -29,13 +29,11 @@ impl Request {
         Request { address, line, headers: Vec::new(), body: Bytes::new() }
     }
 
-    /// Adds a header.
     pub fn header(mut self, name: &str, value: &str) -> Request {
         self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// Sets the body.
     pub fn body(self, body: impl AsRef<[u8]>) -> Request {
         Request { body: Bytes::copy_from_slice(body.as_ref()), ..self }
     }

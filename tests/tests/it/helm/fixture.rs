@@ -131,7 +131,6 @@ impl TestEnv {
         std::fs::read_to_string(self.cluster.path("bridge.log")).unwrap_or_default()
     }
 
-    /// Polls until `is_reached` returns true.
     pub(super) async fn until(
         &self,
         label: &str,
@@ -256,7 +255,6 @@ impl Recording {
     }
 }
 
-/// The condition of this type.
 pub(super) fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     object["status"]["conditions"].as_array()?.iter().find(|one| one["type"] == kind)
 }

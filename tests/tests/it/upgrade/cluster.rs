@@ -55,7 +55,6 @@ pub(super) struct Via {
 pub(super) struct Cluster {
     pub(super) fleet: Fleet,
     old_binary: PathBuf,
-    /// The release that each host runs.
     releases: [Release; HOSTS],
     published_count: usize,
 }

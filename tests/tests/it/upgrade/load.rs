@@ -20,9 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{REQUEST, TIMEOUT};
 
-/// Interval between a host's events.
 const EVENT_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval between a host's evaluations.
 const EVALUATION_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

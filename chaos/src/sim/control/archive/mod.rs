@@ -179,7 +179,6 @@ impl Cluster {
         }
     }
 
-    /// Reports the outcome of a pass over a part of the archive.
     fn report_pass(&mut self, slot: usize, part: &str, outcome: Outcome) {
         // Only this cluster's controllers write to the simulated etcd.
         for Skipped { key, reason } in outcome.iter().flatten() {

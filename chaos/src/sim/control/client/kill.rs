@@ -69,7 +69,6 @@ pub(super) fn stored(node: &Node<'_>, record: Box<Record>) -> Next {
     }
 }
 
-/// Waits until all nodes have confirmed a record.
 pub(super) fn confirmed(node: &mut Node<'_>, record: Box<Record>, entry: &mut Command) -> Next {
     let known = list_kills(node, &record.kill.channel);
     let progress = kill::progress(&known, &record.kill)?;

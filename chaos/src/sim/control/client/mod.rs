@@ -23,7 +23,6 @@ pub(super) use self::request::{Intent, Request};
 use super::cluster::{Cluster, Event};
 use crate::timeline::{Command, ProcessId, Purpose, wall_ms};
 
-/// The period at which a command polls its agent.
 const POLL_PERIOD: Duration = Duration::from_millis(300);
 /// Command timeout; longer than the detection of a crashed member.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,7 +53,6 @@ enum Phase {
 /// The next phase of a command; `None` once it has succeeded.
 type Next = Result<Option<Phase>, Failure>;
 
-/// A running command.
 #[derive(Debug)]
 pub(super) struct Client {
     request: Request,
@@ -142,7 +140,6 @@ impl Cluster {
         })
     }
 
-    /// Handles the response to a command's proposal.
     pub(super) fn handle_response(&mut self, number: u32, result: Result<(), Failure>) {
         let Some(Client { request, phase, deadline, command }) = self.clients.remove(&number)
         else {

@@ -20,7 +20,6 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval at which controllers are polled for their copies.
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
-/// A running `publish`.
 #[derive(Debug)]
 pub(in crate::sim::control) struct Publish {
     agent: ProcessId,

@@ -32,7 +32,6 @@ pub(super) struct Game {
     pub(super) since: Time,
     /// Scheduled end of the current state.
     until: Option<Time>,
-    /// Time of the last progress report.
     pub(super) progressed: Time,
 }
 

@@ -47,7 +47,6 @@ struct GameRollout {
     target: BundleRef,
 }
 
-/// Runs the scenario that `seed` selects.
 pub(super) fn run(seed: u64, config: &Config) -> Report {
     let mut rollout = GameRollout::new(seed, config);
     rollout.start_fleet();

@@ -11,7 +11,6 @@ pub(super) enum Behavior {
     Matches,
     /// Each process plays one match and is ended by SIGTERM, which looks like a crash.
     TerminatedMatches,
-    /// Games crash at random.
     Crashes,
     /// Games stop ticking at random, for long enough to count as unresponsive.
     Pauses,
@@ -81,7 +80,6 @@ impl Scenario {
         }
     }
 
-    /// Returns the acceptable outcomes of the rollout.
     pub(super) fn allowed(self) -> &'static [Ending] {
         match self.regression {
             None => &[Ending::Completed],
