@@ -56,15 +56,9 @@ pub enum Observation {
         context: VersionVector,
     },
     /// A node began writing an event to its own stream, whether or not it acknowledged the publish.
-    Written {
-        dot: Dot,
-        topic: String,
-        key: Option<EventKey>,
-    },
+    Written { dot: Dot, topic: String, key: Option<EventKey> },
     /// The last disks that had these events were lost.
-    Destroyed {
-        events: Vec<DotRange>,
-    },
+    Destroyed { events: Vec<DotRange> },
     /// A session began with a gap.
     Gap {
         consumer: ConsumerIndex,
@@ -75,18 +69,12 @@ pub enum Observation {
     },
     /// A new consumer replaces games that lost their cursors. It must not receive any event that a
     /// consumer has received so far.
-    SuccessorAdded {
-        consumer: ConsumerIndex,
-    },
+    SuccessorAdded { consumer: ConsumerIndex },
     /// A timer came due: every current subscriber must receive an event with this key.
-    Due {
-        key: EventKey,
-        topic: String,
-    },
+    Due { key: EventKey, topic: String },
     /// A late timer firing was skipped, as the timer's declaration specifies.
-    Skipped {
-        key: EventKey,
-    },
+    Skipped { key: EventKey },
+    /// A session started.
     SessionOpened {
         consumer: ConsumerIndex,
         session: SessionIndex,
@@ -116,9 +104,7 @@ pub enum Observation {
         has_backlog: bool,
     },
     /// A session was refused or ended with an error.
-    SessionFailed {
-        consumer: ConsumerIndex,
-    },
+    SessionFailed { consumer: ConsumerIndex },
     /// A node confirmed an ack, and will never again deliver events below `cursor` to this consumer. Only
     /// recorded for cursors that the node stores.
     Acked {
@@ -132,6 +118,7 @@ pub enum Observation {
         node: NodeIndex,
         channel: String,
         generation: u64,
+        /// Digest of the target bundle.
         target: Digest,
     },
     /// A node made a version live.
@@ -139,6 +126,7 @@ pub enum Observation {
         node: NodeIndex,
         channel: String,
         generation: u64,
+        /// Digest of the bundle.
         target: Digest,
         /// Whether the node's durable state held the complete, uncorrupted and stageable bundle at this
         /// instant, checked from outside the node.
@@ -149,7 +137,9 @@ pub enum Observation {
         node: NodeIndex,
         channel: String,
         generation: u64,
+        /// Digest of the bundle.
         target: Digest,
+        /// Whether the bundle is actually valid.
         is_valid: bool,
     },
     /// A node applied a kill switch record, which its games must observe from now on.
@@ -173,25 +163,21 @@ pub enum Observation {
     /// A completed or failed operation was retried.
     Retried {
         node: NodeIndex,
+        /// Description of the operation.
         operation: String,
         /// Number of durable writes caused by the retry.
         writes: u64,
     },
-    Usage {
-        node: NodeIndex,
-        resource: Quantity,
-        amount: u64,
-        limit: u64,
-    },
+    /// A sample of a node's resource usage.
+    Usage { node: NodeIndex, resource: Quantity, amount: u64, limit: u64 },
     /// A node failed on its input or became unresponsive.
     Failed {
         node: NodeIndex,
+        /// Description of the symptom.
         symptom: String,
     },
     /// A node crashed and lost all unsynced writes.
-    Crashed {
-        node: NodeIndex,
-    },
+    Crashed { node: NodeIndex },
     /// A host was permanently lost, with any data that only it stored.
     Replaced {
         /// The host's id as an event origin.

@@ -64,18 +64,11 @@ pub enum Input {
         addr: Address,
     },
     /// The result of [`crate::Output::Find`]. The peer is either this node itself or already connected.
-    Found {
-        seed: Address,
-        peer: Peer,
-    },
+    Found { seed: Address, peer: Peer },
     /// The last connection to a peer ended, or it could not be dialled.
-    Disconnected {
-        peer: Peer,
-    },
-    Received {
-        from: Peer,
-        frame: Frame,
-    },
+    Disconnected { peer: Peer },
+    /// A frame from a connected peer.
+    Received { from: Peer, frame: Frame },
     /// A local client publishes an event.
     Publish(Publish),
     /// A local client publishes several events, in order. They share a write.
@@ -84,9 +77,7 @@ pub enum Input {
     /// a release before 0.5: the node then opens a stream of its own.
     Hosts(Option<Vec<Member>>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
-    Persisted {
-        ticket: u64,
-    },
+    Persisted { ticket: u64 },
     /// A local operator proposes a channel record, which is broadcast along this node's tree.
     Propose {
         /// The channel's record: see [`ChannelRecord::following`].
@@ -112,18 +103,12 @@ pub enum Input {
     Announced(BundleHead),
     /// Queries any member for a bundle. A member that has it becomes a source, or counts among
     /// [`crate::Replica::copies`].
-    Locate {
-        digest: Digest,
-        peer: Peer,
-        addr: Address,
-    },
+    Locate { digest: Digest, peer: Peer, addr: Address },
     /// Fetches these retained bundles although `ContentConfig::fetch_only` excludes them. Replaces the
     /// previous list; fetched content stays for as long as its bundle is retained.
     Prefetch(Vec<Digest>),
     /// A stored envelope or blob is missing or corrupt, and must be fetched again.
-    ContentLost {
-        digest: Digest,
-    },
+    ContentLost { digest: Digest },
     /// Content that the shell already has in memory, for example before [`Input::BundleAdded`]. It is cached
     /// so that peers with the previous version can be sent a patch.
     Content {

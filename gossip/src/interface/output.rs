@@ -46,13 +46,12 @@ pub enum Write {
         batch: SignedBatch,
     },
     /// Replaces a channel's register.
-    Channel {
-        name: String,
-        record: ChannelRecord,
-    },
+    Channel { name: String, record: ChannelRecord },
+    /// Stores a bundle's head.
     Head(BundleHead),
     /// Stores a bundle's envelope under the bundle's digest.
     Envelope {
+        /// The bundle's digest.
         digest: Digest,
         /// The envelope, verified by `OpenEnvelope`.
         bytes: Bytes,
@@ -100,13 +99,9 @@ pub enum Write {
     /// Replaces the age checkpoints: log positions with their minimum ages.
     LogAges(Vec<(u64, Duration)>),
     /// Records that all of this node's events before a log position are replicated to another node.
-    Replicated {
-        before: u64,
-    },
+    Replicated { before: u64 },
     /// Dead-letters local batches that no peer will accept. A subsequent write drops them from the log.
-    DeadLetter {
-        positions: Vec<u64>,
-    },
+    DeadLetter { positions: Vec<u64> },
     /// Stores the age of the current epoch.
     EpochAge(Duration),
     /// Deletes an unreferenced bundle: its head, its envelope and `blobs`.

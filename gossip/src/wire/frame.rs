@@ -212,6 +212,7 @@ pub enum Body {
         /// Requests a [`Body::Durable`] once the batches are persisted.
         ack: bool,
     },
+    /// A channel's register.
     Channel(ChannelRecord),
     /// Requests the summaries of trie nodes.
     TrieRequest {
@@ -219,15 +220,15 @@ pub enum Body {
         root: Digest,
         prefixes: Vec<Prefix>,
     },
+    /// The response to [`Body::TrieRequest`].
     TrieResponse {
         /// The sender's current root. The session ends if it differs from the requested root.
         root: Digest,
         /// In request order.
         summaries: Vec<cairn_merkle::Summary>,
     },
-    RecordRequest {
-        keys: Vec<Digest>,
-    },
+    /// Requests the records for these trie keys.
+    RecordRequest { keys: Vec<Digest> },
     /// The response to [`Body::RecordRequest`]. Records that no longer exist are omitted.
     RecordResponse {
         #[serde(with = "crate::types::element")]
@@ -249,9 +250,7 @@ pub enum Body {
         bytes: Bytes,
     },
     /// The sender neither has the content nor is fetching it.
-    BlobNotFound {
-        digest: Digest,
-    },
+    BlobNotFound { digest: Digest },
     /// A cumulative acknowledgment of the listed streams. It implies nothing about other streams.
     Durable(VersionVector),
     /// A small, signed, cluster-wide register.
@@ -301,9 +300,7 @@ pub enum Body {
         patch: Bytes,
     },
     /// Requests a channel's full record, because the sender could not apply a delta.
-    ChannelRequest {
-        channel: String,
-    },
+    ChannelRequest { channel: String },
     /// Requests content as a patch. The response is a [`Body::Patch`], or a [`Body::BlobChunk`] with the first
     /// chunk.
     PatchRequest {
@@ -312,10 +309,7 @@ pub enum Body {
         base: Digest,
     },
     /// The response to [`Body::PatchRequest`].
-    Patch {
-        digest: Digest,
-        patch: Bytes,
-    },
+    Patch { digest: Digest, patch: Bytes },
     /// Status updates that travel up the tree to the aggregator.
     StatusUpdates(StatusUpdates),
     /// A checksum over the statuses of all live nodes, for anti-entropy.
@@ -342,9 +336,7 @@ pub enum Body {
     /// Each side's first frame after the handshake, or the reply to it. It measures the round-trip time, and
     /// resets the link's graft and prune state, since the peer may not have noticed that an earlier
     /// connection ended.
-    Echo {
-        is_reply: bool,
-    },
+    Echo { is_reply: bool },
     /// A compact [`Body::StatusBatch`], from protocol 3 on.
     PackedStatusBatch {
         aggregator: Peer,
@@ -360,10 +352,7 @@ pub enum Body {
         length: u32,
     },
     /// Redirects a blob request to a peer to which the sender has already served the blob.
-    Referral {
-        digest: Digest,
-        peer: Peer,
-    },
+    Referral { digest: Digest, peer: Peer },
     /// A query about a node's games, from protocol 4 on. The shell handles it.
     Query {
         /// Correlates the reply.
