@@ -11,8 +11,10 @@ use crate::wire::frame::{Body, Forward, Outcome};
 
 /// The first request number for forwarded events. Local clients use lower numbers.
 const REQUEST_MIN: u64 = 1 << 63;
-/// Maximum number of outcomes in one frame. A reason is truncated to 200 characters.
+/// Maximum number of outcomes in one frame.
 const OUTCOMES_MAX: usize = 256;
+/// Longer reasons are truncated, so that [`OUTCOMES_MAX`] outcomes fit in a frame.
+const REASON_BYTES_MAX: usize = 200;
 
 /// Forwarded events that wait for their outcome. The publisher's limit bounds them.
 #[derive(Debug, Default)]
@@ -83,7 +85,13 @@ impl ForwardHost {
 fn outcome(result: Result<Published, PublishError>) -> Outcome {
     match result {
         Ok(Published { dot, retry, .. }) => Outcome::Stored { dot, retry },
-        Err(error @ PublishError::Timeout { .. }) => Outcome::Unconfirmed(error.to_string()),
-        Err(error) => Outcome::Refused(error.to_string().chars().take(200).collect()),
+        Err(error @ PublishError::Timeout { .. }) => Outcome::Unconfirmed(reason(&error)),
+        Err(error) => Outcome::Refused(reason(&error)),
     }
+}
+
+fn reason(error: &PublishError) -> String {
+    let mut reason = error.to_string();
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+    reason
 }
