@@ -540,16 +540,19 @@ fn non_member_cannot_impersonate_member() {
     let mut out = Vec::new();
     let mut packets = Vec::new();
     net.run(10);
-    // Replay node 1's packets on a connection from node 7.
+    // An unknown peer at a member's address makes node 1 announce itself.
     let replica = &mut net.nodes.get_mut(&1).unwrap().replica;
-    replica.handle(Input::Start, net.now, &mut out);
+    replica.handle(Input::Connected { peer: fake_peer(7), addr: net::addr(2) }, net.now, &mut out);
     packets.extend(out.iter().filter_map(|output| match output {
         Output::Send { frame, .. } if matches!(frame.body, Body::Swim(_)) => Some(frame.clone()),
         _ => None,
     }));
+    assert!(!packets.is_empty(), "node 1 sent no SWIM packet");
+    // Replay node 1's packets on a connection from node 7.
     for frame in packets {
-        let received = Input::Received { from: fake_peer(7), frame };
-        net.input(2, received);
+        let faults = net.nodes[&2].replica.stats().faults;
+        net.input(2, Input::Received { from: fake_peer(7), frame });
+        assert_eq!(net.nodes[&2].replica.stats().faults, faults + 1);
     }
     assert_eq!(net.nodes[&2].replica.members().len(), 2);
 }
