@@ -141,16 +141,20 @@ pub(crate) fn conda(folder: &str, packages: &[&str]) -> Result<PathBuf, String> 
 /// Installs PyPI packages into their own directory in `target/tools`, and returns that directory.
 pub(crate) fn pip(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let into = tools_dir().join(folder);
-    if into.is_dir() {
+    let (stamp, specs) = (into.join("installed"), packages.join(" "));
+    if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == specs) {
         return Ok(into);
     }
     // Renamed when complete, so that an interrupted installation starts again.
     let staging = tools_dir().join(format!("{folder}.draft"));
+    let _ = std::fs::remove_dir_all(&staging);
     let mut install = Command::new("python3");
     install.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]).arg(&staging);
     install.env("PIP_ROOT_USER_ACTION", "ignore");
     run("pip install", install.args(packages))?;
+    let _ = std::fs::remove_dir_all(&into);
     std::fs::rename(&staging, &into)
+        .and_then(|()| std::fs::write(&stamp, specs))
         .map_err(|error| format!("cannot create {}: {error}", into.display()))?;
     Ok(into)
 }
