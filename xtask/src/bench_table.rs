@@ -1,4 +1,4 @@
-//! Updates the results table in `docs/benchmarks.md`.
+//! Updates the result tables in `docs/benchmarks.md`.
 //!
 //! A benchmark prints each headline result as `figure: NAME | VALUE`, optionally followed by `| BUDGET`.
 //! These lines replace the rows that have the benchmark's name in the last column.
@@ -20,7 +20,7 @@ pub(crate) fn write(bench: &str, output: &str) -> Result<(), String> {
     fs::write(path, page).map_err(|error| format!("{PAGE}: {error}"))
 }
 
-/// Replaces a benchmark's rows in `page`, or appends them, since the table is at the end.
+/// Replaces a benchmark's rows in `page`, or appends them to the last table, which ends the page.
 fn replace(page: &str, bench: &str, output: &str, machine: &str) -> Result<String, String> {
     let last_cell = format!("| `{bench}` |");
     let mut rows = String::new();
