@@ -54,8 +54,6 @@ pub const PROTOCOL_MAX: u16 = 4;
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
 /// Maximum size of the content in one [`Body::BlobChunk`].
 pub const CHUNK_BYTES_MAX: u32 = 32 * 1024;
-/// Maximum length of a node's display name.
-pub const NAME_BYTES_MAX: usize = 256;
 
 /// One message and the trace it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +81,7 @@ pub struct Hello {
     pub boot: u64,
     /// The sender's advertised address.
     pub addr: Address,
-    /// The sender's display name; at most [`NAME_BYTES_MAX`].
+    /// The sender's display name.
     pub name: String,
     /// The sender's fleet, once it has one; agents before 0.3 send none. A node that joins a fleet later
     /// sends its hello again on every link, before anything of that fleet.

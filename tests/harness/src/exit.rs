@@ -1,8 +1,6 @@
 //! The documented exit codes of `cairn`, repeated here so that tests notice a change.
 
 pub const OK: i32 = 0;
-/// An internal error, or a failure of the machine.
-pub const INTERNAL: i32 = 1;
 /// An invalid command line or setting.
 pub const USAGE: i32 = 2;
 /// The input has errors, a check failed, or two versions differ.
