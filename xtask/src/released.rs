@@ -72,7 +72,7 @@ impl Release {
     /// Writes the release's source tree into `directory`.
     ///
     /// # Errors
-    /// If the clone lacks the commit, or the directory cannot be written.
+    /// If the commit is not in the clone, or the directory cannot be written.
     pub(crate) fn export(&self, directory: &Path) -> Result<(), String> {
         fs::create_dir_all(directory)
             .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;

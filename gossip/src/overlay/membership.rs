@@ -1,7 +1,7 @@
 //! Membership: foca's SWIM, carried as frames over the existing links.
 //!
 //! Das, Gupta, Motivala: *SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
-//! Protocol* (DSN 2002). foca holds no clock and no socket, so it lives inside the core: it uses
+//! Protocol* (DSN 2002). foca holds no clock and no socket, so it runs inside the core: it uses
 //! the core's timers and seeded RNG, and its packets are [`Body::Swim`].
 //!
 //! foca trusts every packet, so it receives only those whose sender is the connection's

@@ -18,7 +18,7 @@ const ON_NODE: &str = "deployment/arena";
 /// The version that ends the incident.
 const FIXED: &str = "1.1.2";
 
-/// Stands in for Agones, so that kubectl can extract a Fleet's pod template.
+/// A stub for Agones, so that kubectl can extract a Fleet's pod template.
 const FLEET_CRD: &str = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
     metadata: {name: fleets.agones.dev}, spec: {group: agones.dev, scope: Namespaced,
     names: {kind: Fleet, plural: fleets}, versions: [{name: v1, served: true, storage: true,

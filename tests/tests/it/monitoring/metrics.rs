@@ -118,7 +118,7 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
         }
     }
 
-    // The header of Prometheus selects OpenMetrics, in which a counter's metadata lacks the suffix.
+    // The header of Prometheus selects OpenMetrics, in which a counter's metadata omits the suffix.
     let accept = [("accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")];
     assert_contains(&scrape(&cluster, AGENT, &accept).await?, &["# TYPE cairn_alarms counter"])?;
     assert_contains(&scrape(&cluster, AGENT, &[]).await?, &["# TYPE cairn_alarms_total counter"])?;
