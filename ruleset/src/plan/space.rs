@@ -156,12 +156,24 @@ impl Space {
                 Some(count(counter.max)),
             );
         }
+        for (index, counter) in old.schema.counters.iter().enumerate() {
+            if !new.schema.counters.iter().any(|known| known.name == counter.name) {
+                let slots = (Some(before.counter_slot(index as u16)), None);
+                add(Role::Counter, &counter.name, slots, Some(count(counter.max)), None);
+            }
+        }
         let flag = Slot { ty: Type::Bool, min: 0, max: 1 };
         for (index, timer) in new.timers.iter().enumerate() {
             let prev = old.timers.iter().position(|known| known.name == timer.name);
             let slots =
                 (prev.map(|at| before.timer_slot(at as u16)), after.timer_slot(index as u16));
             add(Role::Timer, &timer.name, (slots.0, Some(slots.1)), Some(flag), Some(flag));
+        }
+        for (index, timer) in old.timers.iter().enumerate() {
+            if !new.timers.iter().any(|known| known.name == timer.name) {
+                let slots = (Some(before.timer_slot(index as u16)), None);
+                add(Role::Timer, &timer.name, slots, Some(flag), None);
+            }
         }
         let instant = Slot { ty: Type::Instant, min: 0, max: INSTANT_MAX };
         let any = Slot { ty: Type::Int, min: i64::MIN, max: i64::MAX };

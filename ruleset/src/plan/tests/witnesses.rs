@@ -39,6 +39,19 @@ fn every_changed_rule_and_condition_has_a_witness() {
 }
 
 #[test]
+fn removed_counters_and_timers_are_searched() {
+    let counter = "counter \"x\" {\n on = claim\n per = player\n window = \"1m\"\n}\n";
+    let timer = "timer \"x\" {\n cron = \"0 9 * * *\"\n zone = \"UTC\"\n duration = \"1h\"\n}\n";
+    for (block, clause, input) in
+        [(counter, "rate(x) < 5", "rate(x)"), (timer, "!active(x)", "active(x)")]
+    {
+        let old = edited("rate(claims) < 5", &format!("rate(claims) < 5 && {clause}")) + block;
+        let line = witness(&between(&old, BASE, true), Kind::Condition, "veteran").line();
+        assert!(line.contains(input), "{line}");
+    }
+}
+
+#[test]
 fn witnesses_are_minimal() {
     let plan = between(BASE, &edited("trigger.level >= 10", "trigger.level >= 11"), true);
     let found = witness(&plan, Kind::Condition, "veteran");
