@@ -481,6 +481,7 @@ fn merge(first: Decision, second: Decision) -> Decision {
         (Decision::NoDifferenceFound { inputs: a }, Decision::NoDifferenceFound { inputs: b }) => {
             Decision::NoDifferenceFound { inputs: a + b }
         }
+        (first, Decision::NoDifferenceFound { .. }) => first,
         (_, second) => second,
     }
 }
@@ -539,4 +540,17 @@ fn verify(
     let mut read = [&prev.rule.when, &curr.rule.when].into_iter().chain(values);
     witness.timed = read.any(guided::reads_now);
     Decision::Differs(Box::new(witness))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Decision, merge};
+
+    #[test]
+    fn merge_keeps_not_compared_in_either_order() {
+        let failed = || Decision::NotCompared { reason: "a fault".to_owned() };
+        let same = || Decision::NoDifferenceFound { inputs: 1 };
+        assert_eq!(merge(failed(), same()), failed());
+        assert_eq!(merge(same(), failed()), failed());
+    }
 }
