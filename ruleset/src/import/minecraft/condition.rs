@@ -184,7 +184,10 @@ impl<'a> Converter<'a> {
         let levels = levels.collect::<Option<Vec<Odds>>>()?;
         let text = format!("chance(clamp({text}, 0.0, 1.0))");
         for node in nodes {
-            let reason = format!("the chance depends on the {field} level in the game");
+            let reason = format!(
+                "the chance depends on the {field} level in the game; a table that is nested or \
+                 rolled by id treats levels above {LEVEL_MAX} as {LEVEL_MAX}"
+            );
             let hint = format!("have the game pass the level in the trigger field `{field}`");
             self.marks().adapted(node, text.clone(), reason, hint);
         }

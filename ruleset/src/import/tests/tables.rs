@@ -192,6 +192,13 @@ fn nothing_is_dropped_silently() {
 }
 
 #[test]
+fn report_mentions_the_level_limit() {
+    let imported = single(GHOUL);
+    let mut reasons = imported.report.items.iter().filter_map(|item| item.reason.as_deref());
+    assert!(reasons.any(|reason| reason.contains("levels above 3 as 3")));
+}
+
+#[test]
 fn count_functions_compose_as_in_the_game() {
     let with = |functions: &str| {
         let text = format!(
