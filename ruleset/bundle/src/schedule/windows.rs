@@ -107,8 +107,8 @@ mod tests {
         Schedule::Cron { expression: expression.to_owned(), zone: zone.to_owned() }
     }
 
-    /// Start of the random walk: 2026-11-01T01:00:00Z.
-    const START_MS: i64 = 1_793_494_800_000;
+    /// Start of the random walk: 2026-10-25T01:00:00Z, when DST ends in Paris.
+    const START_MS: i64 = 1_792_890_000_000;
 
     proptest! {
         #[test]
