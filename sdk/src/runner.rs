@@ -179,7 +179,7 @@ impl Sandbox {
         let code = match loaded {
             Loaded::Interpreted(module) => Machine::new(module.clone())
                 .map(|machine| Ready::Interpreted(Box::new(machine)))
-                .ok_or_else(|| fail("the registers", "too many constants".to_owned()))?,
+                .map_err(|error| fail("the memory", format!("cannot map it: {error}")))?,
             #[cfg(feature = "wasmtime")]
             Loaded::Machine(module) => {
                 let Some(store) = &mut self.store else {

@@ -1,5 +1,6 @@
 //! Runs compact code: one loop over three-address operations.
 
+use std::io;
 use std::sync::Arc;
 
 use cairn_bundle::layout::{CTX_OFFSET, MEMORY_BYTES, OUT_OFFSET};
@@ -38,20 +39,19 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// `None` when the system refuses the mapping.
-    pub(crate) fn new(module: Arc<Module>) -> Option<Machine> {
-        let mut pages = MmapMut::map_anon(REGISTERS_BYTES + MEMORY_BYTES as usize).ok()?;
+    /// Fails if the memory cannot be mapped.
+    pub(crate) fn new(module: Arc<Module>) -> io::Result<Machine> {
+        let mut pages = MmapMut::map_anon(REGISTERS_BYTES + MEMORY_BYTES as usize)?;
         // Adjacent mappings would otherwise be backed by huge pages. A kernel without those refuses the advice.
         #[cfg(target_os = "linux")]
         let _ = pages.advise(memmap2::Advice::NoHugePage);
         let (registers, _) = pages[..REGISTERS_BYTES].as_chunks_mut();
-        for (register, constant) in
-            registers.get_mut(..module.constants.len())?.iter_mut().zip(&module.constants)
-        {
+        // Translation rejects a module whose constants do not fit in the registers.
+        for (register, constant) in registers.iter_mut().zip(&module.constants) {
             *register = constant.to_ne_bytes();
         }
         let returns = Vec::with_capacity(module.depth);
-        Some(Machine { module, pages, returns })
+        Ok(Machine { module, pages, returns })
     }
 
     /// Returns the number of operations in the module.
