@@ -63,7 +63,7 @@ impl TableNames {
     }
 }
 
-/// The preferred name for an id. A hash stands in for non-ASCII letters, so that the name does not depend on
+/// The preferred name for an id. A hash replaces non-ASCII letters, so that the name does not depend on
 /// the order of imports.
 pub(super) fn table_name(id: &str) -> String {
     if id.is_ascii() {

@@ -136,7 +136,7 @@ fn sorted(sources: &[Source]) -> Vec<&Source> {
 }
 
 /// Runs all phases on sources that are sorted by name. `then` is a final pass, such as compiling tests; its
-/// last argument says whether the rules are free of errors.
+/// last argument indicates whether the rules are free of errors.
 fn run<'a>(
     sorted: &[&'a Source],
     access: Access<'_>,

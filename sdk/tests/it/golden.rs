@@ -1,7 +1,7 @@
 //! The golden corpus: every released bundle format is decoded, verified and evaluated, and
 //! reproduces its recorded results byte for byte.
 //!
-//! `sdk/tests/golden/README.md` says what a corpus holds and when to add one. `cargo xtask golden`
+//! `sdk/tests/golden/README.md` describes what a corpus contains and when to add one. `cargo xtask golden`
 //! writes the corpus of the current format and never touches one that exists.
 
 use std::collections::{BTreeMap, BTreeSet};

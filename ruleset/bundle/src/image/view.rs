@@ -1,4 +1,4 @@
-//! The accessors of an image. None allocates unless its documentation says so.
+//! The accessors of an image. None allocates unless documented otherwise.
 
 use cairn_merkle::Digest;
 use zerocopy::little_endian::{I64, U16, U64};

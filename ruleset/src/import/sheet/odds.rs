@@ -103,7 +103,7 @@ impl Reader<'_> {
                 .try_for_each(|(_, rows)| first_bare(numbers(rows)).map(drop))
                 .and(stated(1));
         }
-        // A workbook stores 62.5% as 0.625 whatever the heading says, so `%` there is not conclusive.
+        // A workbook stores 62.5% as 0.625 regardless of the heading, so `%` there is not conclusive.
         if let Some(per) =
             self.chances.per.map(u64::from).or(self.heading.per.filter(|per| *per != 100))
         {

@@ -1,10 +1,10 @@
-# The example of the language's design, with one use of everything beside it.
+# The example from the language design, extended to use every feature once.
 ruleset "treasure_hunt" {
   dialect = 1
   context = "hunt@3"            # append-only schema of what games supply
 }
 enum "zone" { values = ["meadow", "forest", "crypt"] }
-trigger "boss_kill" {           # what happens in a game instance
+trigger "boss_kill" {           # an event in a game instance
   fields = { level = int(1, 100), zone = zone, party = int(1, 5) }
 }
 trigger "loot_claim" {
@@ -22,7 +22,7 @@ param "drop_bonus" {
   default = 1.25
   range   = [0.0, 5.0]
   doc     = "multiplies the chance of a crypt drop"
-  override {                      # where these games run decides
+  override {                      # selected by where the game runs
     zone  = "eu-west"
     value = 1.5
   }
@@ -46,7 +46,7 @@ param "double_loot" {
   type    = bool
   default = false
 }
-counter "claims" {              # velocity: a sliding window kept beside the game
+counter "claims" {              # a sliding-window rate, tracked locally
   on     = loot_claim
   per    = player
   window = "1m"
