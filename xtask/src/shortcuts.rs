@@ -5,10 +5,13 @@ use crate::tools;
 
 /// Runs an optimized build of the simulator with the given arguments.
 pub(crate) fn sim(args: &[String]) -> Result<(), String> {
+    // Seeded defects exist only with debug assertions.
+    let has_defects = args.iter().any(|arg| arg == "--bugs" || arg == "--defect");
+    let profile = if has_defects { "--profile=sim" } else { "--profile=dist" };
     run(
         "simulation",
         cargo()
-            .args(["run", "--profile=dist", "--quiet", "-p", "cairn-chaos", "--bin", "sim", "--"])
+            .args(["run", profile, "--quiet", "-p", "cairn-chaos", "--bin", "sim", "--"])
             .args(args),
     )
 }
