@@ -59,7 +59,8 @@ impl Queue {
         // Each queue exceeds the limit by at most one frame.
         let total = self.total_bytes.load(Ordering::Relaxed);
         let over_limit = queued_bytes > 0 && total + frame.len() > self.total_bytes_max;
-        if over_limit && class != Class::Directive {
+        let fits_peer = queued_bytes + frame.len() <= self.bytes_max;
+        if over_limit && fits_peer && class != Class::Directive {
             return Err(Full { queued_bytes: total, bytes_max: self.total_bytes_max });
         }
         if !backlog.push(class, frame.clone(), frame.len(), self.bytes_max) {
