@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use crate::events::forward::Forwarder;
 use crate::events::forward::host::ForwardHost;
-use crate::wire::join_point::JoinPoint;
-use crate::wire::join_point::JoinState;
+use crate::wire::join_point::{JoinPoint, JoinState};
 use cairn_merkle::Digest;
 
 use self::broadcast::{RecentOrigins, Route};

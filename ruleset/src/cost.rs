@@ -5,9 +5,8 @@
 //! author-visible measure: operators, literals and references of a rule, with named conditions
 //! inlined. Counters cost memory for each player that an evaluator owns.
 
-use crate::emit;
 use crate::ir::{Expr, FragmentDef, Program};
-use crate::whitelist;
+use crate::{emit, whitelist};
 
 /// Bytes that an evaluator keeps for one counter of one player.
 pub const COUNTER_BYTES: u64 = crate::limits::COUNTER_PLAYER_BYTES;

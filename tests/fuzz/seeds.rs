@@ -6,16 +6,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cairn_ruleset::emit;
 use cairn_ruleset::envelope::Envelope;
-use cairn_ruleset::image;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_ruleset::meta::{Segment, Segments};
 use cairn_ruleset::trust::{Draft, KeyEntry, KeyList, Role, SignedKeyList, digest_of};
 use cairn_ruleset::upload::Upload;
-use cairn_ruleset::whitelist;
+use cairn_ruleset::{emit, image, whitelist};
 
 fn main() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

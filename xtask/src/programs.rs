@@ -1,10 +1,9 @@
 //! Everything that the ignored tests need besides Rust.
 
 use crate::fetch::on_path;
-use crate::kube;
-use crate::managed;
 use crate::npm::npm_packages;
 use crate::tools::{self, Programs};
+use crate::{kube, managed};
 
 /// Programs that are not fetched, each with the Debian package that has it.
 const SYSTEM: [(&str, &str); 7] = [

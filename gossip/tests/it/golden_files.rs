@@ -4,15 +4,11 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use cairn_gossip::JoinState;
-use cairn_gossip::KeyKind;
-use cairn_gossip::Routing;
 use cairn_gossip::changes::{Change, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::event::format1::OldSignedBatch;
 use cairn_gossip::evicted::{EvictedPage, Label};
-use cairn_gossip::frame::{Forward, Outcome};
-use cairn_gossip::frame::{KINDS, Record, VectorPage};
+use cairn_gossip::frame::{Forward, KINDS, Outcome, Record, VectorPage};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::part::Part;
 use cairn_gossip::rollout::{FULL_SHARE, Gates, Step};
@@ -24,6 +20,7 @@ use cairn_gossip::{
     NodeStatus, Notice, Peer, Policy, Rollout, RolloutStrategy, Signature, SignedBatch,
     SignedDirective, Stream, VersionVector, id,
 };
+use cairn_gossip::{JoinState, KeyKind, Routing};
 use cairn_merkle::{Digest, Prefix};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -58,8 +58,7 @@ pub mod wait;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use cairn_agent::agent::AgentHandle;
-use cairn_agent::agent::EventChannel;
+use cairn_agent::agent::{AgentHandle, EventChannel};
 use cairn_runtime::live::Live;
 use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;

@@ -4,9 +4,8 @@
 //! reports above 1 KiB. While one of them is a member, a node with many channels omits some and marks its
 //! report as incomplete.
 
-use cairn_gossip::NodeId;
-use cairn_gossip::Replica;
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
+use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::durability::{ContentUsage, Skipped};
 use cairn_types::status::{

@@ -22,12 +22,11 @@ use cairn_ruleset::{rng, value};
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{EvalRequest, Exclusion};
 use cairn_sdk::ImageBytes;
-use cairn_types::bits;
 use cairn_types::body::from_json;
 use cairn_types::evaluate::Request;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::suggest;
+use cairn_types::{bits, suggest};
 use serde::Serialize;
 use serde_json::value::RawValue;
 

@@ -3,12 +3,11 @@
 use crate::context::{self, ContextView};
 use crate::emit::{self, BuildError};
 use crate::image::{self, Image};
-use crate::interp;
 use crate::ir::{FragmentDef, INSTANT_MAX, On, Program, Slot};
 use crate::lang::{self, Checked, Severity, Source};
 use crate::manifest::{FragmentKind, Manifest, Provenance};
 use crate::meta::FragmentMeta;
-use crate::{rng, whitelist};
+use crate::{interp, rng, whitelist};
 
 use super::exact::Exact;
 

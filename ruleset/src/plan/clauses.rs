@@ -9,10 +9,9 @@ use super::witness::{Decision, Witness};
 use super::work::{Work, constants};
 use super::{Action, Change, Detail, Kind};
 use crate::contents::{Contents, Written};
-use crate::interp;
 use crate::ir::{Expr, On, Type};
 use crate::lang::ConditionDef;
-use crate::rng;
+use crate::{interp, rng};
 
 /// One version of a named condition, or of an entry's `when`.
 struct Clause<'a> {

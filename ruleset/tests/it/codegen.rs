@@ -15,15 +15,14 @@ use cairn_bundle::guard;
 use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::context::MadeFor;
-use cairn_ruleset::emit;
 use cairn_ruleset::image::Image;
 use cairn_ruleset::ir::{FieldDef, INSTANT_MAX, Type};
 use cairn_ruleset::lang::{self, Source};
-use cairn_ruleset::layout;
 use cairn_ruleset::manifest::Provenance;
 use cairn_ruleset::meta::Schema;
 use cairn_ruleset::plan::{Interpreted, Machine as _};
 use cairn_ruleset::schema_hash::shape;
+use cairn_ruleset::{emit, layout};
 use compilers::run;
 
 fn contents(text: &str) -> Contents {

@@ -9,12 +9,11 @@ use std::sync::Arc;
 
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::emit::{self, Built};
-use cairn_ruleset::image;
 use cairn_ruleset::interp::{self, Fault};
 use cairn_ruleset::ir::{INSTANT_MAX, Program, Slot};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_ruleset::meta::FragmentMeta;
-use cairn_ruleset::rng;
+use cairn_ruleset::{image, rng};
 use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Scope, Version, chain, seal_code};
 
 /// Creates a directory with mode 0700, as the agent does.

@@ -1,12 +1,11 @@
 //! A test case: one seed's rule set, inputs, expected outputs and compiled code.
 
 use cairn_ruleset::context::ContextView;
-use cairn_ruleset::emit;
-use cairn_ruleset::interp;
 use cairn_ruleset::ir::{On, Program};
 use cairn_ruleset::layout::OutShape;
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::scope::Scope;
+use cairn_ruleset::{emit, interp};
 
 use crate::draft::Draft;
 use crate::input::{Input, inputs};

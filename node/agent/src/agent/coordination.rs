@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_control::Control;
 use cairn_control::admission::{Order, order, verified_order};
-use cairn_control::durability;
 use cairn_control::election::{self, Election};
+use cairn_control::{Control, durability};
 use cairn_coordinator::{
     Coordinator, CoordinatorError, NodeRecord, Revision, VersionRecord, WatchEvent,
 };

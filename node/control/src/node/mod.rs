@@ -18,7 +18,6 @@ use cairn_types::traffic::Usage;
 use self::membership::CachedCensus;
 pub use self::storage::Snapshot;
 use crate::defects::Defects;
-use crate::durability;
 use crate::election::{self, Candidacy, Election};
 use crate::fleet::{Discovery, Fleet, Lag};
 use crate::games::Monitor;
@@ -29,7 +28,7 @@ use crate::report::{LEVEL, Report, Served, report_interval};
 use crate::rollout::{Gatekeeper, Leader, Rollouts};
 use crate::supply::Supply;
 use crate::survey::{Panel, SurveyRequest, Topic};
-use crate::{channel, epoch};
+use crate::{channel, durability, epoch};
 
 /// The period of [`Control::poll`] when nothing happens.
 const IDLE_PERIOD: Duration = Duration::from_secs(1);

@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use cairn_console::parts::sentence;
-use cairn_console::parts::{self, bar};
+use cairn_console::parts::{self, bar, sentence};
 use cairn_console::view::grouped;
 use cairn_ruleset::sim::plot::percent;
 use maud::{Markup, html};

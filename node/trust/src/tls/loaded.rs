@@ -16,9 +16,8 @@ use super::authority::{Authority, loopback_secret};
 use super::error::CredentialError;
 use super::files::{Contents, CredentialFiles, PkiFiles};
 use super::handshake::{self, CertResolver};
-use super::https;
-use super::secret;
 use super::verify::{PeerVerifier, Pki, Side, unix};
+use super::{https, secret};
 
 pub(super) struct Loaded {
     pub(super) verifier: Arc<PeerVerifier>,

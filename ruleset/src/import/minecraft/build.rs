@@ -12,8 +12,7 @@ use super::entry::{Leaf, NOTHING};
 use super::provider::{Dist, Share, gcd};
 use super::{ATOM_COUNT_MAX, CASE_COUNT_MAX, Chance, Converter};
 use crate::import::document::Node;
-use crate::import::source::split;
-use crate::import::source::{Entry, Payout, Table};
+use crate::import::source::{Entry, Payout, Table, split};
 use crate::lang::limits::{
     ENTRY_COUNT_MAX, ENTRY_ITEMS_MAX, ITEM_COUNT_MAX, TABLE_COUNT_MAX, TABLE_ROLLS_MAX,
     WEIGHT_SUM_MAX,

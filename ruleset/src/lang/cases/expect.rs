@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Expect, Meant, RuleAt, Wanted};
-use super::{Reader, TableSet};
+use super::{Expect, Meant, Reader, RuleAt, TableSet, Wanted};
 use crate::ir::{Loot, On, OutcomeDef, Slot, Type};
 use crate::lang::check::index::Symbol;
 use crate::lang::declare::shape::{self, Block, Schema};

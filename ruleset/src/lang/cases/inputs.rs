@@ -1,7 +1,6 @@
 //! A test's inputs: fields, parameters, counters, timers, seed, player, scope and time.
 
-use super::Given;
-use super::Reader;
+use super::{Given, Reader};
 use crate::ir::{INSTANT_MAX, On, Slot, Type};
 use crate::lang::Code;
 use crate::lang::check::index::Symbol;

@@ -1,10 +1,9 @@
 //! `param` blocks: values that can change within their range without recompiling a fragment.
 
 use super::blocks::{label, schema};
-use super::constant;
 use super::scope::Scope;
 use super::shape::{self, Block, Schema};
-use super::{content_params, overrides, value_type};
+use super::{constant, content_params, overrides, value_type};
 use crate::ir::{OverrideDef, ParamDef, Slot, Type};
 use crate::lang::diagnostics::uses;
 use crate::lang::limits::PARAM_COUNT_MAX;

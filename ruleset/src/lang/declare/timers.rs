@@ -2,10 +2,9 @@
 
 use super::blocks::label;
 use super::constant::{self, shorten};
-use super::except;
 use super::scope::Scope;
 use super::shape::{self, Block, Schema};
-use super::until;
+use super::{except, until};
 use crate::ir::{Except, Missed, Schedule, TimerDef};
 use crate::lang::diagnostics::cron::{self, CronError};
 use crate::lang::limits::{

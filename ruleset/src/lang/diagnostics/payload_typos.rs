@@ -3,8 +3,7 @@
 //! A payload may use any names, so a misspelled `count` is not an error: it silently adds a value
 //! and loses rolls.
 
-use super::names;
-use super::uses;
+use super::{names, uses};
 use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};

@@ -1,8 +1,7 @@
 //! The messages for malformed tokens.
 
 use super::foreign::Advice;
-use crate::lang::limits::NAME_BYTES_MAX;
-use crate::lang::limits::STRING_BYTES_MAX;
+use crate::lang::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::lang::{Code, Diagnostic, Span};
 
 /// Builds the diagnostic for a lexer error. `text` is the offending source, and `before` precedes it.

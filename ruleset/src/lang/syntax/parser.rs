@@ -1,11 +1,9 @@
 //! The statement parser. Expressions are in `expressions`, and error recovery in `recovery`.
 
 use super::error_regions::ErrorRegions;
-use super::foreign;
-use super::lex_errors;
 use super::lexer::{Lexer, Token, TokenKind};
-use super::repair;
 use super::tree::{NodeId, NodeKind, Tree};
+use super::{foreign, lex_errors, repair};
 use crate::lang::limits::{ERROR_COUNT_MAX, NESTING_MAX, TREE_BYTES_MAX};
 use crate::lang::{Code, Diagnostic, Span};
 

@@ -6,8 +6,7 @@ use std::path::Path;
 
 use cairn_ruleset::lang::{self, Source};
 
-use crate::doc;
-use crate::language_doc;
+use crate::{doc, language_doc};
 use ebnf::Grammar;
 
 const REFERENCE: &str = include_str!("../../../../docs/reference.md");

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use cairn_ruleset::emit;
-use cairn_ruleset::image;
 use cairn_ruleset::layout::{CTX_OFFSET, OUT_OFFSET, PARAMS_OFFSET};
 use cairn_ruleset::manifest::Provenance;
+use cairn_ruleset::{emit, image};
 use cairn_sdk::{Error, Evaluator, Version};
 use wasmtime::{Engine, Instance, Module, Store};
 

@@ -13,9 +13,8 @@ mod timers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cairn_control::Snapshot;
 use cairn_control::archive::identity::{self, Claim, FleetMismatch, Pin};
-use cairn_control::durability;
+use cairn_control::{Snapshot, durability};
 use cairn_coordinator::etcd::{Archive, Mirror};
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::{BundleHead, Notice};

@@ -26,7 +26,6 @@ use tokio::sync::{mpsc, watch};
 use super::components::Components;
 use super::{EventLoop, Queues};
 use crate::agent::activation::Activator;
-use crate::agent::census_file;
 use crate::agent::completion::Completion;
 use crate::agent::config::AgentConfig;
 use crate::agent::consumers::Consumers;
@@ -36,7 +35,6 @@ use crate::agent::disk::Disk;
 use crate::agent::effects::Effects;
 use crate::agent::error::StartError;
 use crate::agent::files::Files;
-use crate::agent::floor_file;
 use crate::agent::games::{self, Games};
 use crate::agent::handle::{AgentHandle, Shared};
 use crate::agent::keys::Keys;
@@ -50,6 +48,7 @@ use crate::agent::reports::Socket;
 use crate::agent::retention::Retention;
 use crate::agent::surveys::Surveys;
 use crate::agent::uploads::Uploads;
+use crate::agent::{census_file, floor_file};
 use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
