@@ -1,5 +1,4 @@
-//! Tuning parameters and limits, each with its meaning, its trade-off and the behaviour at the
-//! limit.
+//! Tuning parameters and limits.
 
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
@@ -59,8 +58,7 @@ pub struct MembershipConfig {
     pub swim_update_delay: Duration,
     /// Initial backoff between announcements to a seed that is not a member; doubles up to 5 s.
     pub announce_period: Duration,
-    /// Maximum number of members. Further nodes raise an alarm, and are reached only over links that they
-    /// open.
+    /// Maximum number of members. Further nodes raise an alarm and get only inbound links.
     pub members_max: usize,
     /// Maximum size of the active view: both neighbors on the ring of node ids, which keep the overlay
     /// connected, plus random members. A larger view is faster but sends more duplicates. The default, 8, is

@@ -124,7 +124,7 @@ pub(crate) struct SyncState {
     vector_digest: Option<Digest>,
     /// The content root, which covers the key list, has matched a peer's at least once since startup.
     has_synced: bool,
-    change_armed: bool,
+    heartbeat_armed: bool,
     /// Number of mismatching heartbeats since the last local change.
     mismatches: u32,
 }
@@ -150,7 +150,7 @@ impl Core {
         recovered: Recovered,
         seed: u64,
     ) -> Core {
-        let Recovered { node, former, boot, log: headers, channels: records, .. } = recovered;
+        let Recovered { node, former_ids, boot, log: headers, channels: records, .. } = recovered;
         let own = Peer { node, boot };
         let mut content = Content::new();
         let mut channels = Channels::default();
@@ -164,7 +164,7 @@ impl Core {
             restored.key.into_iter().for_each(|key| content.set(key, restored.digest));
             epoch = restored.epoch.unwrap_or(epoch);
         }
-        let own_ids = former.into_iter().chain([node]).collect();
+        let own_ids = former_ids.into_iter().chain([node]).collect();
         let mut log = Log::new(own_ids, recovered.log_first, headers.paging());
         log.vector.raise_horizon(epoch.horizon);
         recovered.dropped.iter().for_each(|dropped| log.skip(dropped));
@@ -178,7 +178,8 @@ impl Core {
             log.append(&header, None);
         }
         log.limit_keys(config.retention.keys_max);
-        let replicated = ReplicationWatermark::recover(recovered.replicated, log.next_position());
+        let replicated =
+            ReplicationWatermark::recover(recovered.replicated_before, log.next_position());
         let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
         let truncate_before = log.expire(epoch.horizon);
         let publisher = recover_publisher(own, epoch, &log, &headers);
@@ -220,7 +221,7 @@ impl Core {
                 sessions: Sessions::default(),
                 vector_digest: None,
                 has_synced: false,
-                change_armed: false,
+                heartbeat_armed: false,
                 mismatches: 0,
             },
             records: RecordState {
@@ -240,9 +241,11 @@ impl Core {
         let first_output = fx.out.len();
         match input {
             Input::Start => self.start(fx),
-            Input::Timer(token) => self.timer(token, fx),
+            Input::Timer(token) => self.on_timer(token, fx),
             Input::Connected { peer, addr } => self.connected(peer, addr, fx),
-            Input::Found { seed, peer } => self.overlay.membership.seed_resolved(&seed, peer, fx),
+            Input::SeedResolved { seed, peer } => {
+                self.overlay.membership.seed_resolved(&seed, peer, fx)
+            }
             Input::Disconnected { peer } => {
                 self.overlay.membership.disconnected(&peer);
                 self.overlay.view.disconnected(peer, fx);
@@ -257,11 +260,11 @@ impl Core {
                 self.events.forwarder.disconnected(peer, fx.now);
                 self.records.transfer.recipients.disconnected(&peer);
             }
-            Input::Received { from, frame } => self.received(from, frame, fx),
+            Input::Received { from, frame } => self.on_frame(from, frame, fx),
             Input::Publish(publish) => self.publish(publish, fx),
             Input::PublishAll(all) => all.into_iter().for_each(|publish| self.publish(publish, fx)),
             Input::Hosts(hosts) => self.set_hosts(hosts, fx),
-            Input::Persisted { ticket } => match fx.pending.done(ticket) {
+            Input::Persisted { ticket } => match fx.pending.take_ticket(ticket) {
                 Some(Done::Journal) => self.on_log_persisted(fx),
                 Some(Done::Channel(name)) => self.on_channel_persisted(&name, fx),
                 Some(Done::Blob(digest)) => self.on_content_persisted(digest, false, fx),
@@ -287,11 +290,11 @@ impl Core {
             }
             Input::ContentLost { digest } => {
                 if self.records.bundles.mark_lost(&digest, &mut self.records.content) {
-                    self.changed(fx);
+                    self.on_change(fx);
                     self.records.transfer.pump(&mut self.records.bundles, fx);
                 }
             }
-            Input::Content { digest, bytes } => self.records.transfer.recent.insert(digest, &bytes),
+            Input::Content { digest, bytes } => self.records.transfer.cache.insert(digest, &bytes),
             Input::SetStatus(bytes) => self.statuses.set(bytes, fx),
             Input::Leaving => self.send_statuses(true, fx),
             Input::FlushStatuses => {
@@ -364,8 +367,8 @@ impl Core {
         fx.arm(after, Due::Heartbeat);
     }
 
-    fn timer(&mut self, token: Token, fx: &mut Effects<'_>) {
-        let Some(due) = fx.pending.fired(token) else { return };
+    fn on_timer(&mut self, token: Token, fx: &mut Effects<'_>) {
+        let Some(due) = fx.pending.take_timer(token) else { return };
         match due {
             Due::Swim(timer, due) => {
                 // Connecting for a probe also measures the member's round-trip time.
@@ -376,7 +379,7 @@ impl Core {
                         .replacement_candidate(self.own.node, self.overlay.membership.others())
                         .is_some();
                 let must_probe = explores.then_some(|peer: &Peer| !self.overlay.view.has_rtt(peer));
-                if self.overlay.membership.timer((&timer, due), must_probe, fx) {
+                if self.overlay.membership.on_timer((&timer, due), must_probe, fx) {
                     self.members_changed(fx);
                 }
             }
@@ -401,7 +404,7 @@ impl Core {
                 fx.arm(after, Due::Heartbeat);
             }
             Due::ChangeHeartbeat => {
-                self.sync.change_armed = false;
+                self.sync.heartbeat_armed = false;
                 let peers = match self.sync.mismatches {
                     0 => self.overlay.view.neighbours_first(
                         self.own,
@@ -419,11 +422,11 @@ impl Core {
             Due::Forward => self.events.forwarder.tick(fx),
             Due::Publish => self.events.publisher.on_timer(&self.events.log, fx),
             Due::Repair(peer) => {
-                if self.sync.anti_entropy.stalled(peer, fx) {
+                if self.sync.anti_entropy.check_stalled(peer, fx) {
                     self.send_heartbeat(peer, fx);
                 }
             }
-            Due::Diff(peer, nonce) => self.sync.sessions.timer(peer, nonce, fx),
+            Due::Diff(peer, nonce) => self.sync.sessions.on_timer(peer, nonce, fx),
             Due::Fetch(digest, nonce) => {
                 self.records.transfer.on_timer(digest, nonce, &mut self.records.bundles, fx)
             }
@@ -433,7 +436,7 @@ impl Core {
         }
     }
 
-    fn received(&mut self, peer: Peer, frame: Frame, fx: &mut Effects<'_>) {
+    fn on_frame(&mut self, peer: Peer, frame: Frame, fx: &mut Effects<'_>) {
         let Frame { trace, body } = frame;
         let trace = trace.as_deref();
         // A peer sends the epoch, if there is one, before its digests.
@@ -451,7 +454,7 @@ impl Core {
             // The shell handles these frames; a late one is harmless.
             Body::Hello(_) | Body::Clock { .. } | Body::Query { .. } | Body::Reply { .. } => {}
             Body::Swim(packet) => {
-                if self.overlay.membership.received(peer, &packet, fx) {
+                if self.overlay.membership.on_packet(peer, &packet, fx) {
                     self.members_changed(fx);
                 }
             }
@@ -464,7 +467,7 @@ impl Core {
             Body::Forward(forward) => self.on_forward(peer, forward, trace, fx),
             Body::Forwarded(outcomes) => self.events.forwarder.on_response(peer, outcomes, fx),
             Body::Delta { bundle, parts } => {
-                self.records.transfer.recent.insert_delta(bundle, parts)
+                self.records.transfer.cache.insert_delta(bundle, parts)
             }
             Body::Heartbeat { root, vector, state } => {
                 self.on_heartbeat(peer, (root, vector), state, fx)
@@ -631,8 +634,7 @@ impl Core {
         self.view_changed(old_view, joined, fx);
     }
 
-    /// Notifies the peers that left the view, and starts synchronizing with the connected peers that `joined`
-    /// it.
+    /// Notifies the peers that left the view, and syncs with the connected peers that `joined` it.
     fn view_changed(
         &mut self,
         old_view: Vec<Peer>,
@@ -676,7 +678,7 @@ impl Core {
             self.vectors_compared(peer, state, fx);
         } else {
             let ours = (root, self.events.join_point.state(&self.events.log.vector));
-            // A joining peer's consumers wait for this, and in a busy fleet some repair is nearly always running.
+            // Bypass the repair lease, which a busy fleet rarely frees: the peer's consumers are waiting.
             if (state, ours.1) == (JoinState::Joining, JoinState::Current) {
                 self.sync.anti_entropy.send_vector(&[peer], ours, &self.events.log, true, fx);
             } else {
@@ -690,14 +692,14 @@ impl Core {
             self.sync.mismatches = self.sync.mismatches.saturating_add(1);
             self.schedule_heartbeat(fx);
         }
-        let notifies = differs
+        let should_notify = differs
             && !self.overlay.view.contains(&peer)
             && self.sync.anti_entropy.may_send_heartbeat(&peer, fx.now);
         // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
-        let confirms = same_vector
+        let should_confirm = same_vector
             && state != JoinState::Current
             && self.events.join_point.state(&self.events.log.vector) == JoinState::Current;
-        if notifies || confirms {
+        if should_notify || should_confirm {
             self.send_heartbeat(peer, fx);
         }
     }
@@ -724,15 +726,15 @@ impl Core {
     }
 
     /// Schedules a heartbeat after a change of the content root or the vector.
-    pub(crate) fn changed(&mut self, fx: &mut Effects<'_>) {
+    pub(crate) fn on_change(&mut self, fx: &mut Effects<'_>) {
         self.sync.vector_digest = None;
         self.sync.mismatches = 0;
         self.schedule_heartbeat(fx);
     }
 
     fn schedule_heartbeat(&mut self, fx: &mut Effects<'_>) {
-        if !self.sync.change_armed {
-            self.sync.change_armed = true;
+        if !self.sync.heartbeat_armed {
+            self.sync.heartbeat_armed = true;
             let factor = 2_u32.saturating_pow(self.sync.mismatches.min(16));
             let after = match self.overlay.membership.is_starved(fx.now) {
                 // Under CPU starvation pushes are late rather than lost, and repair would duplicate them.

@@ -164,7 +164,6 @@ impl Replica {
         self.core.overlay.membership.others().len()
     }
 
-    /// Returns the ids of the other members.
     pub fn others(&self) -> impl Iterator<Item = NodeId> {
         self.core.overlay.membership.others().keys().copied()
     }
@@ -189,8 +188,7 @@ impl Replica {
         self.core.records.channels.record(name)
     }
 
-    /// Returns the generation, break-glass flag and digest of a channel's durable directive, or the minimum
-    /// if it has none.
+    /// Returns the durable directive's (generation, break-glass, digest), or the minimum if none.
     pub fn order(&self, channel: &str) -> (u64, bool, Digest) {
         self.core.records.channels.order(channel)
     }
@@ -294,11 +292,11 @@ impl Replica {
             || self.member(&writer.node).is_some_and(|member| member.peer == writer)
     }
 
-    /// Returns the most important kind of which unexpired keys are missing, and roughly how far back that
-    /// kind's keys are complete.
+    /// Returns the highest-priority key kind whose index is incomplete, and the approximate age up to which
+    /// it is complete.
     pub fn missing_keys(&self, now: Time) -> Option<(KeyKind, Duration)> {
         let (kind, complete_from) = self.core.events.log.missing_keys()?;
-        Some((kind, self.core.retention.ages.oldest(complete_from, now)))
+        Some((kind, self.core.retention.ages.oldest_age(complete_from, now)))
     }
 
     /// Returns the age of the oldest content root mismatch with a peer.
@@ -316,7 +314,7 @@ impl Replica {
 
     /// Returns the approximate age of the oldest event in the log, counting only this node's uptime.
     pub fn log_age(&self, now: Time) -> Duration {
-        self.core.retention.ages.oldest(self.core.events.log.first(), now)
+        self.core.retention.ages.oldest_age(self.core.events.log.first(), now)
     }
 
     /// Returns whether the size limit evicted events before their retention period ended.
@@ -326,12 +324,12 @@ impl Replica {
 
     /// Returns the events that reachable peers have advertised and this node is missing.
     pub fn ahead(&self) -> VersionVector {
-        self.core.sync.anti_entropy.ahead(&self.core.events.log)
+        self.core.sync.anti_entropy.entries_ahead(&self.core.events.log)
     }
 
     /// Returns the log position before which all of this node's events are known to be replicated.
     pub fn replicated_before(&self) -> u64 {
-        self.core.retention.replicated.before()
+        self.core.retention.replicated.position()
     }
 
     /// Returns the position and event count of each local batch that is not known to be replicated. Scans the

@@ -53,7 +53,6 @@ pub(crate) struct Statuses {
     pending: BTreeMap<NodeId, Option<Peer>>,
     /// The last sent status of each pending node, used as its delta base.
     bases: BTreeMap<NodeId, NodeStatus>,
-    /// Whether the timer for sending pending updates is armed.
     flush_armed: bool,
     /// Time until which this node's last update, and correlated updates of other nodes, may be in flight.
     settled_at: Time,
@@ -255,8 +254,7 @@ impl Statuses {
         true
     }
 
-    /// Returns a version above every known version of this node's status, unless the version space is
-    /// exhausted.
+    /// Returns a version above every known version of this node's status, barring overflow.
     fn next_version(&self) -> (u64, u64) {
         let (boot, seq) = self.own.version().max(self.highest_claim);
         match seq.checked_add(1) {

@@ -84,7 +84,7 @@ fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Roll
         .steps
         .iter()
         .take(usize::from(rollout.step) + 1)
-        .any(|step| matches!(step, Step::Part(_)));
+        .any(|step| matches!(step, Step::BasisPoints(_)));
     let has_failed = |node: &NodeState| {
         timeline
             .failures

@@ -199,8 +199,9 @@ impl Disk {
                     self.log_first += 1;
                 }
                 let rows = self.dropped_keys.drain(..);
-                self.dropped_keys =
-                    rows.filter_map(|(offset, row)| row.without(offset, &displaced)).collect();
+                self.dropped_keys = rows
+                    .filter_map(|(offset, row)| row.without_displaced(offset, &displaced))
+                    .collect();
                 self.fetched_keys.retain(|row| displaced.keeps(row.kind, row.position));
                 self.lamport = lamport;
                 self.dropped.extend(streams.into_iter().map(|entry| (entry.stream, entry)));
@@ -309,7 +310,7 @@ impl Disk {
         log.extend(self.log.iter().map(|(_, header)| header.clone()));
         let replica = cairn_gossip::Recovered {
             node: NodeId::of_key(&self.key),
-            former: self.former_ids.clone(),
+            former_ids: self.former_ids.clone(),
             boot: id::boot(self.starts, nonce),
             epoch_age: self.epoch_age,
             log_first: self.log_first,
@@ -320,7 +321,7 @@ impl Disk {
             forwarded: self.forwarded.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
-            replicated: self.held,
+            replicated_before: self.held,
             log,
             channels: self.channels.clone(),
             notices: self.notices.values().cloned().collect(),

@@ -283,10 +283,10 @@ impl World {
         node.own = Peer { node: recovered.replica.node, boot: recovered.replica.boot };
         // Recover the node's own streams, including those of its former ids: a crash may fall between a write
         // and its completion.
-        let cairn_gossip::Recovered { node: own, former, log, .. } = &recovered.replica;
+        let cairn_gossip::Recovered { node: own, former_ids, log, .. } = &recovered.replica;
         let first = |header: &BatchHeader| {
             let origin = header.stream.origin;
-            header.first_seq == 1 && (origin == *own || former.contains(&origin))
+            header.first_seq == 1 && (origin == *own || former_ids.contains(&origin))
         };
         for BatchHeader { stream, .. } in log.iter().filter(first) {
             self.streams.entry(stream.incarnation.epoch).or_default().insert(stream);

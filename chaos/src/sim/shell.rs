@@ -162,7 +162,7 @@ impl World {
                     link.keep_alive = true;
                 }
             }
-            Output::Find { addr } => self.dial(index, &addr, None),
+            Output::DialSeed { addr } => self.dial(index, &addr, None),
             Output::Disconnect { peer } => {
                 if let Some(link) = self.nodes[index].links.get_mut(&peer) {
                     link.keep_alive = false;

@@ -87,7 +87,7 @@ impl World {
         let Some(peer) = expected else {
             if accepts {
                 let (seed, peer) = (address(to), self.nodes[to].own);
-                self.notify(node, Input::Found { seed, peer });
+                self.notify(node, Input::SeedResolved { seed, peer });
             }
             return;
         };

@@ -28,7 +28,6 @@ pub type Tag = u64;
 pub type Slot = (u32, Tag);
 
 impl Stream {
-    /// Returns the stream's short identifier.
     pub fn tag(&self) -> Tag {
         let (epoch, boot) =
             (self.incarnation.epoch.to_le_bytes(), self.incarnation.boot.to_le_bytes());

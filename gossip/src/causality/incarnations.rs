@@ -119,7 +119,7 @@ impl Incarnations {
     /// Removes the entries that others imply, and records what the remaining ones imply. Entries of
     /// unknown incarnations stay as they are.
     pub fn compact(&self, cursor: &mut Cursor) {
-        // The oldest first, so that an entry is passed down a whole chain.
+        // Oldest first, so that each entry is folded into its successor along the whole chain.
         let streams = cursor.entries.keys().filter_map(|(_, tag)| self.tags.get(tag));
         let streams: BTreeSet<&Stream> = streams.collect();
         let horizon = cursor.horizon;

@@ -32,7 +32,6 @@ pub struct VersionVector {
     entries: BTreeMap<Stream, u64>,
 }
 
-/// An invalid version vector encoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VectorError {
     #[error("a version vector of {actual} streams, limit {STREAMS_MAX}")]
@@ -134,8 +133,7 @@ impl VersionVector {
         self.entries.iter().filter_map(ahead).collect()
     }
 
-    /// Returns the entries that are ahead of `base`. Joining them to `base` gives a vector that dominates
-    /// `self`.
+    /// Returns the entries that are ahead of `base`.
     pub fn delta_from(&self, base: &VersionVector) -> VersionVector {
         let ahead = self.entries.iter().filter(|(stream, seq)| base.get(stream) < **seq);
         let entries = ahead.map(|(stream, seq)| (*stream, *seq)).collect();

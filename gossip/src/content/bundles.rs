@@ -47,7 +47,7 @@ pub struct BundleProgress {
     /// Whether this node fetches the bundle's content.
     pub wanted: bool,
     /// No source is known, or the last request failed.
-    pub starved: bool,
+    pub lacks_source: bool,
 }
 
 #[derive(Debug)]
@@ -62,14 +62,14 @@ pub(crate) struct Bundle {
     /// busy source, and yields to other bundles.
     pub(crate) is_large: bool,
     /// Time of each peer's last chunk in a large transfer.
-    pub(crate) delivered: BTreeMap<Peer, Time>,
+    pub(crate) last_chunk_at: BTreeMap<Peer, Time>,
     /// Peers that failed a large transfer, which are only a last resort until the given time. Otherwise each
     /// further blob would wait for the same timeout.
-    pub(crate) avoided: BTreeMap<Peer, Time>,
+    pub(crate) avoided_until: BTreeMap<Peer, Time>,
     pub(crate) complete: bool,
     pub(crate) rejected: Option<String>,
     pub(crate) wanted: bool,
-    pub(crate) starved: bool,
+    pub(crate) lacks_source: bool,
     /// Peers that have confirmed their copy since the bundle became complete here.
     copies: BTreeSet<Peer>,
     /// Peers that have the bundle or are fetching it, in announcement order.
@@ -94,12 +94,12 @@ impl Bundle {
             blobs: None,
             missing: BTreeSet::new(),
             is_large: false,
-            delivered: BTreeMap::new(),
-            avoided: BTreeMap::new(),
+            last_chunk_at: BTreeMap::new(),
+            avoided_until: BTreeMap::new(),
             complete: false,
             rejected: None,
             wanted: true,
-            starved: false,
+            lacks_source: false,
             copies: BTreeSet::new(),
             sources: Vec::new(),
             holders: BTreeSet::new(),
@@ -120,7 +120,7 @@ impl Bundle {
     }
 
     pub(crate) fn avoids(&self, peer: &Peer, now: Time) -> bool {
-        self.avoided.get(peer).is_some_and(|until| now < *until)
+        self.avoided_until.get(peer).is_some_and(|until| now < *until)
     }
 
     /// Bans sources that served invalid content, with exponential backoff.
@@ -246,11 +246,11 @@ impl Bundles {
         let Some(bundle) = self.retained.get_mut(&digest) else { return };
         bundle.complete = true;
         bundle.rejected = None;
-        bundle.starved = false;
+        bundle.lacks_source = false;
         bundle.sources.clear();
         bundle.holders.clear();
-        bundle.delivered.clear();
-        bundle.avoided.clear();
+        bundle.last_chunk_at.clear();
+        bundle.avoided_until.clear();
         let trace = bundle.trace.clone();
         self.advertise(&digest, content);
         fx.out.push(Output::BundleStored { digest, trace });
@@ -292,7 +292,7 @@ impl Bundles {
     }
 
     /// Registers a locally added bundle, which is already durable.
-    pub(crate) fn added(&mut self, head: &BundleHead, blobs: Vec<BlobRef>) {
+    pub(crate) fn add_local(&mut self, head: &BundleHead, blobs: Vec<BlobRef>) {
         let digest = head.bundle.digest;
         self.held.extend(blobs.iter().map(|blob| (blob.digest, blob.length_bytes)));
         let envelope_bytes = head.bundle.envelope_bytes;
@@ -307,7 +307,7 @@ impl Bundles {
     ///
     /// # Errors
     /// The bundle exceeds a size limit, so trying another source would not help.
-    pub(crate) fn opened(&mut self, digest: Digest, blobs: Vec<BlobRef>) -> Result<(), String> {
+    pub(crate) fn on_opened(&mut self, digest: Digest, blobs: Vec<BlobRef>) -> Result<(), String> {
         let total: u64 = blobs.iter().map(|blob| u64::from(blob.length_bytes)).sum();
         if total > BUNDLE_BYTES_MAX {
             return Err(format!("bundle is {total} bytes, limit {BUNDLE_BYTES_MAX}"));
@@ -401,8 +401,7 @@ impl Bundles {
         true
     }
 
-    /// Records that a peer has the complete bundle. If the source list is full, it replaces an incomplete
-    /// source.
+    /// Records that a peer has the complete bundle. In a full list, it replaces an incomplete source.
     pub(crate) fn add_holder(&mut self, digest: &Digest, peer: Peer, sources_max: usize) {
         let Some(bundle) = self.retained.get_mut(digest) else { return };
         if bundle.complete {
@@ -436,8 +435,7 @@ impl Bundles {
         })
     }
 
-    /// Returns `Some(true)` if an envelope or a blob is durable here, and `Some(false)` if it is being
-    /// fetched.
+    /// Returns `Some(true)` if the content is durable here, `Some(false)` if it is being fetched.
     pub(crate) fn holds(&self, digest: &Digest) -> Option<bool> {
         if self.held.contains_key(digest) {
             return Some(true);
@@ -477,7 +475,7 @@ impl Bundles {
             complete: bundle.complete,
             rejected: bundle.rejected.clone(),
             wanted: bundle.wanted,
-            starved: bundle.starved,
+            lacks_source: bundle.lacks_source,
         })
     }
 }

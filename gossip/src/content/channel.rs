@@ -51,7 +51,6 @@ impl ChannelRecord {
 type Order = (u64, bool, Digest);
 
 impl Checked {
-    /// Checks every signature and the chain. At most [`CHAIN_MAX`] signature checks.
     fn verified(record: ChannelRecord, verify: &dyn Verify) -> Result<Checked, Fault> {
         Checked::new(record, |signed| verify.directive(signed))
     }
@@ -132,7 +131,7 @@ impl Checked {
     }
 
     /// The record, unless it is revoked.
-    fn valid(&self) -> Option<&ChannelRecord> {
+    fn valid_record(&self) -> Option<&ChannelRecord> {
         self.revoked.is_none().then_some(&self.record)
     }
 
@@ -159,7 +158,6 @@ impl Register {
     }
 }
 
-/// The result of offering a record to its register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OfferOutcome {
     /// The record is the highest so far, and is being persisted.
@@ -312,7 +310,6 @@ impl Channels {
         Some(Installed { channel: name.to_owned(), trace })
     }
 
-    /// The durable record of a channel.
     pub(crate) fn record(&self, name: &str) -> Option<&ChannelRecord> {
         Some(&self.registers.get(name)?.durable.as_ref()?.record)
     }
@@ -323,8 +320,8 @@ impl Channels {
     }
 
     /// The durable record of a channel, unless it is revoked.
-    pub(crate) fn valid(&self, name: &str) -> Option<&ChannelRecord> {
-        self.durable(name)?.valid()
+    pub(crate) fn valid_record(&self, name: &str) -> Option<&ChannelRecord> {
+        self.durable(name)?.valid_record()
     }
 
     /// Returns the verification error of a channel's durable record, if it is revoked.
@@ -334,7 +331,7 @@ impl Channels {
 
     /// Returns the highest record, durable or not, unless it is revoked. Lagging peers are sent this record.
     pub(crate) fn highest(&self, name: &str) -> Option<&ChannelRecord> {
-        self.registers.get(name)?.highest()?.valid()
+        self.registers.get(name)?.highest()?.valid_record()
     }
 
     /// The targets of the directives in the highest record.
@@ -345,7 +342,6 @@ impl Channels {
             .map_or(&[], |checked| &checked.chain_targets)
     }
 
-    /// The durable directive of a channel.
     pub(crate) fn directive(&self, name: &str) -> Option<&Directive> {
         Some(&self.registers.get(name)?.durable.as_ref()?.directive)
     }

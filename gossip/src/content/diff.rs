@@ -23,7 +23,6 @@ struct Session {
     last_progress: Time,
 }
 
-/// The trie comparisons in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     sessions: BTreeMap<Peer, Session>,
@@ -92,7 +91,7 @@ impl Sessions {
     }
 
     /// Drops the session if it has timed out, and otherwise rearms its timer.
-    pub(crate) fn timer(&mut self, peer: Peer, nonce: u64, fx: &mut Effects<'_>) {
+    pub(crate) fn on_timer(&mut self, peer: Peer, nonce: u64, fx: &mut Effects<'_>) {
         let Some(session) = self.sessions.get(&peer).filter(|s| s.nonce == nonce) else { return };
         let idle = fx.now.since(session.last_progress);
         if idle >= fx.config.anti_entropy.diff_timeout {

@@ -114,10 +114,7 @@ impl Fetch {
         next.len()
     }
 
-    /// Stores a chunk.
-    ///
-    /// # Errors
-    /// The total, offset or length is wrong. The chunk is discarded.
+    /// Stores a chunk, unless its total, offset or length is wrong.
     pub(crate) fn put(
         &mut self,
         from: Peer,
@@ -188,7 +185,6 @@ impl Fetch {
     }
 }
 
-/// Validates the chunk length that a peer requests.
 pub(crate) fn check_length(length: u32) -> Result<(), Fault> {
     if length <= CHUNK_BYTES_MAX {
         return Ok(());

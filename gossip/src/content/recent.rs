@@ -114,7 +114,7 @@ impl DeltaCache {
     }
 
     /// Consumes and applies the piggybacked patch for `blob`. The caller verifies the result.
-    pub(crate) fn take_offered(&mut self, bundle: &Digest, blob: BlobRef) -> Option<Bytes> {
+    pub(crate) fn apply_piggybacked(&mut self, bundle: &Digest, blob: BlobRef) -> Option<Bytes> {
         let (_, parts) = self.deltas.iter_mut().find(|(known, _)| known == bundle)?;
         let (_, base, patch) =
             parts.remove(parts.iter().position(|(digest, ..)| *digest == blob.digest)?);

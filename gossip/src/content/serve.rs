@@ -29,7 +29,7 @@ pub(crate) struct Uploads {
 
 impl Uploads {
     /// Parks a request, or responds with "not found" if the queue is full.
-    pub(crate) fn wait(
+    pub(crate) fn park(
         &mut self,
         to: Peer,
         digest: Digest,
@@ -50,7 +50,6 @@ impl Uploads {
         waiters.push(Waiter { to, chunk, base, trace: trace.map(str::to_owned) });
     }
 
-    /// Returns whether a request for `digest` is parked.
     pub(crate) fn is_awaited(&self, digest: &Digest) -> bool {
         self.waiters.contains_key(digest)
     }

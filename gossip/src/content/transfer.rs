@@ -57,7 +57,7 @@ pub(crate) struct Transfer {
     /// time.
     single_source: BTreeSet<Digest>,
     pub(crate) uploads: Uploads,
-    pub(crate) recent: DeltaCache,
+    pub(crate) cache: DeltaCache,
     pub(crate) recipients: Recipients,
     nonce: u64,
     retry_armed: bool,
@@ -87,7 +87,7 @@ impl Transfer {
                 !self.fetches.contains_key(&blob.digest)
                     && !self.verified.contains_key(&blob.digest)
             };
-            // In a large transfer, a peer that waits for a blob would time out before its turn came.
+            // Fetch the blobs that peers are waiting for first, or their requests would time out.
             let is_urgent =
                 |blob: &BlobRef| bundle.is_large && self.uploads.is_awaited(&blob.digest);
             let (urgent, rest): (Vec<BlobRef>, _) =
@@ -129,7 +129,6 @@ impl Transfer {
         self.fetches.values().map(Fetch::in_flight).sum()
     }
 
-    /// Returns the size of the content being reassembled.
     pub(crate) fn assembly_bytes(&self) -> u64 {
         self.fetches.values().map(|fetch| u64::from(fetch.total)).sum()
     }
@@ -145,11 +144,11 @@ impl Transfer {
         if self.fetches.contains_key(&blob.digest) || !self.has_capacity(fx) {
             return true;
         }
-        if self.take_offered(bundle.reference.digest, blob, envelope, fx) {
+        if self.apply_piggybacked(bundle.reference.digest, blob, envelope, fx) {
             return true;
         }
-        let Some(source) = self.source(bundle, &blob.digest, fx) else {
-            bundle.starved = true;
+        let Some(source) = self.select_source(bundle, &blob.digest, fx) else {
+            bundle.lacks_source = true;
             // Some peers served corrupt content and the rest served none. Reported once.
             if !bundle.banned.is_empty() {
                 self.reject(bundle, "no remaining peer serves the signed content", fx);
@@ -157,7 +156,7 @@ impl Transfer {
             return false;
         };
         self.nonce += 1;
-        let base = self.recent.base(&blob.digest, envelope);
+        let base = self.cache.base(&blob.digest, envelope);
         let mut fetch = Fetch::new(
             bundle.reference.digest,
             envelope,
@@ -178,7 +177,7 @@ impl Transfer {
 
     /// Reconstructs content from a piggybacked patch. Relays cannot verify a patch, so an invalid patch bans
     /// no peer. The content is then fetched as usual.
-    fn take_offered(
+    fn apply_piggybacked(
         &mut self,
         bundle: Digest,
         blob: BlobRef,
@@ -186,13 +185,13 @@ impl Transfer {
         fx: &mut Effects<'_>,
     ) -> bool {
         let digest = blob.digest;
-        match self.recent.take_offered(&bundle, blob) {
+        match self.cache.apply_piggybacked(&bundle, blob) {
             Some(bytes) if envelope => {
                 self.opening.insert(digest, (bytes.clone(), BTreeSet::new()));
                 fx.out.push(Output::OpenEnvelope { digest, bytes });
             }
             Some(bytes) if Digest::of(&bytes) == digest => {
-                self.recent.insert(digest, &bytes);
+                self.cache.insert(digest, &bytes);
                 self.serve(digest, &bytes, fx);
                 fx.persist(vec![Write::Blob { digest, bytes }], Done::Blob(digest));
             }
@@ -206,7 +205,7 @@ impl Transfer {
     ///
     /// The first announcer learned of the bundle before this node, so waiting for it cannot form a cycle. Two
     /// peers that waited for each other would both time out.
-    fn source(&self, bundle: &Bundle, blob: &Digest, fx: &mut Effects<'_>) -> Option<Peer> {
+    fn select_source(&self, bundle: &Bundle, blob: &Digest, fx: &mut Effects<'_>) -> Option<Peer> {
         let now = fx.now;
         let eligible = |peer: &&Peer| {
             !bundle.banned.contains(peer)
@@ -250,10 +249,10 @@ impl Transfer {
             self.failover(digest, bundles, fx);
             return;
         }
-        bundle.starved = false;
+        bundle.lacks_source = false;
         if bundle.is_large {
-            bundle.delivered.insert(from, fx.now);
-            bundle.avoided.remove(&from);
+            bundle.last_chunk_at.insert(from, fx.now);
+            bundle.avoided_until.remove(&from);
         }
         fx.stats.chunks_received += 1;
         self.retries = 0;
@@ -285,13 +284,13 @@ impl Transfer {
             return;
         };
         let Some(base) = fetch.base() else { return };
-        let content = self.recent.apply(&base, &patch, fetch.total);
+        let content = self.cache.apply(&base, &patch, fetch.total);
         let is_complete = content.is_some();
         fetch.on_patched(from, content, fx.now);
         if is_complete {
             fx.stats.chunks_received += 1;
             self.retries = 0;
-            self.recent.cache_patch(&digest, base, Some(patch));
+            self.cache.cache_patch(&digest, base, Some(patch));
             self.finish(digest, bundles, fx);
         }
         self.request_more(bundles, fx);
@@ -312,7 +311,7 @@ impl Transfer {
             let is_large =
                 bundles.retained.get(&fetch.bundle).is_some_and(|bundle| bundle.is_large);
             if !is_large || fetch.total < CHUNK_BYTES_MAX {
-                self.recent.insert(digest, &bytes);
+                self.cache.insert(digest, &bytes);
             }
             self.serve(digest, &bytes, fx);
             fx.persist(vec![Write::Blob { digest, bytes }], Done::Blob(digest));
@@ -333,14 +332,14 @@ impl Transfer {
         fx: &mut Effects<'_>,
     ) {
         // Do not serve the invalid patch to other peers.
-        self.recent.invalidate_patch(&digest);
+        self.cache.invalidate_patch(&digest);
         if contributors.len() != 1 {
             self.single_source.insert(digest);
             return;
         }
         bundle.ban(contributors.iter().copied(), fx);
         tracing::warn!(%digest, contributed = ?contributors, reason, "content rejected");
-        if self.source(bundle, &digest, fx).is_none() {
+        if self.select_source(bundle, &digest, fx).is_none() {
             self.reject(bundle, reason, fx);
         }
     }
@@ -370,9 +369,9 @@ impl Transfer {
     ) {
         let Some((bytes, contributors)) = self.opening.remove(&digest) else { return };
         let result = result.and_then(|blobs| {
-            self.recent.insert(digest, &bytes);
-            self.recent.on_opened(digest, &blobs);
-            bundles.opened(digest, blobs)
+            self.cache.insert(digest, &bytes);
+            self.cache.on_opened(digest, &blobs);
+            bundles.on_opened(digest, blobs)
         });
         match result {
             Ok(()) => {
@@ -425,7 +424,8 @@ impl Transfer {
             |since: Time, count| since.plus(fx.config.content.chunk_timeout.saturating_mul(count));
         let deadline = match bundles.retained.get(&fetch.bundle).filter(|bundle| bundle.is_large) {
             Some(bundle) => {
-                let delivered = bundle.delivered.get(&fetch.source).copied().unwrap_or_default();
+                let delivered =
+                    bundle.last_chunk_at.get(&fetch.source).copied().unwrap_or_default();
                 let silent = after(delivered.max(fetch.last_progress), SILENT_TIMEOUTS);
                 silent.min(after(fetch.last_progress, BUSY_TIMEOUTS))
             }
@@ -450,13 +450,13 @@ impl Transfer {
         self.refused.insert((digest, fetch.source), until);
         if let Some(bundle) = bundles.retained.get_mut(&fetch.bundle) {
             bundle.holders.remove(&fetch.source);
-            bundle.starved = true;
+            bundle.lacks_source = true;
             if bundle.is_large {
-                bundle.avoided.insert(fetch.source, fx.now.plus(AVOID_PERIOD));
+                bundle.avoided_until.insert(fetch.source, fx.now.plus(AVOID_PERIOD));
             }
         }
         let bundle = bundles.retained.get(&fetch.bundle);
-        if let Some(source) = bundle.and_then(|bundle| self.source(bundle, &digest, fx)) {
+        if let Some(source) = bundle.and_then(|bundle| self.select_source(bundle, &digest, fx)) {
             self.switch(digest, fetch, (source, None), fx);
         }
         self.pump(bundles, fx);
@@ -477,8 +477,7 @@ impl Transfer {
         self.fetches.insert(digest, fetch);
     }
 
-    /// Refers `requester` to another peer if this node has served the blob often enough. Returns whether it
-    /// did.
+    /// Refers `requester` to another peer if the blob was served often enough. Returns whether it did.
     pub(crate) fn refer(
         &mut self,
         requester: Peer,
@@ -535,7 +534,7 @@ impl Transfer {
 
     fn respond(&mut self, waiter: &Waiter, digest: Digest, bytes: &Bytes, fx: &mut Effects<'_>) {
         let Waiter { to, chunk, base, trace } = waiter;
-        match base.and_then(|base| self.recent.patch(&base, &digest)) {
+        match base.and_then(|base| self.cache.patch(&base, &digest)) {
             Some(patch) => {
                 fx.stats.chunks_served += 1;
                 fx.send_traced(*to, Body::Patch { digest, patch }, Class::Bulk, trace.as_deref());
@@ -557,8 +556,7 @@ impl Transfer {
             fx.fault(from, fault);
             return;
         }
-        if let Some(bytes) =
-            self.verified.get(&digest).or_else(|| self.recent.get(&digest)).cloned()
+        if let Some(bytes) = self.verified.get(&digest).or_else(|| self.cache.get(&digest)).cloned()
         {
             let (chunk, trace) = ((offset, length), trace.map(str::to_owned));
             return self.respond(&Waiter { to: from, chunk, base, trace }, digest, &bytes, fx);
@@ -570,8 +568,8 @@ impl Transfer {
                 fx.out.push(Output::SendBlob { to: from, digest, offset, length, trace });
             }
             // Park the request if the content may arrive from another peer.
-            Some(false) if self.expects(&digest, from, bundles) => {
-                self.uploads.wait(from, digest, ((offset, length), base), trace, fx);
+            Some(false) if self.expects_from_other_peer(&digest, from, bundles) => {
+                self.uploads.park(from, digest, ((offset, length), base), trace, fx);
             }
             _ => fx.send(from, Body::BlobNotFound { digest }, Class::Bulk),
         }
@@ -583,7 +581,7 @@ impl Transfer {
         self.single_source.retain(|digest| bundles.holds(digest).is_some());
     }
 
-    fn expects(&self, digest: &Digest, requester: Peer, bundles: &Bundles) -> bool {
+    fn expects_from_other_peer(&self, digest: &Digest, requester: Peer, bundles: &Bundles) -> bool {
         if self.opening.contains_key(digest) {
             return true;
         }
@@ -631,7 +629,7 @@ mod tests {
         }
         let length_bytes = u32::try_from(content.len()).unwrap();
         let blob = BlobRef { digest: Digest::of(content), length_bytes };
-        bundles.opened(bundle, vec![blob]).unwrap();
+        bundles.on_opened(bundle, vec![blob]).unwrap();
         let mut transfer = Transfer::default();
         transfer.pump(&mut bundles, &mut fx);
         (transfer, bundles, blob.digest)

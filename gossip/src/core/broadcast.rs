@@ -92,7 +92,7 @@ impl Core {
             Record::Head(head) => self
                 .records
                 .transfer
-                .recent
+                .cache
                 .delta(&head.bundle.digest)
                 .map(|parts| (head.bundle.digest, parts)),
             _ => None,
@@ -175,7 +175,6 @@ impl Core {
         }
     }
 
-    /// Responds with a channel's full record.
     pub(crate) fn on_channel_request(&self, peer: Peer, channel: &str, fx: &mut Effects<'_>) {
         if let Some(record) = self.records.channels.highest(channel) {
             fx.send(peer, Body::Channel(record.clone()), Class::Directive);

@@ -1,11 +1,10 @@
-//! Event handling in the core: from peers and publishers into the log, and out to peers and
-//! consumers.
+//! Event handling: from peers and publishers into the log, and out to peers and consumers.
 
 use std::time::Duration;
 
 use super::{Core, EpochAge};
 use crate::events::journal::Ready;
-use crate::events::receive::{Arrival, ReceiveOutcome, Target};
+use crate::events::receive::{Arrival, ReceiveContext, ReceiveOutcome};
 use crate::interface::effects::{Done, Effects};
 use crate::interface::output::{Class, DuplicateIdentity, Output, Write};
 use crate::records::event::SignedBatch;
@@ -16,10 +15,9 @@ use crate::wire::part::Part;
 
 /// Maximum number of batches in a repair frame that is relayed. A small repair indicates a lost push rather
 /// than downtime, so the nodes downstream in the broken tree are missing the batches too.
-const MISSED_MAX: usize = 4;
+const RELAYED_REPAIR_MAX: usize = 4;
 
 impl Core {
-    /// Handles a frame of event batches.
     pub(crate) fn on_events(
         &mut self,
         peer: Peer,
@@ -31,10 +29,10 @@ impl Core {
         let span = tracing::debug_span!("hop", from = %peer, trace, repair);
         let _entered = span.enter();
         let arrival = Arrival { peer, ack: ack || repair, trace };
-        let relays = !repair || batches.len() <= MISSED_MAX;
+        let relays = !repair || batches.len() <= RELAYED_REPAIR_MAX;
         let mut relayed = Vec::new();
         for signed in batches {
-            let mut target = Target {
+            let mut target = ReceiveContext {
                 log: &self.events.log,
                 journal: &mut self.events.journal,
                 verify: self.verify.as_ref(),
@@ -99,7 +97,7 @@ impl Core {
             let lamport = self.events.journal.lamport.max(self.events.log.lamport);
             let context_max = fx.config.publish.context_streams_max;
             self.events.publisher.enforce_stream_limit(&self.events.journal.staged, fx);
-            let own = self.events.publisher.take(&self.events.log, lamport, context_max);
+            let own = self.events.publisher.take_batches(&self.events.log, lamport, context_max);
             let published = !own.is_empty();
             for own in own {
                 match own.batch.encode() {
@@ -107,8 +105,7 @@ impl Core {
                         let signed = self.sign_batch(body);
                         self.events.journal.stage(Ready::new(signed, own.batch, own.trace));
                     }
-                    // Unreachable: the publisher bounds every part of a batch. The affected requests would
-                    // time out.
+                    // Unreachable: the publisher bounds a batch's size. Its requests would time out.
                     Err(error) => {
                         debug_assert!(false, "own batch: {error}");
                         tracing::error!(%error, "cannot encode a local batch");
@@ -167,7 +164,7 @@ impl Core {
         }
         self.events.receiver.acknowledge(&self.events.log, fx);
         self.trim(fx);
-        self.changed(fx);
+        self.on_change(fx);
     }
 
     /// Handles a page of a peer's version vector.
@@ -193,7 +190,8 @@ impl Core {
                 self.on_key_conflict(DuplicateIdentity::Resumed { seen }, fx);
             }
         }
-        let former: Vec<NodeId> = self.events.log.own().filter(|node| *node != own.node).collect();
+        let former: Vec<NodeId> =
+            self.events.log.own_ids().filter(|node| *node != own.node).collect();
         for (stream, seq) in former.into_iter().flat_map(|node| known.by_origin(node)) {
             self.mark_replicated(&Dot { stream: *stream, seq: *seq });
         }
@@ -210,9 +208,9 @@ impl Core {
     }
 
     /// Stops publishing and requests a new key, because another process is using this node's key.
-    pub(crate) fn on_key_conflict(&mut self, copied: DuplicateIdentity, fx: &mut Effects<'_>) {
-        if self.events.publisher.retire(copied.clone(), fx) {
-            fx.out.push(Output::NewKeyNeeded(copied));
+    pub(crate) fn on_key_conflict(&mut self, conflict: DuplicateIdentity, fx: &mut Effects<'_>) {
+        if self.events.publisher.retire(conflict.clone(), fx) {
+            fx.out.push(Output::NewKeyNeeded(conflict));
         }
     }
 

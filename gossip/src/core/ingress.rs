@@ -26,7 +26,7 @@ impl Core {
     fn has_node_scoped_copy(&self, event: &Event) -> bool {
         starts(self.own.boot) > 1 && event.key.is_none() && {
             let mut copy = event.clone();
-            copy.stamp(self.own.node, &[]);
+            copy.mark_forwarded(self.own.node, &[]);
             copy.scoped_key().is_some_and(|key| self.events.log.contains_key(&key))
         }
     }

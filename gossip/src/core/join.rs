@@ -17,7 +17,7 @@ const ESTABLISHED_AFTER: Duration = Duration::from_secs(3_600);
 impl Core {
     pub(super) fn start_joining(&mut self, fx: &mut Effects<'_>) {
         self.events.join_point.is_new_node = era::of(self.events.log.lamport) == 0
-            && self.retention.ages.oldest(0, fx.now) < ESTABLISHED_AFTER;
+            && self.retention.ages.oldest_age(0, fx.now) < ESTABLISHED_AFTER;
         let has_seeds = !fx.config.seeds.is_empty() || fx.config.expects_seeds;
         if (has_seeds || self.retention.epoch.number > 0) && !fx.config.publish.epoch_wait.is_zero()
         {
@@ -35,7 +35,7 @@ impl Core {
         if self.events.join_point.is_known() {
             return;
         }
-        let open: Vec<Peer> = self.overlay.membership.open().collect();
+        let open: Vec<Peer> = self.overlay.membership.open_peers().collect();
         // A node with a history of its own remembers its peers, and does not depend on the registry.
         let has_history = self.retention.epoch.number > 0 || !self.events.log.vector.is_empty();
         let knows_seeds =
@@ -47,7 +47,8 @@ impl Core {
         let is_new_fleet = !fx.config.is_ephemeral
             && self.events.join_point.is_cold_start(open.iter().copied(), has_all_seeds, fx.now);
         if is_alone || is_new_fleet {
-            return self.assume_join_point(self.sync.anti_entropy.ahead(&self.events.log), fx);
+            return self
+                .assume_join_point(self.sync.anti_entropy.entries_ahead(&self.events.log), fx);
         }
         open.into_iter().for_each(|peer| self.send_heartbeat(peer, fx));
         fx.arm(fx.config.publish.epoch_wait, Due::EpochWait);
@@ -70,7 +71,7 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         if era::of(lamport) > era::of(self.events.log.lamport) {
-            for peer in self.overlay.membership.open().filter(|peer| Some(*peer) != from) {
+            for peer in self.overlay.membership.open_peers().filter(|peer| Some(*peer) != from) {
                 fx.send(peer, Body::Lamport(lamport), Class::Directive);
             }
         }
@@ -82,7 +83,7 @@ impl Core {
         self.events.join_point.on_compared(
             (peer, state),
             &self.events.log.vector,
-            || self.sync.anti_entropy.ahead(&self.events.log),
+            || self.sync.anti_entropy.entries_ahead(&self.events.log),
             fx.now,
         );
     }

@@ -1,5 +1,4 @@
-//! Notice handling in the core: one register per name, updated by peers and the local shell, and
-//! gossiped.
+//! Notice handling: one gossiped register per name, updated by peers and the local shell.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -160,7 +159,7 @@ impl Core {
         tree: Option<NodeId>,
         fx: &mut Effects<'_>,
     ) {
-        if notice.kind > Notice::NEWEST {
+        if notice.kind > Notice::KIND_MAX {
             // A kind from a later release, whose nodes store and gossip it among themselves.
             return;
         }
@@ -275,7 +274,7 @@ impl Core {
             self.enter_epoch(epoch, fx);
         }
         if is_content {
-            self.changed(fx);
+            self.on_change(fx);
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Channel and bundle handling in the core: records from peers and operators are merged and
-//! gossiped.
+//! Merges and gossips the channel and bundle records from peers and operators.
 
 use crate::types::member::Member;
 use cairn_merkle::Digest;
@@ -56,8 +55,7 @@ impl Core {
         }
     }
 
-    /// Offers a record from the coordinator or an operator. Returns its channel if the record is now the
-    /// highest.
+    /// Offers a coordinator's or operator's record. Returns its channel if it is now the highest.
     pub(crate) fn offer_locally(
         &mut self,
         record: ChannelRecord,
@@ -161,7 +159,7 @@ impl Core {
         self.records.channels.advertise(&installed.channel, &mut self.records.content);
         self.broadcast_proposed(name, installed.trace.as_deref(), fx);
         self.retain_bundles(fx);
-        self.changed(fx);
+        self.on_change(fx);
     }
 
     /// Handles a new key list. Records that it no longer authorizes leave the content root.
@@ -172,7 +170,7 @@ impl Core {
         }
         self.drop_revoked_notices(fx);
         self.apply_pending_kills(fx);
-        self.changed(fx);
+        self.on_change(fx);
     }
 
     /// Sends a small frame to every connected peer in the view except `from`.
@@ -208,7 +206,7 @@ impl Core {
             fx,
         );
         if self.records.content.root() != before {
-            self.changed(fx);
+            self.on_change(fx);
         }
         self.records.transfer.refuse_unwanted(&self.records.bundles, fx);
         self.records.transfer.pump(&mut self.records.bundles, fx);
@@ -284,8 +282,8 @@ impl Core {
             fx.out.push(Output::BundleRejected { digest, reason: fault.to_string() });
             return;
         }
-        self.records.transfer.recent.on_published(digest, &blobs);
-        self.records.bundles.added(&head, blobs);
+        self.records.transfer.cache.on_published(digest, &blobs);
+        self.records.bundles.add_local(&head, blobs);
         let is_new = self.records.bundles.insert_head(head, Done::Head(digest, trace.clone()), fx);
         self.retain_bundles(fx);
         if self.records.bundles.is_missing(&digest) {
@@ -322,7 +320,7 @@ impl Core {
         let blob = (!envelope).then_some(BlobRef { digest, length_bytes });
         let envelope = envelope.then_some(digest);
         if self.records.bundles.mark_durable(envelope, blob, &mut self.records.content, fx) {
-            self.changed(fx);
+            self.on_change(fx);
         }
         self.records.transfer.pump(&mut self.records.bundles, fx);
     }
@@ -339,7 +337,7 @@ impl Core {
         for key in keys {
             let record = match self.records.content.find(key) {
                 Some(ContentKey::Channel(name)) => {
-                    self.records.channels.valid(name).cloned().map(Record::Channel)
+                    self.records.channels.valid_record(name).cloned().map(Record::Channel)
                 }
                 Some(ContentKey::Bundle(digest)) => self.records.bundles.record(digest),
                 Some(ContentKey::Notice(name)) => {

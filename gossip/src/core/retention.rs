@@ -81,7 +81,7 @@ impl Core {
         }
         let incomplete = self.events.log.limit_keys(fx.config.retention.keys_max);
         if !incomplete.is_empty() {
-            fx.persist(self.summaries(incomplete).collect(), Done::Nothing);
+            fx.persist(self.evicted_writes(incomplete).collect(), Done::Nothing);
         }
         if first > self.events.log.first() {
             first = self.protect_unreplicated(first, fx);
@@ -101,7 +101,7 @@ impl Core {
         let mut own = self
             .events
             .log
-            .own_batches(self.retention.replicated.before()..self.events.log.first() + 1);
+            .own_batches(self.retention.replicated.position()..self.events.log.first() + 1);
         self.retention
             .replicated
             .isolated_for(fx.now)
@@ -115,7 +115,7 @@ impl Core {
     fn protect_unreplicated(&mut self, first: u64, fx: &mut Effects<'_>) -> u64 {
         let Some(isolated) = self.retention.replicated.isolated_for(fx.now) else { return first };
         let horizon = self.events.log.vector.horizon();
-        let own = self.events.log.own_batches(self.retention.replicated.before()..first);
+        let own = self.events.log.own_batches(self.retention.replicated.position()..first);
         let mut own = own.filter(|(_, epoch, _)| *epoch >= horizon);
         let Some(overdue) = isolated.checked_sub(fx.config.retention.isolation_max) else {
             return own.next().map_or(first, |(position, ..)| position);
@@ -139,15 +139,18 @@ impl Core {
     ) {
         let (first, lamport) = (self.events.log.first(), self.events.log.lamport);
         let (own, displaced) =
-            (self.events.log.own().collect(), self.events.log.keys.take_displaced());
+            (self.events.log.own_ids().collect(), self.events.log.keys.take_displaced());
         let mut writes: Vec<Write> =
-            self.summaries(incarnations.iter().map(|gap| gap.stream)).collect();
+            self.evicted_writes(incarnations.iter().map(|gap| gap.stream)).collect();
         writes.extend(keys.into_iter().map(Write::FetchedKeys));
         writes.push(Write::Drop { first, streams: incarnations, lamport, own, displaced });
         fx.persist(writes, Done::Nothing);
     }
 
-    fn summaries(&self, streams: impl IntoIterator<Item = Stream>) -> impl Iterator<Item = Write> {
+    fn evicted_writes(
+        &self,
+        streams: impl IntoIterator<Item = Stream>,
+    ) -> impl Iterator<Item = Write> {
         let write =
             |stream| Some(Write::Evicted(stream, self.events.log.evicted.get(&stream)?.clone()));
         streams.into_iter().filter_map(write)
@@ -222,7 +225,7 @@ impl Core {
             self.events.journal.staged.advance(gap.stream, seq);
             gaps.push(gap);
         }
-        // A response from outside the view must not cause another request.
+        // Only for peers in the view: otherwise the publisher's reply would trigger another query.
         if self.overlay.view.contains(&peer) {
             self.query_publisher(&unconfirmed, fx);
         }
@@ -237,7 +240,7 @@ impl Core {
         let streams: Vec<Stream> = gaps.iter().map(|gap| gap.stream).collect();
         fx.out.push(Output::Gap { streams: gaps, copies });
         self.events.receiver.on_staged(streams, &mut self.events.journal);
-        self.changed(fx);
+        self.on_change(fx);
         self.send_heartbeat(peer, fx);
     }
 
@@ -266,8 +269,9 @@ impl Core {
         let linked: BTreeSet<NodeId> = linked.map(|peer| peer.node).collect();
         let in_view = self.overlay.view.all().into_iter().map(|(member, _)| member.peer.node);
         let others = self.overlay.membership.others();
-        let ended = self.sync.anti_entropy.unreachable().filter(|node| !others.contains_key(node));
-        in_view.chain(ended).any(|node| !linked.contains(&node))
+        let departed =
+            self.sync.anti_entropy.unreachable().filter(|node| !others.contains_key(node));
+        in_view.chain(departed).any(|node| !linked.contains(&node))
     }
 
     /// Returns whether to skip the events of a reported gap.
@@ -296,7 +300,7 @@ impl Core {
         // Flapping links cannot extend the wait beyond the maximum.
         let timed_out = fx.now.since(agreed.since.max(self.retention.gaps.last_connect)) >= timeout
             || fx.now.since(agreed.since) >= wait_max;
-        // Every new node in an old fleet has a gap, and a short-lived one cannot go without events for that long.
+        // Every new node in an old fleet has a gap, and an ephemeral node cannot afford the wait.
         let timed_out = timed_out || fx.config.is_ephemeral;
         (is_confirmed || !is_live && !is_own) && timed_out
     }

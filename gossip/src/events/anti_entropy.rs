@@ -59,7 +59,6 @@ struct PeerState {
     lost_at: Option<Time>,
 }
 
-/// The repair state of all peers.
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     peers: BTreeMap<Peer, PeerState>,
@@ -80,8 +79,7 @@ impl AntiEntropy {
         Some(peer)
     }
 
-    /// Drops the state of idle peers outside the view. A vector per peer would be too costly in a large
-    /// cluster.
+    /// Drops idle peers outside the view: a vector per peer is too costly in a large cluster.
     pub(crate) fn expire_idle(&mut self, now: Time, keep: impl Fn(&Peer) -> bool) {
         self.peers.retain(|id, peer| keep(id) || now.since(peer.last_seen) < IDLE_MAX);
     }
@@ -204,7 +202,7 @@ impl AntiEntropy {
     }
 
     /// Selects the peers to repair this node: only `to` if the backlog is small. Active repairers come first,
-    /// because no message would stop them.
+    /// because a repair cannot be canceled.
     fn select_sources(&self, to: Peer, holder: Option<Peer>, log: &Log) -> Vec<Peer> {
         let lag = |peer: &PeerState| missing_count(log, &peer.known);
         let max_lag = self.peers.get(&to).map_or(0, lag);
@@ -313,7 +311,7 @@ impl AntiEntropy {
     }
 
     /// Returns the vector entries in which reachable peers are ahead of this node.
-    pub(crate) fn ahead(&self, log: &Log) -> VersionVector {
+    pub(crate) fn entries_ahead(&self, log: &Log) -> VersionVector {
         let reachable = self.peers.values().filter(|peer| peer.lost_at.is_none());
         let known = reachable.flat_map(|peer| peer.known.iter());
         let missing = known.filter(|(stream, seq)| log.vector.get(stream) < **seq);
@@ -350,7 +348,8 @@ impl AntiEntropy {
             // Assigned to another repairer.
             false => u64::MAX,
         };
-        let planned = log.plan(sent_through, budget, fx.now, fx.config.anti_entropy.repair_age_min);
+        let planned =
+            log.plan_repair(sent_through, budget, fx.now, fx.config.anti_entropy.repair_age_min);
         let sent: u64 = planned.iter().map(|batch| batch.bytes).sum();
         peer.has_backlog = sent + BATCH_BYTES_MAX as u64 > budget;
         if planned.is_empty() {
@@ -374,7 +373,7 @@ impl AntiEntropy {
 
     /// Handles the repair timeout and returns whether the repair has stalled. If so, the batches in flight
     /// are considered lost, and the peer's reply to the next heartbeat determines where to resume.
-    pub(crate) fn stalled(&mut self, id: Peer, fx: &mut Effects<'_>) -> bool {
+    pub(crate) fn check_stalled(&mut self, id: Peer, fx: &mut Effects<'_>) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         peer.timer_armed = false;
         if peer.in_flight.is_empty() {
@@ -424,7 +423,6 @@ impl PeerState {
         self.prune_acked(now);
     }
 
-    /// Removes the acknowledged batches from the in-flight set.
     fn prune_acked(&mut self, now: Time) {
         let before = self.in_flight.len();
         let known = &self.known;

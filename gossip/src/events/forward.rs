@@ -45,7 +45,7 @@ struct Pending {
     queued_at: Time,
     deadline: Time,
     /// Set while in flight to the current host: the confirmed events that were sent as dependencies.
-    sent_after: Option<VersionVector>,
+    sent_deps: Option<VersionVector>,
     /// An earlier attempt has an unknown outcome.
     may_be_stored: bool,
 }
@@ -99,7 +99,7 @@ impl Forwarder {
         let is_fleet_wide = publish.has_fleet_key
             && publish.event.idempotency.is_some()
             && !fx.config.defects.retry_keys_per_node.is_on();
-        publish.event.stamp(if is_fleet_wide { ANY_NODE } else { self.own.node }, &unique);
+        publish.event.mark_forwarded(if is_fleet_wide { ANY_NODE } else { self.own.node }, &unique);
         publish.event.key.take_if(|_| fx.config.defects.forward_without_key.is_on() && !has_key);
         if self.hosts.is_none() {
             return Some(publish);
@@ -120,13 +120,8 @@ impl Forwarder {
             self.last_seen = fx.now;
         }
         let deadline = fx.now.plus(publish.timeout.min(fx.config.publish.publish_timeout_max));
-        let pending = Pending {
-            publish,
-            queued_at: fx.now,
-            deadline,
-            sent_after: None,
-            may_be_stored: false,
-        };
+        let pending =
+            Pending { publish, queued_at: fx.now, deadline, sent_deps: None, may_be_stored: false };
         self.pending.insert(request, pending);
         None
     }
@@ -150,11 +145,10 @@ impl Forwarder {
     fn switch(&mut self, host: Option<Member>, now: Time) {
         (self.host, self.last_seen) = (host, now);
         for pending in self.pending.values_mut() {
-            pending.may_be_stored |= pending.sent_after.take().is_some();
+            pending.may_be_stored |= pending.sent_deps.take().is_some();
         }
     }
 
-    /// Switches to the next host after a backoff.
     fn fail_over(&mut self, failure: &str, now: Time) {
         let Some(failed) = self.host.take() else { return };
         self.failure = Some(format!("the controller at {} {failure}", failed.addr));
@@ -168,15 +162,14 @@ impl Forwarder {
     fn is_at_barrier(&self) -> bool {
         self.barrier
             .and_then(|request| self.pending.get(&request))
-            .is_some_and(|one| one.sent_after.is_some())
+            .is_some_and(|one| one.sent_deps.is_some())
     }
 
     fn is_host(&self, peer: Peer) -> bool {
         self.host.as_ref().is_some_and(|host| host.peer == peer)
     }
 
-    /// Fails over if the link to the host broke or could not be opened. An idle link may close without a
-    /// failover.
+    /// Fails over if the link to the host is lost while publishes are pending.
     pub(crate) fn disconnected(&mut self, peer: Peer, now: Time) {
         if self.is_host(peer) && !self.pending.is_empty() {
             self.fail_over("is unreachable", now);
@@ -199,7 +192,7 @@ impl Forwarder {
             let Some(pending) = self.pending.get_mut(&request) else { continue };
             match outcome {
                 Outcome::Stored { dot, retry } => {
-                    if let Some(implied) = pending.sent_after.as_ref().filter(|_| is_host && !retry)
+                    if let Some(implied) = pending.sent_deps.as_ref().filter(|_| is_host && !retry)
                     {
                         self.confirmed = self.confirmed.delta_from(implied);
                     }
@@ -211,9 +204,9 @@ impl Forwarder {
                     self.pending.remove(&request);
                     responses.push(Output::Published { request, result });
                 }
-                _ if !is_host || pending.sent_after.is_none() => {}
+                _ if !is_host || pending.sent_deps.is_none() => {}
                 Outcome::Refused(reason) => {
-                    pending.sent_after = None;
+                    pending.sent_deps = None;
                     failure = Some(format!("refused the event: {reason}"));
                 }
                 Outcome::Unconfirmed(reason) => failure = Some(format!("answers: {reason}")),
@@ -236,7 +229,7 @@ impl Forwarder {
         if !self.pending.is_empty() && now.since(self.last_seen) >= HOST_TIMEOUT {
             self.fail_over("does not answer", now);
         }
-        let is_unknown = |one: &Pending| one.may_be_stored || one.sent_after.is_some();
+        let is_unknown = |one: &Pending| one.may_be_stored || one.sent_deps.is_some();
         let is_queued = self.is_at_barrier();
         let is_expired = |one: &Pending| {
             now >= one.deadline
@@ -266,7 +259,7 @@ impl Forwarder {
             self.failure = None;
             return;
         };
-        let has_unsent = last.sent_after.is_none() && !self.is_at_barrier();
+        let has_unsent = last.sent_deps.is_none() && !self.is_at_barrier();
         let is_first = !std::mem::replace(&mut self.is_armed, true);
         if is_first {
             fx.arm(TICK, Due::Forward);
@@ -291,8 +284,7 @@ impl Forwarder {
         });
         let after: VersionVector = others.map(|(stream, seq)| (*stream, *seq)).collect();
         let (mut frames, mut bytes) = (Vec::<(Forward, Option<String>)>::new(), 0);
-        for (request, pending) in
-            self.pending.iter_mut().filter(|(_, one)| one.sent_after.is_none())
+        for (request, pending) in self.pending.iter_mut().filter(|(_, one)| one.sent_deps.is_none())
         {
             let next = Forward {
                 is_first: self.confirmed.is_empty(),
@@ -314,7 +306,7 @@ impl Forwarder {
                     frames.push((next, trace.clone()));
                 }
             }
-            pending.sent_after = Some(after.clone());
+            pending.sent_deps = Some(after.clone());
             if let Some((last, _)) = frames.last_mut() {
                 bytes += frame_bytes(event);
                 last.requests.push(*request);

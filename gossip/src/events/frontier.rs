@@ -16,17 +16,17 @@ impl Frontier {
     pub(crate) fn append(&mut self, header: &BatchHeader) {
         let BatchHeader { stream, first_seq, count, .. } = *header;
         let deps = header.deps.iter().map(|(stream, seq)| Dot { stream: *stream, seq: *seq });
-        deps.chain(header.parent).for_each(|dep| self.cover(&dep));
+        deps.chain(header.parent).for_each(|dep| self.remove_covered(&dep));
         self.0.advance(stream, first_seq.saturating_add(u64::from(count)).saturating_sub(1));
     }
 
     /// Advances a stream over a gap, whose dependencies other than `parent` are unknown.
     pub(crate) fn skip(&mut self, to: &Dot, parent: Option<Dot>) {
-        parent.iter().for_each(|parent| self.cover(parent));
+        parent.iter().for_each(|parent| self.remove_covered(parent));
         self.0.advance(to.stream, to.seq);
     }
 
-    fn cover(&mut self, dep: &Dot) {
+    fn remove_covered(&mut self, dep: &Dot) {
         if self.0.get(&dep.stream) <= dep.seq {
             self.0.drop_implied(&dep.stream);
         }

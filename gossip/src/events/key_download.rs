@@ -23,8 +23,7 @@ pub(crate) struct KeyDownload {
 }
 
 impl KeyDownload {
-    /// Returns the sequence number up to which a stream's keys are available, given that the log covers
-    /// `known`.
+    /// Returns the sequence number up to which a stream's keys are available, at least `known`.
     pub(crate) fn fetched_through(&self, stream: &Stream, known: u64) -> u64 {
         self.received.get(stream).map_or(known, |page| page.through.max(known))
     }
@@ -39,8 +38,7 @@ impl KeyDownload {
         }
     }
 
-    /// Stores a response, including a late one to an identical earlier request. Returns whether it made
-    /// progress.
+    /// Stores a response, even a late one. Returns whether it made progress.
     pub(crate) fn receive(&mut self, pages: Vec<EvictedPage>, keys_max: usize) -> bool {
         let Some((.., requested)) = &mut self.outstanding else { return false };
         let key_count: usize = self.received.values().map(|page| page.keys.len()).sum();

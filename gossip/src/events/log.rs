@@ -141,8 +141,7 @@ impl Log {
         self.dropped.advance(gap.stream, gap.seq);
     }
 
-    /// Evicts the batches before position `first`, which still count as seen. Returns the affected
-    /// incarnations.
+    /// Evicts the batches before `first`, which still count as seen. Returns the dropped prefixes.
     pub(crate) fn drop_events(&mut self, first: u64) -> Vec<Dropped> {
         let mut streams = BTreeSet::new();
         while let Some(old) = self.entries.pop_front_if(|_| self.first < first) {
@@ -196,8 +195,7 @@ impl Log {
         self.first
     }
 
-    /// Returns this node's current and former ids.
-    pub(crate) fn own(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn own_ids(&self) -> impl Iterator<Item = NodeId> {
         self.own.iter().copied()
     }
 
@@ -212,7 +210,6 @@ impl Log {
         own.map(|(position, batch)| (position, batch.stream.incarnation.epoch, batch.count))
     }
 
-    /// Returns whether the vector has a stream of another node.
     pub(crate) fn has_remote_events(&self) -> bool {
         self.vector.iter().any(|(stream, _)| !self.own.contains(&stream.origin))
     }
@@ -276,7 +273,7 @@ impl Log {
     /// The batches are in local order, which is causal, so any prefix can be delivered without waiting for
     /// the rest. Batches younger than `age_min` are omitted, since their push is probably in flight. O(k log
     /// k) for k lagging streams, plus O(log n) per batch.
-    pub(crate) fn plan(
+    pub(crate) fn plan_repair(
         &self,
         known: impl Fn(&Stream) -> u64,
         bytes_max: u64,
@@ -354,7 +351,7 @@ mod tests {
         let log = log(&[(2, 1, 2), (1, 1, 1), (2, 3, 1), (2, 4, 1), (1, 2, 3)]);
         let planned = |known: &[(Stream, u64)], bytes_max| -> Vec<u64> {
             let known: VersionVector = known.iter().copied().collect();
-            let plan = log.plan(|s| known.get(s), bytes_max, Time::ZERO, Duration::ZERO);
+            let plan = log.plan_repair(|s| known.get(s), bytes_max, Time::ZERO, Duration::ZERO);
             plan.iter().map(|planned| planned.position).collect()
         };
         assert_eq!(planned(&[], 1_000), [0, 1, 2, 3, 4]);
@@ -372,7 +369,7 @@ mod tests {
         log.append(&header(1, 2, 1), Some(Time::from_millis(1_000)));
         let plan = |now| {
             let age_min = Duration::from_millis(100);
-            let plan = log.plan(|_| 0, 1_000, Time::from_millis(now), age_min);
+            let plan = log.plan_repair(|_| 0, 1_000, Time::from_millis(now), age_min);
             plan.iter().map(|batch| batch.last_seq).collect::<Vec<_>>()
         };
         assert_eq!(plan(1_099), vec![1]);
@@ -397,7 +394,7 @@ mod tests {
         assert_eq!(log.expire(1), Some(1));
         assert_eq!((log.next_position(), log.events), (4, 3), "only a prefix is removed");
         assert_eq!(log.locate(&Dot { stream: stream(1), seq: 1 }), None);
-        let plan = log.plan(|_| 0, 1_000, Time::ZERO, Duration::ZERO);
+        let plan = log.plan_repair(|_| 0, 1_000, Time::ZERO, Duration::ZERO);
         assert_eq!(plan.iter().map(|planned| planned.position).collect::<Vec<_>>(), [1, 3]);
         assert_eq!(log.expire(2), Some(4));
         assert_eq!((log.events, log.bytes), (0, 0));
@@ -434,7 +431,7 @@ mod tests {
         // A lagging peer gets a gap report, and the batches of other streams.
         assert_eq!(log.gaps(|_| 0), [first]);
         assert_eq!(log.gaps(|_| 2), []);
-        let plan = log.plan(|_| 0, 1_000, Time::from_millis(1_000), Duration::ZERO);
+        let plan = log.plan_repair(|_| 0, 1_000, Time::from_millis(1_000), Duration::ZERO);
         assert_eq!(plan.iter().map(|planned| planned.position).collect::<Vec<_>>(), [1]);
         // The state survives a restart.
         let mut next = Log::new(BTreeSet::from([NodeId([1; 16])]), 1, &Default::default());

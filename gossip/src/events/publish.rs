@@ -81,7 +81,7 @@ pub(crate) struct Publisher {
     retired: Option<DuplicateIdentity>,
     /// Request deadlines. A single timer is armed for the earliest.
     deadlines: BTreeSet<(Time, u64)>,
-    armed: Option<Time>,
+    armed_for: Option<Time>,
 }
 
 /// Checks an event against the limits. `waiting` is the number of pending publishes.
@@ -91,7 +91,7 @@ pub(crate) fn admit(
     waiting: usize,
     fx: &Effects<'_>,
 ) -> Result<(), PublishError> {
-    if let Some((subject, actual_bytes, bytes_max)) = event.oversize() {
+    if let Some((subject, actual_bytes, bytes_max)) = event.oversized_field() {
         return Err(PublishError::TooLarge { subject, actual_bytes, bytes_max });
     }
     if event.topic.is_empty() {
@@ -125,7 +125,7 @@ impl Publisher {
             keys: BTreeMap::new(),
             retired: None,
             deadlines: BTreeSet::new(),
-            armed: None,
+            armed_for: None,
         }
     }
 
@@ -277,7 +277,6 @@ impl Publisher {
         self.absent.expire(horizon);
     }
 
-    /// Suspends writes until [`Publisher::resume`].
     pub(crate) fn pause(&mut self) {
         self.is_paused = true;
     }
@@ -288,7 +287,7 @@ impl Publisher {
     }
 
     /// Drains the events that are ready to be written into batches, in publish order.
-    pub(crate) fn take(
+    pub(crate) fn take_batches(
         &mut self,
         log: &Log,
         mut lamport: u64,
@@ -484,15 +483,15 @@ impl Publisher {
 
     fn arm(&mut self, fx: &mut Effects<'_>) {
         let Some((earliest, _)) = self.deadlines.first() else { return };
-        if self.armed.is_none_or(|armed| *earliest < armed) {
-            self.armed = Some(*earliest);
+        if self.armed_for.is_none_or(|armed| *earliest < armed) {
+            self.armed_for = Some(*earliest);
             fx.arm(earliest.since(fx.now), Due::Publish);
         }
     }
 
     /// Fails all requests whose deadline has passed.
     pub(crate) fn on_timer(&mut self, log: &Log, fx: &mut Effects<'_>) {
-        self.armed = None;
+        self.armed_for = None;
         while let Some((_, id)) = self.deadlines.first().copied().filter(|(at, _)| *at <= fx.now) {
             self.timeout(id, log, fx);
         }

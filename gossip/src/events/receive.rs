@@ -63,8 +63,7 @@ pub(crate) struct Receiver {
     connections: BTreeMap<Peer, BTreeSet<(Stream, u64)>>,
 }
 
-/// The node state that receiving a batch needs.
-pub(crate) struct Target<'a> {
+pub(crate) struct ReceiveContext<'a> {
     pub(crate) log: &'a Log,
     pub(crate) journal: &'a mut Journal,
     pub(crate) verify: &'a dyn Verify,
@@ -79,7 +78,7 @@ impl Receiver {
         &mut self,
         signed: &SignedBatch,
         arrival: Arrival<'_>,
-        target: &mut Target<'_>,
+        target: &mut ReceiveContext<'_>,
         fx: &mut Effects<'_>,
     ) -> (ReceiveOutcome, Option<Dot>) {
         match self.accept(signed, arrival, target, fx) {
@@ -95,11 +94,10 @@ impl Receiver {
         &mut self,
         signed: &SignedBatch,
         arrival: Arrival<'_>,
-        target: &mut Target<'_>,
+        target: &mut ReceiveContext<'_>,
         fx: &mut Effects<'_>,
     ) -> Result<(ReceiveOutcome, Option<Dot>), Fault> {
-        // The stream and sequence number are encoded first, so duplicates need neither a full decode nor a
-        // signature check.
+        // Peek first, so that a duplicate needs neither a full decode nor a signature check.
         let (stream, first_seq) = signed.peek()?;
         if stream.incarnation.epoch < target.log.vector.horizon() {
             fx.stats.expired += 1;
@@ -138,7 +136,7 @@ impl Receiver {
         }
         let last_seq = batch.last_seq();
         let ready = Ready::new(signed.clone(), batch, arrival.trace.map(str::to_owned));
-        let kept = self.order(ready, target.journal, fx);
+        let kept = self.stage_or_buffer(ready, target.journal, fx);
         if !kept {
             fx.stats.window_dropped += 1;
         } else if arrival.ack {
@@ -151,7 +149,12 @@ impl Receiver {
 
     /// Stages a batch and all that it unblocks, or buffers it until its dependencies are staged. Returns
     /// false if the journal or the buffer is full.
-    fn order(&mut self, ready: Ready, journal: &mut Journal, fx: &mut Effects<'_>) -> bool {
+    fn stage_or_buffer(
+        &mut self,
+        ready: Ready,
+        journal: &mut Journal,
+        fx: &mut Effects<'_>,
+    ) -> bool {
         if !journal.has_capacity(fx) {
             return false;
         }
@@ -168,8 +171,7 @@ impl Receiver {
         true
     }
 
-    /// Drops pending acknowledgments of streams below `horizon`, and unblocks batches that depend on those
-    /// streams.
+    /// Drops the pending acknowledgments of expired streams, and unblocks their dependents.
     pub(crate) fn expire(&mut self, horizon: u32, journal: &mut Journal) {
         self.acks.retain(|(_, stream), _| stream.incarnation.epoch >= horizon);
         self.window.expire(horizon);
@@ -194,7 +196,7 @@ impl Receiver {
         stream: Stream,
         first_seq: u64,
         from: Peer,
-        target: &Target<'_>,
+        target: &ReceiveContext<'_>,
         fx: &Effects<'_>,
     ) -> Lookup {
         // The defect exempts this node's own events, which would otherwise look like a clone's.

@@ -85,7 +85,7 @@ impl Ages {
     }
 
     /// Returns the approximate age of the oldest event in a log that starts at `first`.
-    pub(crate) fn oldest(&self, first: u64, now: Time) -> Duration {
+    pub(crate) fn oldest_age(&self, first: u64, now: Time) -> Duration {
         let after = self.marks.iter().find(|mark| mark.position > first);
         after.map_or(Duration::ZERO, |mark| mark.age(now))
     }
@@ -122,8 +122,7 @@ pub(crate) struct Gaps {
     claims: BTreeMap<Peer, BTreeMap<Stream, Claim>>,
     /// The reporting peers that can supply keys.
     pub(crate) with_keys: BTreeSet<Peer>,
-    /// Time of the latest connection. A new peer may have the missing events, and needs time to advertise
-    /// them.
+    /// Time of the latest connection. The new peer needs time to advertise the missing events.
     pub(crate) last_connect: Time,
 }
 
@@ -223,7 +222,7 @@ impl ReplicationWatermark {
     }
 
     /// Returns the position before which all of this node's events are replicated.
-    pub(crate) fn before(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
@@ -274,7 +273,7 @@ mod tests {
         later.start(at(500));
         assert_eq!(later.older_than(hours(4), at(501)), 600);
         later.checkpoint(650, 900, hours(1), at(501));
-        assert_eq!(later.oldest(650, at(501)), hours(3));
+        assert_eq!(later.oldest_age(650, at(501)), hours(3));
         assert_eq!(later.marks.front().map(|mark| mark.position), Some(600));
     }
 

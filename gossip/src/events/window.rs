@@ -66,7 +66,6 @@ impl Window {
         Some(self.streams.get(&stream)?.get(&first_seq)?.header.digest)
     }
 
-    /// Records that more events of `stream` are staged.
     pub(crate) fn on_advanced(&mut self, stream: Stream) {
         if self.count > 0 {
             self.advanced.push(stream);

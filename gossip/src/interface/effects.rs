@@ -1,5 +1,4 @@
-//! The effects available to a part of the replica: appending outputs, arming timers, opening
-//! tickets and drawing random numbers.
+//! Effects of the replica's components: outputs, timers, write tickets and random numbers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,13 +82,11 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// Removes a timer. Returns `None` if the token is unknown or has already fired.
-    pub(crate) fn fired(&mut self, token: Token) -> Option<Due> {
+    pub(crate) fn take_timer(&mut self, token: Token) -> Option<Due> {
         self.timers.remove(&token.0)
     }
 
-    /// Removes a ticket. Returns `None` if it is unknown or has already completed.
-    pub(crate) fn done(&mut self, ticket: u64) -> Option<Done> {
+    pub(crate) fn take_ticket(&mut self, ticket: u64) -> Option<Done> {
         self.tickets.remove(&ticket)
     }
 }
@@ -119,7 +116,6 @@ impl Effects<'_> {
         self.out.push(Output::Persist { ticket, writes });
     }
 
-    /// Sends a message without a trace.
     pub(crate) fn send(&mut self, to: Peer, body: Body, class: Class) {
         self.send_traced(to, body, class, None);
     }

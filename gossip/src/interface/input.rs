@@ -34,8 +34,7 @@ pub struct Publish {
     /// Echoed in [`crate::Output::Published`]; below 2⁶³.
     pub request: u64,
     pub event: Event,
-    /// The event's idempotency key is unique in the fleet, so a retry may come through any ephemeral
-    /// node.
+    /// The idempotency key is unique in the fleet, so any ephemeral node may handle a retry.
     pub has_fleet_key: bool,
     /// The publisher's cursor: every node delivers the event after the events that it covers. Dependencies
     /// that never arrive count as lost after `PublishConfig::context_wait_max`. If `None`, the event
@@ -48,7 +47,6 @@ pub struct Publish {
     pub trace: Option<String>,
 }
 
-/// An input to the replica's state machine.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// Must be the first input. Arms the timers and announces to the seeds.
@@ -63,8 +61,8 @@ pub enum Input {
         /// The peer's advertised address.
         addr: Address,
     },
-    /// The result of [`crate::Output::Find`]. The peer is either this node itself or already connected.
-    Found { seed: Address, peer: Peer },
+    /// The result of [`crate::Output::DialSeed`]. The peer is either this node itself or already connected.
+    SeedResolved { seed: Address, peer: Peer },
     /// The last connection to a peer ended, or it could not be dialled.
     Disconnected { peer: Peer },
     /// A frame from a connected peer.
@@ -73,8 +71,8 @@ pub enum Input {
     Publish(Publish),
     /// A local client publishes several events, in order. They share a write.
     PublishAll(Vec<Publish>),
-    /// The long-lived nodes to which an ephemeral node may forward its publishes. `None` if all that are alive run
-    /// a release before 0.5: the node then opens a stream of its own.
+    /// The long-lived nodes to which an ephemeral node may forward its publishes. `None` if every live one
+    /// runs a release before 0.5, in which case the node publishes on its own stream.
     Hosts(Option<Vec<Member>>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
     Persisted { ticket: u64 },
@@ -118,8 +116,8 @@ pub enum Input {
     },
     /// The node is about to stop: pending status updates are sent immediately.
     Leaving,
-    /// Sends the pending statuses along their tree now, and a backup of this node's own to every peer of its view, so
-    /// that it survives if this node and the next hop crash together.
+    /// Sends the pending statuses now. Also backs up this node's status to every peer in the view, so that it
+    /// survives if this node and the next hop crash together.
     FlushStatuses,
     /// Sets this node's status, which is gossiped to every member: at most
     /// [`crate::records::status::STATUS_BYTES_MAX`] opaque bytes.

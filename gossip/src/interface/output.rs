@@ -51,7 +51,6 @@ pub enum Write {
     Head(BundleHead),
     /// Stores a bundle's envelope under the bundle's digest.
     Envelope {
-        /// The bundle's digest.
         digest: Digest,
         /// The envelope, verified by `OpenEnvelope`.
         bytes: Bytes,
@@ -243,7 +242,6 @@ pub enum DuplicateIdentity {
     },
 }
 
-/// The reason that a proposed channel record was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// The record is inconsistent or not signed by an authorized key. Nothing was written.
@@ -354,9 +352,9 @@ pub enum Output {
     Disconnect {
         peer: Peer,
     },
-    /// Dials a seed address. [`crate::Input::Found`] reports the peer's identity. Failures are not reported;
+    /// Dials a seed address. [`crate::Input::SeedResolved`] reports the peer's identity. Failures are not reported;
     /// the replica retries.
-    Find {
+    DialSeed {
         addr: Address,
     },
     /// Schedules an [`crate::Input::Timer`] for no earlier than `at`. Timers are never canceled.

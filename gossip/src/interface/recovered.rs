@@ -29,7 +29,7 @@ pub struct Recovered {
     /// This node's id, derived from the key of [`crate::Sign`].
     pub node: NodeId,
     /// This node's ids before key changes. Their idempotency keys remain valid.
-    pub former: Vec<NodeId>,
+    pub former_ids: Vec<NodeId>,
     /// The boot number (see [`crate::types::id::boot`]). Its counter is already synced to disk.
     pub boot: u64,
     /// The last persisted age of the current epoch.
@@ -50,7 +50,7 @@ pub struct Recovered {
     /// The last [`crate::Write::LogAges`].
     pub log_ages: Vec<(u64, Duration)>,
     /// The last [`crate::Write::Replicated`], if any.
-    pub replicated: Option<u64>,
+    pub replicated_before: Option<u64>,
     /// Every batch of the log in local order. The log's indexes use the same paging settings.
     pub log: Paged<BatchHeader>,
     /// The register of every channel, by name.
@@ -70,7 +70,7 @@ impl Recovered {
     pub fn empty(node: NodeId, boot: u64) -> Recovered {
         Recovered {
             node,
-            former: Vec::new(),
+            former_ids: Vec::new(),
             boot,
             epoch_age: Duration::ZERO,
             log_first: 0,
@@ -81,7 +81,7 @@ impl Recovered {
             forwarded: VersionVector::new(),
             lamport: 0,
             log_ages: Vec::new(),
-            replicated: None,
+            replicated_before: None,
             log: Paged::new(Paging::default()),
             channels: BTreeMap::new(),
             notices: Vec::new(),

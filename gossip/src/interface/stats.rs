@@ -12,7 +12,6 @@ pub struct Stats {
     pub duplicates: u64,
     /// Batches rejected because their epoch is below the GC horizon.
     pub expired: u64,
-    /// Batches relayed to other peers.
     pub relayed: u64,
     /// Received batches dropped because a buffer was full. Anti-entropy resends them.
     pub window_dropped: u64,

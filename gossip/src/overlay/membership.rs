@@ -200,7 +200,7 @@ impl Membership {
             let (seed, responder) = missing.swap_remove(fx.pick(missing.len()));
             match responder.and_then(|peer| Some((peer, self.open.get(&peer)?.clone()))) {
                 Some((peer, addr)) => self.announce_to(peer, addr),
-                None => fx.out.push(Output::Find { addr: seed }),
+                None => fx.out.push(Output::DialSeed { addr: seed }),
             }
         }
         !is_complete
@@ -227,7 +227,7 @@ impl Membership {
 
     /// Handles a foca timer. Members that match `must_probe` are probed even in steady state. Returns whether
     /// the membership changed.
-    pub(crate) fn timer(
+    pub(crate) fn on_timer(
         &mut self,
         (timer, due): (&Timer<Identity>, Time),
         must_probe: Option<impl Fn(&Peer) -> bool>,
@@ -254,7 +254,7 @@ impl Membership {
     }
 
     /// Handles a SWIM packet. Returns whether the membership changed.
-    pub(crate) fn received(&mut self, peer: Peer, packet: &Bytes, fx: &mut Effects<'_>) -> bool {
+    pub(crate) fn on_packet(&mut self, peer: Peer, packet: &Bytes, fx: &mut Effects<'_>) -> bool {
         let mut reader = packet.as_ref();
         match PostcardCodec.decode_header(&mut reader) as Result<foca::Header<Identity>, _> {
             Err(error) => fx.fault(peer, Fault::malformed("membership packet", &error)),
@@ -300,23 +300,23 @@ impl Membership {
         match notification {
             OwnedNotification::MemberUp(identity) => {
                 self.joined_at.get_or_insert(fx.now);
-                let is_full = !self.roster.up(identity, own, members_max);
+                let is_full = !self.roster.mark_up(identity, own, members_max);
                 if is_full && !std::mem::replace(&mut self.is_full, true) {
                     fx.out.push(Output::Alarm(Alarm::MemberLimit { members_max }));
                 }
             }
             OwnedNotification::MemberDown(Identity { peer, .. }) => {
-                self.roster.down(peer, own);
+                self.roster.mark_down(peer, own);
                 self.unanswered.remove(&peer);
                 self.unlisted.remove(&peer);
             }
-            OwnedNotification::Rename(_, identity) => self.roster.renamed(&identity),
+            OwnedNotification::Rename(_, identity) => self.roster.on_rejoined(&identity),
             _ => {}
         }
     }
 
-    /// Readdresses gossip to a member with a link. foca picks any, and in a large fleet with churn every update
-    /// would cost each node several TLS handshakes.
+    /// Redirects gossip to a connected member. foca picks a random member, so in a large fleet with churn
+    /// every update would cost each node several TLS handshakes.
     fn over_open_link(&self, mut packet: &[u8], fx: &mut Effects<'_>) -> Option<(Identity, Bytes)> {
         let header: foca::Header<Identity> = (self.roster.members.len() > LARGE_FLEET)
             .then(|| PostcardCodec.decode_header(&mut packet).ok())??;
@@ -324,7 +324,7 @@ impl Membership {
             return None;
         }
         let linked: Vec<Peer> = self
-            .open()
+            .open_peers()
             .filter(|peer| self.is_member(peer) && !self.unanswered.contains_key(peer))
             .collect();
         let dst = self.roster.identity(linked.get(fx.pick(linked.len()))?)?;
@@ -356,7 +356,7 @@ impl Membership {
         std::mem::take(&mut self.roster.changed)
     }
 
-    pub(crate) fn open(&self) -> impl Iterator<Item = Peer> {
+    pub(crate) fn open_peers(&self) -> impl Iterator<Item = Peer> {
         self.open.keys().copied()
     }
 
@@ -368,13 +368,11 @@ impl Membership {
         self.has_learned_seeds
     }
 
-    /// Whether some seed is not a member.
     pub(crate) fn has_missing_seeds(&self, fx: &Effects<'_>) -> bool {
         self.missing_seeds(fx).next().is_some()
     }
 
-    /// Returns the seeds that are neither members nor this node, each with the peer that last responded
-    /// there.
+    /// Returns the seeds that are neither members nor this node, each with its last responder.
     fn missing_seeds(&self, fx: &Effects<'_>) -> impl Iterator<Item = (&Address, &Option<Peer>)> {
         self.seeds.iter().filter(|(seed, responder)| {
             // A new node at this address is discovered once the known peer is down.

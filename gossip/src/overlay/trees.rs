@@ -95,7 +95,6 @@ impl Trees {
         self.links.get(peer).is_some_and(|link| !link.lazy.contains(origin))
     }
 
-    /// Returns the peers that have grafted their link for any origin.
     pub(crate) fn grafted_peers(&self) -> impl Iterator<Item = Peer> {
         self.links.iter().filter(|(_, link)| !link.grafted.is_empty()).map(|(peer, _)| *peer)
     }

@@ -184,7 +184,6 @@ impl View {
         }
     }
 
-    /// Reconnects after the backoff.
     pub(crate) fn redial(&mut self, peer: Peer, fx: &mut Effects<'_>) {
         if let Some(link) = self.peers.get_mut(&peer) {
             link.redialling = false;

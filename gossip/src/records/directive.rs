@@ -33,7 +33,6 @@ pub const DELEGATED_FORMAT: u16 = 3;
 pub const EXTENDED_FORMAT: u16 = 4;
 /// Maximum size of an encoded directive. An operator's directive is limited to [`PLAN_BYTES_MAX`], because
 /// the leader's directives embed it.
-/// [`PLAN_BYTES_MAX`]: a leader's directive carries it.
 pub const DIRECTIVE_BYTES_MAX: usize = 10 * 1024;
 /// Maximum size of a directive that embeds no plan.
 pub const PLAN_BYTES_MAX: usize = 4 * 1024;
@@ -52,7 +51,6 @@ pub const PRIOR_MAX: usize = 8;
 pub const QUARANTINED_MAX: usize = 16;
 /// Length to which the reason in a [`Quarantined`] is truncated.
 pub const QUARANTINE_BYTES_MAX: usize = 96;
-/// Maximum length of a channel name. Longer names are rejected.
 pub const CHANNEL_BYTES_MAX: usize = 256;
 
 /// A rolled-back version, which is protected from being released again by accident.
@@ -103,8 +101,8 @@ pub struct Directive {
     pub rollout: Option<Rollout>,
     /// No further change is accepted from the controller while set.
     pub freeze: bool,
-    /// Digest of the directive this one follows. Absent for the first of a chain, also of one that replaces
-    /// a revoked or deleted record.
+    /// Digest of the preceding directive. `None` at the start of a chain, including a chain that replaces a
+    /// revoked or deleted record.
     pub previous: Option<Digest>,
     /// Injected directly into gossip while the coordinator was unavailable.
     pub break_glass: bool,
@@ -115,9 +113,9 @@ pub struct Directive {
     pub reason: String,
     /// The writer's wall clock, milliseconds since the Unix epoch. Informative only.
     pub time_ms: u64,
-    /// Up to [`PRIOR_MAX`] distinct, recently live versions other than the target, starting with those of
-    /// the channel's line. Nodes retain them, so that a rollback needs neither a download nor the history.
-    /// Empty in format 1, where they are derived from the chain.
+    /// Up to [`PRIOR_MAX`] distinct, recently live versions other than the target, rollback candidates first.
+    /// Nodes retain them, so that a rollback needs neither a download nor the history. Empty in format 1,
+    /// where they are derived from the chain.
     #[serde(with = "crate::types::element")]
     pub prior: Vec<BundleRef>,
     /// Up to [`QUARANTINED_MAX`] rolled-back versions other than the target, latest first. Empty in format 1,
@@ -130,11 +128,10 @@ pub struct Directive {
     /// The delegation proof of a bridge's key. From [`DELEGATED_FORMAT`] on.
     #[serde(skip)]
     pub delegation: Option<Box<DelegationProof>>,
-    /// This is a tombstone: the channel is deleted, and nodes retain no versions for it. Needs
-    /// [`EXTENDED_FORMAT`].
+    /// Marks the channel as deleted, so nodes retain no versions for it. Needs [`EXTENDED_FORMAT`].
     #[serde(skip)]
     pub deleted: bool,
-    /// The channel's line, and whether a receipt follows. Needs [`EXTENDED_FORMAT`].
+    /// The rollback candidates and the completion state of rollbacks. Needs [`EXTENDED_FORMAT`].
     #[serde(skip)]
     pub lineage: Lineage,
 }
@@ -156,7 +153,6 @@ struct DirectiveV1 {
     time_ms: u64,
 }
 
-/// An uninhabited type, which never deserializes.
 #[derive(Deserialize)]
 enum Never {}
 
@@ -226,7 +222,7 @@ impl Directive {
                     (Directive { delegation: Some(Box::new(delegation)), ..directive }, rest)
                 }),
             EXTENDED_FORMAT => match postcard::take_from_bytes::<(Directive, Fields)>(bytes) {
-                Ok(((directive, fields), rest)) => Ok((directive.extended(&fields)?, rest)),
+                Ok(((directive, fields), rest)) => Ok((directive.with_extensions(&fields)?, rest)),
                 Err(error) => Err(error),
             },
             actual => {
@@ -275,7 +271,7 @@ impl Directive {
         Extensions { delegation, limits, widened, deleted: self.deleted, lineage }
     }
 
-    fn extended(self, fields: &Fields) -> Result<Directive, Fault> {
+    fn with_extensions(self, fields: &Fields) -> Result<Directive, Fault> {
         let Extensions { delegation, limits, widened, deleted, lineage } =
             Extensions::decode("directive", fields)?;
         let rollout = self.rollout.map(|rollout| Rollout { limits, widened, ..rollout });

@@ -51,7 +51,11 @@ pub struct DroppedKeys {
 
 impl DroppedKeys {
     /// Removes the displaced keys of the batch at `position`. Returns the row, if any keys remain.
-    pub fn without(mut self, position: u64, displaced: &Displaced) -> Option<(u64, DroppedKeys)> {
+    pub fn without_displaced(
+        mut self,
+        position: u64,
+        displaced: &Displaced,
+    ) -> Option<(u64, DroppedKeys)> {
         self.keys.retain(|(_, key)| displaced.keeps(key.kind(), position));
         self.idempotency.retain(|_| displaced.keeps(KeyKind::Idempotency, position));
         (!self.keys.is_empty() || !self.idempotency.is_empty()).then_some((position, self))

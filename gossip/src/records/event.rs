@@ -75,8 +75,8 @@ pub struct Routing {
 }
 
 impl EventKey {
-    /// The values that a node's index stores in place of this [scoped key](Event::scoped_key).
-    pub(crate) fn indexed(&self) -> (KeyKind, KeyDigest) {
+    /// Returns the index entry for this [scoped key](Event::scoped_key).
+    pub(crate) fn index_key(&self) -> (KeyKind, KeyDigest) {
         let parts = [&self.n.to_le_bytes(), self.scope.as_bytes()];
         (self.kind(), truncate(Digest::derive("cairn 2026 event key v1", &parts)))
     }
@@ -136,7 +136,6 @@ impl Batch {
         self.first_seq.saturating_add(self.events.len() as u64).saturating_sub(1)
     }
 
-    /// The dot of the event at `index`, counted from 0.
     pub fn dot(&self, index: usize) -> Dot {
         Dot { stream: self.stream, seq: self.first_seq.saturating_add(index as u64) }
     }
@@ -180,7 +179,7 @@ impl Batch {
         if self.first_seq == 0 || !in_range || !continues {
             return Err(Fault::BatchSequence { stream: self.stream, first_seq: self.first_seq });
         }
-        match self.events.iter().find_map(|event| event.oversize()) {
+        match self.events.iter().find_map(|event| event.oversized_field()) {
             Some((subject, actual_bytes, bytes_max)) => {
                 Err(Fault::EventTooLarge { subject, actual_bytes, bytes_max })
             }
@@ -200,7 +199,7 @@ impl Event {
         Some(Dot { stream: Stream { origin, incarnation: Incarnation::default() }, seq: 1 })
     }
 
-    /// Returns the event key if the publisher set it, rather than forwarding.
+    /// Returns the key that the publisher set, but not a key derived for forwarding.
     pub fn own_key(&self) -> Option<&EventKey> {
         self.key.as_ref().filter(|_| !self.has_derived_key())
     }
@@ -221,7 +220,7 @@ impl Event {
 
     /// Prepares the event for forwarding by `node`: makes its idempotency key unique in the fleet, and
     /// ensures that it has an event key. `unique` substitutes for a missing idempotency key.
-    pub(crate) fn stamp(&mut self, node: NodeId, unique: &[u8]) {
+    pub(crate) fn mark_forwarded(&mut self, node: NodeId, unique: &[u8]) {
         let source = self.idempotency.as_ref().map_or(unique, |key| key);
         let idempotency =
             truncate(Digest::derive("cairn 2026 forwarded event v1", &[&node.0, source]));
@@ -235,7 +234,7 @@ impl Event {
     }
 
     /// Returns the name, size and limit of the first field that is too long.
-    pub fn oversize(&self) -> Option<(&'static str, usize, usize)> {
+    pub fn oversized_field(&self) -> Option<(&'static str, usize, usize)> {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
         [
             ("payload", self.payload.len(), PAYLOAD_BYTES_MAX),
@@ -282,7 +281,7 @@ impl From<OldSignedBatch> for SignedBatch {
 }
 
 impl SignedBatch {
-    /// Returns the payload hash. Invariant I4 requires that each dot has exactly one digest.
+    /// Returns the payload hash. A dot must never have two different digests.
     pub fn digest(&self) -> Digest {
         match self.format {
             1 => Digest::derive("cairn 2026 event batch v1", &[&self.body]),
@@ -363,7 +362,7 @@ mod tests {
         let mut batch = batch(1, 2);
         let event = &mut batch.events[0];
         (event.key, event.routing.channel) = (None, Some("hunt/prod".into()));
-        event.stamp(NodeId([2; 16]), &[]);
+        event.mark_forwarded(NodeId([2; 16]), &[]);
         let (id, key) = (event.forwarded_id().unwrap(), event.scoped_key().unwrap());
         let encoded = format!("{:x}\n{id}\n{:?} {}\n", batch.encode().unwrap(), key.scope, key.n);
         assert_eq!(encoded, include_str!("../../tests/it/golden/forwarded-event.txt"));
@@ -388,8 +387,7 @@ mod tests {
         let invalid = [
             Batch { first_seq: 0, ..batch(1, 0) },
             Batch { first_seq: u64::MAX, ..batch(1, 0) },
-            // Invalid predecessors: the incarnation itself, a later one, an empty one, or one set after the
-            // first batch.
+            // Invalid predecessors: itself, a later or an empty one, or any after the first batch.
             Batch { continues: Some((good.stream.incarnation, 1)), ..batch(1, 0) },
             Batch { continues: Some((Incarnation { epoch: 1, boot: 1 }, 1)), ..batch(1, 0) },
             Batch { continues: Some((Incarnation { epoch: 0, boot: 1 }, 0)), ..batch(1, 0) },

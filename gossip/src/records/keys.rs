@@ -54,9 +54,8 @@ pub(crate) struct FirstCopy {
 /// The index of an event whose key was fetched from a peer.
 pub(crate) const NOT_IN_LOG: u32 = u32::MAX;
 
-/// One event with a key.
 #[derive(Clone, Copy, Debug)]
-struct Use {
+struct KeyUse {
     seq: u64,
     position: u64,
     key: KeyDigest,
@@ -67,7 +66,7 @@ struct Use {
 struct Pool {
     first: BTreeMap<KeyDigest, FirstCopy>,
     /// Index by stream, for serving the keys of evicted events to peers.
-    uses: BTreeMap<Stream, Vec<Use>>,
+    uses: BTreeMap<Stream, Vec<KeyUse>>,
     uses_count: usize,
     /// Fetched keys may be added before earlier events of their stream.
     is_unsorted: bool,
@@ -81,7 +80,7 @@ pub(crate) struct Keys {
     /// The dot and the batch's log position for each idempotency key.
     idempotency: BTreeMap<KeyDigest, (Dot, u64)>,
     displaced: Displaced,
-    /// For each kind, the newest unexpired epoch of which keys were displaced.
+    /// For each kind, the newest unexpired epoch that has displaced keys.
     incomplete: [Option<u32>; 3],
 }
 
@@ -96,7 +95,7 @@ impl Keys {
         let pool = self.pools.get_mut(kind as usize)?;
         let uses = pool.uses.entry(stream).or_default();
         pool.is_unsorted |= uses.last().is_some_and(|last| last.seq > seq);
-        uses.push(Use { seq, position, key });
+        uses.push(KeyUse { seq, position, key });
         pool.uses_count += 1;
         match pool.first.entry(key) {
             Entry::Occupied(mut first) => {
@@ -123,7 +122,11 @@ impl Keys {
     }
 
     /// The first `count_max` event keys of a stream that follow `after`, in order.
-    pub(crate) fn after(&mut self, after: Dot, count_max: usize) -> Vec<(u64, KeyKind, KeyDigest)> {
+    pub(crate) fn list_after(
+        &mut self,
+        after: Dot,
+        count_max: usize,
+    ) -> Vec<(u64, KeyKind, KeyDigest)> {
         let mut found = Vec::new();
         for (pool, kind) in self.pools.iter_mut().zip(KeyKind::ALL) {
             if std::mem::take(&mut pool.is_unsorted) {
@@ -138,8 +141,8 @@ impl Keys {
         found
     }
 
-    /// Reduces each kind to about `keys_max` once it has a sixteenth more, which amortises the pass
-    /// over all its keys. Returns the streams that lost keys of [`KeyKind::Event`].
+    /// Trims each kind to about `keys_max` keys once it exceeds that by a sixteenth, which amortizes the
+    /// scan. Returns the streams that lost keys of [`KeyKind::Event`].
     pub(crate) fn limit(&mut self, keys_max: usize) -> Vec<Stream> {
         let is_full = |count: usize| count > keys_max.saturating_add(keys_max / 16);
         let cutoff = |mut positions: Vec<u64>| {
@@ -182,8 +185,7 @@ impl Keys {
         std::mem::replace(&mut self.displaced, empty)
     }
 
-    /// Returns the position from which all keys of this kind are retained, if any unexpired key was
-    /// displaced.
+    /// Returns the position from which this kind's index is complete, if it lost unexpired keys.
     pub(crate) fn complete_from(&self, kind: KeyKind) -> Option<u64> {
         self.incomplete[kind as usize].map(|_| self.displaced.0[kind as usize].end)
     }
@@ -237,7 +239,7 @@ mod tests {
         for n in [5, 6, 1, 2, 3, 4] {
             keys.insert((KeyKind::ALL[usize::from(n % 2)], [n; 16]), dot(n), (0, 0));
         }
-        let listed: Vec<u64> = keys.after(dot(2), 3).iter().map(|(seq, ..)| *seq).collect();
+        let listed: Vec<u64> = keys.list_after(dot(2), 3).iter().map(|(seq, ..)| *seq).collect();
         assert_eq!(listed, [3, 4, 5]);
     }
 }

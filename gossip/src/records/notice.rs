@@ -37,14 +37,13 @@ impl Notice {
     /// The rollbacks that were reported as done. It is outside the content root, because agents before 0.6 drop it.
     pub const RECEIPT: u8 = 5;
     /// The highest kind that this release supports.
-    pub(crate) const NEWEST: u8 = Notice::RECEIPT;
+    pub(crate) const KIND_MAX: u8 = Notice::RECEIPT;
 
     /// Returns whether the content root covers this notice. Other notices are sent on each new connection.
     pub(crate) fn is_content(&self) -> bool {
         !matches!(self.kind, Notice::TIMERS | Notice::RECEIPT)
     }
 
-    /// Returns whether this notice is sent at the start of each connection.
     pub(crate) fn is_sent_on_connect(&self) -> bool {
         matches!(self.kind, Notice::KILL | Notice::TIMERS | Notice::RECEIPT)
     }
@@ -69,7 +68,6 @@ pub struct Epoch {
 pub struct Signed {
     pub body: Bytes,
     pub key: [u8; 32],
-    /// The signature over `body`.
     pub signature: Signature,
 }
 

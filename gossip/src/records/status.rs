@@ -73,7 +73,6 @@ impl Down {
         self.prior_downtime.saturating_add(now.since(self.since))
     }
 
-    /// Returns whether this node knew the down node as a member.
     pub fn was_member(&self) -> bool {
         self.was_member
     }

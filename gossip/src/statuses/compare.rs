@@ -117,7 +117,6 @@ impl Statuses {
         }
     }
 
-    /// Responds to a request for full records.
     pub(crate) fn on_request(&self, peer: Peer, ids: &[u32], fx: &mut Effects<'_>) {
         let statuses = ids.iter().take(VERSIONS_MAX).flat_map(|id| self.by_boot_id(*id));
         for part in frames(statuses.cloned().collect(), |status| status) {

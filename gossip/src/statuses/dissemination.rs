@@ -22,8 +22,7 @@ const UPDATES_BYTES_MAX: usize = 40 * 1024;
 const AGGREGATORS_MAX: usize = 16;
 
 impl Statuses {
-    /// Sends the pending updates. `flood` sends them to all peers, when there is no time to go through the
-    /// aggregator.
+    /// Sends the pending updates. `flood` bypasses the aggregator and sends them to all peers.
     pub(crate) fn send_pending(&mut self, to: &[Peer], flood: bool, fx: &mut Effects<'_>) {
         self.flush_armed = false;
         let (pending, mut bases) =

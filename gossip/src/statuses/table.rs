@@ -142,7 +142,7 @@ impl Table {
             old.iter().for_each(|old| _ = self.boot_ids.remove(&(boot_id(&node, old.boot), node)));
             self.boot_ids.insert((boot_id(&node, boot), node));
         }
-        self.changed(node);
+        self.record_change(node);
         old
     }
 
@@ -167,12 +167,12 @@ impl Table {
             node,
             Down { since: now, prior_downtime, is_confirmed: true, was_member: false },
         );
-        self.changed(node);
+        self.record_change(node);
     }
 
     /// Records that a node has joined, restarted or gone down.
     pub(super) fn set_member(&mut self, node: NodeId, is_member: bool, now: Time) {
-        self.changed(node);
+        self.record_change(node);
         let Some(status) = self.known.get(&node) else { return };
         if is_member && self.down.remove(&node).is_some() {
             self.checksums.add(status);
@@ -202,7 +202,7 @@ impl Table {
             let retention = if is_ephemeral { EPHEMERAL_DOWN_RETENTION } else { DOWN_RETENTION };
             expired.extend((down.downtime(now) >= retention).then_some(*node));
         }
-        confirmed.into_iter().for_each(|node| self.changed(node));
+        confirmed.into_iter().for_each(|node| self.record_change(node));
         expired.into_iter().for_each(|node| self.remove(node));
     }
 
@@ -212,7 +212,7 @@ impl Table {
         if let Some(old) = self.known.remove(&node) {
             self.boot_ids.remove(&(boot_id(&node, old.boot), node));
         }
-        self.changed(node);
+        self.record_change(node);
     }
 
     /// Returns the nodes that are confirmed down.
@@ -230,7 +230,7 @@ impl Table {
         self.down.get(node).copied().filter(|down| down.is_confirmed)
     }
 
-    fn changed(&mut self, node: NodeId) {
+    fn record_change(&mut self, node: NodeId) {
         if self.changes.len() == CHANGES_MAX {
             self.changes.pop_front();
         }

@@ -15,7 +15,7 @@ fn alive(nodes: &[u8]) -> BTreeMap<NodeId, Member> {
     nodes.iter().map(member).collect()
 }
 
-fn members(statuses: &mut Statuses, alive: &BTreeMap<NodeId, Member>, now: Time) {
+fn set_members(statuses: &mut Statuses, alive: &BTreeMap<NodeId, Member>, now: Time) {
     statuses.on_members_changed((0..10).map(|n| peer(n).node), alive, now);
     statuses.table.expire(now);
 }
@@ -68,7 +68,7 @@ fn updates_are_batched_and_sent_as_deltas() {
     assert_eq!(drain_sent(&mut env), [(2, Vec::new(), 1), (3, Vec::new(), 1)]);
     // Node 0 becomes the aggregator, with peer 3 as the next hop.
     let mut lower = alive(&[0, 2, 3]);
-    members(&mut statuses, &lower, at(90));
+    set_members(&mut statuses, &lower, at(90));
     statuses.trees.connected(peer(5));
     statuses.trees.on_first(peer(0).node, peer(3));
     statuses.set("four".into(), &mut env.fx(at(91)));
@@ -79,7 +79,7 @@ fn updates_are_batched_and_sent_as_deltas() {
     statuses.send_pending(&[peer(3), peer(5)], true, &mut env.fx(at(132)));
     assert_eq!(drain_sent(&mut env), [(3, vec![1], 0), (5, vec![1], 0)]);
     lower.remove(&peer(0).node);
-    members(&mut statuses, &lower, at(200));
+    set_members(&mut statuses, &lower, at(200));
     assert_eq!(statuses.aggregator, peer(1).node);
 }
 
@@ -87,7 +87,7 @@ fn updates_are_batched_and_sent_as_deltas() {
 fn requested_record_is_forwarded_to_aggregator() {
     let (mut env, all) = (TestEnv::new(), alive(&[0, 2, 3]));
     let mut statuses = Statuses::new(peer(1), false);
-    members(&mut statuses, &all, Time::ZERO);
+    set_members(&mut statuses, &all, Time::ZERO);
     statuses.trees.connected(peer(2));
     statuses.trees.on_first(peer(0).node, peer(2));
     statuses.on_records(peer(3), vec![status(3)], &all, &mut env.fx(Time::ZERO));
@@ -207,12 +207,12 @@ fn non_member_is_down_only_after_grace_period() {
     let at = |seconds| Time::ZERO.plus(Duration::from_secs(seconds));
     let records = vec![status(2), status(3)];
     statuses.on_records(peer(2), records, &alive(&[2]), &mut env.fx(at(0)));
-    members(&mut statuses, &alive(&[2]), at(0));
+    set_members(&mut statuses, &alive(&[2]), at(0));
     assert_eq!(down(&statuses, at(0)), []);
-    members(&mut statuses, &alive(&[2]), at(6));
+    set_members(&mut statuses, &alive(&[2]), at(6));
     assert_eq!(down(&statuses, at(6)), [(3, 6)]);
     // A former member is down immediately.
-    members(&mut statuses, &alive(&[3]), at(7));
+    set_members(&mut statuses, &alive(&[3]), at(7));
     assert_eq!(down(&statuses, at(8)), [(2, 1)]);
 }
 
@@ -222,8 +222,8 @@ fn down_nodes_are_sent_to_new_peers_and_expire_consistently() {
     let at = |seconds| Time::ZERO.plus(Duration::from_secs(seconds));
     let mut old = Statuses::new(peer(1), false);
     old.on_records(peer(3), vec![status(3)], &alive(&[3]), &mut env.fx(at(0)));
-    members(&mut old, &alive(&[3]), at(0));
-    members(&mut old, &alive(&[]), at(100));
+    set_members(&mut old, &alive(&[3]), at(0));
+    set_members(&mut old, &alive(&[]), at(100));
     old.on_connected(peer(2), &mut env.fx(at(3_000)));
     let records = env.out.drain(..).find_map(|output| match output {
         Output::Send { frame: Frame { body: Body::Missing(records), .. }, .. } => Some(records),
@@ -236,13 +236,13 @@ fn down_nodes_are_sent_to_new_peers_and_expire_consistently() {
     let observed = |statuses: &Statuses| statuses.table.down().any(|(_, down)| down.was_member());
     assert!(observed(&old) && !observed(&new), "a report is not an observation");
     // The node rejoins, and a stale report is ignored.
-    members(&mut new, &alive(&[1, 3]), at(7));
+    set_members(&mut new, &alive(&[1, 3]), at(7));
     new.on_missing(peer(1), records, &alive(&[1, 3]), &mut env.fx(at(8)));
     assert_eq!(down(&new, at(8)), []);
     let long = vec![Missing { down_ms: 3_600_000, status: status(4) }];
     new.on_missing(peer(1), long, &alive(&[1, 3]), &mut env.fx(at(9)));
     assert_eq!(down(&new, at(9)), []);
-    members(&mut old, &alive(&[]), at(3_700));
+    set_members(&mut old, &alive(&[]), at(3_700));
     assert_eq!(down(&old, at(3_700)), []);
 }
 
@@ -252,7 +252,7 @@ fn down_ephemeral_node_expires_early_and_is_not_reported() {
     let at = |seconds| Time::ZERO.plus(Duration::from_secs(seconds));
     let records = vec![NodeStatus { is_ephemeral: true, ..status(3) }];
     statuses.on_records(peer(3), records, &alive(&[3]), &mut env.fx(at(0)));
-    members(&mut statuses, &alive(&[]), at(10));
+    set_members(&mut statuses, &alive(&[]), at(10));
     assert_eq!(down(&statuses, at(69)), [(3, 59)]);
     statuses.on_connected(peer(2), &mut env.fx(at(11)));
     assert!(!format!("{:?}", env.out).contains("Missing"));

@@ -33,12 +33,11 @@ impl Address {
     }
 
     /// Returns the socket address, unless the host is a name that needs resolving.
-    pub fn literal(&self) -> Option<SocketAddr> {
+    pub fn socket_addr(&self) -> Option<SocketAddr> {
         let (host, port) = self.parts();
         Some(SocketAddr::new(host.parse().ok()?, port))
     }
 
-    /// Returns whether the host is a loopback address or `localhost`.
     pub fn is_loopback(&self) -> bool {
         let (host, _) = self.parts();
         match host.parse::<IpAddr>() {
@@ -71,9 +70,9 @@ impl FromStr for Address {
         if port.parse::<u16>().ok().filter(|port| *port > 0).is_none() {
             return Err(invalid("the port is not a number from 1 to 65535"));
         }
-        let is_label = |is_label: &str| {
+        let is_label = |label: &str| {
             let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-            !is_label.is_empty() && is_label.len() <= 63 && is_label.chars().all(is_allowed)
+            !label.is_empty() && label.len() <= 63 && label.chars().all(is_allowed)
         };
         let name = host.strip_suffix('.').unwrap_or(host);
         if host.len() > HOST_BYTES_MAX || !name.split('.').all(is_label) {

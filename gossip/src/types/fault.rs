@@ -50,7 +50,6 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Wraps a decoding error.
     pub fn malformed(subject: &'static str, reason: &dyn fmt::Display) -> Fault {
         Fault::Malformed { subject, reason: reason.to_string() }
     }

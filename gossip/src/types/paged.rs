@@ -117,7 +117,6 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         }
     }
 
-    /// Removes and returns the first entry if it satisfies `predicate`.
     pub fn pop_front_if(&mut self, predicate: impl FnOnce(&T) -> bool) -> Option<T> {
         let first = self.get(0).filter(predicate)?;
         self.drop_front();

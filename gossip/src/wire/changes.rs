@@ -13,7 +13,7 @@ use crate::types::id::NodeId;
 use crate::wire::patch;
 
 /// Maximum size of the dictionary that the patches of one message share.
-const SHARED_BYTES_MAX: usize = 512;
+const DICTIONARY_BYTES_MAX: usize = 512;
 
 /// Maximum total size of a message's patches after unpacking. More would not fit a frame of protocol 2.
 const UNPACKED_BYTES_MAX: usize = 64 * 1024;
@@ -49,8 +49,7 @@ pub struct StatusUpdates {
     pub changes: Vec<Change>,
 }
 
-/// [`StatusUpdates`] with deduplicated patches, since all nodes change alike in a rollout. Takes ten bytes per
-/// node.
+/// [`StatusUpdates`] with deduplicated patches: ten bytes per node when all change alike.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Packed {
     #[serde(with = "crate::types::element")]
@@ -92,7 +91,7 @@ impl Packed {
     pub fn unpack(&self) -> Result<StatusUpdates, Fault> {
         let unpacked = |&PackedChange { boot_id, seq, checksum, edit }: &PackedChange| {
             let (seq_delta, patch) = self.edits.get(edit).cloned().ok_or_else(|| {
-                Fault::malformed("bulletin", &format!("edit {edit} of {}", self.edits.len()))
+                Fault::malformed("status batch", &format!("edit {edit} of {}", self.edits.len()))
             })?;
             Ok(Change { boot_id, seq, seq_delta, checksum, patch })
         };
@@ -150,8 +149,8 @@ impl Dictionary {
     }
 
     pub(crate) fn add(&mut self, patch: &[u8]) {
-        patch::new_bytes(patch, &mut self.0);
-        self.0.truncate(SHARED_BYTES_MAX);
+        patch::append_literals(patch, &mut self.0);
+        self.0.truncate(DICTIONARY_BYTES_MAX);
     }
 }
 

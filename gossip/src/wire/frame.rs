@@ -69,26 +69,23 @@ pub struct Frame {
 pub struct Hello {
     /// The cluster: digest of its first root key.
     pub cluster: Digest,
-    /// The oldest protocol that the sender supports.
     pub protocol_min: u16,
-    /// The newest protocol that the sender supports.
     pub protocol_max: u16,
     /// The sender's public key; its node id is [`NodeId::of_key`].
     pub key: [u8; 32],
     /// Signature over the connection's channel binding and the signer's side.
     pub proof: Signature,
-    /// The sender's boot number.
     pub boot: u64,
     /// The sender's advertised address.
     pub addr: Address,
     /// The sender's display name.
     pub name: String,
     /// The sender's fleet, once it has one; agents before 0.3 send none. A node that joins a fleet later
-    /// sends its hello again on every link, before anything of that fleet.
+    /// repeats its handshake on every link, before it sends any of that fleet's data.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub fleet: Option<FleetId>,
-    /// The channels that games read from the sender, so that a node which refuses it can tell what is affected.
-    /// Sent only with `fleet`, and not before 0.6.
+    /// The channels that games read from the sender, so that a node which rejects the connection can report
+    /// the impact. Sent only with `fleet`, from release 0.6 on.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub game_channels: Option<Vec<String>>,
 }
@@ -168,8 +165,7 @@ impl Element for Record {
     const NAME: &'static str = "record";
 }
 
-/// The message types. Append-only: a variant's index is its kind on the wire. Increment [`KINDS`] when adding
-/// a variant.
+/// The message types. Append-only, since the index is the wire kind; also increment [`KINDS`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
     /// The handshake, which the shell handles.
@@ -299,8 +295,7 @@ pub enum Body {
     },
     /// Requests a channel's full record, because the sender could not apply a delta.
     ChannelRequest { channel: String },
-    /// Requests content as a patch. The response is a [`Body::Patch`], or a [`Body::BlobChunk`] with the first
-    /// chunk.
+    /// Requests content as a patch. Answered by [`Body::Patch`] or the first [`Body::BlobChunk`].
     PatchRequest {
         digest: Digest,
         /// Content that the requester already has.

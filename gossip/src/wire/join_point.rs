@@ -15,8 +15,7 @@ use crate::types::time::Time;
 
 /// Time to wait for an up-to-date peer when all peers are joining.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Replaces [`SETTLE_TIMEOUT`] while a seed or peer has not responded. Exceeds a peer's wait for expired
-/// events.
+/// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive. Exceeds the gap timeout.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time without progress after which the remaining events are presumed lost with their host.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,8 +69,7 @@ impl JoinPoint {
         self.idle_since = Some(now);
     }
 
-    /// Handles a completed anti-entropy comparison. `ahead` computes the events that peers have beyond
-    /// `local`.
+    /// Handles a finished vector comparison. `ahead` computes the peers' events beyond `local`.
     pub(crate) fn on_compared(
         &mut self,
         (peer, theirs): (Peer, JoinState),

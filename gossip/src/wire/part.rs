@@ -30,7 +30,6 @@ impl Default for Part {
 }
 
 impl Part {
-    /// All publishers.
     pub const ALL: Part = Part { index: 0, count: 1 };
 
     /// Returns whether `origin` is in this shard. Ids are digests, so shards are about equal in size.

@@ -12,7 +12,7 @@ const STRIDE: usize = 4;
 /// Maximum number of matching windows to extend.
 const CANDIDATES_MAX: usize = 4;
 /// Minimum length of an in-place match that justifies a copy step.
-const CONTINUED_MIN: usize = 4;
+const IN_PLACE_MATCH_MIN: usize = 4;
 
 /// Literal bytes, followed by a copy from the base.
 #[derive(Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub(crate) fn between(base: &[u8], new: &[u8]) -> Vec<u8> {
     let (mut patch, mut copied_to, mut emitted, mut at) = (Vec::new(), 0, 0, 0);
     while at < new.len() {
         let Some((mut from, mut count)) =
-            find(base, &windows, copied_to + at - emitted, &new[at..])
+            find_match(base, &windows, copied_to + at - emitted, &new[at..])
         else {
             at += 1;
             continue;
@@ -38,17 +38,17 @@ pub(crate) fn between(base: &[u8], new: &[u8]) -> Vec<u8> {
         while at > emitted && from > 0 && base[from - 1] == new[at - 1] {
             (from, at, count) = (from - 1, at - 1, count + 1);
         }
-        step(&mut patch, &new[emitted..at], (copied_to, from), count);
+        push_step(&mut patch, &new[emitted..at], (copied_to, from), count);
         (copied_to, at) = (from + count, at + count);
         emitted = at;
     }
     if emitted < new.len() {
-        step(&mut patch, &new[emitted..], (copied_to, copied_to), 0);
+        push_step(&mut patch, &new[emitted..], (copied_to, copied_to), 0);
     }
     patch
 }
 
-fn step(patch: &mut Vec<u8>, new: &[u8], (copied_to, from): (usize, usize), count: usize) {
+fn push_step(patch: &mut Vec<u8>, new: &[u8], (copied_to, from): (usize, usize), count: usize) {
     let signed = |at: usize| i64::try_from(at).unwrap_or(i64::MAX);
     let step = Step { new, offset: signed(from) - signed(copied_to), count: count as u64 };
     // Writing to memory cannot fail.
@@ -66,7 +66,7 @@ fn windows(base: &[u8]) -> Vec<([u8; WINDOW], usize)> {
 
 /// Returns the offset and length of a match in `base` for a prefix of `new`. Tries `expected` first, which
 /// assumes an in-place edit, then takes the longest match among a few equal windows.
-fn find(
+fn find_match(
     base: &[u8],
     windows: &[([u8; WINDOW], usize)],
     expected: usize,
@@ -77,7 +77,7 @@ fn find(
         rest.iter().zip(new).take_while(|(a, b)| a == b).count()
     };
     let continued = common(expected);
-    if continued >= CONTINUED_MIN {
+    if continued >= IN_PLACE_MATCH_MIN {
         return Some((expected, continued));
     }
     let window = new.first_chunk::<WINDOW>()?;
@@ -103,13 +103,13 @@ pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<V
         new.extend_from_slice(copied);
         patch = rest;
     }
-    // A node keeps a patched status of every member.
+    // Patched statuses are kept for every member, so spare capacity would add up.
     new.shrink_to_fit();
     Some(new)
 }
 
 /// Appends a patch's literal bytes to `into`, for use as a dictionary for later patches.
-pub(crate) fn new_bytes(mut patch: &[u8], into: &mut Vec<u8>) {
+pub(crate) fn append_literals(mut patch: &[u8], into: &mut Vec<u8>) {
     while let Ok((step, rest)) = postcard::take_from_bytes::<Step<'_>>(patch) {
         into.extend_from_slice(step.new);
         patch = rest;
@@ -149,7 +149,7 @@ mod tests {
             }
             // Arbitrary input must not panic.
             let _ = apply(&old, &new, 1_000);
-            new_bytes(&new, &mut Vec::new());
+            append_literals(&new, &mut Vec::new());
         }
     }
 }

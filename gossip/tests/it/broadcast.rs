@@ -7,7 +7,7 @@ use crate::net::{Net, directive, event};
 
 const NODES: u8 = 50;
 
-fn joined() -> Net {
+fn joined_net() -> Net {
     let mut net = Net::new(NODES, |_| {});
     net.until(20_000, "all join", Net::joined);
     net.run(5_000);
@@ -18,18 +18,17 @@ fn all_delivered(net: &Net, count: usize) -> bool {
     net.nodes.values().all(|node| node.delivered.len() == count)
 }
 
-/// Returns the mean number of frames of `kind` sent per node.
-fn sends(net: &Net, kind: &str) -> f64 {
+fn sends_per_node(net: &Net, kind: &str) -> f64 {
     net.sent.get(kind).map_or(0.0, |(count, _)| *count as f64) / f64::from(NODES)
 }
 
-fn bytes(net: &Net) -> u64 {
+fn bytes_per_node(net: &Net) -> u64 {
     net.sent.values().map(|(_, bytes)| bytes).sum::<u64>() / u64::from(NODES)
 }
 
 #[test]
 fn event_is_sent_once_per_node() {
-    let mut net = joined();
+    let mut net = joined_net();
     for request in 0..3 {
         net.publish(7, request, event("first"), Level::Local);
         net.run(2_000);
@@ -40,7 +39,7 @@ fn event_is_sent_once_per_node() {
         net.run(500);
     }
     assert!(all_delivered(&net, 13));
-    let sends = sends(&net, "events") / 10.0;
+    let sends = sends_per_node(&net, "events") / 10.0;
     assert!(sends <= 1.05, "{sends} sends per node: {:?}", net.sent);
     net.check_deliveries(13);
 }
@@ -48,7 +47,7 @@ fn event_is_sent_once_per_node() {
 /// When interior nodes of the tree crash, only the next event is delayed.
 #[test]
 fn broken_tree_is_repaired() {
-    let mut net = joined();
+    let mut net = joined_net();
     for request in 0..3 {
         net.publish(7, request, event("t"), Level::Local);
         net.run(1_000);
@@ -107,14 +106,19 @@ fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
 
 #[test]
 fn small_change_uses_little_bandwidth() {
-    let mut net = joined();
+    let mut net = joined_net();
     let mut record = None;
     for number in 1..8 {
         net.sent.clear();
         release(&mut net, number, &mut record);
-        println!("{number}: {} bytes per node, {:?}", bytes(&net), net.sent);
+        println!("{number}: {} bytes per node, {:?}", bytes_per_node(&net), net.sent);
     }
-    assert!(bytes(&net) <= 3_000, "{} bytes per node: {:?}", bytes(&net), net.sent);
+    assert!(
+        bytes_per_node(&net) <= 3_000,
+        "{} bytes per node: {:?}",
+        bytes_per_node(&net),
+        net.sent
+    );
     assert!(net.roots_agree());
 }
 
@@ -148,7 +152,7 @@ fn content_is_fetched_if_its_announced_delta_is_wrong() {
 
 /// Returns a fleet with established broadcast trees, and a rollback directive for it.
 fn prepare_rollback() -> (Net, ChannelRecord) {
-    let (mut net, mut record) = (joined(), None);
+    let (mut net, mut record) = (joined_net(), None);
     (1..=3).for_each(|number| release(&mut net, number, &mut record));
     let rollback = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
     net.run(2_000);
@@ -170,7 +174,11 @@ fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
     net.input(7, Input::Propose { record: rollback.clone(), trace: None });
     net.until(50, "pushed to all nodes", |net| all_have(net, &rollback));
     net.run(1_000);
-    assert!(sends(&net, "next") + sends(&net, "channel") <= 1.05, "{:?}", net.sent);
+    assert!(
+        sends_per_node(&net, "next") + sends_per_node(&net, "channel") <= 1.05,
+        "{:?}",
+        net.sent
+    );
 }
 
 #[test]
@@ -237,7 +245,7 @@ fn directive_bypasses_hung_node() {
 
 #[test]
 fn stable_cluster_detects_hung_node_without_new_connections() {
-    let mut net = joined();
+    let mut net = joined_net();
     net.run(30_000);
     let links = net.links.len();
     net.run(120_000);
@@ -249,7 +257,7 @@ fn stable_cluster_detects_hung_node_without_new_connections() {
 
 #[test]
 fn starved_cluster_suspects_only_failed_nodes() {
-    let mut net = joined();
+    let mut net = joined_net();
     net.run(30_000);
     let links = net.links.len();
     // No probe is answered in time.
@@ -262,7 +270,7 @@ fn starved_cluster_suspects_only_failed_nodes() {
 
 #[test]
 fn starved_cluster_detects_hung_node() {
-    let mut net = joined();
+    let mut net = joined_net();
     net.run(30_000);
     (net.lag, net.hung) = ((300_000, 1_500_000), Some(9));
     net.until(90_000, "failure detected", |net| {
@@ -273,13 +281,13 @@ fn starved_cluster_detects_hung_node() {
 
 #[test]
 fn idle_cluster_uses_little_bandwidth() {
-    let mut net = joined();
+    let mut net = joined_net();
     for n in 1..=NODES {
         net.input(n, Input::SetStatus(state(n, 1)));
     }
     net.run(60_000);
     net.sent.clear();
     net.run(60_000);
-    let rate = bytes(&net) / 60;
+    let rate = bytes_per_node(&net) / 60;
     assert!(rate <= 200, "{rate} bytes/s: {:?}", net.sent);
 }

@@ -25,7 +25,7 @@ use cairn_merkle::{Digest, Prefix};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-fn bytes(hex: &str) -> Vec<u8> {
+fn from_hex(hex: &str) -> Vec<u8> {
     let digits: Vec<u32> = hex.chars().filter_map(|c| c.to_digit(16)).collect();
     digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair[1]).unwrap()).collect()
 }
@@ -40,8 +40,8 @@ where
     T: Serialize + DeserializeOwned + PartialEq + Debug,
 {
     let encoded = postcard::to_stdvec(value).unwrap();
-    assert_eq!(hex(&encoded), hex(&bytes(sample)), "encoding of {value:?} changed");
-    assert_eq!(&postcard::from_bytes::<T>(&bytes(sample)).unwrap(), value);
+    assert_eq!(hex(&encoded), hex(&from_hex(sample)), "encoding of {value:?} changed");
+    assert_eq!(&postcard::from_bytes::<T>(&from_hex(sample)).unwrap(), value);
 }
 
 fn stream(origin: u8, epoch: u32, boot: u64) -> Stream {
@@ -105,7 +105,7 @@ fn signed_batch_v2() {
 /// The initial build of 0.1.0 numbered incarnations from 1 and encoded the full causal context.
 #[test]
 fn signed_batch_v1() {
-    let sample = bytes(include_str!("golden/signed-batch-1.hex"));
+    let sample = from_hex(include_str!("golden/signed-batch-1.hex"));
     let signed = SignedBatch::from(postcard::from_bytes::<OldSignedBatch>(&sample).unwrap());
     let seen = [(stream(0xaa, 0, 1), 17), (stream(0xbb, 0, 4), 300)];
     let expected = Batch {
@@ -135,7 +135,7 @@ fn directives() {
             steps: vec![
                 Step::Label("canary".into()),
                 Step::Zone("eu".into()),
-                Step::Part(FULL_SHARE),
+                Step::BasisPoints(FULL_SHARE),
             ],
             step: 1,
             salt: 1 << 40,
@@ -173,7 +173,7 @@ fn directives() {
         delegation: None,
         ..directive
     };
-    assert_eq!(Directive::decode(&bytes(include_str!("golden/directive-1.hex"))), Ok(first));
+    assert_eq!(Directive::decode(&from_hex(include_str!("golden/directive-1.hex"))), Ok(first));
 }
 
 /// A directive signed by a bridge, and the policy that authorizes it.
@@ -185,7 +185,7 @@ fn delegated_directive() {
         channels: vec!["treasure_hunt/*".into()],
         publishers: vec![[0x33; 32]],
         strategy: Some(RolloutStrategy {
-            steps: vec![Step::Part(100), Step::Part(FULL_SHARE)],
+            steps: vec![Step::BasisPoints(100), Step::BasisPoints(FULL_SHARE)],
             bake_ms: 300_000,
             gates: Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None },
             paused: false,
@@ -225,7 +225,7 @@ fn delegated_directive() {
             },
         })),
     };
-    let sample = bytes(include_str!("golden/directive-3.hex"));
+    let sample = from_hex(include_str!("golden/directive-3.hex"));
     assert_eq!(hex(&directive.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample).as_ref(), Ok(&directive));
     extension_fields(policy, directive);
@@ -242,7 +242,7 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let RolloutStrategy { steps, bake_ms, gates, paused, .. } = policy.strategy.take().unwrap();
     (policy.format, policy.strategy) =
         (2, Some(RolloutStrategy { steps: steps.clone(), bake_ms, gates, paused, limits }));
-    let sample = bytes(include_str!("golden/policy-2.hex"));
+    let sample = from_hex(include_str!("golden/policy-2.hex"));
     assert_eq!(hex(&policy.encode().unwrap()), hex(&sample));
     assert_eq!(Policy::decode(&sample), Ok(policy));
 
@@ -260,31 +260,31 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     // Release 0.6 appends field 11.
     let mut ungated = staged.clone();
     ungated.rollout.as_mut().unwrap().limits.ignores_games = true;
-    let sample = bytes(include_str!("golden/directive-4-no-game-gates.hex"));
+    let sample = from_hex(include_str!("golden/directive-4-no-game-gates.hex"));
     assert_eq!(hex(&ungated.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(ungated));
     let mut rollback = staged.clone();
     rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().baseline]);
     rollback.lineage.expects_receipt = true;
-    let sample = bytes(include_str!("golden/directive-4-lineage.hex"));
+    let sample = from_hex(include_str!("golden/directive-4-lineage.hex"));
     assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(rollback));
-    let mut carrier = staged.clone();
-    carrier.lineage.unreported.push(cairn_gossip::directive::Unreported {
+    let mut unreported = staged.clone();
+    unreported.lineage.unreported.push(cairn_gossip::directive::Unreported {
         directive: Digest([1; 32]),
         key: Digest([2; 32]),
         actor: "ci".into(),
         reason: "job 7".into(),
     });
-    let sample = bytes(include_str!("golden/directive-4-unreported.hex"));
-    assert_eq!(hex(&carrier.encode().unwrap()), hex(&sample));
-    assert_eq!(Directive::decode(&sample), Ok(carrier));
+    let sample = from_hex(include_str!("golden/directive-4-unreported.hex"));
+    assert_eq!(hex(&unreported.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(unreported));
     let tombstone = Directive { format: 4, delegation: None, deleted: true, ..delegated };
     let actual = [&staged, &tombstone].map(|directive| hex(&directive.encode().unwrap()));
     let samples: Vec<&str> = include_str!("golden/directive-4.hex").lines().collect();
     assert_eq!(actual[..], samples, "\n{}", actual.join("\n"));
     for (sample, directive) in samples.into_iter().zip([staged, tombstone]) {
-        assert_eq!(Directive::decode(&bytes(sample)), Ok(directive));
+        assert_eq!(Directive::decode(&from_hex(sample)), Ok(directive));
     }
 }
 
@@ -431,14 +431,14 @@ fn frames_of_protocols_2_to_4() {
     assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));
     assert_eq!(frames.len(), usize::from(KINDS) + 6, "one of each, and the appended fields");
     for (sample, body) in samples.iter().zip(frames) {
-        let decoded = Frame::decode(&mut bytes(sample)[4..]).unwrap();
+        let decoded = Frame::decode(&mut from_hex(sample)[4..]).unwrap();
         assert_eq!(decoded, Some(Frame::new(body)));
     }
 }
 
 #[test]
 fn golden_hello_with_a_fleet_id() {
-    let sample = bytes(include_str!("golden/hello-fleet.hex"));
+    let sample = from_hex(include_str!("golden/hello-fleet.hex"));
     let frame = Frame::decode(&mut sample.clone()[4..]).unwrap().unwrap();
     let Body::Hello(hello) = &frame.body else { panic!("{frame:?}") };
     assert_eq!(hello.fleet, Some("33".repeat(16).parse().unwrap()));

@@ -20,7 +20,7 @@ fn await_stored(net: &mut Net, millis: u64, digest: Digest) {
     });
 }
 
-fn served(net: &Net) -> Vec<usize> {
+fn served_copies(net: &Net) -> Vec<usize> {
     net.nodes.values().map(|node| node.served_bytes / BYTES).collect()
 }
 
@@ -29,9 +29,9 @@ fn first_holder_serves_three_copies_without_duplicates() {
     let mut net = joined(20);
     let digest = publish(&mut net, 100);
     await_stored(&mut net, 10_000, digest);
-    assert_eq!(served(&net)[0], 3, "{:?}", served(&net));
+    assert_eq!(served_copies(&net)[0], 3, "{:?}", served_copies(&net));
     let total: usize = net.nodes.values().map(|node| node.served_bytes).sum();
-    assert_eq!(total / BYTES, 19, "{:?}", served(&net));
+    assert_eq!(total / BYTES, 19, "{:?}", served_copies(&net));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn hung_peer_does_not_cost_one_timeout_per_blob() {
 fn peers_without_referral_support_interoperate() {
     for older in [&[1][..], &[2, 3, 4, 5]] {
         let mut net = joined(10);
-        net.older.extend(older);
+        net.on_protocol_3.extend(older);
         let digest = publish(&mut net, 100);
         await_stored(&mut net, 10_000, digest);
     }

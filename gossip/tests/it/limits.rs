@@ -1,5 +1,4 @@
-//! Exceeds each limit, and checks that the error reports the value and the limit and that nothing else
-//! breaks.
+//! Exceeds each limit: the error must report the value and the limit, and nothing else may break.
 
 use crate::net::{Net, directive, event, fake_peer, sign};
 use bytes::Bytes;

@@ -6,7 +6,7 @@ use cairn_merkle::Digest;
 use crate::net::{Disk, Net, addr, fake_peer};
 
 /// Sends node 1 a list of `count` fake members.
-fn introduce(net: &mut Net, count: u32) {
+fn send_members(net: &mut Net, count: u32) {
     let entries = (0..count).flat_map(|n| {
         let peer = Peer { node: NodeId::of_key(Digest::of(&n.to_le_bytes()).as_bytes()), boot: 1 };
         let (format, rejoins) = (1_u8, 0_u32);
@@ -20,7 +20,7 @@ fn introduce(net: &mut Net, count: u32) {
 #[test]
 fn joining_node_fetches_member_list_in_pages() {
     let mut net = Net::new(1, |_| {});
-    introduce(&mut net, 5_000);
+    send_members(&mut net, 5_000);
     net.boot(2, Disk::default());
     net.until(1_000, "full list", |net| net.nodes[&2].replica.members().len() == 5_002);
     assert!(net.sent["members"].0 > 1, "{:?}", net.sent);
@@ -29,9 +29,9 @@ fn joining_node_fetches_member_list_in_pages() {
 #[test]
 fn members_beyond_the_limit_raise_one_alarm() {
     let mut net = Net::new(1, |config| config.membership.members_max = 10);
-    introduce(&mut net, 10);
+    send_members(&mut net, 10);
     assert!(net.nodes[&1].alarms.is_empty());
-    introduce(&mut net, 20);
+    send_members(&mut net, 20);
     let node = &net.nodes[&1];
     assert!(matches!(node.alarms[..], [Alarm::MemberLimit { members_max: 10 }]));
     assert_eq!(node.replica.members().len(), 11, "ten others, and the node itself");

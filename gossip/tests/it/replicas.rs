@@ -299,8 +299,7 @@ fn equivocation_raises_alarm_and_keeps_first_batch() {
     assert_eq!(net.nodes[&2].disk.log, vec![first]);
 }
 
-/// A restored disk is missing events that peers have. New events fork the stream, and both branches are
-/// delivered.
+/// After a disk restore, new events fork the stream, and both branches are delivered.
 #[test]
 fn restored_disk_causes_no_loss_or_duplicates() {
     let mut net = joined(3);

@@ -258,7 +258,7 @@ fn unreplicated_events_below_horizon_are_dead_lettered() {
     net.until(15_000, "agree", |net| net.vectors_agree() && net.roots_agree());
 }
 
-/// New consumers on the node therefore start at the join point instead of replaying the backlog.
+/// The join point lets the node's new consumers skip the backlog.
 #[test]
 fn joining_node_learns_join_point_before_catching_up() {
     let mut net = joined(|config| config.publish.epoch_wait = Duration::from_secs(1));

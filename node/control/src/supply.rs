@@ -74,7 +74,7 @@ impl Supply {
             else {
                 continue;
             };
-            if !bundle.starved {
+            if !bundle.lacks_source {
                 self.is_fetching = true;
                 continue;
             }
@@ -129,7 +129,7 @@ impl Supply {
     /// Returns whether the search for a needed version has timed out.
     pub(crate) fn is_missing(&self, replica: &Replica, digest: &Digest) -> bool {
         self.searches.get(digest).is_some_and(|search| search.is_missing)
-            && replica.bundle(digest).is_some_and(|bundle| bundle.starved)
+            && replica.bundle(digest).is_some_and(|bundle| bundle.lacks_source)
     }
 }
 

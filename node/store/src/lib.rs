@@ -102,7 +102,7 @@ impl Store {
         let (bundles, blobs) = dir.recover(open)?;
         let replica = cairn_gossip::Recovered {
             node,
-            former: recorded.meta.former,
+            former_ids: recorded.meta.former,
             boot: cairn_gossip::id::boot(recorded.meta.starts, rand::random()),
             epoch_age: recorded.meta.epoch_age,
             log_first: recorded.meta.log_first,
@@ -114,7 +114,7 @@ impl Store {
             forwarded: recorded.meta.forwarded,
             lamport: recorded.meta.lamport,
             log_ages: recorded.meta.log_ages,
-            replicated: recorded.meta.replicated,
+            replicated_before: recorded.meta.replicated,
             channels: recorded.channels,
             notices: recorded.notices,
             heads: recorded.heads,

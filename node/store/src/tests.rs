@@ -315,7 +315,7 @@ fn node_starts_after_crash_during_key_retirement() {
     Store::reinitialize(retired, &StateDir::open(&state).unwrap(), first).unwrap();
     let reopened = open(&state).unwrap();
     assert_ne!(reopened.identity.node(), first);
-    assert_eq!(reopened.recovered.replica.former, [first]);
+    assert_eq!(reopened.recovered.replica.former_ids, [first]);
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn foreign_key_is_rejected_and_retired_key_is_replaced() {
     drop(fixture);
     let reopened = open(&state).unwrap();
     assert_ne!(reopened.identity.node(), first);
-    assert_eq!(reopened.recovered.replica.former, [first]);
+    assert_eq!(reopened.recovered.replica.former_ids, [first]);
     assert!(reopened.recovered.replica.boot > boot, "the boot number increases");
 }
 
@@ -398,7 +398,7 @@ fn eviction_records_persist_until_their_epoch_expires() {
     let found = &reopened.recovered.replica;
     assert_eq!((found.log_first, found.log.len(), found.lamport), (2, 1, 9));
     assert_eq!(
-        (&found.dropped, &found.log_ages, found.replicated),
+        (&found.dropped, &found.log_ages, found.replicated_before),
         (&vec![position], &ages, Some(1))
     );
     let numbers = found.dropped_keys.iter().map(|(offset, batch)| (*offset, batch.keys[0].1.n));

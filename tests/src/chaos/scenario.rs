@@ -335,7 +335,7 @@ impl Step {
         };
         ensure!(!bake.is_zero(), "bake = \"…\" is missing: a staged rollout needs a bake time");
         for step in steps.split(',') {
-            let is_share = matches!(step.parse(), Ok(cairn_gossip::Step::Part(_)));
+            let is_share = matches!(step.parse(), Ok(cairn_gossip::Step::BasisPoints(_)));
             ensure!(is_share, "steps: `{step}` is not a percentage; write them as in 10%,50%,100%");
         }
         Ok(())

@@ -56,7 +56,7 @@ pub fn large(seed: u64, nodes: u32, completed: &mut dyn FnMut(Stage)) -> Result<
     let mut cluster = Cluster::vacant(seed, &config, environment, Rng::new(seed, 31));
     (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
     cluster.slots().for_each(|slot| cluster.add_machine(slot));
-    let strategy = plan::strategy(vec![Step::Part(100), Step::Part(2_500)], BAKE)
+    let strategy = plan::strategy(vec![Step::BasisPoints(100), Step::BasisPoints(2_500)], BAKE)
         .map_err(|failure| failure.message)?;
     let [first, second] = [(); 2].map(|()| cluster.versions.build(CHANNEL, None, &mut cluster.rng));
 

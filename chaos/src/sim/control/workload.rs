@@ -241,10 +241,10 @@ impl Cluster {
         let mut steps = vec![match self.rng.below(6) {
             0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
             1 => Step::Label(LABEL.to_owned()),
-            2 => Step::Part(3_000),
-            _ => Step::Part(100),
+            2 => Step::BasisPoints(3_000),
+            _ => Step::BasisPoints(100),
         }];
-        steps.extend(self.rng.percent(40).then_some(Step::Part(5_000)));
+        steps.extend(self.rng.percent(40).then_some(Step::BasisPoints(5_000)));
         let mut strategy = plan::strategy(steps, self.millis(2_000, 12_000)).ok()?;
         strategy.paused = self.rng.percent(5);
         strategy.limits.progress_deadline_ms =

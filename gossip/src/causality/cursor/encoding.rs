@@ -33,7 +33,6 @@ struct Extension {
     marks: Vec<(usize, (bool, bool, u64))>,
 }
 
-/// The cursor has too many streams.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a cursor of {actual} streams, limit {STREAMS_MAX}")]
 pub(super) struct TooLarge {
@@ -126,7 +125,7 @@ mod tests {
     use super::*;
     use crate::types::id::{Incarnation, NodeId, Stream};
 
-    fn annotated(publishers: u32) -> Cursor {
+    fn annotated_cursor(publishers: u32) -> Cursor {
         let subscribed = Some(Subscribed { at_ms: 1_800_000_000_000, era: 1_799_999_000 });
         let mut cursor = Cursor { caught_up_in: 703, subscribed, ..Cursor::new() };
         for n in 0..publishers {
@@ -144,7 +143,7 @@ mod tests {
     #[test]
     fn five_hundred_publishers_fit_a_uri() {
         for publishers in [HINTED_ENTRIES_MAX as u32, 500] {
-            let bytes = postcard::to_stdvec(&annotated(publishers)).unwrap();
+            let bytes = postcard::to_stdvec(&annotated_cursor(publishers)).unwrap();
             assert!(bytes.len() * 4 / 3 < 8_192, "{} bytes", bytes.len());
             let mut cursor: Cursor = postcard::from_bytes(&bytes).unwrap();
             assert_eq!(cursor.len(), publishers as usize);
@@ -156,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_extension_matches_its_golden_file_and_adds_no_pairs() {
-        let cursor = annotated(3);
+        let cursor = annotated_cursor(3);
         let bytes = bytes::Bytes::from(postcard::to_stdvec(&cursor).unwrap());
         assert_eq!(format!("{bytes:x}\n"), include_str!("../../golden/cursor-extension-1.hex"));
         assert_eq!(postcard::from_bytes(&bytes), Ok(cursor));

@@ -25,7 +25,6 @@ pub(crate) struct ForwardHost {
 }
 
 impl ForwardHost {
-    /// Turns a frame into publishes.
     pub(crate) fn accept(
         &mut self,
         sender: Peer,
@@ -57,8 +56,7 @@ impl ForwardHost {
         requests.into_iter().zip(events).map(publish).collect()
     }
 
-    /// Converts the results of forwarded publishes, among the outputs from index `first` on, into response
-    /// frames.
+    /// Converts the forwarded publishes' results in `fx.out[first..]` into response frames.
     pub(crate) fn respond(&mut self, first: usize, fx: &mut Effects<'_>) {
         if self.waiting.is_empty() {
             return;

@@ -52,7 +52,7 @@ impl Log {
             }
         }
         let copies = keys.iter().filter_map(|(index, key)| {
-            self.keys.insert(key.indexed(), dot(*index), (position, *index)).map(|_| *index)
+            self.keys.insert(key.index_key(), dot(*index), (position, *index)).map(|_| *index)
         });
         copies.collect()
     }
@@ -63,8 +63,7 @@ impl Log {
         self.index_keys((position, first), &batch.keys, &batch.idempotency);
     }
 
-    /// Records keys from a peer. Returns the retained events that have one of them, each with the
-    /// evicted copy.
+    /// Indexes keys from a peer. Returns pairs of a retained event and an evicted one with its key.
     pub(crate) fn index_fetched(&mut self, fetched: &FetchedKeys) -> Vec<(Dot, Dot)> {
         let FetchedKeys { kind, position, stream, .. } = *fetched;
         let copies = fetched.keys.iter().filter_map(|&(seq, key)| {
@@ -99,8 +98,7 @@ impl Log {
         rows
     }
 
-    /// Returns the keys and labels of the evicted events after each `requested` dot, as far as they fit a
-    /// frame.
+    /// Returns up to a frame of keys and labels of the evicted events after each `requested` dot.
     pub(crate) fn evicted_pages(&mut self, requested: &[Dot]) -> Vec<EvictedPage> {
         let (mut pages, mut budget) = (Vec::new(), PAGE_KEYS_MAX);
         let unexpired = requested
@@ -110,7 +108,7 @@ impl Log {
             let summary = self.evicted.get(&after.stream).cloned().unwrap_or_default();
             let Some(capacity @ 1..) = budget.checked_sub(summary.weight()) else { break };
             let (mut keys, dropped) =
-                (self.keys.after(after, capacity), self.dropped.get(&after.stream));
+                (self.keys.list_after(after, capacity), self.dropped.get(&after.stream));
             keys.retain(|(seq, ..)| *seq <= dropped);
             budget = capacity - keys.len();
             let through = keys.last().filter(|_| budget == 0).map_or(dropped, |(seq, ..)| *seq);
@@ -128,8 +126,8 @@ impl Log {
         streams
     }
 
-    /// The most important kind of which unexpired keys are missing, and a position from which this
-    /// log has them all.
+    /// Returns the highest-priority key kind whose index is incomplete, and the log position from which it is
+    /// complete.
     pub(crate) fn missing_keys(&self) -> Option<(KeyKind, u64)> {
         KeyKind::ALL.into_iter().find_map(|kind| {
             let has_holes =
@@ -141,12 +139,12 @@ impl Log {
 
     /// Whether an event with this key was delivered, in the log or not.
     pub(crate) fn contains_key(&self, key: &EventKey) -> bool {
-        self.keys.first(key.indexed()).is_some()
+        self.keys.first(key.index_key()).is_some()
     }
 
     /// Returns the first event with this key, if it is still in the log.
     pub(crate) fn first_copy(&self, key: &EventKey) -> Option<Dot> {
-        self.dot_of(self.keys.first(key.indexed())?)
+        self.dot_of(self.keys.first(key.index_key())?)
     }
 
     fn dot_of(&self, first: FirstCopy) -> Option<Dot> {

@@ -64,8 +64,7 @@ impl Membership {
             let updates: Vec<&[u8]> = updates.map(|(_, bytes)| bytes).collect();
             [header, &(updates.len() as u16).to_be_bytes(), &updates.concat()].concat()
         });
-        // These errors are routine, such as a packet for a previous identity of this node, or invalid
-        // members.
+        // Routine errors, such as invalid members or a packet for this node's old identity.
         if let Err(error) =
             self.foca.handle_data(filtered.as_deref().unwrap_or(packet), &mut self.runtime)
         {

@@ -21,7 +21,7 @@ pub(super) struct Roster {
 
 impl Roster {
     /// Records that a peer is alive. Returns false if it would exceed `members_max`.
-    pub(super) fn up(&mut self, identity: Identity, own: NodeId, members_max: usize) -> bool {
+    pub(super) fn mark_up(&mut self, identity: Identity, own: NodeId, members_max: usize) -> bool {
         let Identity { peer, addr, rejoins } = identity;
         self.rejoins.extend((rejoins > 0).then_some((peer, rejoins)));
         let known = self.members.get(&peer.node);
@@ -37,7 +37,7 @@ impl Roster {
     }
 
     /// Removes a failed peer, and promotes another boot of its node or a node that exceeded the limit.
-    pub(super) fn down(&mut self, peer: Peer, own: NodeId) {
+    pub(super) fn mark_down(&mut self, peer: Peer, own: NodeId) {
         self.rejoins.remove(&peer);
         if self.spare.remove(&peer).is_some()
             || self.members.get(&peer.node).is_none_or(|one| one.peer != peer)
@@ -61,7 +61,7 @@ impl Roster {
     }
 
     /// Records the new identity of a peer that rejoined after being declared down.
-    pub(super) fn renamed(&mut self, identity: &Identity) {
+    pub(super) fn on_rejoined(&mut self, identity: &Identity) {
         if identity.rejoins > 0
             && (self.contains(&identity.peer) || self.spare.contains_key(&identity.peer))
         {

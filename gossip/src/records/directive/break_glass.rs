@@ -1,8 +1,8 @@
 //! Break-glass: a directive that an operator signed, bypassing the coordinator.
 //!
-//! Nodes that had not received it may have moved on to higher generations. The leader then reapplies
-//! it above those, embedding the operator's original directive, and freezes the channel so that
-//! whatever released the bad version cannot release it again.
+//! Nodes that had not received it may have moved on to higher generations. The leader then reapplies it at a
+//! still higher generation, embedding the operator's original directive, and freezes the channel so that the
+//! bad version cannot be released again.
 //!
 //! Any node can reapply a break-glass directive (the leader tries first), and all produce identical bytes.
 //! If the chain is too short to prove that a record was written without seeing it, nothing is reapplied, so

@@ -1,7 +1,7 @@
 //! A channel's line: the earlier versions to which a rollback can move.
 //!
-//! [`Directive::prior`] cannot serve as the line. It decides retention, on which all releases must agree, so it also
-//! has the versions that rollbacks abandoned, and only eight in all.
+//! [`Directive::prior`] cannot serve as the line: it includes rolled-back versions and has only eight
+//! entries. It determines retention, on which all releases must agree, so it cannot change.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -12,10 +12,11 @@ use crate::records::head::BundleRef;
 /// Maximum length of a line. It exceeds Helm's revision history and the controllers' version retention.
 pub const LINE_MAX: usize = 24;
 
-/// The extension fields for rollbacks. Agents before 0.6 skip them. In a leader's directive, those of its plan apply.
+/// The extension fields for rollbacks, which agents before 0.6 skip. A leader's directive inherits them from
+/// its plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The line, unless it is [`Directive::prior`] without the quarantined versions.
+    /// The rollback candidates. `None` means [`Directive::prior`] without the quarantined versions.
     pub line: Option<Vec<BundleRef>>,
     /// This is a rollback whose command sends a receipt once it has reported success.
     pub expects_receipt: bool,

@@ -89,7 +89,6 @@ impl RolloutStrategy {
             && rollout.widened == 0
     }
 
-    /// Formats the steps as a comma-separated list.
     #[must_use]
     pub fn format_steps(&self) -> String {
         self.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
@@ -145,7 +144,7 @@ impl Policy {
             return Err(Fault::OverLimit { subject: "policy bytes", actual, max });
         }
         let Some(strategy) = &self.strategy else { return Ok(()) };
-        if strategy.steps.last() == Some(&Step::Part(FULL_SHARE))
+        if strategy.steps.last() == Some(&Step::BasisPoints(FULL_SHARE))
             && strategy.steps.len() <= STEPS_MAX
         {
             return Ok(());
@@ -233,7 +232,7 @@ impl Directive {
                 "nodes outside the canary would run a version that was never live".to_owned()
             );
         }
-        // Admission also refuses abandoned versions, but records of earlier releases must stay valid.
+        // Admission also rejects rolled-back versions, but old records must stay valid here.
         if is_known(&self.target) {
             return Ok(());
         }
@@ -334,8 +333,7 @@ impl ChannelRecord {
     }
 }
 
-/// Checks that a chain (newest first) is anchored by another signer than a bridge, or by a valid first
-/// directive.
+/// Checks that a chain (newest first) has a non-bridge signer or a valid first directive.
 pub(crate) fn check_anchored(chain: &[Directive]) -> Result<(), String> {
     if chain.len() > BRIDGED_MAX && chain.iter().all(|one| one.format == DELEGATED_FORMAT) {
         return Err(format!(
@@ -366,7 +364,7 @@ mod tests {
     fn strategy() -> RolloutStrategy {
         let gates = Gates { failing_max: 0, error_rate_max: 100, p99_us_max: None };
         RolloutStrategy {
-            steps: vec![Step::Part(100), Step::Part(FULL_SHARE)],
+            steps: vec![Step::BasisPoints(100), Step::BasisPoints(FULL_SHARE)],
             bake_ms: 9,
             gates,
             paused: false,

@@ -24,14 +24,14 @@ use crate::types::id::NodeId;
 pub const STEPS_MAX: usize = 16;
 /// Number of generations above an operator's plan that the leader may write.
 pub const PLAN_SPAN: u64 = STEPS_MAX as u64 + 1;
-/// 100% in basis points, the unit of [`Step::Part`].
+/// 100% in basis points, the unit of [`Step::BasisPoints`].
 pub const FULL_SHARE: u16 = 10_000;
 
 /// The nodes that a step adds to the rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     /// A share of all nodes in basis points, chosen by a stable hash of their ids.
-    Part(u16),
+    BasisPoints(u16),
     Zone(String),
     Label(String),
 }
@@ -39,7 +39,7 @@ pub enum Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Step::Part(part) => write!(f, "{}%", Share(*part)),
+            Step::BasisPoints(part) => write!(f, "{}%", Share(*part)),
             Step::Zone(zone) => write!(f, "zone={zone}"),
             Step::Label(label) => write!(f, "label={label}"),
         }
@@ -57,7 +57,7 @@ impl FromStr for Step {
                 Ok(Share(0)) | Err(_) => {
                     Err(format!("`{text}` is not a step; write 10%, zone=NAME or label=NAME"))
                 }
-                Ok(Share(part)) => Ok(Step::Part(part)),
+                Ok(Share(part)) => Ok(Step::BasisPoints(part)),
             },
         }
     }
@@ -110,9 +110,9 @@ pub struct Gates {
 pub struct Limits {
     /// The share of a step's nodes that may fail, in basis points, if that exceeds [`Gates::failing_max`].
     pub failing_share: Option<u16>,
-    /// Time that a step may spend not baking before it is reported as stalled.
+    /// Time that a step may spend waiting to become healthy before it is reported as stalled.
     pub progress_deadline_ms: Option<u32>,
-    /// The successful evaluations that a step's canaries must see together before it passes.
+    /// Minimum total of successful evaluations on a step's canaries before the step passes.
     pub evaluations_min: Option<u32>,
     /// Whether crashed games, hung games and health probes neither block nor fail a step.
     pub ignores_games: bool,
@@ -168,9 +168,9 @@ impl Rollout {
     /// The step that added a node, if it takes part. A replacement canary belongs to the current step.
     pub fn added_by(&self, selector: &Selector<'_>) -> Option<u8> {
         let rank = selector.has_games.then(|| rank(self.salt, selector.node))?;
-        let mut begun = (0..=self.step).zip(&self.steps);
-        let found = begun.find(|(_, step)| match step {
-            Step::Part(part) => rank < *part,
+        let mut started = (0..=self.step).zip(&self.steps);
+        let found = started.find(|(_, step)| match step {
+            Step::BasisPoints(part) => rank < *part,
             Step::Zone(zone) => selector.zone == Some(zone.as_str()),
             Step::Label(label) => selector.labels.contains(label),
         });
@@ -192,7 +192,7 @@ impl Rollout {
                 u16::from(self.step) + 1
             ));
         }
-        if self.steps.last() != Some(&Step::Part(FULL_SHARE)) {
+        if self.steps.last() != Some(&Step::BasisPoints(FULL_SHARE)) {
             return Err("the last step of a rollout does not reach every node".to_owned());
         }
         if self.baseline.digest == target.digest {
@@ -387,8 +387,8 @@ mod tests {
                 baseline: version(2),
                 steps: vec![
                     Step::Zone("test".to_owned()),
-                    Step::Part(1_000),
-                    Step::Part(FULL_SHARE),
+                    Step::BasisPoints(1_000),
+                    Step::BasisPoints(FULL_SHARE),
                 ],
                 step: 0,
                 salt: 5,
@@ -529,7 +529,7 @@ mod tests {
         for text in ["1%", "0.5%", "0.05%", "12.34%", "100%", "zone=eu west", "label=early"] {
             assert_eq!(text.parse::<Step>().unwrap().to_string(), text);
         }
-        assert_eq!("10".parse(), Ok(Step::Part(1_000)));
+        assert_eq!("10".parse(), Ok(Step::BasisPoints(1_000)));
         for text in
             ["", "%", "0%", "101%", "100.01%", "-1%", "1.234%", ".5%", "zone=", "shard=1", "+5%"]
         {
@@ -557,7 +557,7 @@ mod tests {
         assert!((900..1_100).contains(&included(&rollout, None)));
         rollout.step = 2;
         assert_eq!(included(&rollout, None), nodes.len());
-        rollout.steps = vec![Step::Label("early".to_owned()), Step::Part(FULL_SHARE)];
+        rollout.steps = vec![Step::Label("early".to_owned()), Step::BasisPoints(FULL_SHARE)];
         rollout.step = 0;
         let early = [String::from("big"), String::from("early")];
         let selector = |labels| Selector { has_games: true, node: &nodes[0], zone: None, labels };

@@ -25,7 +25,6 @@ impl From<OldStream> for Stream {
     }
 }
 
-/// A version vector of format 1.
 #[derive(Deserialize)]
 pub struct OldVector(Vec<(OldStream, u64)>);
 
@@ -62,7 +61,6 @@ impl From<OldEvent> for Event {
 /// A signed batch of format 1, as stored in a log.
 #[derive(Deserialize)]
 pub struct OldSignedBatch {
-    /// The encoded batch.
     pub body: Bytes,
     /// The origin's public key.
     pub key: [u8; 32],

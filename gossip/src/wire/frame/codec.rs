@@ -22,7 +22,6 @@ pub enum FrameError {
 }
 
 impl FrameError {
-    /// Returns troubleshooting advice for the operator.
     pub fn hint(&self) -> &'static str {
         match self {
             FrameError::TooLarge { .. } | FrameError::TooShort { .. } => {
@@ -49,8 +48,7 @@ impl Frame {
             header.extend(trace.bytes().take(usize::from(length)));
         }
         let fields = header.len() - 1;
-        // postcard writes the kind before the fields. Let it occupy the header's last byte, then restore that
-        // byte.
+        // postcard writes the kind first, so it temporarily takes the header's last byte.
         let last = header.pop().unwrap_or_default();
         let mut bytes = postcard::to_extend(&self.body, header).map_err(|error| {
             FrameError::Malformed { kind: 0, actual_bytes: 0, reason: error.to_string() }

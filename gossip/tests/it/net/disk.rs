@@ -51,8 +51,9 @@ impl Disk {
                     self.dropped_keys.extend(keys.map(|keys| (position, keys)));
                 }
                 let rows = self.dropped_keys.drain(..);
-                self.dropped_keys =
-                    rows.filter_map(|(position, row)| row.without(position, &displaced)).collect();
+                self.dropped_keys = rows
+                    .filter_map(|(position, row)| row.without_displaced(position, &displaced))
+                    .collect();
                 (self.log_first, self.lamport) = (first, lamport);
                 self.dropped.extend(streams.into_iter().map(|prefix| (prefix.stream, prefix)));
             }
@@ -107,7 +108,7 @@ impl Disk {
             fetched_keys: self.fetched_keys.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),
-            replicated: self.replicated,
+            replicated_before: self.replicated,
             notices: self.notices.values().cloned().collect(),
             log,
             channels: self.channels.clone(),

@@ -65,8 +65,7 @@ pub(crate) struct Net {
     pub(crate) corrupt: Option<u8>,
     /// Uplink transmission time per kilobyte of content.
     pub(crate) micros_per_kilobyte: u64,
-    /// Nodes that are limited to protocol 3.
-    pub(crate) older: BTreeSet<u8>,
+    pub(crate) on_protocol_3: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
 }
 
@@ -88,7 +87,7 @@ pub(crate) fn fake_peer(n: u8) -> Peer {
     Peer { node: node(n), boot: 1 }
 }
 
-fn number(addr: &Address) -> u8 {
+fn node_index(addr: &Address) -> u8 {
     let (host, _) = addr.parts();
     host.rsplit('.').next().unwrap().parse().unwrap()
 }
@@ -111,7 +110,7 @@ impl Net {
             configure,
             corrupt: None,
             micros_per_kilobyte: 0,
-            older: BTreeSet::new(),
+            on_protocol_3: BTreeSet::new(),
             trace: Vec::new(),
         };
         (1..=count).for_each(|n| net.boot(n, Disk::default()));
@@ -153,7 +152,6 @@ impl Net {
         self.input(n, Input::Start);
     }
 
-    /// Returns the id and boot of a running node.
     pub(crate) fn peer(&self, n: u8) -> Peer {
         self.nodes[&n].replica.own()
     }
@@ -258,7 +256,7 @@ impl Net {
     fn output(&mut self, n: u8, output: Output) {
         match output {
             Output::Send { to, at, frame, .. } => {
-                let dialled = at.map(|at| number(&at));
+                let dialled = at.map(|at| node_index(&at));
                 if let Some(to) = self.index_of(to).or(dialled) {
                     self.send(n, to, frame);
                 }
@@ -289,12 +287,12 @@ impl Net {
                     self.send(n, to, Frame { trace, body });
                 }
             }
-            Output::Connect { peer, addr } => self.connect(n, number(&addr), Some(peer)),
-            Output::Find { addr } => {
-                let found = number(&addr);
+            Output::Connect { peer, addr } => self.connect(n, node_index(&addr), Some(peer)),
+            Output::DialSeed { addr } => {
+                let found = node_index(&addr);
                 self.connect(n, found, None);
                 if self.nodes.contains_key(&found) && !self.blocked.contains(&(n, found)) {
-                    let input = Input::Found { seed: addr, peer: self.peer(found) };
+                    let input = Input::SeedResolved { seed: addr, peer: self.peer(found) };
                     self.schedule(n, 1_001, SimEvent::Input(Box::new(input)));
                 }
             }
@@ -385,7 +383,7 @@ impl Net {
 
     fn send(&mut self, n: u8, to: u8, frame: Frame) {
         self.frames += 1;
-        let is_older = self.older.contains(&n) || self.older.contains(&to);
+        let is_older = self.on_protocol_3.contains(&n) || self.on_protocol_3.contains(&to);
         let frame = is_older.then(|| frame.downgraded(3)).flatten().unwrap_or(frame);
         let mut queued = 0;
         if let Body::BlobChunk { bytes, .. } = &frame.body {

@@ -378,7 +378,7 @@ impl Links {
         };
         match target {
             Target::Seed(seed) => {
-                inputs.extend(reached.map(|peer| Input::Found { seed, peer }));
+                inputs.extend(reached.map(|peer| Input::SeedResolved { seed, peer }));
             }
             Target::Peer(peer) => {
                 // Keep the link if the peer has dialed this node meanwhile.

@@ -103,7 +103,7 @@ fn frame(byte: u8) -> Frame {
 
 /// Opens a TLS connection as a cluster member, on which the test can send arbitrary bytes.
 async fn connect_tls(to: &Endpoint) -> SecureStream {
-    let stream = TcpStream::connect(to.addr.literal().unwrap()).await.unwrap();
+    let stream = TcpStream::connect(to.addr.socket_addr().unwrap()).await.unwrap();
     credentials(1).connect(stream).await.unwrap()
 }
 
@@ -248,11 +248,11 @@ async fn seed_dial_resolves_names_and_detects_self() {
     one.links.dial_seed(by_name.clone());
     assert!(matches!(one.next().await, Input::Connected { peer, .. } if peer == two.own));
     assert!(
-        matches!(one.next().await, Input::Found { seed, peer } if (&seed, peer) == (&by_name, two.own))
+        matches!(one.next().await, Input::SeedResolved { seed, peer } if (&seed, peer) == (&by_name, two.own))
     );
     assert!(matches!(two.next().await, Input::Connected { .. }));
     one.links.dial_seed(one.addr.clone());
-    assert!(matches!(one.next().await, Input::Found { peer, .. } if peer == one.own));
+    assert!(matches!(one.next().await, Input::SeedResolved { peer, .. } if peer == one.own));
 }
 
 #[tokio::test]
@@ -290,7 +290,7 @@ async fn protocol_violation_closes_only_offending_connection() {
     let mut one = endpoint(1, limits()).await;
     let mut two = endpoint(2, limits()).await;
     one.join(&mut two).await;
-    let addr = one.addr.literal().unwrap();
+    let addr = one.addr.socket_addr().unwrap();
     let rogue = Identity::from_seed([3; 32]);
     let (own, other) = (one.addr.clone(), Identity::from_seed([4; 32]));
     let good = |cluster| hello(&rogue, cluster, &own);
@@ -374,7 +374,7 @@ async fn idle_unauthenticated_connections_do_not_block_peers() {
     // Both ends of 400 connections share the descriptors of this process with other tests.
     crate::descriptors::raise_limit();
     let mut one = endpoint(1, limits()).await;
-    let addr = one.addr.literal().unwrap();
+    let addr = one.addr.socket_addr().unwrap();
     let mut silent = Vec::new();
     for _ in 0..400 {
         silent.push(TcpStream::connect(addr).await.unwrap());

@@ -54,7 +54,7 @@ impl History {
     pub(crate) fn stage(&mut self, number: u8, writer: &'static str) {
         let rollout = Some(Rollout {
             baseline: self.current().stable_versions().remove(0),
-            steps: vec![Step::Part(1), Step::Part(10_000)],
+            steps: vec![Step::BasisPoints(1), Step::BasisPoints(10_000)],
             step: 0,
             salt: 0,
             bake_ms: 0,

@@ -253,7 +253,11 @@ mod tests {
     fn rolling(name: &str, salt: u64, step: u8) -> Channel {
         let rollout = cairn_gossip::Rollout {
             baseline: version("1"),
-            steps: vec![Step::Part(100), Step::Part(5_000), Step::Part(10_000)],
+            steps: vec![
+                Step::BasisPoints(100),
+                Step::BasisPoints(5_000),
+                Step::BasisPoints(10_000),
+            ],
             step: step - 1,
             salt,
             bake_ms: 0,

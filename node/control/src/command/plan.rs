@@ -14,8 +14,12 @@ use cairn_types::status::Status;
 use cairn_types::suggest;
 
 /// The default steps.
-const STEPS: [Step; 4] =
-    [Step::Part(100), Step::Part(1_000), Step::Part(5_000), Step::Part(FULL_SHARE)];
+const STEPS: [Step; 4] = [
+    Step::BasisPoints(100),
+    Step::BasisPoints(1_000),
+    Step::BasisPoints(5_000),
+    Step::BasisPoints(FULL_SHARE),
+];
 /// The warning for a rollout that would stay at its first step.
 pub const NO_CONTROLLER_KEY: &str = "no live agent has a valid controller.key, so the rollout will \
     neither advance nor roll back automatically; copy the key to the controllers, or use \
@@ -35,8 +39,8 @@ pub fn strategy(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy,
     if steps.is_empty() {
         steps.extend(STEPS);
     }
-    if steps.last() != Some(&Step::Part(FULL_SHARE)) {
-        steps.push(Step::Part(FULL_SHARE));
+    if steps.last() != Some(&Step::BasisPoints(FULL_SHARE)) {
+        steps.push(Step::BasisPoints(FULL_SHARE));
     }
     let bake_ms = u32::try_from(bake.as_millis())
         .map_err(|_| Failure::usage("--bake is longer than seven weeks"))?;
@@ -111,7 +115,7 @@ fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
 
 fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Result<(), Failure> {
     let matches = |one: &Candidate<'_>| match step {
-        Step::Part(_) => true,
+        Step::BasisPoints(_) => true,
         Step::Zone(zone) => one.zone == Some(zone),
         Step::Label(label) => one.labels.is_none_or(|labels| labels.contains(label)),
     };
@@ -119,7 +123,7 @@ fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Resul
         return Ok(());
     }
     let (name, mut known): (&str, Vec<&str>) = match step {
-        Step::Part(_) => ("", Vec::new()),
+        Step::BasisPoints(_) => ("", Vec::new()),
         Step::Zone(zone) => (zone, candidates.iter().filter_map(|one| one.zone).collect()),
         Step::Label(label) => {
             let labels = candidates.iter().filter_map(|one| one.labels).flatten();
@@ -144,7 +148,7 @@ fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Resul
 /// step is never empty. If none does, returns the closest one, with priority for earlier steps.
 fn salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64>) -> u64 {
     let part = |step: &Step| match step {
-        Step::Part(part) => Some(*part),
+        Step::BasisPoints(part) => Some(*part),
         Step::Zone(_) | Step::Label(_) => None,
     };
     let parts: Vec<u16> = steps.iter().filter_map(part).collect();
@@ -176,11 +180,15 @@ mod tests {
     fn the_first_step_has_its_share_and_is_never_empty() {
         for (count, part, expected) in [(1, 100, 1), (5, 100, 1), (50, 100, 1), (50, 1_000, 5)] {
             let nodes: Vec<_> = (0..count).map(|n| NodeId([n; 16])).collect();
-            let steps = [Step::Zone("test".to_owned()), Step::Part(part), Step::Part(FULL_SHARE)];
+            let steps = [
+                Step::Zone("test".to_owned()),
+                Step::BasisPoints(part),
+                Step::BasisPoints(FULL_SHARE),
+            ];
             let salt = salt(&nodes, &steps, 0..20_000);
             let first = nodes.iter().filter(|node| rank(salt, node) < part).count();
             assert_eq!(first, expected, "{part} of {count}");
         }
-        assert_eq!(salt(&[], &[Step::Part(FULL_SHARE)], 7..9), 7);
+        assert_eq!(salt(&[], &[Step::BasisPoints(FULL_SHARE)], 7..9), 7);
     }
 }

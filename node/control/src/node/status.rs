@@ -174,7 +174,7 @@ impl Control {
             });
             // The report may be that of a dead node, and no source has answered.
             let served = served.filter(|digest| {
-                replica.bundle(digest).is_none_or(|one| !(one.wanted && one.starved))
+                replica.bundle(digest).is_none_or(|one| !(one.wanted && one.lacks_source))
             });
             ChannelView {
                 channel: channel.to_owned(),

@@ -141,7 +141,7 @@ pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize)
     }
     let begun = rollout.steps.iter().take(usize::from(rollout.step) + 1);
     let part = begun
-        .filter_map(|step| if let Step::Part(part) = step { Some(*part) } else { None })
+        .filter_map(|step| if let Step::BasisPoints(part) = step { Some(*part) } else { None })
         .max()?;
     let spare = at(nodes, &Stage::Outside).filter(|node| node.has_games);
     let mut ranks: Vec<u16> = spare.map(|node| rank(rollout.salt, &node.node)).collect();
@@ -167,7 +167,7 @@ pub(super) mod tests {
                 version: "1.0.0".to_owned(),
                 envelope_bytes: 1,
             },
-            steps: vec![first, Step::Part(FULL_SHARE)],
+            steps: vec![first, Step::BasisPoints(FULL_SHARE)],
             step: 0,
             salt: 3,
             bake_ms: 3_000,
@@ -198,7 +198,7 @@ pub(super) mod tests {
     #[test]
     fn a_step_is_healthy_when_all_its_canaries_serve() {
         let check = |stages: &[Stage], health, reason: &str| {
-            let assessed = assess(&rollout(Step::Part(100)), false, &nodes(stages));
+            let assessed = assess(&rollout(Step::BasisPoints(100)), false, &nodes(stages));
             assert_eq!(assessed, (health, reason.to_owned()));
         };
         check(&[Active, Outside], Health::Healthy, "1 of 1 nodes are active");
@@ -210,7 +210,7 @@ pub(super) mod tests {
 
     #[test]
     fn neither_a_pause_nor_a_freeze_hides_a_failure() {
-        let paused = Rollout { paused: true, ..rollout(Step::Part(100)) };
+        let paused = Rollout { paused: true, ..rollout(Step::BasisPoints(100)) };
         assert_eq!(assess(&paused, false, &nodes(&[Active])).0, Health::Waiting);
         assert_eq!(assess(&paused, false, &nodes(&[failed()])).0, Health::Failing);
         assert_eq!(assess(&paused, true, &nodes(&[failed()])).0, Health::Failing);
@@ -219,7 +219,7 @@ pub(super) mod tests {
     #[test]
     fn the_failure_limit_is_a_count_or_a_share_rounded_down() {
         let check = |failing_max, failing_share, stages: &[Stage]| {
-            let mut rollout = rollout(Step::Part(100));
+            let mut rollout = rollout(Step::BasisPoints(100));
             (rollout.gates.failing_max, rollout.limits.failing_share) =
                 (failing_max, failing_share);
             assess(&rollout, false, &nodes(stages)).0
@@ -234,7 +234,7 @@ pub(super) mod tests {
     fn lost_canaries_are_replaced_up_to_the_share_of_the_step() {
         let added = |rollout: Rollout, nodes: &[Participant], peak| {
             let Some(widened) = replacement(&rollout, nodes, peak) else { return 0 };
-            let rollout = Rollout { steps: vec![Step::Part(0)], widened, ..rollout };
+            let rollout = Rollout { steps: vec![Step::BasisPoints(0)], widened, ..rollout };
             let outside = at(nodes, &Outside).map(|one| Selector {
                 node: &one.node,
                 zone: None,
@@ -244,7 +244,7 @@ pub(super) mod tests {
             outside.filter(|selector| rollout.includes(selector)).count()
         };
         let (half, mut fleet) = (
-            rollout(Step::Part(5_000)),
+            rollout(Step::BasisPoints(5_000)),
             nodes(&[Active, Outside, Outside, Outside, Outside, Outside]),
         );
         assert_eq!(added(half.clone(), &fleet, 1), 0, "the fleet grew, and no canary left");

@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn bake_time_counts_only_while_a_canary_serves() {
-        let rollout = rollout(Step::Part(100));
+        let rollout = rollout(Step::BasisPoints(100));
         assert_eq!(after(&rollout, &[&[Active], &[Active], &[Active]]), (2, 0));
         assert_eq!(
             after(&rollout, &[&[Active], &[Active], &[Outside], &[Pending], &[Active]]),
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_restart_does_not_postpone_the_deadline() {
-        let mut rollout = rollout(Step::Part(100));
+        let mut rollout = rollout(Step::BasisPoints(100));
         rollout.limits.progress_deadline_ms = Some(1_000);
         let mut clock = StepClock::new(0, Time::ZERO);
         clock.baked = Duration::from_secs(3);
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn the_deadline_runs_after_the_bake_time_and_not_while_paused() {
-        let (rollout, observations) = (rollout(Step::Part(100)), [&[Active][..]; 6]);
+        let (rollout, observations) = (rollout(Step::BasisPoints(100)), [&[Active][..]; 6]);
         assert_eq!(after(&rollout, &observations), (3, 2));
         assert_eq!(after(&Rollout { paused: true, ..rollout }, &observations), (0, 0));
     }

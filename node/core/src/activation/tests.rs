@@ -292,7 +292,7 @@ fn unserved_channels_are_ignored() {
 /// Returns a staged rollout from version 10 to 20 whose first step is a zone.
 fn staged_rollout(generation: u64, step: u8) -> Directive {
     let baseline = directive(1, 10).target;
-    let steps = vec![RolloutStep::Zone("test".to_owned()), RolloutStep::Part(FULL_SHARE)];
+    let steps = vec![RolloutStep::Zone("test".to_owned()), RolloutStep::BasisPoints(FULL_SHARE)];
     let gates = Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None };
     let rollout = Rollout {
         baseline,

@@ -97,14 +97,14 @@ impl WriteTx<'_> {
             for row in rows.map_err(StoreError::database("write dropped_keys"))? {
                 let (offset, value) = row.map_err(StoreError::database("write dropped_keys"))?;
                 let row = skip_corrupt(decoded::<DroppedKeys>("dropped_keys", "", value.value()))?;
-                kept.extend(row.and_then(|row| row.without(offset.value(), displaced)));
+                kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
             }
         }
         for row in log.range(..first).map_err(StoreError::database("read log"))? {
             let (offset, value) = row.map_err(StoreError::database("read log"))?;
             let header = skip_corrupt(header(offset.value(), value.value()))?;
             let row = header.and_then(|header| DroppedKeys::of(&header, own));
-            kept.extend(row.and_then(|row| row.without(offset.value(), displaced)));
+            kept.extend(row.and_then(|row| row.without_displaced(offset.value(), displaced)));
         }
         for (offset, row) in kept {
             let value = encoded("dropped_keys", &offset.to_string(), &row)?;

@@ -86,9 +86,9 @@ fn rows_match_golden_file_and_are_recovered() {
 
     let reopened = open(&state).unwrap();
     let found = &reopened.recovered.replica;
-    assert_eq!(found.former, [Identity::from_seed([1; 32]).node()]);
+    assert_eq!(found.former_ids, [Identity::from_seed([1; 32]).node()]);
     assert_eq!(
-        (found.log_first, found.lamport, found.replicated, found.epoch_age),
+        (found.log_first, found.lamport, found.replicated_before, found.epoch_age),
         (2, 9, Some(1), age)
     );
     assert_eq!((&found.log_ages, &found.dropped), (&vec![(2, age * 2)], &vec![dropped]));

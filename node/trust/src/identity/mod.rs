@@ -279,7 +279,7 @@ mod tests {
             envelope_bytes: 9,
         };
         let gates = Gates { failing_max: 0, error_rate_max: 0, p99_us_max: None };
-        let steps = vec![Step::Part(100), Step::Part(FULL_SHARE)];
+        let steps = vec![Step::BasisPoints(100), Step::BasisPoints(FULL_SHARE)];
         let plan = Directive {
             format: DIRECTIVE_FORMAT,
             channel: "hunt/prod".to_owned(),

@@ -21,7 +21,7 @@ use crate::timeline::{Claim, Command, Rollback, Writer};
 
 /// Returns the rollout strategy that a bridge's policy prescribes.
 pub(in crate::sim::control) fn policy_strategy(holder: Holder) -> Option<RolloutStrategy> {
-    let strategy = plan::strategy(vec![Step::Part(2_000)], Duration::from_secs(4));
+    let strategy = plan::strategy(vec![Step::BasisPoints(2_000)], Duration::from_secs(4));
     strategy.ok().filter(|_| holder == Holder::StagedBridge)
 }
 

@@ -103,7 +103,7 @@ impl EventLoop {
             }
             Output::Connect { peer, addr } => io.peers.links().connect(peer, &addr),
             Output::Disconnect { peer } => io.peers.links().release(&peer),
-            Output::Find { addr } => io.peers.links().dial_seed(addr),
+            Output::DialSeed { addr } => io.peers.links().dial_seed(addr),
             Output::Arm { token, at } => self.timers.arm(token, at),
             Output::Persist { ticket, writes } => {
                 self.prepare_removals(&writes);

@@ -53,7 +53,7 @@ async fn release(fleet: &Fleet, agent: &AgentHandle, to: &Bundle, from: Option<&
     directive.time_ms = wall_ms();
     directive.rollout = from.map(|from| Rollout {
         baseline: from.head.bundle.clone(),
-        steps: vec![Step::Part(1), Step::Part(FULL_SHARE)],
+        steps: vec![Step::BasisPoints(1), Step::BasisPoints(FULL_SHARE)],
         step: 0,
         salt: 0,
         bake_ms: 0,
