@@ -269,7 +269,6 @@ impl Diff {
     }
 }
 
-/// Validates a summary's structure.
 fn check(summary: &Summary) -> Result<(), DiffError> {
     match summary {
         Summary::Inner { prefix, levels, present, tags } => {

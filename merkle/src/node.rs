@@ -37,7 +37,6 @@ pub(crate) enum Body {
     Inner([Option<Arc<Node>>; FANOUT]),
 }
 
-/// The result of an insertion.
 pub(crate) struct Change {
     pub(crate) previous: Option<Digest>,
     pub(crate) changed: bool,
@@ -84,7 +83,6 @@ impl Node {
         Node { hash: inner_hash(&children), len: entries.len(), body: Body::Inner(children) }
     }
 
-    /// Returns the child for `nibble`, if this is an inner node.
     pub(crate) fn child(&self, nibble: u8) -> Option<&Arc<Node>> {
         match &self.body {
             Body::Bucket(_) => None,

@@ -35,8 +35,7 @@ impl Prefix {
         Prefix { path, depth: depth as u8 }
     }
 
-    /// Returns this prefix extended by `nibble`, or `None` if it already has 64 nibbles or `nibble` exceeds
-    /// 15.
+    /// Appends `nibble`. Returns `None` if it exceeds 15 or the prefix already has 64 nibbles.
     #[must_use]
     pub fn child(&self, nibble: u8) -> Option<Prefix> {
         let depth = usize::from(self.depth);

@@ -1,5 +1,4 @@
-//! Invariant I17: a diff equals the set difference, within its round-trip and byte budgets. Also covers
-//! malicious peers.
+//! A diff equals the set difference and stays within its budgets. Also covers malicious peers.
 
 use std::collections::BTreeMap;
 
