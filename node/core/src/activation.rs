@@ -67,7 +67,6 @@ struct Channel {
     pointers: Pointers,
 }
 
-/// The activation state of all channels.
 #[derive(Debug)]
 pub(crate) struct Activation {
     channels: BTreeMap<String, Channel>,
@@ -143,7 +142,6 @@ impl Activation {
         directive.version_for(&self.selector())
     }
 
-    /// Returns the attributes that rollout steps select this node by.
     pub(crate) fn selector(&self) -> Selector<'_> {
         let Activation { node, labels, has_games, .. } = self;
         Selector { node, zone: self.zone.as_deref(), labels, has_games: *has_games }
@@ -167,7 +165,7 @@ impl Activation {
     }
 
     /// Records that the shell has staged a bundle ahead of any directive.
-    pub(crate) fn prepared(&mut self, digest: Digest) {
+    pub(crate) fn on_prepared(&mut self, digest: Digest) {
         if self.content.get(&digest) == Some(&Content::Stored) {
             self.prepared.insert(digest);
         }
@@ -216,7 +214,7 @@ impl Activation {
         if self.activate_before_verify.is_on() {
             out.push(Output::Activate { channel: directive.channel.clone(), record });
         }
-        self.progress(&directive.channel, out);
+        self.advance_candidate(&directive.channel, out);
     }
 
     /// Handles a desired version that no source can supply. If nothing is live, the latest earlier version
@@ -242,35 +240,34 @@ impl Activation {
         };
         channel.fallbacks.insert(version.digest);
         channel.deferred = Some(std::mem::replace(&mut candidate.record, fallback));
-        self.progress(&directive.channel, out);
+        self.advance_candidate(&directive.channel, out);
     }
 
     /// Restores the desired version as the candidate, after a fallback has gone live or failed.
-    fn resume(&mut self, name: &str, out: &mut Vec<Output>) {
+    fn restore_deferred(&mut self, name: &str, out: &mut Vec<Output>) {
         let Some(channel) = self.channels.get_mut(name) else { return };
         if let Some(record) = channel.deferred.take() {
             channel.candidate = Some(Candidate { record, step: Step::Waiting });
-            self.progress(name, out);
+            self.advance_candidate(name, out);
         }
     }
 
     /// Records that a bundle's manifest has arrived.
-    pub(crate) fn fetched(&mut self, digest: Digest, out: &mut Vec<Output>) {
+    pub(crate) fn on_fetched(&mut self, digest: Digest, out: &mut Vec<Output>) {
         self.advance_content(digest, Content::Fetched, out);
     }
 
     /// Records that a manifest's signature is valid.
-    pub(crate) fn verified(&mut self, digest: Digest, out: &mut Vec<Output>) {
+    pub(crate) fn on_verified(&mut self, digest: Digest, out: &mut Vec<Output>) {
         self.advance_content(digest, Content::Verified, out);
     }
 
     /// Records that a bundle is complete and durable.
-    pub(crate) fn stored(&mut self, digest: Digest, out: &mut Vec<Output>) {
+    pub(crate) fn on_stored(&mut self, digest: Digest, out: &mut Vec<Output>) {
         self.advance_content(digest, Content::Stored, out);
     }
 
-    /// Records that a bundle was deleted from the store.
-    pub(crate) fn removed(&mut self, digest: &Digest) {
+    pub(crate) fn on_removed(&mut self, digest: &Digest) {
         self.content.remove(digest);
         self.prepared.remove(digest);
     }
@@ -289,12 +286,12 @@ impl Activation {
             .map(|(name, _)| name.clone())
             .collect();
         for name in waiting {
-            self.progress(&name, out);
+            self.advance_candidate(&name, out);
         }
     }
 
     /// Advances a waiting candidate's pointers to its download state, and starts staging once it is stored.
-    fn progress(&mut self, name: &str, out: &mut Vec<Output>) {
+    fn advance_candidate(&mut self, name: &str, out: &mut Vec<Output>) {
         let Some(channel) = self.channels.get_mut(name) else {
             return;
         };
@@ -325,7 +322,7 @@ impl Activation {
     }
 
     /// Handles the result of [`Output::Stage`]. Ignores results for superseded candidates.
-    pub(crate) fn staged(
+    pub(crate) fn on_staged(
         &mut self,
         name: &str,
         generation: u64,
@@ -347,7 +344,7 @@ impl Activation {
             channel.candidate = None;
             channel.rejected = Some(Rejection { generation, digest, fault: fault.clone() });
             out.push(Output::Rejected { channel: name.to_owned(), generation, digest, fault });
-            return self.resume(name, out);
+            return self.restore_deferred(name, out);
         }
         channel.pointers.staged = channel.pointers.staged.max(generation);
         channel.pointers.assert_ordered();
@@ -363,7 +360,7 @@ impl Activation {
     }
 
     /// Activates the candidate whose record is now durable. Returns false for an unknown ticket.
-    pub(crate) fn persisted(&mut self, ticket: Ticket, out: &mut Vec<Output>) -> bool {
+    pub(crate) fn on_persisted(&mut self, ticket: Ticket, out: &mut Vec<Output>) -> bool {
         let Some(name) = self.writes.remove(&ticket) else {
             return false;
         };
@@ -381,14 +378,14 @@ impl Activation {
             channel.pointers.active = channel.pointers.active.max(record.generation);
             channel.pointers.assert_ordered();
             out.push(Output::Activate { channel: name.clone(), record });
-            self.resume(&name, out);
+            self.restore_deferred(&name, out);
         }
         true
     }
 
     /// Handles an image that cannot be mapped after a restart. Activates the next older version, and restages
     /// the newest from the store.
-    pub(crate) fn failed(
+    pub(crate) fn on_failed(
         &mut self,
         name: &str,
         generation: u64,
@@ -412,7 +409,7 @@ impl Activation {
         }
         if channel.candidate.is_none() {
             channel.candidate = Some(Candidate { record: failed, step: Step::Waiting });
-            self.progress(name, out);
+            self.advance_candidate(name, out);
         }
     }
 

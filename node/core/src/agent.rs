@@ -47,7 +47,7 @@ pub struct Agent {
     /// The latest epoch that this node has applied.
     epoch: u32,
     /// The newest stored directive of each channel. Consumed at startup.
-    recovered: Vec<(Directive, cairn_merkle::Digest)>,
+    recovered_directives: Vec<(Directive, cairn_merkle::Digest)>,
     armed: Option<Time>,
     /// Reused buffer for the replica's outputs, so that pure gossip does not allocate here.
     scratch: Vec<cairn_gossip::Output>,
@@ -90,7 +90,7 @@ impl Agent {
         });
         let node = NodeId::of_key(&sign.key());
         let mut agent = Agent {
-            recovered: directives.collect(),
+            recovered_directives: directives.collect(),
             consumers: Consumers::new(&config, Cursors::new(&config, cursors, &idle, &owners)),
             join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
@@ -110,8 +110,7 @@ impl Agent {
         agent
     }
 
-    /// Drops the state of the epochs that the replica has expired. Returns whether the epoch
-    /// changed.
+    /// Drops the state of expired epochs. Returns whether the epoch changed.
     fn expire_epochs(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
         let horizon = self.replica.vector().horizon();
         let is_higher = horizon > self.log.delivered().horizon();
@@ -136,8 +135,7 @@ impl Agent {
         self.log.running = streams.filter(|stream| self.replica.is_running(stream)).collect();
     }
 
-    /// Passes the replica's state to the consumers.
-    fn observe(&mut self, now: Time) {
+    fn refresh_node_state(&mut self, now: Time) {
         self.consumers.node = NodeState {
             now,
             epoch: self.replica.stream().incarnation.epoch,
@@ -151,9 +149,9 @@ impl Agent {
     ///
     /// Never blocks, reads no clock and does no I/O. `now` must be monotonic.
     pub fn handle(&mut self, input: Input, now: Time, out: &mut Vec<Output>) {
-        self.observe(now);
+        self.refresh_node_state(now);
         match input {
-            Input::Gossip(input) => self.gossip(input, now, out),
+            Input::Gossip(input) => self.on_gossip(input, now, out),
             Input::Timer => {
                 self.armed.take_if(|at| *at <= now);
                 for (Open { session, .. }, _) in
@@ -186,8 +184,8 @@ impl Agent {
                 self.consumers.close(session, out);
             }
             Input::Persisted { ticket } => {
-                if !self.consumers.persisted(ticket, &self.log, out) {
-                    self.activation.persisted(ticket, out);
+                if !self.consumers.on_persisted(ticket, &self.log, out) {
+                    self.activation.on_persisted(ticket, out);
                 }
             }
             Input::Unavailable { channel } => {
@@ -195,12 +193,12 @@ impl Agent {
                     self.activation.fall_back(directive, out);
                 }
             }
-            Input::Prepared { digest } => self.activation.prepared(digest),
+            Input::Prepared { digest } => self.activation.on_prepared(digest),
             Input::Staged { channel, generation, digest, result } => {
-                self.activation.staged(&channel, generation, digest, result, out)
+                self.activation.on_staged(&channel, generation, digest, result, out)
             }
             Input::ActivationFailed { channel, generation, fault } => {
-                self.activation.failed(&channel, generation, fault, out)
+                self.activation.on_failed(&channel, generation, fault, out)
             }
         }
         let open_deadline = self.pending_opens.first().map(|(_, deadline)| *deadline);
@@ -212,23 +210,23 @@ impl Agent {
         }
     }
 
-    fn gossip(&mut self, input: cairn_gossip::Input, now: Time, out: &mut Vec<Output>) {
+    fn on_gossip(&mut self, input: cairn_gossip::Input, now: Time, out: &mut Vec<Output>) {
         match &input {
             cairn_gossip::Input::Start => {
                 self.consumers.start();
                 self.activation.start(out);
-                for (directive, digest) in std::mem::take(&mut self.recovered) {
+                for (directive, digest) in std::mem::take(&mut self.recovered_directives) {
                     self.activation.on_directive(&directive, digest, out);
                 }
             }
             cairn_gossip::Input::EnvelopeOpened { digest, result: Ok(_) } => {
-                self.activation.verified(*digest, out)
+                self.activation.on_verified(*digest, out)
             }
             _ => {}
         }
         let mut outputs = std::mem::take(&mut self.scratch);
         self.replica.handle(input, now, &mut outputs);
-        self.observe(now);
+        self.refresh_node_state(now);
         let mut log_changed = false;
         // The replica's outputs precede the derived outputs, so that the shell has a directive and its trace
         // before the request to stage it.
@@ -256,10 +254,10 @@ impl Agent {
                     }
                 }
                 cairn_gossip::Output::OpenEnvelope { digest, .. } => {
-                    self.activation.fetched(*digest, &mut derived);
+                    self.activation.on_fetched(*digest, &mut derived);
                 }
                 cairn_gossip::Output::BundleStored { digest, .. } => {
-                    self.activation.stored(*digest, &mut derived);
+                    self.activation.on_stored(*digest, &mut derived);
                 }
                 cairn_gossip::Output::Persist { writes, .. } => {
                     for write in writes {
@@ -290,7 +288,7 @@ impl Agent {
     /// Observes a replica write, so that a resulting activation can share its fsync.
     fn on_replica_write(&mut self, write: &cairn_gossip::Write, out: &mut Vec<Output>) {
         match write {
-            cairn_gossip::Write::RemoveBundle { digest, .. } => self.activation.removed(digest),
+            cairn_gossip::Write::RemoveBundle { digest, .. } => self.activation.on_removed(digest),
             cairn_gossip::Write::Evicted(stream, summary) => {
                 self.log.evicted.insert(*stream, summary.clone());
             }

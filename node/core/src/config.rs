@@ -31,8 +31,7 @@ pub struct Config {
     /// Maximum number of stored cursors. Further consumers fail with
     /// [`ConsumerError::TooManyConsumers`](crate::ConsumerError::TooManyConsumers).
     pub consumers_max: usize,
-    /// Retention of an unused consumer name, in node uptime. A consumer that returns later is reported as
-    /// new.
+    /// Retention of an unused consumer name, in node uptime. Afterwards the consumer counts as new.
     pub consumer_idle_max: Duration,
     /// Timeout for a new consumer while this node learns the join point. The consumer must then retry.
     pub join_wait_max: Duration,
@@ -55,7 +54,6 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the production defaults, with the given replica settings.
     #[must_use]
     pub fn new(gossip: cairn_gossip::Config) -> Config {
         Config {
@@ -97,6 +95,6 @@ pub struct Defects {
     pub cut_lost_incarnations: Defect,
     /// Ignores the timer instants that a cursor has seen.
     pub forget_instants: Defect,
-    /// Lets a replaced instance take its name back.
+    /// Disables fencing, so that a replaced instance can reclaim its consumer name.
     pub no_fencing: Defect,
 }

@@ -6,8 +6,8 @@
 //! - the predecessors of stream incarnations that the cursor names and that have not started on this node;
 //! - whether the consumer has received another event with the same key on another node.
 //!
-//! These waits are bounded (invariant I19). The node tracks each event's wait time across sessions, and on
-//! timeout marks the event as lost in the cursor, so that no node waits for it again. See [`position`].
+//! These waits are bounded. The node tracks each event's wait time across sessions, and on timeout marks the
+//! event as lost in the cursor, so that no node waits for it again. See [`position`].
 
 mod position;
 mod session;
@@ -29,11 +29,9 @@ use crate::output::Output;
 
 /// A cursor keeps its [`Subscribed`] for a week, which is longer than any event is retained.
 const SUBSCRIBED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// A timer instant further in the future was fired by a skewed clock, and implies nothing about earlier
-/// instants.
+/// Timer instants further in the future come from a skewed clock, and are ignored.
 const INSTANT_AHEAD_MS_MAX: u64 = 3_600_000;
-/// Number of epochs after which an idle consumer gets a new cursor. The old cursor would expire and cause a
-/// gap.
+/// Number of epochs after which an idle consumer's cursor is renewed, before it can expire.
 const RENEWAL_EPOCHS: u32 = 2;
 
 /// A request to open a session. See [`Input::Open`](crate::Input::Open).
@@ -119,7 +117,6 @@ impl Consumers {
         }
     }
 
-    /// Returns whether a cursor is stored under `name`.
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.cursors.get(name).is_some()
     }
@@ -147,7 +144,7 @@ impl Consumers {
     ) -> Result<(), ConsumerError> {
         let Subscription { name, cursor, topics, channels, age_max, instance } = subscription;
         self.admit(id, &name, &topics)?;
-        let owner = self.cursors.owner(&name).after(instance);
+        let owner = self.cursors.owner(&name).after_open(instance);
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
         let (is_new, is_stored) = (stored.is_none(), stored.is_some() && cursor.is_none());
@@ -312,8 +309,13 @@ impl Consumers {
     }
 
     /// Completes the requests that waited for a cursor write. Returns false for an unknown ticket.
-    pub(crate) fn persisted(&mut self, ticket: Ticket, log: &Log, out: &mut Vec<Output>) -> bool {
-        let Some(waiters) = self.cursors.persisted(ticket, out) else {
+    pub(crate) fn on_persisted(
+        &mut self,
+        ticket: Ticket,
+        log: &Log,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let Some(waiters) = self.cursors.on_persisted(ticket, out) else {
             return false;
         };
         for waiting in waiters {
@@ -405,8 +407,7 @@ impl Consumers {
         }
     }
 
-    /// Expires unused names, and closes sessions that were blocked for too long, so that they can try another
-    /// node.
+    /// Expires unused names, and closes long-blocked sessions so that they can try another node.
     pub(crate) fn expire(&mut self, log: &Log, out: &mut Vec<Output>) {
         self.cursors.sweep(|name| self.by_name.contains_key(name), self.node.now, out);
         let overdue = |since: Time| self.node.now.since(since) >= self.cursor_wait_max;

@@ -61,8 +61,7 @@ pub(crate) struct Cursors {
     known: BTreeMap<String, Consumer>,
     /// The transactions in flight, each with the consumer whose cursor it writes, if any.
     writes: BTreeMap<Ticket, Option<String>>,
-    /// The last issued ticket.
-    tickets: u64,
+    last_ticket: u64,
     idle_max: Duration,
     last_sweep: Time,
     consumers_max: usize,
@@ -95,7 +94,7 @@ impl Cursors {
         Cursors {
             known: known.collect(),
             writes: BTreeMap::new(),
-            tickets: 0,
+            last_ticket: 0,
             idle_max: config.consumer_idle_max,
             last_sweep: Time::ZERO,
             consumers_max: config.consumers_max,
@@ -133,8 +132,7 @@ impl Cursors {
         consumer.map(|consumer| consumer.owner).unwrap_or_default()
     }
 
-    /// Stores a name's owner. The write needs no waiter, because it is durable before the new owner's first
-    /// ack.
+    /// Stores a name's owner. Needs no waiter: the write is durable before the owner's first ack.
     pub(crate) fn set_owner(&mut self, name: &str, owner: Owner, out: &mut Vec<Output>) {
         if let Some(consumer) = self.known.get_mut(name).filter(|one| one.owner != owner) {
             consumer.owner = owner;
@@ -187,7 +185,6 @@ impl Cursors {
         self.write(name, out);
     }
 
-    /// Returns a consumer's cursor, or `None` if the name is unknown.
     pub(crate) fn get(&self, name: &str) -> Option<&Cursor> {
         self.known.get(name)?.position.as_ref()
     }
@@ -273,14 +270,14 @@ impl Cursors {
     }
 
     fn persist(&mut self, name: Option<String>, writes: Vec<Write>, out: &mut Vec<Output>) {
-        self.tickets += 1;
-        let ticket = Ticket(self.tickets);
+        self.last_ticket += 1;
+        let ticket = Ticket(self.last_ticket);
         self.writes.insert(ticket, name);
         out.push(Output::Persist { ticket, writes });
     }
 
     /// Completes a transaction and returns its waiters, or `None` for an unknown ticket.
-    pub(crate) fn persisted(
+    pub(crate) fn on_persisted(
         &mut self,
         ticket: Ticket,
         out: &mut Vec<Output>,

@@ -36,7 +36,6 @@ pub struct Subscription {
     pub instance: Option<Instance>,
 }
 
-/// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Clone, Debug)]
 pub enum Input {
     /// An input for the replica. [`Start`](cairn_gossip::Input::Start) must be sent first, and only once.

@@ -48,16 +48,14 @@ pub enum Output {
 /// Events that a consumer will never receive: they expired, were lost, or may be duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// Number of skipped events, including expired events of other topics. `None` means unknown, possibly
-    /// zero.
+    /// Number of skipped events, including expired ones of other topics; `None` if unknown (maybe 0).
     pub events: Option<u64>,
 }
 
 impl Gap {
     pub(crate) const UNKNOWN: Gap = Gap { events: None };
 
-    /// Combines two gaps.
-    pub(crate) fn and(self, other: Gap) -> Gap {
+    pub(crate) fn merge(self, other: Gap) -> Gap {
         Gap { events: self.events.zip(other.events).map(|(one, other)| one.saturating_add(other)) }
     }
 }

@@ -69,8 +69,7 @@ pub struct Pointers {
 }
 
 impl Pointers {
-    /// Asserts the step order. Callers uphold it by advancing a pointer only after those of all earlier
-    /// steps.
+    /// Asserts the step order. Callers advance a pointer only after those of all earlier steps.
     pub(crate) fn assert_ordered(&self) {
         assert!(
             self.active <= self.staged

@@ -78,14 +78,14 @@ impl Harness {
     }
 
     fn stored(&mut self, target: u8) {
-        self.activation.fetched(bundle(target), &mut self.out);
-        self.activation.verified(bundle(target), &mut self.out);
-        self.activation.stored(bundle(target), &mut self.out);
+        self.activation.on_fetched(bundle(target), &mut self.out);
+        self.activation.on_verified(bundle(target), &mut self.out);
+        self.activation.on_stored(bundle(target), &mut self.out);
     }
 
     fn staged(&mut self, generation: u64, target: u8, succeeds: bool) {
         let result = if succeeds { Ok(()) } else { Err(fault()) };
-        self.activation.staged(CHANNEL, generation, bundle(target), result, &mut self.out);
+        self.activation.on_staged(CHANNEL, generation, bundle(target), result, &mut self.out);
     }
 
     /// Drains the outputs as short strings. Writes are numbered by ticket.
@@ -117,7 +117,7 @@ impl Harness {
 
     fn persisted(&mut self, n: u64) {
         let ticket = Ticket(TICKET_BIT + n);
-        assert!(self.activation.persisted(ticket, &mut self.out));
+        assert!(self.activation.on_persisted(ticket, &mut self.out));
     }
 
     fn pointers(&self) -> [u64; 6] {
@@ -143,11 +143,11 @@ fn steps_advance_in_order() {
     harness.receive(1, 10);
     assert_eq!(harness.outputs(), [""; 0]);
     assert_eq!(harness.pointers(), [1, 0, 0, 0, 0, 0]);
-    harness.activation.fetched(bundle(10), &mut harness.out);
+    harness.activation.on_fetched(bundle(10), &mut harness.out);
     assert_eq!(harness.pointers(), [1, 1, 0, 0, 0, 0]);
-    harness.activation.verified(bundle(10), &mut harness.out);
+    harness.activation.on_verified(bundle(10), &mut harness.out);
     assert_eq!(harness.pointers(), [1, 1, 1, 0, 0, 0]);
-    harness.activation.stored(bundle(10), &mut harness.out);
+    harness.activation.on_stored(bundle(10), &mut harness.out);
     assert_eq!(harness.outputs(), ["stage 1:10"]);
     harness.staged(1, 10, true);
     assert_eq!(harness.outputs(), ["write 1 [1:10]"]);
@@ -196,13 +196,13 @@ fn staged_version_is_recorded_with_its_directive() {
 
     harness.accepted(4, 30);
     assert_eq!(harness.outputs(), [""; 0], "not staged in advance");
-    harness.activation.prepared(bundle(40));
-    harness.activation.prepared(bundle(30));
+    harness.activation.on_prepared(bundle(40));
+    harness.activation.on_prepared(bundle(30));
     harness.accepted(5, 30);
     harness.stored(40);
     harness.accepted(6, 40);
     assert_eq!(harness.outputs(), ["stage 5:30"], "40 was not stored when it was prepared");
-    harness.activation.removed(&bundle(30));
+    harness.activation.on_removed(&bundle(30));
     harness.accepted(7, 30);
     assert_eq!(harness.outputs(), [""; 0]);
 }
@@ -259,7 +259,7 @@ fn lost_image_falls_back_and_is_rebuilt() {
     let mut harness = Harness::new(&[(2, 20), (1, 10)], &[10, 20]);
     harness.activation.start(&mut harness.out);
     harness.outputs();
-    harness.activation.failed(CHANNEL, 2, fault(), &mut harness.out);
+    harness.activation.on_failed(CHANNEL, 2, fault(), &mut harness.out);
     assert_eq!(harness.outputs(), ["activate 1:10", "stage 2:20"]);
     harness.staged(2, 20, true);
     harness.persisted(1);

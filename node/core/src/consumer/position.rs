@@ -1,8 +1,8 @@
 //! A consumer's cursor, resolved against this node's log to separate new events from possible duplicates.
 //!
-//! A cursor can cover events that this node does not have. Until they arrive or count as lost, the
-//! session waits wherever they matter. Afterwards it skips what the consumer may have seen, and
-//! reports a gap.
+//! A cursor can cover events that this node does not have. Until they arrive or count as lost, the session
+//! blocks on any event that could be a duplicate. It then skips the events that the consumer may have seen,
+//! and reports a gap.
 
 use cairn_gossip::cursor::{Entry, Implies, Slot};
 use cairn_gossip::{Cursor, Incarnation, Stream, VersionVector};
@@ -77,7 +77,7 @@ impl Position {
 
     fn may_be_implied(&self, stream: &Stream, log: &Log) -> bool {
         let may_precede = |&((epoch, tag), entry): &(Slot, Entry)| {
-            // A process that is still running has been succeeded only by itself, in a later epoch.
+            // The only possible successor of a running process's stream is its own, in a later epoch.
             let is_same_boot = || {
                 Stream { incarnation: Incarnation { epoch, ..stream.incarnation }, ..*stream }.tag()
                     == tag

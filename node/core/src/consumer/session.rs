@@ -39,7 +39,7 @@ pub(super) struct Session {
     pub(super) has_yielded: bool,
     pub(super) unacked: VecDeque<Dot>,
     /// The last value of [`Log::losses`] that was checked for a gap.
-    losses: Option<u64>,
+    checked_losses: Option<u64>,
     /// See [`Defects::deliver_again`](crate::Defects::deliver_again): the index from which it applies.
     unchecked_from: Option<usize>,
 }
@@ -79,14 +79,14 @@ impl Session {
             next: log.start(),
             has_yielded: false,
             unacked: VecDeque::new(),
-            losses: None,
+            checked_losses: None,
             unchecked_from: delivers_again.then_some(usize::MAX),
         }
     }
 
-    /// Sends [`Output::Opened`], once. That happens after unwanted events are skipped: a poll that
-    /// ended earlier would get an empty page and the same cursor every time.
-    fn announce(&mut self, id: SessionId, epoch: u32, out: &mut Vec<Output>) {
+    /// Sends [`Output::Opened`], once. Call it only after skipping unwanted events; otherwise a short poll
+    /// would get an empty page and the same cursor every time.
+    fn send_opened(&mut self, id: SessionId, epoch: u32, out: &mut Vec<Output>) {
         if self.cursor_epoch.is_none() {
             self.cursor_epoch = Some(epoch);
             let cursor = self.position.cursor.clone();
@@ -94,12 +94,12 @@ impl Session {
         }
     }
 
-    fn report(&mut self, gap: Option<Gap>) -> Result<(), MidSessionGap> {
+    fn report_gap(&mut self, gap: Option<Gap>) -> Result<(), MidSessionGap> {
         let Some(gap) = gap else { return Ok(()) };
         if self.cursor_epoch.is_some() {
             return Err(MidSessionGap);
         }
-        self.gap = Some(self.gap.map_or(gap, |earlier| earlier.and(gap)));
+        self.gap = Some(self.gap.map_or(gap, |earlier| earlier.merge(gap)));
         self.renews_stored = false;
         Ok(())
     }
@@ -124,7 +124,7 @@ impl Session {
         };
         self.blocked_since = is_waiting.then(|| self.blocked_since.unwrap_or(node.now));
         if !self.has_yielded {
-            self.announce(id, node.epoch, out);
+            self.send_opened(id, node.epoch, out);
         }
         Ok(())
     }
@@ -135,10 +135,10 @@ impl Session {
         let has_expired =
             is_starting && self.position.cursor.is_older_than(log.delivered().horizon());
         let repeats = self.position.skip_possible_repeats(log);
-        self.report(repeats)?;
-        if self.losses.replace(log.losses()) != Some(log.losses()) {
+        self.report_gap(repeats)?;
+        if self.checked_losses.replace(log.losses()) != Some(log.losses()) {
             let evicted = self.position.skip_evicted(&self.filter, log);
-            self.report(evicted.or(has_expired.then_some(Gap::UNKNOWN)))?;
+            self.report_gap(evicted.or(has_expired.then_some(Gap::UNKNOWN)))?;
         }
         if is_starting {
             self.position.compact(log);
@@ -181,8 +181,8 @@ impl Session {
             let disposition =
                 if is_match { self.classify(&item, log, node.now) } else { Disposition::Ignore };
             match disposition {
-                Disposition::Deliver => self.announce(id, node.epoch, out),
-                Disposition::Skip(gap) => self.report(Some(gap))?,
+                Disposition::Deliver => self.send_opened(id, node.epoch, out),
+                Disposition::Skip(gap) => self.report_gap(Some(gap))?,
                 Disposition::Ignore => {}
             }
             self.next += 1;

@@ -142,7 +142,7 @@ impl Harness {
 
     fn persisted(&mut self, ticket: u64) {
         let out = &mut self.out;
-        assert!(self.consumers.persisted(Ticket(ticket), &self.log, out));
+        assert!(self.consumers.on_persisted(Ticket(ticket), &self.log, out));
     }
 
     /// Drains the outputs as short strings.

@@ -11,11 +11,11 @@ use crate::status::ActivationRecord;
 pub enum Arrival {
     /// A new version. The check must accept it.
     Release,
-    /// A rollback to a version that this node has not served. A broken check must not block it, but a working
-    /// check still applies, because every node may have rejected that version.
+    /// A rollback to a version that this node has not served. It is still checked, because every node may
+    /// have rejected that version, but a check that cannot run does not block it.
     Rollback,
     /// This node has served the version, so it is not checked.
-    Return,
+    AlreadyServed,
 }
 
 impl Arrival {
@@ -27,7 +27,7 @@ impl Arrival {
         kept: &[ActivationRecord],
     ) -> Arrival {
         if kept.iter().any(|kept| kept.digest == digest) {
-            return Arrival::Return;
+            return Arrival::AlreadyServed;
         }
         let chain = record.iter().flat_map(|record| &record.chain);
         let mut directives = chain.filter_map(|signed| Directive::decode(&signed.body).ok());

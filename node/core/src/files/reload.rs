@@ -22,11 +22,11 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// A step for the shell to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Make the live version's files current, then call [`Reloader::swapped`].
+    /// Make the live version's files current, then call [`Reloader::on_swapped`].
     Swap,
-    /// Run the reload command on the files of the last swap, then call [`Reloader::reloaded`].
+    /// Run the reload command on the files of the last swap, then call [`Reloader::on_reloaded`].
     Reload,
-    /// Kill the reload command. [`Reloader::reloaded`] follows as usual.
+    /// Kill the reload command. [`Reloader::on_reloaded`] follows as usual.
     Interrupt,
 }
 
@@ -55,7 +55,7 @@ pub struct Reloader {
 
 impl Reloader {
     /// Handles a newly live generation. `is_rollback` is true if its version was live before.
-    pub fn activated(&mut self, record: &ActivationRecord, is_rollback: bool) -> Option<Action> {
+    pub fn on_activated(&mut self, record: &ActivationRecord, is_rollback: bool) -> Option<Action> {
         if self.live.replace(record.clone()).as_ref() == Some(record) {
             return None;
         }
@@ -71,7 +71,7 @@ impl Reloader {
     }
 
     /// Handles the result of [`Action::Swap`]. `Ok(true)` means that the program must still reload the files.
-    pub fn swapped(&mut self, result: Result<bool, StageFault>, now: Time) -> Option<Action> {
+    pub fn on_swapped(&mut self, result: Result<bool, StageFault>, now: Time) -> Option<Action> {
         self.has_swapped |= result.is_ok();
         let Some(digest) = self.live_digest().filter(|live| self.step == Step::Swapping(*live))
         else {
@@ -82,7 +82,7 @@ impl Reloader {
                 (self.step, self.fault) = (Step::Reloading(digest), None);
                 return Some(Action::Reload);
             }
-            Ok(false) => self.end(Ok(())),
+            Ok(false) => self.finish(Ok(())),
             Err(fault) => {
                 let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.swap_failures));
                 self.swap_failures = self.swap_failures.saturating_add(1);
@@ -95,11 +95,11 @@ impl Reloader {
 
     /// Handles the result of [`Action::Reload`]. It also applies to later generations of the same version,
     /// such as a rollout's next step.
-    pub fn reloaded(&mut self, result: Result<(), StageFault>) -> Option<Action> {
+    pub fn on_reloaded(&mut self, result: Result<(), StageFault>) -> Option<Action> {
         if self.live_digest().map(Step::Reloading) != Some(self.step) {
             return self.swap();
         }
-        self.end(result);
+        self.finish(result);
         None
     }
 
@@ -146,7 +146,7 @@ impl Reloader {
         Some(Action::Swap)
     }
 
-    fn end(&mut self, result: Result<(), StageFault>) {
+    fn finish(&mut self, result: Result<(), StageFault>) {
         if result.is_ok() {
             self.effective.clone_from(&self.live);
         }
@@ -176,10 +176,10 @@ mod tests {
     /// Returns a reloader with version 1 in effect and version 2 reloading.
     fn reloading() -> Reloader {
         let mut reloader = Reloader::default();
-        assert_eq!(reloader.activated(&record(1, 1), false), Some(Swap));
-        assert_eq!(reloader.swapped(Ok(false), Time::ZERO), None);
-        assert_eq!(reloader.activated(&record(2, 2), false), Some(Swap));
-        assert_eq!(reloader.swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_activated(&record(1, 1), false), Some(Swap));
+        assert_eq!(reloader.on_swapped(Ok(false), Time::ZERO), None);
+        assert_eq!(reloader.on_activated(&record(2, 2), false), Some(Swap));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
         reloader
     }
 
@@ -187,63 +187,63 @@ mod tests {
     fn generation_is_served_after_reload() {
         let mut reloader = reloading();
         assert_eq!(reported(&reloader, 2), (1, false));
-        assert_eq!(reloader.reloaded(Ok(())), None);
+        assert_eq!(reloader.on_reloaded(Ok(())), None);
         assert_eq!(reported(&reloader, 2), (2, false));
-        assert_eq!(reloader.activated(&record(2, 2), false), None);
+        assert_eq!(reloader.on_activated(&record(2, 2), false), None);
     }
 
     #[test]
     fn failed_generation_is_always_reported_with_its_fault() {
         let mut reloader = reloading();
-        assert_eq!(reloader.reloaded(Err(fault())), None);
+        assert_eq!(reloader.on_reloaded(Err(fault())), None);
         assert_eq!((reported(&reloader, 2), reloader.next_poll()), ((2, true), None));
         assert_eq!((reported(&reloader, 3), reloader.failure()), ((1, false), Some(&fault())));
-        assert_eq!(reloader.activated(&record(3, 2), true), Some(Swap));
-        assert_eq!(reloader.swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_activated(&record(3, 2), true), Some(Swap));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
         assert_eq!(reported(&reloader, 3), (1, false));
     }
 
     #[test]
     fn result_applies_to_next_generation_of_same_version() {
         let mut reloader = reloading();
-        assert_eq!(reloader.activated(&record(3, 2), true), None);
-        assert_eq!(reloader.reloaded(Err(fault())), None);
+        assert_eq!(reloader.on_activated(&record(3, 2), true), None);
+        assert_eq!(reloader.on_reloaded(Err(fault())), None);
         assert_eq!(reported(&reloader, 3), (3, true));
     }
 
     #[test]
     fn newer_versions_wait_and_only_the_last_is_reloaded() {
         let mut reloader = reloading();
-        assert_eq!(reloader.activated(&record(3, 3), false), None);
-        assert_eq!(reloader.reloaded(Err(fault())), Some(Swap));
-        assert_eq!(reloader.activated(&record(4, 4), false), None);
-        assert_eq!(reloader.swapped(Ok(true), Time::ZERO), Some(Swap));
-        assert_eq!(reloader.swapped(Ok(true), Time::ZERO), Some(Reload));
+        assert_eq!(reloader.on_activated(&record(3, 3), false), None);
+        assert_eq!(reloader.on_reloaded(Err(fault())), Some(Swap));
+        assert_eq!(reloader.on_activated(&record(4, 4), false), None);
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Swap));
+        assert_eq!(reloader.on_swapped(Ok(true), Time::ZERO), Some(Reload));
         assert_eq!(reported(&reloader, 4), (1, false));
     }
 
     #[test]
     fn rollback_interrupts_reload() {
         let mut reloader = reloading();
-        assert_eq!(reloader.activated(&record(3, 1), true), Some(Interrupt));
+        assert_eq!(reloader.on_activated(&record(3, 1), true), Some(Interrupt));
         // An interruption is not a failure, even if the interrupted version is live again.
-        assert_eq!(reloader.activated(&record(4, 2), true), None);
-        assert_eq!(reloader.reloaded(Err(fault())), Some(Swap));
+        assert_eq!(reloader.on_activated(&record(4, 2), true), None);
+        assert_eq!(reloader.on_reloaded(Err(fault())), Some(Swap));
         assert_eq!(reported(&reloader, 4), (1, false));
     }
 
     #[test]
     fn failed_swap_is_retried_with_backoff() {
         let (mut reloader, mut now) = (Reloader::default(), Time::ZERO);
-        reloader.activated(&record(1, 1), false);
+        reloader.on_activated(&record(1, 1), false);
         for backoff_ms in [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000] {
-            assert_eq!(reloader.swapped(Err(fault()), now), None);
+            assert_eq!(reloader.on_swapped(Err(fault()), now), None);
             assert_eq!((reported(&reloader, 1), reloader.failure()), ((0, true), None));
             assert_eq!((reloader.poll(now), reloader.has_swapped()), (None, false));
             now = now.plus(Duration::from_millis(backoff_ms));
             assert_eq!((reloader.next_poll(), reloader.poll(now)), (Some(now), Some(Swap)));
         }
-        assert_eq!(reloader.swapped(Ok(false), now), None);
+        assert_eq!(reloader.on_swapped(Ok(false), now), None);
         assert_eq!((reported(&reloader, 1), reloader.has_swapped()), ((1, false), true));
     }
 }

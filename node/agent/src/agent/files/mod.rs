@@ -116,7 +116,7 @@ impl Files {
         let arrival = files.candidate.filter(|(digest, _)| *digest == record.digest);
         (files.live, files.was_staged) = (Some(staged.clone()), arrival.is_some());
         let is_rollback = arrival.is_some_and(|(_, arrival)| arrival != Arrival::Release);
-        let action = files.reloader.activated(record, is_rollback);
+        let action = files.reloader.on_activated(record, is_rollback);
         files.perform(action, fx);
     }
 
@@ -131,9 +131,9 @@ impl Files {
                     tracing::warn!(channel, %fault, "cannot make the files current; retrying");
                 }
                 files.pending_reload = result.clone().ok().flatten();
-                files.reloader.swapped(result.map(|due| due.is_some()), fx.now())
+                files.reloader.on_swapped(result.map(|due| due.is_some()), fx.now())
             }
-            FilesDone::Reloaded(result) => files.reloader.reloaded(result),
+            FilesDone::Reloaded(result) => files.reloader.on_reloaded(result),
         };
         files.perform(action, fx);
         fx.report();

@@ -60,7 +60,7 @@ impl Check {
         });
         let (folder, current) = written.await?;
         let due = folder.zip(self.config.check.as_ref());
-        let Some((folder, line)) = due.filter(|_| self.arrival != Arrival::Return) else {
+        let Some((folder, line)) = due.filter(|_| self.arrival != Arrival::AlreadyServed) else {
             return Ok(());
         };
         let check = async |folder| {

@@ -56,7 +56,7 @@ impl Harness {
 }
 
 /// Returns the cursor of a game that received `events` in a zone that has since been lost.
-fn stranded(events: impl IntoIterator<Item = BatchHeader>) -> Cursor {
+fn cursor_from_lost_zone(events: impl IntoIterator<Item = BatchHeader>) -> Cursor {
     let (mut zone, mut cursor) = (node(), Cursor::new());
     for event in events {
         zone.append(&event, false);
@@ -71,7 +71,7 @@ fn history(boots: u64) -> impl Iterator<Item = BatchHeader> {
 
 #[test]
 fn lost_incarnation_causes_no_duplicate_wait_or_gap() {
-    let (mut harness, mut cursor) = (node(), stranded(history(2)));
+    let (mut harness, mut cursor) = (node(), cursor_from_lost_zone(history(2)));
     harness.append(&boot_event(1, 1), false);
     harness.events(2, 1..=1);
     assert_eq!(harness.poll(&mut cursor), "opened 7; 2/1");
@@ -81,7 +81,7 @@ fn lost_incarnation_causes_no_duplicate_wait_or_gap() {
 
 #[test]
 fn many_lost_incarnations_skip_only_their_publisher() {
-    let (mut harness, mut cursor) = (node(), stranded(history(7)));
+    let (mut harness, mut cursor) = (node(), cursor_from_lost_zone(history(7)));
     harness.append(&boot_event(1, 1), false);
     harness.events(2, 1..=1);
     assert_eq!(harness.poll_past_timeout(&mut cursor), "opened 7, missed None; 2/1");
@@ -97,7 +97,7 @@ fn many_lost_incarnations_skip_only_their_publisher() {
 #[test]
 fn ack_preserves_inexact_cursor_entry() {
     let (mut harness, mut moved) =
-        (Harness::new(&[("a", cursor(&[(1, 1)]))]), stranded(history(7)));
+        (Harness::new(&[("a", cursor(&[(1, 1)]))]), cursor_from_lost_zone(history(7)));
     harness.append(&boot_event(1, 1), false);
     harness.poll_past_timeout(&mut moved);
     harness.ack(50, "a", moved);
@@ -118,7 +118,7 @@ fn unresolvable_0_5_cursor_skips_possible_duplicates() {
 
 #[test]
 fn lost_timer_event_is_awaited_once_and_not_repeated() {
-    let (mut harness, mut cursor) = (node(), stranded([timer(dot(1, 1), 10, false)]));
+    let (mut harness, mut cursor) = (node(), cursor_from_lost_zone([timer(dot(1, 1), 10, false)]));
     let refired = [timer(dot(2, 1), 10, false), timer(dot(2, 2), 20, false)];
     refired.iter().for_each(|event| harness.append(event, false));
     assert_eq!(harness.poll(&mut Cursor::new()), "opened 7; 2/1; 2/2");
@@ -136,7 +136,8 @@ fn tombstone_is_gap_only_if_event_was_missed() {
     let (mut harness, mut event) = (node(), header(dot(2, 1), tombstone::TOPIC, Some(key)));
     event.events[0].channel = Some(channel);
     harness.append(&event, false);
-    let upto = |last| stranded((1..=last).map(|seq| timer(dot(1, seq), seq * 10, false)));
+    let upto =
+        |last| cursor_from_lost_zone((1..=last).map(|seq| timer(dot(1, seq), seq * 10, false)));
     assert_eq!(harness.poll(&mut upto(1)), "opened 7, missed None");
     assert_eq!(harness.poll(&mut upto(2)), "opened 7");
 }
