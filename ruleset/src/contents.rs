@@ -1,5 +1,4 @@
-//! One version of a rule set, decoded for tools that compare or list: `plan`, `breaking`,
-//! `calendar`, `codegen`.
+//! One version of a rule set, decoded for `plan`, `breaking`, `calendar` and `codegen`.
 //!
 //! It is built from a bundle's parts, whether they come from a freshly compiled folder, a file or
 //! an agent. Sources also provide the program and its original text.

@@ -1,5 +1,4 @@
-//! Explains an expression's value: the value and span of each subexpression, and which ones were
-//! decisive.
+//! Explains an expression's result: each subexpression's value and span, and whether it was decisive.
 //!
 //! This is off the hot path: each subexpression is evaluated separately by the reference interpreter, using
 //! the trace from [`crate::lang::check_with_trace`].
@@ -24,9 +23,8 @@ pub struct Explained {
     pub value: String,
     /// Whether this is a literal, whose value needs no explanation.
     pub literal: bool,
-    /// Whether this subexpression determined the overall result. This applies recursively to the false
-    /// operands of a false `&&`, the true operands of a true `||`, and the condition and selected arm of `?
-    /// :`.
+    /// Whether this subexpression determined the result: recursively, the false operands of a false `&&`, the
+    /// true operands of a true `||`, and the condition and selected arm of `? :`.
     pub decides: bool,
     /// The operands, in order.
     pub parts: Vec<Explained>,

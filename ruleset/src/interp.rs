@@ -58,10 +58,7 @@ pub fn eval(
     Ok(())
 }
 
-/// Evaluates one fragment and returns its output slots.
-///
-/// # Errors
-/// [`Fault::Division`].
+/// Evaluates one fragment and returns its output slots, or [`Fault::Division`].
 pub fn run(
     fragment: &FragmentDef,
     meta: &FragmentMeta,
@@ -109,10 +106,7 @@ pub fn run(
     Ok(slots)
 }
 
-/// Evaluates one expression of a fragment.
-///
-/// # Errors
-/// [`Fault::Division`].
+/// Evaluates one expression of a fragment. Fails only with [`Fault::Division`].
 pub fn value(
     expr: &Expr,
     meta: &FragmentMeta,

@@ -23,20 +23,28 @@ pub(super) fn compare(
         // The schema comparison reported this parameter as removed.
         found.retain(|finding| (finding.kind, &finding.name) != (kind, &before.name));
         let mut subject = Subject { kind, name: before.name.clone(), found };
-        param::retyped(&mut subject, &old.slot_text(&before.slot), &after.def().ty.to_string());
+        param::report_type_change(
+            &mut subject,
+            &old.slot_text(&before.slot),
+            &after.def().ty.to_string(),
+        );
     }
     for before in old_content.params().map(|param| param.def()) {
         let mut subject = Subject { kind, name: before.name.clone(), found };
         let (a, after) = (&before.ty, new_content.param(&before.name).map(|param| param.def()));
         let Some(after) = after else {
             match new.schema.params.iter().find(|param| param.name == before.name) {
-                Some(to) => param::retyped(&mut subject, &a.to_string(), &new.slot_text(&to.slot)),
-                None => param::removed(&mut subject),
+                Some(to) => param::report_type_change(
+                    &mut subject,
+                    &a.to_string(),
+                    &new.slot_text(&to.slot),
+                ),
+                None => param::report_removed(&mut subject),
             }
             continue;
         };
         if !same_type(a, &after.ty) {
-            param::retyped(&mut subject, &a.to_string(), &after.ty.to_string());
+            param::report_type_change(&mut subject, &a.to_string(), &after.ty.to_string());
         }
         param::compare_units(&mut subject, before.unit.as_deref(), after.unit.as_deref());
     }

@@ -8,7 +8,7 @@ use crate::value::{Value, duration_text};
 
 /// Advice for changing a trigger's fields. Games must set exactly the declared fields, so the only compatible
 /// change is to append a trigger, which no game sends yet.
-const OTHER_TRIGGER: &str = "leave the fields of this trigger as they are; declare another trigger \
+const NEW_TRIGGER_ADVICE: &str = "leave the fields of this trigger as they are; declare another trigger \
     after the old ones, raise the context's version, and keep this one until no game sends it";
 
 pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
@@ -65,8 +65,7 @@ fn context(old: &Contents, new: &Contents, subject: &mut Subject<'_>) {
     }
 }
 
-/// Describes an index change, if any.
-fn moved(old: usize, new: usize) -> Option<String> {
+fn index_change(old: usize, new: usize) -> Option<String> {
     (old != new).then(|| format!("index {old} → {new}"))
 }
 
@@ -92,7 +91,7 @@ fn enums(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
                 );
                 continue;
             };
-            if let Some(change) = moved(index, at) {
+            if let Some(change) = index_change(index, at) {
                 subject.report(
                     "enum-value-moved",
                     format!("the value {value} moved: {change}"),
@@ -117,7 +116,7 @@ fn triggers(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
             );
             continue;
         };
-        if let Some(change) = moved(index, at) {
+        if let Some(change) = index_change(index, at) {
             subject.report(
                 "trigger-moved",
                 format!("the trigger {} moved: {change}", before.name),
@@ -137,15 +136,15 @@ fn triggers(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
                 );
                 continue;
             };
-            if let Some(change) = moved(slot, at) {
+            if let Some(change) = index_change(slot, at) {
                 subject.report(
                     "field-moved",
                     format!("the field {name} moved: {change}"),
                     "games that hold its slot set another field",
-                    OTHER_TRIGGER,
+                    NEW_TRIGGER_ADVICE,
                 );
             }
-            changed_slot(&mut subject, name, (old, &field.slot), (new, &updated.slot));
+            compare_slot(&mut subject, name, (old, &field.slot), (new, &updated.slot));
         }
         for field in &after.fields {
             if !before.fields.iter().any(|known| known.name == field.name) {
@@ -154,7 +153,7 @@ fn triggers(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
                     format!("the field {} is new", field.name),
                     "games that do not set it get an error for every evaluation of the trigger, \
                      whatever the version of the context: it is informational and supplies no defaults",
-                    OTHER_TRIGGER,
+                    NEW_TRIGGER_ADVICE,
                 );
             }
         }
@@ -173,7 +172,7 @@ fn same_type(old: &Contents, a: Type, new: &Contents, b: Type) -> bool {
     }
 }
 
-fn changed_slot(
+fn compare_slot(
     subject: &mut Subject<'_>,
     name: &str,
     (old, before): (&Contents, &Slot),
@@ -185,9 +184,9 @@ fn changed_slot(
             "field-type-changed",
             format!("the field {name} was {a} and is {b}"),
             "values that games supply are rejected or misinterpreted",
-            OTHER_TRIGGER,
+            NEW_TRIGGER_ADVICE,
         );
-    } else if let Some(lost) = narrowed(before, after, new) {
+    } else if let Some(lost) = excluded_value(before, after, new) {
         subject.report(
             "field-range-narrowed",
             format!("the field {name} was {a} and is {b}"),
@@ -197,9 +196,8 @@ fn changed_slot(
     }
 }
 
-/// Returns a value that only the old range allows. Enums are skipped, because removed values are reported on
-/// the enum.
-pub(super) fn narrowed(before: &Slot, after: &Slot, names: &Contents) -> Option<String> {
+/// Returns a value that only the old range allows. Removed enum values are reported on the enum instead.
+pub(super) fn excluded_value(before: &Slot, after: &Slot, names: &Contents) -> Option<String> {
     let lost = match before.ty {
         Type::Enum(_) | Type::Bool | Type::Symbol => None,
         _ if before.min < after.min => Some(before.min),
@@ -226,7 +224,7 @@ fn counters(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
             );
             continue;
         };
-        if let Some(change) = moved(index, at) {
+        if let Some(change) = index_change(index, at) {
             subject.report(
                 "counter-moved",
                 format!("the counter {} moved: {change}", before.name),
@@ -265,7 +263,7 @@ fn timers(old: &Contents, new: &Contents, found: &mut Vec<Finding>) {
                 "keep it, unread",
             ),
             Some(at) => {
-                if let Some(change) = moved(index, at) {
+                if let Some(change) = index_change(index, at) {
                     subject.report(
                         "timer-moved",
                         format!("the timer {} moved: {change}", before.name),

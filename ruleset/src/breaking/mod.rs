@@ -6,8 +6,7 @@
 //! *parameters* (what the SDK and the API read by name) and *players* (the pity counters that hosts
 //! store). A fifth, the *content*, is what games read from data tables and files.
 //!
-//! The comparison is one-way: [`compare`] reports what users of the first version lose in the
-//! second.
+//! [`compare`] is one-way: it reports what users of the first version lose in the second.
 
 mod content;
 mod context;

@@ -1,5 +1,4 @@
-//! Breaking changes to the outcomes that games and consumers receive, by label. Several rules may
-//! emit the same label.
+//! Breaking changes to the outcomes that games and consumers receive, grouped by label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +10,6 @@ use crate::kind::Kind;
 /// Summary of all outcomes that share a label.
 #[derive(Default)]
 struct Label {
-    /// Number of outcomes.
     count: usize,
     /// Number of outcomes that roll loot.
     loot: usize,

@@ -1,6 +1,6 @@
 //! Breaking changes to the parameters that the SDK and the API read by name.
 
-use super::context::narrowed;
+use super::context::excluded_value;
 use super::{Finding, Subject};
 use crate::contents::Contents;
 use crate::kind::Kind;
@@ -9,7 +9,7 @@ pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) 
     for before in &old.schema.params {
         let mut subject = Subject { kind: Kind::Parameter, name: before.name.clone(), found };
         let Some(after) = new.schema.params.iter().find(|known| known.name == before.name) else {
-            removed(&mut subject);
+            report_removed(&mut subject);
             continue;
         };
         let (a, b) = (old.slot_text(&before.slot), new.slot_text(&after.slot));
@@ -17,8 +17,8 @@ pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) 
         if std::mem::discriminant(&before.slot.ty) != std::mem::discriminant(&after.slot.ty)
             || (matches!(before.slot.ty, crate::ir::Type::Enum(_)) && a != b)
         {
-            retyped(&mut subject, &a, &b);
-        } else if let Some(lost) = narrowed(&before.slot, &after.slot, new) {
+            report_type_change(&mut subject, &a, &b);
+        } else if let Some(lost) = excluded_value(&before.slot, &after.slot, new) {
             subject.report(
                 "param-range-narrowed",
                 format!("it was {a} and is {b}"),
@@ -30,7 +30,7 @@ pub(super) fn compare(old: &Contents, new: &Contents, found: &mut Vec<Finding>) 
     }
 }
 
-pub(super) fn removed(subject: &mut Subject<'_, impl Copy>) {
+pub(super) fn report_removed(subject: &mut Subject<'_, impl Copy>) {
     subject.report(
         "param-removed",
         format!("the parameter {} is gone", subject.name),
@@ -39,7 +39,7 @@ pub(super) fn removed(subject: &mut Subject<'_, impl Copy>) {
     );
 }
 
-pub(super) fn retyped(subject: &mut Subject<'_, impl Copy>, before: &str, after: &str) {
+pub(super) fn report_type_change(subject: &mut Subject<'_, impl Copy>, before: &str, after: &str) {
     subject.report(
         "param-type-changed",
         format!("it was {before} and is {after}"),

@@ -63,18 +63,12 @@ impl Default for TimeZone {
 
 impl TimeZone {
     /// Looks up a zone by its IANA name.
-    ///
-    /// # Errors
-    /// [`PeriodError::Zone`] if the name is unknown.
     pub fn named(name: &str) -> Result<TimeZone, PeriodError> {
         let clipped = || name.chars().take(64).collect();
         Zone::named(name).map(TimeZone).ok_or_else(|| PeriodError::Zone { zone: clipped() })
     }
 
     /// Parses the start of a period. A date yields its first millisecond, and an instant is returned as is.
-    ///
-    /// # Errors
-    /// `Malformed` or `OutOfRange`.
     pub fn first(self, text: &str) -> Result<i64, PeriodError> {
         match self.date(text)? {
             Some(date) => self.start(date, text),
@@ -83,9 +77,6 @@ impl TimeZone {
     }
 
     /// Parses the end of a period. A date yields its last millisecond, and an instant is returned as is.
-    ///
-    /// # Errors
-    /// `Malformed` or `OutOfRange`.
     pub fn last(self, text: &str) -> Result<i64, PeriodError> {
         let Some(date) = self.date(text)? else { return instant(text) };
         // The year 10000 is out of range, so 9999-12-31 ends at the maximum instant.

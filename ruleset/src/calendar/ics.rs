@@ -25,18 +25,18 @@ pub fn document(contents: &Contents, calendar: &Calendar, stamp_ms: i64) -> Stri
         line(&mut text, "BEGIN:VEVENT");
         // The UID is stable across exports, so reimporting updates events instead of duplicating them.
         let uid = format!("{}-{}.{ruleset}@cairn", window.start_ms, window.timer);
-        line(&mut text, &format!("UID:{}", escaped(&uid)));
+        line(&mut text, &format!("UID:{}", escape(&uid)));
         line(&mut text, &format!("DTSTAMP:{}", utc(stamp_ms)));
         line(&mut text, &format!("DTSTART:{}", utc(window.start_ms)));
         // An event without `DTEND` has zero duration.
         if window.end_ms > window.start_ms {
             line(&mut text, &format!("DTEND:{}", utc(window.end_ms)));
         }
-        line(&mut text, &format!("SUMMARY:{}", escaped(&window.timer)));
+        line(&mut text, &format!("SUMMARY:{}", escape(&window.timer)));
         let timer = contents.timers.iter().find(|timer| timer.name == window.timer);
         if let Some(timer) = timer {
             let description = format!("Timer of the rule set {ruleset}: {}", schedule(timer));
-            line(&mut text, &format!("DESCRIPTION:{}", escaped(&description)));
+            line(&mut text, &format!("DESCRIPTION:{}", escape(&description)));
         }
         line(&mut text, "TRANSP:TRANSPARENT");
         line(&mut text, "END:VEVENT");
@@ -62,7 +62,7 @@ fn utc(ms: i64) -> String {
 }
 
 /// Escapes a TEXT value (RFC 5545, section 3.3.11).
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace(';', "\\;").replace(',', "\\,").replace('\n', "\\n")
 }
 

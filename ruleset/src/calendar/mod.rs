@@ -118,8 +118,7 @@ pub fn calendar(contents: &Contents, from_ms: i64, to_ms: i64) -> Result<Calenda
     Ok(calendar)
 }
 
-/// Finds the intervals in which two timers, or two windows of one timer, are active. Adjacent overlaps of the
-/// same pair are merged.
+/// Finds overlapping windows, also of the same timer, and merges adjacent overlaps of each pair.
 fn overlaps(calendar: &mut Calendar) {
     // The current active interval of each timer.
     let mut active: BTreeMap<&str, (i64, i64)> = BTreeMap::new();

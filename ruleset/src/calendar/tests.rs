@@ -14,7 +14,7 @@ fn cron(name: &str, expression: &str, zone: &str, duration: &str) -> String {
     )
 }
 
-fn listed(contents: &Contents, from: &str, to: &str, zone: &str) -> Calendar {
+fn calendar_for(contents: &Contents, from: &str, to: &str, zone: &str) -> Calendar {
     let zone = TimeZone::named(zone).unwrap();
     calendar(contents, zone.first(from).unwrap(), zone.last(to).unwrap()).unwrap()
 }
@@ -24,7 +24,7 @@ fn windows_follow_local_time_across_dst() {
     let contents = rules(&cron("night", "30 2 * * *", "Europe/Paris", "1h"));
     let zone = TimeZone::named("Europe/Paris").unwrap();
     let starts = |from, to| -> Vec<String> {
-        let calendar = listed(&contents, from, to, "Europe/Paris");
+        let calendar = calendar_for(&contents, from, to, "Europe/Paris");
         calendar.windows.iter().map(|window| zone.text(window.start_ms)).collect()
     };
     assert_eq!(
@@ -57,12 +57,12 @@ fn windows_follow_local_time_across_dst() {
 #[test]
 fn a_window_that_reaches_into_the_period_is_listed() {
     let contents = rules(&cron("night", "0 23 * * *", "UTC", "2h"));
-    let found = listed(&contents, "2026-12-02T00:30:00Z", "2026-12-02T22:00:00Z", "UTC");
+    let found = calendar_for(&contents, "2026-12-02T00:30:00Z", "2026-12-02T22:00:00Z", "UTC");
     assert_eq!(found.windows.len(), 1);
-    let found = listed(&contents, "2026-12-02T01:00:00Z", "2026-12-02T22:00:00Z", "UTC");
+    let found = calendar_for(&contents, "2026-12-02T01:00:00Z", "2026-12-02T22:00:00Z", "UTC");
     assert_eq!(found.windows, [], "the window ends as the period starts");
     // Both bounds are inclusive.
-    let found = listed(&contents, "2026-12-02T23:00:00Z", "2026-12-03T23:00:00Z", "UTC");
+    let found = calendar_for(&contents, "2026-12-02T23:00:00Z", "2026-12-03T23:00:00Z", "UTC");
     assert_eq!(found.windows.len(), 2);
 }
 
@@ -72,7 +72,8 @@ fn overlaps_are_intersections_of_windows() {
         + &cron("b", "0 21 * * *", "UTC", "30m")
         + &cron("c", "0 22 * * FRI", "UTC", "1h")
         + "timer \"steady\" {\n  every = \"1h\"\n  duration = \"1h\"\n}\ntimer \"point\" { every = \"1h\" }\n";
-    let found = listed(&rules(&timers), "2026-12-04T18:00:00Z", "2026-12-05T00:00:00Z", "UTC");
+    let found =
+        calendar_for(&rules(&timers), "2026-12-04T18:00:00Z", "2026-12-05T00:00:00Z", "UTC");
     let overlaps: Vec<String> = found
         .overlaps
         .iter()
@@ -94,7 +95,7 @@ fn windows_of_one_timer_overlap_and_may_cover_everything() {
         + &cron("night", "0 19 * * *", "UTC", "23h59m")
         + "timer \"steady\" {\n  every = \"1h\"\n  duration = \"1h\"\n}\n\
            timer \"fast\" {\n  every = \"1s\"\n  duration = \"2s\"\n}\n";
-    let found = listed(&rules(&timers), "2026-12-01", "2026-12-02", "UTC");
+    let found = calendar_for(&rules(&timers), "2026-12-01", "2026-12-02", "UTC");
     let starts = |name: &str| -> Vec<String> {
         let windows = found.windows.iter().filter(|window| window.timer == name);
         windows
@@ -123,7 +124,7 @@ fn windows_of_one_timer_overlap_and_may_cover_everything() {
         ("2026-12-01T19:00:00Z", "2026-12-02T18:59:00Z", false),
     ] {
         let night = cron("night", "0 19 * * *", "UTC", "23h59m");
-        let found = listed(&rules(&night), from, to, "UTC");
+        let found = calendar_for(&rules(&night), from, to, "UTC");
         assert_eq!(!found.always.is_empty(), always, "{from} {to}");
     }
 }
@@ -170,7 +171,7 @@ fn period_bounds_are_validated() {
 #[test]
 fn the_document_is_stable() {
     let contents = rules(&cron("night", "0 20 * * FRI", "Europe/Paris", "2h"));
-    let found = listed(&contents, "2026-12-04", "2026-12-04", "Europe/Paris");
+    let found = calendar_for(&contents, "2026-12-04", "2026-12-04", "Europe/Paris");
     let document = document(&contents, &found, 0);
     let lines: Vec<&str> = document.split("\r\n").collect();
     assert_eq!(

@@ -96,8 +96,7 @@ impl Checker<'_> {
         Difference { what, expected: expected.to_owned(), actual: actual.to_owned(), span }
     }
 
-    /// At least one candidate outcome must match completely. Otherwise reports the differences of the
-    /// closest.
+    /// Reports the differences of the closest candidate outcome, unless one matches completely.
     fn outcome(&self, expectation: &Wanted, found: &mut Vec<Difference>) {
         let mut nearest: Option<Vec<Difference>> = None;
         for candidate in &expectation.options {

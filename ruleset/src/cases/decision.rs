@@ -191,8 +191,7 @@ impl Decision {
         Ok((0, drops, misses.counts_mut().to_vec()))
     }
 
-    /// Returns the bit mask of a table's eligible entries in a fragment. All bits are set if the table has no
-    /// conditions.
+    /// Returns the bit mask of a table's eligible entries: all ones if the table has no conditions.
     pub(super) fn mask(&self, program: &Program, fragment: usize, table: u16) -> u64 {
         let masks = program.fragments.get(fragment).map_or(&[][..], |def| &def.masks);
         let words = program.fragments.get(fragment).map_or(0, |def| def.rules.len().div_ceil(64));

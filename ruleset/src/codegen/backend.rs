@@ -9,10 +9,8 @@ use super::names::Scope;
 /// The naming conventions and templates of a target language, used by [`super::walk`].
 pub(super) struct Backend {
     pub(super) indent: &'static str,
-    /// The boolean type.
-    pub(super) flag: &'static str,
-    /// The 64-bit integer type.
-    pub(super) number: &'static str,
+    pub(super) bool_type: &'static str,
+    pub(super) int_type: &'static str,
     pub(super) literal: fn(i64) -> String,
     /// Builds a context setter's identifier from a verb and a name.
     pub(super) setter: fn(&str, &str) -> String,
@@ -78,11 +76,11 @@ pub(super) struct Context {
     pub(super) timers: Vec<Timer>,
     pub(super) bytes: usize,
     /// Identifies the layout that the code was generated for. Stored at [`crate::layout::MADE_FOR_AT`].
-    pub(super) made_for: u64,
+    pub(super) layout_id: u64,
     /// The offset and value of each word of the layout guard.
     pub(super) guard: Vec<(usize, u64)>,
     /// One bit per field.
-    pub(super) all_set: u64,
+    pub(super) fields_mask: u64,
 }
 
 pub(super) struct Field {
@@ -107,12 +105,11 @@ pub(super) struct Timer {
     pub(super) name: String,
     pub(super) ident: String,
     pub(super) offset: usize,
-    /// Byte offset and mask of the flag that marks the timer as set by the game. `None` if the flags are
-    /// exhausted.
-    pub(super) set: Option<(usize, u8)>,
+    /// Byte offset and mask of the flag that overrides the schedule; `None` if no flag is left.
+    pub(super) override_flag: Option<(usize, u8)>,
 }
 
-/// A field, a parameter or a value of an outcome.
+/// A trigger field, a parameter or a payload value.
 pub(super) struct Value {
     pub(super) name: String,
     pub(super) quoted: String,
@@ -122,8 +119,8 @@ pub(super) struct Value {
     pub(super) ty: String,
     /// The type and unit: `int(1, 100)`, `decimal(0, 1), in millionths`.
     pub(super) doc: String,
-    /// The typed name, as a string literal.
-    pub(super) typed: String,
+    /// The name with its type, as a string literal.
+    pub(super) typed_name: String,
     /// Whether some outcomes with this label omit the value.
     pub(super) optional: bool,
 }

@@ -3,7 +3,7 @@
 use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, pascal, snake, snake_setter};
-use super::text::{each, only_if, strings};
+use super::text::{each, only_if, string_list};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
@@ -21,8 +21,8 @@ pub(super) const KEYWORDS: &str = "\
 
 pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
-    flag: "bool",
-    number: "std::int64_t",
+    bool_type: "bool",
+    int_type: "std::int64_t",
     // The minimum value cannot be written as a literal.
     literal: |value| {
         if value == i64::MIN { "INT64_MIN".to_owned() } else { format!("INT64_C({value})") }
@@ -47,7 +47,7 @@ pub(super) const BACKEND: Backend = Backend {
 fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> String {
     let sdk = only_if(*has_content, "\n#include \"cairn.hpp\"\n");
     // Nested in `cairn`, because a rule set may share its name with a C library function.
-    let namespace = Scope::new(KEYWORDS).take(snake(ruleset));
+    let namespace = Scope::new(KEYWORDS).allocate(snake(ruleset));
     format!(
         r#"{banner}
         #pragma once
@@ -60,7 +60,7 @@ fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> Stri
         #include <string_view>{sdk}
         namespace cairn::{namespace} {{
 
-            /// Compare with the hash of the version that is loaded, and generate again when they differ.
+            /// The schema hash. Regenerate this file if the loaded version's hash differs.
             inline constexpr std::string_view schema = "{hash}";
             /// The context schema.
             inline constexpr std::string_view context = {context};"#
@@ -70,10 +70,10 @@ fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> Stri
 fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (String, String) {
     let mut scope = Scope::new(KEYWORDS);
     let members = each(values.iter().enumerate(), |(index, value)| {
-        format!("{} = {index},", scope.take(pascal(value)))
+        format!("{} = {index},", scope.allocate(pascal(value)))
     });
-    let names = types.take(format!("{}_names", snake(name)));
-    let (count, values) = (values.len(), strings(values));
+    let names = types.allocate(format!("{}_names", snake(name)));
+    let (count, values) = (values.len(), string_list(values));
     let text = format!(
         "/// `{name}`.
         enum class {ident} : std::uint16_t {{{members}
@@ -86,35 +86,35 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
-    let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
     let guard = each(&def.guard, |(at, word)| format!("put({at}, UINT64_C({word:#x}));"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let setters = setters.concat();
     format!(
-        "/// What a game supplies for `{name}`: the bytes that fragments read.
+        "/// The encoded input of the trigger `{name}`.
         class {ident} {{
             public:
             static constexpr std::string_view name = {quoted};
             static constexpr std::uint32_t trigger = {index};
             static constexpr std::size_t size = {bytes};
-            /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
+            /// Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.
             {ident}() {{
                 put(0, UINT64_C({ABI}) | std::uint64_t{{trigger}} << 32);
-                put({MADE_FOR_AT}, UINT64_C({made_for:#x}));{guard}
+                put({MADE_FOR_AT}, UINT64_C({layout_id:#x}));{guard}
             }}
-            /// What chance is drawn from.
+            /// Sets the random seed.
             void seed(std::uint64_t value) {{ put({SEED_AT}, value); }}
-            /// Whose evaluation it is.
+            /// Sets the player id.
             void player(std::uint64_t value) {{ put({PLAYER_AT}, value); }}
-            /// Milliseconds since 1970. False, and nothing set, before that and after the year 9999.
+            /// Sets the Unix time in milliseconds. Returns false and sets nothing outside the years 1970 to 9999.
             [[nodiscard]] bool now_ms(std::int64_t value) {{
                 if (value < 0 || value > INT64_C({INSTANT_MAX})) return false;
                 put({NOW_AT}, static_cast<std::uint64_t>(value));
                 return true;
             }}{setters}
-            /// The bytes, once every field is set; else null.
-            const std::array<std::uint8_t, size>* bytes() const {{ return set_ == UINT64_C({all_set}) ? &bytes_ : nullptr; }}
+            /// Returns the encoded context, or null until every field is set.
+            const std::array<std::uint8_t, size>* bytes() const {{ return set_ == UINT64_C({fields_mask}) ? &bytes_ : nullptr; }}
 
             private:
             void put(std::size_t at, std::uint64_t value) {{
@@ -139,7 +139,7 @@ fn field(Field { value, min, max, range, offset }: &Field) -> String {
     };
     let check = each(outside, |outside| format!("if ({outside}) return false;"));
     format!(
-        "/// `{name}`: {doc}. False, and nothing set, outside that.
+        "/// `{name}`: {doc}. Returns false and sets nothing if out of range.
         [[nodiscard]] bool {ident}({ty} value) {{{check}
             put({offset}, static_cast<std::uint64_t>(value));
             set_ |= UINT64_C(1) << {index};
@@ -150,25 +150,25 @@ fn field(Field { value, min, max, range, offset }: &Field) -> String {
 
 fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     format!(
-        "/// Hits in the window of `{name}`; more than {max} count as {max}.
+        "/// Sets the count in the window of `{name}`, capped at {max}.
         void {ident}(std::uint64_t count) {{ put({offset}, count < {max} ? count : {max}); }}"
     )
 }
 
-fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
-    let set = each(set, |(at, bit)| {
+fn timer(Timer { name, ident, offset, override_flag }: &Timer) -> String {
+    let override_flag = each(override_flag, |(at, bit)| {
         format!("bytes_[{at}] = static_cast<std::uint8_t>(bytes_[{at}] | {bit});")
     });
     format!(
-        "/// Whether `{name}` is active, whatever its schedule says.
+        "/// Sets whether `{name}` is active, overriding its schedule.
         void {ident}(bool active) {{
-            put({offset}, active ? 1 : 0);{set}
+            put({offset}, active ? 1 : 0);{override_flag}
         }}"
     )
 }
 
 /// Returns a statement that converts a raw value to its type.
-fn decoded(Value { kind, ty, .. }: &Value, raw: &str) -> String {
+fn conversion(Value { kind, ty, .. }: &Value, raw: &str) -> String {
     match kind {
         Kind::Flag => format!("return {raw} != 0;"),
         Kind::Number => format!("return {raw};"),
@@ -179,10 +179,11 @@ fn decoded(Value { kind, ty, .. }: &Value, raw: &str) -> String {
 }
 
 fn params(params: &[Value]) -> String {
-    let typed = each(params, |param| format!("{},", param.typed));
+    let typed = each(params, |param| format!("{},", param.typed_name));
     let (count, names) = (params.len(), each(params, |param| format!("{},", param.quoted)));
     let methods = each(params, |param| {
-        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param, "*raw"));
+        let (Value { name, ident, index, ty, doc, .. }, decoded) =
+            (param, conversion(param, "*raw"));
         format!(
             "/// `{name}`: {doc}.
             std::optional<{ty}> {ident}() const {{
@@ -196,11 +197,11 @@ fn params(params: &[Value]) -> String {
         "/// Names of the parameters, by index.
         inline constexpr std::array<std::string_view, {count}> param_names = {{{names}
         }};
-        /// The same with their types: the SDK then rejects a value that this code would misread.
+        /// Parameter names with their types, so that the SDK rejects a value that this code would misread.
         inline constexpr std::array<std::string_view, {count}> typed_params = {{{typed}
         }};
 
-        /// Parameters by index, through whatever reads them raw: `std::optional<std::int64_t>(std::uint16_t)`.
+        /// Typed parameters, over a function that reads raw values by index: `std::optional<std::int64_t>(std::uint16_t)`.
         template <typename Read>
         class Params {{
             public:
@@ -218,7 +219,8 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
     });
     let unused = only_if(values.is_empty(), "static_cast<void>(values);");
     let reads = each(values, |value| {
-        let (Value { quoted, ident, ty, optional, .. }, decoded) = (value, decoded(value, "raw"));
+        let (Value { quoted, ident, ty, optional, .. }, decoded) =
+            (value, conversion(value, "raw"));
         let check = only_if(!optional, &format!("if (!decoded.{ident}) return std::nullopt;"));
         format!(
             "if (const auto found = values.find({quoted}); found != values.end()) {{
@@ -230,8 +232,8 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
         "/// `{name}`.
         struct {ident} {{
             static constexpr std::string_view label = {quoted};{members}
-            /// From names and raw values, as a map has them or an outcome of cairn.hpp; nothing when one that
-            /// always comes is missing or unknown.
+            /// Decodes a map from name to raw value, or an outcome of cairn.hpp. Returns `nullopt` if a
+            /// required value is missing or unknown.
             template <typename ValuesByName = std::map<std::string_view, std::int64_t>>
             static std::optional<{ident}> decode(const ValuesByName& values) {{
                 {ident} decoded;{unused}{reads}

@@ -6,7 +6,7 @@
 use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, pascal, pascal_setter};
-use super::text::{comment, each, only_if, strings};
+use super::text::{comment, each, only_if, string_list};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
@@ -21,8 +21,8 @@ pub(super) const INHERITED: &str =
 
 pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
-    flag: "bool",
-    number: "long",
+    bool_type: "bool",
+    int_type: "long",
     literal: |value| {
         if value == i64::MIN { "long.MinValue".to_owned() } else { format!("{value}L") }
     },
@@ -51,10 +51,10 @@ fn head(Head { banner, ruleset, context, hash, .. }: &Head) -> String {
         using System.Collections.Generic;
         namespace Cairn.Generated.{namespace}
         {{
-            /// <summary>What this file was generated from.</summary>
+            /// <summary>The schema that this file was generated from.</summary>
             public static class Schema
             {{
-                /// <summary>Compare with the hash of the version that is loaded.</summary>
+                /// <summary>The schema hash. Regenerate this file if the loaded version's hash differs.</summary>
                 public const string Hash = "{hash}";
                 /// <summary>The context schema.</summary>
                 public const string Context = {context};
@@ -65,10 +65,10 @@ fn head(Head { banner, ruleset, context, hash, .. }: &Head) -> String {
 fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (String, String) {
     let mut scope = Scope::new("");
     let members = each(values.iter().enumerate(), |(index, value)| {
-        let member = scope.take(pascal(value));
+        let member = scope.allocate(pascal(value));
         format!("/// <summary>{}.</summary>\n{member} = {index},", comment(value))
     });
-    let (names, values) = (types.take(format!("{ident}Names")), strings(values));
+    let (names, values) = (types.allocate(format!("{ident}Names")), string_list(values));
     let text = format!(
         "/// <summary>{name}.</summary>
         public enum {ident} : ushort
@@ -77,7 +77,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
         /// <summary>Values of {ident}, by index.</summary>
         public static class {names}
         {{
-            /// <summary>As in the rules.</summary>
+            /// <summary>The names used in the rules.</summary>
             public static readonly IReadOnlyList<string> All = new[]
             {{{values}
             }};
@@ -87,44 +87,44 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
-    let Context { name, quoted, ident, index, bytes, made_for, .. } = def;
+    let Context { name, quoted, ident, index, bytes, layout_id, .. } = def;
     let guard = each(&def.guard, |(at, word)| format!("Put({at}, {word:#x}UL);"));
     let set = only_if(!def.fields.is_empty(), "private ulong set;");
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let setters = setters.concat();
-    let result = match def.all_set {
+    let result = match def.fields_mask {
         0 => "bytes",
         all => &format!("set == {all}UL ? bytes : null"),
     };
     format!(
-        "/// <summary>What a game supplies for {name}: the bytes that fragments read.</summary>
+        "/// <summary>The encoded input of the trigger {name}.</summary>
         public sealed class {ident}
         {{
             /// <summary>Name of the trigger.</summary>
             public const string TriggerName = {quoted};
-            /// <summary>Its index.</summary>
+            /// <summary>The trigger's index.</summary>
             public const uint Trigger = {index};
             private readonly byte[] bytes = new byte[{bytes}];{set}
-            /// <summary>Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.</summary>
+            /// <summary>Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.</summary>
             public {ident}()
             {{
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(0), {ABI});
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(4), Trigger);
-                Put({MADE_FOR_AT}, {made_for}UL);{guard}
+                Put({MADE_FOR_AT}, {layout_id}UL);{guard}
             }}
-            /// <summary>What chance is drawn from.</summary>
+            /// <summary>Sets the random seed.</summary>
             public void Seed(ulong value) {{ Put({SEED_AT}, value); }}
-            /// <summary>Whose evaluation it is.</summary>
+            /// <summary>Sets the player id.</summary>
             public void Player(ulong value) {{ Put({PLAYER_AT}, value); }}
-            /// <summary>Milliseconds since 1970. False, and nothing set, before that and after the year 9999.</summary>
+            /// <summary>Sets the Unix time in milliseconds. Returns false and sets nothing outside the years 1970 to 9999.</summary>
             public bool NowMs(long value)
             {{
                 if (value < 0 || value > {INSTANT_MAX}L) return false;
                 Put({NOW_AT}, unchecked((ulong)value));
                 return true;
             }}{setters}
-            /// <summary>The bytes, once every field is set; else null.</summary>
+            /// <summary>Returns the encoded context, or null until every field is set.</summary>
             public byte[] Bytes()
             {{
                 return {result};
@@ -143,7 +143,7 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
     let check = only_if(*kind != Kind::Flag, &check);
     let raw = if *kind == Kind::Flag { "value ? 1UL : 0UL" } else { "unchecked((ulong)value)" };
     format!(
-        "/// <summary>{name}: {doc}. False, and nothing set, outside that.</summary>
+        "/// <summary>{name}: {doc}. Returns false and sets nothing if out of range.</summary>
         public bool {ident}({ty} value)
         {{{check}
             Put({offset}, {raw});
@@ -155,24 +155,24 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
 
 fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     format!(
-        "/// <summary>Hits in the window of {name}; more than {max} count as {max}.</summary>
+        "/// <summary>Sets the count in the window of {name}, capped at {max}.</summary>
         public void {ident}(ulong count) {{ Put({offset}, Math.Min(count, {max}UL)); }}"
     )
 }
 
-fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
-    let set = each(set, |(at, bit)| format!("bytes[{at}] |= {bit};"));
+fn timer(Timer { name, ident, offset, override_flag }: &Timer) -> String {
+    let override_flag = each(override_flag, |(at, bit)| format!("bytes[{at}] |= {bit};"));
     format!(
-        "/// <summary>Whether {name} is active, whatever its schedule says.</summary>
+        "/// <summary>Sets whether {name} is active, overriding its schedule.</summary>
         public void {ident}(bool active)
         {{
-            Put({offset}, active ? 1UL : 0UL);{set}
+            Put({offset}, active ? 1UL : 0UL);{override_flag}
         }}"
     )
 }
 
 /// Returns an expression that converts `raw` to the value's nullable type.
-fn decoded(Value { kind, ty, .. }: &Value) -> String {
+fn conversion(Value { kind, ty, .. }: &Value) -> String {
     match kind {
         Kind::Flag => "(bool?)(raw != 0)".to_owned(),
         Kind::Number => "(long?)raw".to_owned(),
@@ -181,10 +181,10 @@ fn decoded(Value { kind, ty, .. }: &Value) -> String {
 }
 
 fn params(params: &[Value]) -> String {
-    let typed = each(params, |param| format!("{},", param.typed));
+    let typed = each(params, |param| format!("{},", param.typed_name));
     let names = each(params, |param| format!("{},", param.quoted));
     let methods = each(params, |param| {
-        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
+        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, conversion(param));
         format!(
             "/// <summary>{name}: {doc}.</summary>
             public {ty}? {ident}()
@@ -194,21 +194,21 @@ fn params(params: &[Value]) -> String {
         )
     });
     format!(
-        "/// <summary>Reads a parameter raw, by index.</summary>
+        "/// <summary>Reads a parameter's raw value by index.</summary>
         public delegate bool ReadParam(ushort index, out long raw);
         /// <summary>Parameters by index.</summary>
         public sealed class Params
         {{
-            /// <summary>Their names, by index.</summary>
+            /// <summary>Parameter names, by index.</summary>
             public static readonly IReadOnlyList<string> Names = new string[]
             {{{names}
             }};
-            /// <summary>The same with their types: the SDK then rejects a value that this code would misread.</summary>
+            /// <summary>Parameter names with their types, so that the SDK rejects a value that this code would misread.</summary>
             public static readonly IReadOnlyList<string> TypedNames = new string[]
             {{{typed}
             }};
             private readonly ReadParam read;
-            /// <summary>Through whatever reads them raw.</summary>
+            /// <summary>Wraps a function that reads raw values.</summary>
             public Params(ReadParam read) {{ this.read = read; }}{methods}
         }}"
     )
@@ -222,7 +222,7 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
     });
     let raw = only_if(!values.is_empty(), "long raw;");
     let reads = each(values, |value| {
-        let (Value { quoted, ident, optional, .. }, decoded) = (value, decoded(value));
+        let (Value { quoted, ident, optional, .. }, decoded) = (value, conversion(value));
         let check = only_if(!optional, &format!("if (decoded.{ident} == null) return null;"));
         format!("if (values.TryGetValue({quoted}, out raw)) decoded.{ident} = {decoded};{check}")
     });
@@ -230,9 +230,9 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
         "/// <summary>{name}.</summary>
         public sealed class {ident}
         {{
-            /// <summary>Its label.</summary>
+            /// <summary>The outcome's label.</summary>
             public const string Label = {quoted};{properties}
-            /// <summary>From names and raw values; null when one that always comes is missing or unknown.</summary>
+            /// <summary>Decodes raw values by name. Returns null if a required value is missing or unknown.</summary>
             public static {ident} TryDecode(IReadOnlyDictionary<string, long> values)
             {{
                 var decoded = new {ident}();{raw}{reads}

@@ -25,8 +25,8 @@ const TYPES: &str = "\
 
 const BACKEND: Backend = Backend {
     indent: "    ",
-    flag: "boolean",
-    number: "long",
+    bool_type: "boolean",
+    int_type: "long",
     literal: |value| format!("{value}L"),
     setter: |verb, name| format!("{verb}{}", pascal(name)),
     member: camel,
@@ -65,7 +65,7 @@ pub fn java(
     if !package.split('.').all(|part| is_identifier(part, &[KEYWORDS])) {
         return Err(JavaNameError { kind: "package", name: package.to_owned() });
     }
-    let default = || Scope::new(TYPES).take(pascal(&contents.schema.ruleset));
+    let default = || Scope::new(TYPES).allocate(pascal(&contents.schema.ruleset));
     let class = class.map_or_else(default, str::to_owned);
     if !is_identifier(&class, &[KEYWORDS, TYPES]) {
         return Err(JavaNameError { kind: "class", name: class });
@@ -109,11 +109,12 @@ fn head(Head { banner, ruleset, context, hash, package, class, .. }: &Head) -> S
     )
 }
 
-/// The lookup tables are a class of their own: the constants of the largest enum fill its static initializer.
+/// The lookup tables get a separate class, because the largest enum's constants already reach the JVM's size
+/// limit for a static initializer.
 fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (String, String) {
     let mut scope = Scope::new("");
-    let constants = each(*values, |value| format!("{},", scope.take(upper(value))));
-    let names = types.take(format!("{ident}Names"));
+    let constants = each(*values, |value| format!("{},", scope.allocate(upper(value))));
+    let names = types.allocate(format!("{ident}Names"));
     let texts = values.iter().map(|value| quoted(value)).collect::<Vec<_>>().join(",\n");
     let text = format!(
         "/** The enum {name}. */
@@ -142,7 +143,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
-    let Context { name, quoted, ident, index, bytes, made_for, .. } = def;
+    let Context { name, quoted, ident, index, bytes, layout_id, .. } = def;
     let guard = each(&def.guard, |(at, word)| format!("put({at}, {word:#x}L);"));
     let fields: String =
         def.fields.iter().flat_map(|field| [", ", field.value.quoted.as_str()]).collect();
@@ -185,7 +186,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
             public {ident}() {{
                 super({bytes}{fields});
                 put(0, {header:#x}L);
-                put({MADE_FOR_AT}, {made_for:#x}L);{guard}
+                put({MADE_FOR_AT}, {layout_id:#x}L);{guard}
             }}{setters}
         }}"
     )
@@ -215,23 +216,23 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> Setter {
 fn counter(Counter { name, ident, offset, max }: &Counter) -> Setter {
     let quoted = quoted(name);
     Setter {
-        doc: format!("Sets the hits in the window of {name}; more than {max} count as {max}"),
+        doc: format!("Sets the count in the window of {name}, capped at {max}"),
         signature: format!("{ident}(long count)"),
         body: format!("put({offset}, checked({quoted}, Long.min(count, {max}L), 0L, {max}L));"),
     }
 }
 
-fn timer(Timer { name, ident, offset, set }: &Timer) -> Setter {
-    let set = each(set, |(at, bit)| format!("putBits({at}, {bit});"));
+fn timer(Timer { name, ident, offset, override_flag }: &Timer) -> Setter {
+    let override_flag = each(override_flag, |(at, bit)| format!("putBits({at}, {bit});"));
     Setter {
         doc: format!("Sets whether {name} is active, overriding its schedule"),
         signature: format!("{ident}(boolean active)"),
-        body: format!("put({offset}, active ? 1 : 0);{set}"),
+        body: format!("put({offset}, active ? 1 : 0);{override_flag}"),
     }
 }
 
 /// A value's type, and the expression that reads it from an `OptionalLong` named `raw`.
-fn decoded(Value { kind, ty, .. }: &Value, is_optional: bool) -> (String, String) {
+fn conversion(Value { kind, ty, .. }: &Value, is_optional: bool) -> (String, String) {
     let value = match kind {
         Kind::Number => "raw.getAsLong()".to_owned(),
         Kind::Flag => "raw.getAsLong() != 0".to_owned(),
@@ -250,7 +251,7 @@ fn decoded(Value { kind, ty, .. }: &Value, is_optional: bool) -> (String, String
 
 fn accessor(value: &Value, is_optional: bool, read: &str) -> String {
     let Value { name, ident, doc, .. } = value;
-    let ((ty, value), doc) = (decoded(value, is_optional), javadoc(doc));
+    let ((ty, value), doc) = (conversion(value, is_optional), javadoc(doc));
     format!(
         "
         /** {name}: {doc}. */
@@ -263,10 +264,14 @@ fn accessor(value: &Value, is_optional: bool, read: &str) -> String {
 
 fn params(params: &[Value]) -> String {
     let methods = each(params, |param| {
-        accessor(param, true, &format!("read.apply(isTyped ? {} : {})", param.typed, param.quoted))
+        accessor(
+            param,
+            true,
+            &format!("read.apply(isTyped ? {} : {})", param.typed_name, param.quoted),
+        )
     });
     format!(
-        "/** The parameters. One is empty if the version lacks it, or if its enum value is newer than this code. */
+        "/** The parameters. An accessor returns empty if the parameter is missing, or if its enum value is newer than this code. */
         public static final class Params {{
             private final java.util.function.Function<String, OptionalLong> read;
             private final boolean isTyped;

@@ -6,8 +6,8 @@
 //! the loaded version's (see [`crate::schema_hash`]), and regenerates when they differ. Equal schemas produce
 //! identical output.
 //!
-//! A context ends with a [`cairn_bundle::guard`], so it fails on a version whose outcomes or enums it would
-//! misread. A [`cairn_bundle::typed_name`] does the same for a parameter.
+//! A context ends with a [`cairn_bundle::guard`], so evaluation fails if the generated code would misread the
+//! version's outcomes or enums. A [`cairn_bundle::typed_name`] protects a parameter in the same way.
 //!
 //! Data tables and text and list parameters are not part of that hash. Their generated types call the
 //! language's SDK, and check names and types against each version that they read.

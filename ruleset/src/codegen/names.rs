@@ -9,7 +9,7 @@ fn words(name: &str) -> Vec<String> {
 }
 
 /// Adds a prefix if the name is empty or starts with a digit.
-fn safe(name: String) -> String {
+fn valid_ident(name: String) -> String {
     match name.chars().next() {
         Some(first) if !first.is_ascii_digit() => name,
         _ => format!("n{name}"),
@@ -23,12 +23,12 @@ fn capitalize(word: &str) -> String {
 
 /// `BossKill`.
 pub(super) fn pascal(name: &str) -> String {
-    safe(words(name).iter().map(|word| capitalize(word)).collect())
+    valid_ident(words(name).iter().map(|word| capitalize(word)).collect())
 }
 
 /// `boss_kill`.
 pub(super) fn snake(name: &str) -> String {
-    safe(words(name).join("_").to_ascii_lowercase())
+    valid_ident(words(name).join("_").to_ascii_lowercase())
 }
 
 /// `bossKill`.
@@ -76,7 +76,7 @@ impl Scope {
     }
 
     /// Allocates `base`, adding the first free suffix of `_`, `_2`, `_3`… if it is taken.
-    pub(super) fn take(&mut self, base: String) -> String {
+    pub(super) fn allocate(&mut self, base: String) -> String {
         let mut name = base.clone();
         let mut number = 1;
         while !self.taken.insert(name.clone()) {
@@ -90,12 +90,12 @@ impl Scope {
     }
 
     /// Allocates an identifier for each name, in order.
-    pub(super) fn all<'n>(
+    pub(super) fn allocate_all<'n>(
         &mut self,
         names: impl IntoIterator<Item = &'n str>,
         case: fn(&str) -> String,
     ) -> Vec<String> {
-        names.into_iter().map(|name| self.take(case(name))).collect()
+        names.into_iter().map(|name| self.allocate(case(name))).collect()
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(upper("boss_kill"), "BOSS_KILL");
         assert_eq!(pascal("2x"), "n2x");
         let mut scope = Scope::new("type");
-        let names = scope.all(["type", "a.b", "a_b", "a-b"], snake);
+        let names = scope.allocate_all(["type", "a.b", "a_b", "a-b"], snake);
         assert_eq!(names, ["type_", "a_b", "a_b_", "a_b_2"]);
     }
 }

@@ -18,8 +18,8 @@ const PRELUDE: &str = "OutOfRange Params Option Some None Result Ok Err Default 
 
 pub(super) const BACKEND: Backend = Backend {
     indent: "    ",
-    flag: "bool",
-    number: "i64",
+    bool_type: "bool",
+    int_type: "i64",
     literal: |value| if value == i64::MIN { "i64::MIN".to_owned() } else { value.to_string() },
     setter: snake_setter,
     member: snake,
@@ -41,7 +41,7 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
         r#"{banner}
         #![allow(dead_code)]
 
-        /// Compare with the hash of the version that is loaded, and generate again when they differ.
+        /// The schema hash. Regenerate this file if the loaded version's hash differs.
         pub const SCHEMA: &str = "{hash}";
         /// The context schema.
         pub const CONTEXT: &str = {context};
@@ -49,20 +49,20 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
         /// A value that the rule set does not allow. Nothing was set.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct OutOfRange {{
-            /// The field.
+            /// The field's name.
             pub name: &'static str,
-            /// The value.
+            /// The rejected value.
             pub value: i64,
-            /// Smallest allowed.
+            /// The inclusive minimum.
             pub min: i64,
-            /// Largest allowed.
+            /// The inclusive maximum.
             pub max: i64,
         }}"#
     )
 }
 
 fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, String) {
-    let idents = Scope::new("Self").all(values.iter().map(String::as_str), pascal);
+    let idents = Scope::new("Self").allocate_all(values.iter().map(String::as_str), pascal);
     let (count, both) = (values.len(), || values.iter().zip(&idents));
     let variants = each(both().enumerate(), |(index, (value, variant))| {
         format!("/// `{}`.\n{variant} = {index},", comment(value))
@@ -80,11 +80,11 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
             /// All values, by index.
             pub const ALL: [{ident}; {count}] = [{all}
             ];
-            /// The value with an index.
+            /// Returns the value with this index.
             pub fn from_raw(raw: i64) -> Option<Self> {{
                 usize::try_from(raw).ok().and_then(|at| Self::ALL.get(at).copied())
             }}
-            /// Its name in the rules.
+            /// Returns the value's name in the rules.
             pub const fn name(self) -> &'static str {{
                 match self {{{names}
                 }}
@@ -95,13 +95,13 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
-    let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
     let guard = each(&def.guard, |(at, word)| format!("({at}, {word:#x}),"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let (setters, header) = (setters.concat(), u64::from(ABI) | (*index as u64) << 32);
     format!(
-        r#"/// What a game supplies for `{name}`: the bytes that fragments read.
+        r#"/// The encoded input of the trigger `{name}`.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct {ident} {{
             bytes: [u8; {bytes}],
@@ -115,13 +115,13 @@ fn context(def: &Context, _: &mut Scope) -> String {
         impl {ident} {{
             /// Name of the trigger.
             pub const NAME: &'static str = {quoted};
-            /// Its index.
+            /// The trigger's index.
             pub const TRIGGER: u32 = {index};
             const EMPTY: Self = {{
                 let mut bytes = [0; {bytes}];
                 let words: &[(usize, u64)] = &[
                     (0, {header:#x}),
-                    ({MADE_FOR_AT}, {made_for:#x}),{guard}
+                    ({MADE_FOR_AT}, {layout_id:#x}),{guard}
                 ];
                 let mut at = 0;
                 while at < 8 * words.len() {{
@@ -131,24 +131,24 @@ fn context(def: &Context, _: &mut Scope) -> String {
                 }}
                 Self {{ bytes, set: 0 }}
             }};
-            /// Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule.
+            /// Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.
             pub const fn new() -> Self {{
                 Self::EMPTY
             }}
             fn put(&mut self, at: usize, value: u64) {{
                 self.bytes[at..at + 8].copy_from_slice(&value.to_le_bytes());
             }}
-            /// What chance is drawn from.
+            /// Sets the random seed.
             pub fn seed(&mut self, value: u64) -> &mut Self {{
                 self.put({SEED_AT}, value);
                 self
             }}
-            /// Whose evaluation it is.
+            /// Sets the player id.
             pub fn player(&mut self, value: u64) -> &mut Self {{
                 self.put({PLAYER_AT}, value);
                 self
             }}
-            /// Milliseconds since 1970; no later than the year 9999.
+            /// Sets the Unix time in milliseconds, up to the year 9999.
             pub fn now_ms(&mut self, value: i64) -> Result<&mut Self, OutOfRange> {{
                 if !(0..={INSTANT_MAX}).contains(&value) {{
                     return Err(OutOfRange {{ name: "now_ms", value, min: 0, max: {INSTANT_MAX} }});
@@ -156,9 +156,9 @@ fn context(def: &Context, _: &mut Scope) -> String {
                 self.put({NOW_AT}, value as u64);
                 Ok(self)
             }}{setters}
-            /// The bytes, once every field is set.
+            /// Returns the encoded context, or `None` until every field is set.
             pub fn bytes(&self) -> Option<&[u8; {bytes}]> {{
-                (self.set == {all_set:#x}).then_some(&self.bytes)
+                (self.set == {fields_mask:#x}).then_some(&self.bytes)
             }}
         }}"#
     )
@@ -188,7 +188,7 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
 
 fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     format!(
-        "/// Hits in the window of `{name}`; more than {max} count as {max}.
+        "/// Sets the count in the window of `{name}`, capped at {max}.
         pub fn {ident}(&mut self, count: u64) -> &mut Self {{
             self.put({offset}, count.min({max}));
             self
@@ -196,23 +196,23 @@ fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     )
 }
 
-fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
-    let set = each(set, |(at, bit)| format!("self.bytes[{at}] |= {bit};"));
+fn timer(Timer { name, ident, offset, override_flag }: &Timer) -> String {
+    let override_flag = each(override_flag, |(at, bit)| format!("self.bytes[{at}] |= {bit};"));
     format!(
-        "/// Whether `{name}` is active, whatever its schedule says.
+        "/// Sets whether `{name}` is active, overriding its schedule.
         pub fn {ident}(&mut self, active: bool) -> &mut Self {{
-            self.put({offset}, u64::from(active));{set}
+            self.put({offset}, u64::from(active));{override_flag}
             self
         }}"
     )
 }
 
 fn params(params: &[Value]) -> String {
-    let typed = each(params, |param| format!("{},", param.typed));
+    let typed = each(params, |param| format!("{},", param.typed_name));
     let (count, names) = (params.len(), each(params, |param| format!("{},", param.quoted)));
     let mut constants = Scope::new("");
     let methods = each(params, |Value { name, ident, index, kind, ty, doc, .. }| {
-        let constant = constants.take(upper(name));
+        let constant = constants.allocate(upper(name));
         let typed = match kind {
             Kind::Number => String::new(),
             Kind::Flag => ".map(|raw| raw != 0)".to_owned(),
@@ -231,11 +231,11 @@ fn params(params: &[Value]) -> String {
         "/// Names of the parameters, by index.
         pub const PARAMS: [&str; {count}] = [{names}
         ];
-        /// The same with their types: the SDK then rejects a value that this code would misread.
+        /// Parameter names with their types, so that the SDK rejects a value that this code would misread.
         pub const TYPED_PARAMS: [&str; {count}] = [{typed}
         ];
 
-        /// Parameters by index, through whatever reads them raw: `Params(version.param_reader(&TYPED_PARAMS))`.
+        /// Typed parameters, over a function that reads raw values by index: `Params(version.param_reader(&TYPED_PARAMS))`.
         #[derive(Clone, Copy, Debug)]
         pub struct Params<R>(pub R);
 
@@ -255,9 +255,9 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, _: &mut Scope) -> 
         pub struct {ident} {{{fields}
         }}
         impl {ident} {{
-            /// Its label.
+            /// The outcome's label.
             pub const NAME: &'static str = {quoted};
-            /// From names and raw values; `None` when one that always comes is missing or unknown.
+            /// Decodes raw values by name. Returns `None` if a required value is missing or unknown.
             pub fn decode<'a>(values: impl IntoIterator<Item = (&'a str, i64)>) -> Option<Self> {{
                 {decode}
             }}

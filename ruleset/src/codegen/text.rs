@@ -29,8 +29,7 @@ pub(super) fn only_if(condition: bool, lines: &str) -> String {
     each(condition.then_some(lines), str::to_owned)
 }
 
-/// Renders names as the elements of a string list.
-pub(super) fn strings(names: &[String]) -> String {
+pub(super) fn string_list(names: &[String]) -> String {
     each(names, |name| format!("{},", quoted(name)))
 }
 

@@ -3,7 +3,7 @@
 use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
 use super::content;
 use super::names::{Scope, camel};
-use super::text::{each, only_if, quoted, strings};
+use super::text::{each, only_if, quoted, string_list};
 use crate::ir::INSTANT_MAX;
 use crate::layout::{ABI, MADE_FOR_AT, NOW_AT, PLAYER_AT, SEED_AT};
 
@@ -19,8 +19,8 @@ pub(super) const INHERITED: &str = "\
 
 pub(super) const BACKEND: Backend = Backend {
     indent: "  ",
-    flag: "boolean",
-    number: "bigint",
+    bool_type: "boolean",
+    int_type: "bigint",
     literal: |value| format!("{value}n"),
     setter: |verb, name| camel(&format!("{verb} {name}")),
     member: camel,
@@ -41,7 +41,7 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
     format!(
         r#"{banner}
 
-        /** Compare with the hash of the version that is loaded, and generate again when they differ. */
+        /** The schema hash. Regenerate this file if the loaded version's hash differs. */
         export const SCHEMA = "{hash}";
         /** The context schema. */
         export const CONTEXT = {context};
@@ -55,7 +55,7 @@ fn head(Head { banner, context, hash, .. }: &Head) -> String {
 }
 
 fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, String) {
-    let values = strings(values);
+    let values = string_list(values);
     let text = format!(
         "/** `{name}`, by index. */
         export const {ident} = [{values}
@@ -66,17 +66,17 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 }
 
 fn context(def: &Context, _: &mut Scope) -> String {
-    let Context { name, quoted, ident, index, bytes, made_for, all_set, .. } = def;
+    let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
     let guard =
         each(&def.guard, |(at, word)| format!("this.view.setBigUint64({at}, {word:#x}n, true);"));
     let common = [
-        ("What chance is drawn from: 64 bits, unsigned.", "seed", SEED_AT, u64::MAX),
-        ("Whose evaluation it is: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
-        ("Milliseconds since 1970, up to the year 9999.", "nowMs", NOW_AT, INSTANT_MAX as u64),
+        ("Sets the random seed: 64 bits, unsigned.", "seed", SEED_AT, u64::MAX),
+        ("Sets the player id: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
+        ("Sets the Unix time in ms, up to the year 9999.", "nowMs", NOW_AT, INSTANT_MAX as u64),
     ];
     let common = each(common, |(doc, method, at, max)| {
         format!(
-            r#"/** {doc} Throws a RangeError outside that. */
+            r#"/** {doc} Throws a RangeError if out of range. */
             {method}(value: bigint): this {{
               inRange("{method}", value, value, 0n, {max}n);
               this.view.setBigUint64({at}, value, true);
@@ -88,22 +88,22 @@ fn context(def: &Context, _: &mut Scope) -> String {
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
     let setters = setters.concat();
     format!(
-        "/** What a game supplies for `{name}`: the bytes that fragments read. */
+        "/** The encoded input of the trigger `{name}`. */
         export class {ident} {{
           static readonly TRIGGER_NAME = {quoted};
           static readonly TRIGGER = {index};
           private readonly raw = new Uint8Array({bytes});
           private readonly view = new DataView(this.raw.buffer);
           private set = 0n;
-          /** Nothing set; the seed, the player, the time and counters are 0, timers follow their schedule. */
+          /** Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules. */
           constructor() {{
             this.view.setUint32(0, {ABI}, true);
             this.view.setUint32(4, {index}, true);
-            this.view.setBigUint64({MADE_FOR_AT}, {made_for}n, true);{guard}
+            this.view.setBigUint64({MADE_FOR_AT}, {layout_id}n, true);{guard}
           }}{common}{setters}
-          /** The bytes, once every field is set. */
+          /** Returns the encoded context, or undefined until every field is set. */
           bytes(): Uint8Array | undefined {{
-            return this.set === {all_set}n ? this.raw : undefined;
+            return this.set === {fields_mask}n ? this.raw : undefined;
           }}
         }}"
     )
@@ -117,7 +117,7 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
         Kind::Enum(_) => &format!("BigInt({ty}.indexOf(value))"),
     };
     format!(
-        "/** `{name}`: {doc}. Throws a RangeError outside that. */
+        "/** `{name}`: {doc}. Throws a RangeError if out of range. */
         {ident}(value: {ty}): this {{
           const raw = {raw};
           inRange({quoted}, value, raw, {min}, {max});
@@ -131,7 +131,7 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
 fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     let (label, limit) = (quoted(&format!("rate of {name}")), u64::MAX);
     format!(
-        "/** Hits in the window of `{name}`; more than {max} count as {max}. */
+        "/** Sets the count in the window of `{name}`, capped at {max}. */
         {ident}(count: bigint): this {{
           inRange({label}, count, count, 0n, {limit}n);
           this.view.setBigUint64({offset}, count < {max}n ? count : {max}n, true);
@@ -140,21 +140,21 @@ fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
     )
 }
 
-fn timer(Timer { name, ident, offset, set }: &Timer) -> String {
-    let set = each(set, |(at, bit)| {
+fn timer(Timer { name, ident, offset, override_flag }: &Timer) -> String {
+    let override_flag = each(override_flag, |(at, bit)| {
         format!("this.view.setUint8({at}, this.view.getUint8({at}) | {bit});")
     });
     format!(
-        "/** Whether `{name}` is active, whatever its schedule says. */
+        "/** Sets whether `{name}` is active, overriding its schedule. */
         {ident}(active: boolean): this {{
-          this.view.setBigUint64({offset}, active ? 1n : 0n, true);{set}
+          this.view.setBigUint64({offset}, active ? 1n : 0n, true);{override_flag}
           return this;
         }}"
     )
 }
 
 /// Returns an expression that converts `raw`, which may be undefined, to the value's type.
-fn decoded(Value { kind, ty, .. }: &Value) -> String {
+fn conversion(Value { kind, ty, .. }: &Value) -> String {
     match kind {
         Kind::Flag => "raw === undefined ? undefined : raw !== 0n".to_owned(),
         Kind::Number => "raw".to_owned(),
@@ -163,10 +163,10 @@ fn decoded(Value { kind, ty, .. }: &Value) -> String {
 }
 
 fn params(params: &[Value]) -> String {
-    let typed = each(params, |param| format!("{},", param.typed));
+    let typed = each(params, |param| format!("{},", param.typed_name));
     let names = each(params, |param| format!("{},", param.quoted));
     let methods = each(params, |param| {
-        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, decoded(param));
+        let (Value { name, ident, index, ty, doc, .. }, decoded) = (param, conversion(param));
         format!(
             "/** `{name}`: {doc}. */
             {ident}(): {ty} | undefined {{
@@ -179,11 +179,11 @@ fn params(params: &[Value]) -> String {
         "/** Names of the parameters, by index. */
         export const PARAMS = [{names}
         ] as const;
-        /** The same with their types: the SDK then rejects a value that this code would misread. */
+        /** Parameter names with their types, so that the SDK rejects a value that this code would misread. */
         export const TYPED_PARAMS = [{typed}
         ] as const;
 
-        /** Parameters by index, through whatever reads them raw. */
+        /** Typed parameters, over a function that reads raw values by index. */
         export class Params {{
           constructor(private readonly read: (index: number) => bigint | undefined) {{}}{methods}
         }}"
@@ -191,14 +191,14 @@ fn params(params: &[Value]) -> String {
 }
 
 fn outcome(Outcome { name, quoted, ident, values }: &Outcome, types: &mut Scope) -> String {
-    let label = types.take(format!("{ident}Label"));
+    let label = types.allocate(format!("{ident}Label"));
     let fields = each(values, |Value { name, ident, ty, doc, optional, .. }| match optional {
         true => format!("/** `{name}`: {doc}. */\n{ident}?: {ty} | undefined;"),
         false => format!("/** `{name}`: {doc}. */\n{ident}: {ty};"),
     });
     let unused = only_if(values.is_empty(), "void values;");
     let locals = each(values, |value| {
-        let (Value { quoted, index, ty, optional, .. }, decoded) = (value, decoded(value));
+        let (Value { quoted, index, ty, optional, .. }, decoded) = (value, conversion(value));
         let check =
             only_if(!optional, &format!("if (value{index} === undefined) return undefined;"));
         let read = format!("(raw: bigint | undefined): {ty} | undefined => {decoded}");
@@ -212,7 +212,7 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, types: &mut Scope)
         }}
         /** Label of {{@link {ident}}}. */
         export const {label} = {quoted};
-        /** From names and raw values; undefined when one that always comes is missing or unknown. */
+        /** Decodes raw values by name. Returns undefined if a required value is missing or unknown. */
         export function decode{ident}(values: ReadonlyMap<string, bigint>): {ident} | undefined {{{unused}{locals}
           return {{ {members} }};
         }}"

@@ -1,5 +1,4 @@
-//! The language-independent traversal of a rule set, which determines the generated items, their order and
-//! their names.
+//! Language-independent traversal of a rule set, which orders and names the generated items.
 
 use cairn_bundle::guard;
 use cairn_bundle::typed_name::TypedName;
@@ -17,7 +16,6 @@ use crate::layout::{SET_AT, SET_TIMERS_MAX, context_bytes, slot_at};
 use crate::meta::Schema;
 use crate::schema_hash::{Label, labels, shape};
 
-/// Generates a source file.
 pub(super) fn file(contents: &Contents, backend: &Backend) -> String {
     file_in(contents, backend, "", "")
 }
@@ -33,13 +31,13 @@ pub(super) fn file_in(
     let image = image(contents);
     let content = image.as_ref().map(Image::content);
     let mut types = Scope::of(backend.reserved_types).with(class);
-    let has_content = content.is_some_and(content::is_generated);
+    let has_content = content.is_some_and(content::has_types);
     let mut parts = vec![(backend.head)(&head(contents, has_content, package, class))];
     let enums = enums(schema, backend, &mut types, &mut parts);
     let generator = Generator { contents, backend, enums };
     let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
     for (index, trigger) in schema.triggers.iter().enumerate() {
-        let ident = types.take(format!("{}Context", pascal(&trigger.name)));
+        let ident = types.allocate(format!("{}Context", pascal(&trigger.name)));
         let guard = image.as_ref().map(|image| guard::words(image, &fragments, index as u16));
         let context = generator.context(index, trigger, ident, &guard.unwrap_or_default());
         parts.push((backend.context)(&context, &mut types));
@@ -50,7 +48,7 @@ pub(super) fn file_in(
     }
     for label in labels(fragments) {
         let kind = if label.cluster { "Event" } else { "Outcome" };
-        let ident = types.take(format!("{}{kind}", pascal(label.name)));
+        let ident = types.allocate(format!("{}{kind}", pascal(label.name)));
         parts.push((backend.outcome)(&generator.outcome(&label, ident), &mut types));
     }
     // Last, so that adding a table renames no existing type.
@@ -62,7 +60,7 @@ pub(super) fn file_in(
 
 /// The enums and the content's types, not yet indented; `None` if the content has no types.
 pub(super) fn content_only(contents: &Contents, backend: &Backend) -> Option<String> {
-    let image = image(contents).filter(|image| content::is_generated(image.content()))?;
+    let image = image(contents).filter(|image| content::has_types(image.content()))?;
     let (mut types, mut parts) = (Scope::of(backend.reserved_types), Vec::new());
     let enums = enums(&contents.schema, backend, &mut types, &mut parts);
     parts.extend(content::parts(image.content(), backend, &enums, &mut types));
@@ -81,7 +79,7 @@ fn enums(
     types: &mut Scope,
     parts: &mut Vec<String>,
 ) -> Vec<EnumIdents> {
-    let idents = types.all(schema.enums.iter().map(|def| def.name.as_str()), pascal);
+    let idents = types.allocate_all(schema.enums.iter().map(|def| def.name.as_str()), pascal);
     let enums = schema.enums.iter().zip(idents).map(|(def, ident)| {
         let item = Enum { name: comment(&def.name), ident, values: &def.values };
         let (text, names) = (backend.enumeration)(&item, types);
@@ -118,7 +116,7 @@ impl Generator<'_> {
     fn context(&self, index: usize, trigger: &TriggerDef, ident: String, guard: &[u64]) -> Context {
         let Contents { schema, timers, .. } = self.contents;
         let mut methods = self.members(&ident, &[]);
-        let mut setter = |verb, name: &str| methods.take((self.backend.setter)(verb, name));
+        let mut setter = |verb, name: &str| methods.allocate((self.backend.setter)(verb, name));
         let fields = trigger.fields.iter().enumerate().map(|(at, field)| {
             let (Slot { ty, min, max }, doc) = (field.slot, self.doc(&field.slot));
             let value = self.value(at, &field.name, setter("set", &field.name), ty, &doc);
@@ -138,7 +136,8 @@ impl Generator<'_> {
             name: comment(&timer.name),
             ident: setter("active", &timer.name),
             offset: slot_at(first_timer + at),
-            set: (at < SET_TIMERS_MAX).then_some((SET_AT as usize + at / 8, 1 << (at % 8))),
+            override_flag: (at < SET_TIMERS_MAX)
+                .then_some((SET_AT as usize + at / 8, 1 << (at % 8))),
         });
         let timers: Vec<Timer> = timers.collect();
         let to_u16 = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
@@ -155,8 +154,12 @@ impl Generator<'_> {
             index,
             bytes: context_bytes(first_timer + timers.len() + guard.len()),
             guard: (first_timer + timers.len()..).map(slot_at).zip(guard.iter().copied()).collect(),
-            made_for: made_for.word(),
-            all_set: if fields.is_empty() { 0 } else { u64::MAX >> (64 - fields.len().min(64)) },
+            layout_id: made_for.word(),
+            fields_mask: if fields.is_empty() {
+                0
+            } else {
+                u64::MAX >> (64 - fields.len().min(64))
+            },
             fields,
             counters,
             timers,
@@ -168,7 +171,7 @@ impl Generator<'_> {
         let params = self.contents.schema.params.iter().enumerate().map(|(index, param)| {
             let notes = [&self.doc(&param.slot), param.unit.as_deref().unwrap_or(""), &param.doc];
             let notes: Vec<&str> = notes.into_iter().filter(|part| !part.is_empty()).collect();
-            let ident = methods.take((self.backend.member)(&param.name));
+            let ident = methods.allocate((self.backend.member)(&param.name));
             self.value(index, &param.name, ident, param.slot.ty, &notes.join("; "))
         });
         params.collect()
@@ -179,10 +182,10 @@ impl Generator<'_> {
         let mut members = self.members(&ident, self.backend.reserved_values);
         let values = label.values.iter().enumerate().map(|(index, (name, payload))| {
             let doc = match payload.ty {
-                None => "of another type in each rule".to_owned(),
+                None => "its type varies by rule".to_owned(),
                 Some(ty) => format!("{}{}", self.contents.type_text(ty), unit(ty)),
             };
-            let ident = members.take((self.backend.member)(name));
+            let ident = members.allocate((self.backend.member)(name));
             let value = self.value(index, name, ident, payload.ty.unwrap_or(Type::Int), &doc);
             Value { optional: payload.optional, ..value }
         });
@@ -200,9 +203,9 @@ impl Generator<'_> {
             _ => None,
         };
         let values = of.map_or(&[][..], |def| def.values.as_slice());
-        let typed = quoted(&TypedName::spell(name, ty, values));
+        let typed_name = quoted(&TypedName::spell(name, ty, values));
         let (kind, ty) = match ty {
-            Type::Bool => (Kind::Flag, self.backend.flag.to_owned()),
+            Type::Bool => (Kind::Flag, self.backend.bool_type.to_owned()),
             Type::Enum(at) => {
                 let at = usize::from(at);
                 (
@@ -210,10 +213,10 @@ impl Generator<'_> {
                     self.enums.get(at).map(|def| def.ident.clone()).unwrap_or_default(),
                 )
             }
-            _ => (Kind::Number, self.backend.number.to_owned()),
+            _ => (Kind::Number, self.backend.int_type.to_owned()),
         };
         let (name, quoted, doc) = (comment(name), quoted(name), comment(doc));
-        Value { name, quoted, ident, index, kind, ty, doc, typed, optional: false }
+        Value { name, quoted, ident, index, kind, ty, doc, typed_name, optional: false }
     }
 
     fn doc(&self, slot: &Slot) -> String {

@@ -12,14 +12,14 @@ pub enum Mark {
 }
 
 impl Mark {
-    fn sign(self) -> char {
+    fn as_char(self) -> char {
         match self {
             Mark::Point => '.',
             Mark::Comma => ',',
         }
     }
 
-    fn of(sign: char) -> Mark {
+    fn from_char(sign: char) -> Mark {
         if sign == ',' { Mark::Comma } else { Mark::Point }
     }
 
@@ -54,14 +54,14 @@ fn strip_percent(text: &str) -> (&str, bool) {
 /// Parses a number. Spaces, apostrophes or the other mark may separate thousands.
 pub(crate) fn parse(text: &str, mark: Mark) -> Option<Amount> {
     let (number, is_percent) = strip_percent(text);
-    let (integer, decimals) = match number.split_once(mark.sign()) {
+    let (integer, decimals) = match number.split_once(mark.as_char()) {
         Some((integer, decimals)) => (integer, decimals),
         None => (number, ""),
     };
     let is_separator = |c: char| {
         (c.is_whitespace() && !c.is_control())
             || matches!(c, '\'' | '’')
-            || c == mark.other().sign()
+            || c == mark.other().as_char()
     };
     let groups: Vec<&str> = integer.split(is_separator).collect();
     let (first, rest) = groups.split_first()?;
@@ -95,13 +95,13 @@ pub(crate) fn detect_mark(text: &str) -> MarkHint {
     let before = &number[..last];
     match before.find(is_mark) {
         // Only a thousands separator can repeat.
-        Some(_) if before.contains(sign) => return MarkHint::Mark(Mark::of(sign).other()),
-        Some(_) => return MarkHint::Mark(Mark::of(sign)),
+        Some(_) if before.contains(sign) => return MarkHint::Mark(Mark::from_char(sign).other()),
+        Some(_) => return MarkHint::Mark(Mark::from_char(sign)),
         None => {}
     }
     let integer = before.trim_start_matches(['+', '-']);
     let thousands = number[last + 1..].len() == 3
         && (1..=3).contains(&integer.len())
         && !integer.starts_with('0');
-    if thousands { MarkHint::Ambiguous } else { MarkHint::Mark(Mark::of(sign)) }
+    if thousands { MarkHint::Ambiguous } else { MarkHint::Mark(Mark::from_char(sign)) }
 }

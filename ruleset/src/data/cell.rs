@@ -3,7 +3,7 @@
 use super::amount::{self, Mark, MarkHint};
 use super::grid::{CellKind, Grid, GridCell, Layout, quoted};
 use super::list;
-use super::suggestion::{did_you_mean, folded, listed};
+use super::suggestion::{did_you_mean, normalize, short_list};
 use crate::content::{CellType, Datum, Kind};
 use crate::ir::EnumDef;
 use crate::scope::is_hidden;
@@ -17,12 +17,12 @@ const SPREADSHEET_DIGITS_MAX: usize = 15;
 /// From this power of ten, Excel exports only the first six digits of a number.
 const SHORTENED_EXPONENT_MIN: u32 = 11;
 
-const AS_TEXT: &str = "format the cell as text and enter the value again";
+const AS_TEXT_HELP: &str = "format the cell as text and enter the value again";
 
 /// The reason why a cell does not fit its column.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
-    /// Starts with the value.
+    /// Begins with the quoted cell value.
     pub(crate) message: String,
     pub(crate) help: Option<String>,
 }
@@ -76,10 +76,10 @@ impl<'a> CellParser<'a> {
         self.check_intact(cell)?;
         let items: Result<Vec<Datum>, Mismatch> = match cell.kind {
             _ if !self.ty.is_list || cell.kind == CellKind::Map => {
-                return self.single(cell.kind, cell.text);
+                return self.parse_scalar(cell.kind, cell.text);
             }
             CellKind::List => {
-                self.grid.items(cell).map(|item| self.single(item.kind, item.text)).collect()
+                self.grid.items(cell).map(|item| self.parse_scalar(item.kind, item.text)).collect()
             }
             _ if !self.grid.is_sheet() => {
                 return Err(Mismatch::new(cell.text, "is not a list").help("put it in brackets"));
@@ -88,9 +88,9 @@ impl<'a> CellParser<'a> {
                 let (items, has_commas) = list::split(cell.text, &self.ty.kind)?;
                 let parser =
                     CellParser { mark: self.mark.or(has_commas.then_some(Mark::Point)), ..*self };
-                items.into_iter().map(|item| parser.single(CellKind::Text, item)).collect()
+                items.into_iter().map(|item| parser.parse_scalar(CellKind::Text, item)).collect()
             }
-            _ => self.single(cell.kind, cell.text).map(|item| vec![item]),
+            _ => self.parse_scalar(cell.kind, cell.text).map(|item| vec![item]),
         };
         items.map(Datum::List)
     }
@@ -114,7 +114,7 @@ impl<'a> CellParser<'a> {
                     _ => "; spreadsheets turn `1-2` or `MAR1` into a date",
                 };
                 Err(Mismatch::new(text, "is a spreadsheet date or time")
-                    .help(format!("{AS_TEXT}{example}")))
+                    .help(format!("{AS_TEXT_HELP}{example}")))
             }
             (CellKind::Formula, _) => mismatch(
                 "the formula has no saved result",
@@ -124,7 +124,7 @@ impl<'a> CellParser<'a> {
                 let predicate = format!(
                     "has more than the {SPREADSHEET_DIGITS_MAX} digits that a spreadsheet keeps"
                 );
-                Err(Mismatch::new(text, predicate).help(AS_TEXT))
+                Err(Mismatch::new(text, predicate).help(AS_TEXT_HELP))
             }
             (_, Some(encoding)) if !text.is_ascii() => {
                 let predicate =
@@ -135,7 +135,7 @@ impl<'a> CellParser<'a> {
         }
     }
 
-    fn single(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
+    fn parse_scalar(&self, kind: CellKind, text: &str) -> Result<Datum, Mismatch> {
         let message = match kind {
             CellKind::List => Some("the value is a list, but the column is not"),
             CellKind::Map => Some("the value is a map; declare a column for each of its fields"),
@@ -169,7 +169,7 @@ impl<'a> CellParser<'a> {
         let is_whole = kind == CellKind::Number && !text.contains('.');
         if kind != CellKind::Text && !(is_whole && self.grid.is_sheet()) {
             let ty = if kind == CellKind::Bool { "boolean" } else { "number" };
-            let help = if self.grid.is_sheet() { AS_TEXT } else { "put it in quotes" };
+            let help = if self.grid.is_sheet() { AS_TEXT_HELP } else { "put it in quotes" };
             return Err(Mismatch::new(text, format!("is a {ty}, not text")).help(help));
         }
         if text.contains('\0') {
@@ -204,7 +204,8 @@ impl<'a> CellParser<'a> {
             return Err(Mismatch::new(text, "may have lost digits in a spreadsheet's export")
                 .help("write all its digits"));
         }
-        let exact = if amount.is_percent { amount.exact.hundredth() } else { amount.exact };
+        let exact =
+            if amount.is_percent { amount.exact.percent_to_fraction() } else { amount.exact };
         let scale = if is_int { 0 } else { 6 };
         if exact.scale() > scale {
             return Err(match is_int {
@@ -287,14 +288,14 @@ fn variant(of: &EnumDef, text: &str) -> Result<i64, Mismatch> {
     let is_plain = text.starts_with(char::is_alphanumeric)
         && text.ends_with(char::is_alphanumeric)
         && text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' ' | '_' | '-'));
-    let own = folded(text);
-    let mut alike = (0..).zip(&of.values).filter(|(_, name)| is_plain && folded(name) == own);
+    let own = normalize(text);
+    let mut alike = (0..).zip(&of.values).filter(|(_, name)| is_plain && normalize(name) == own);
     if let (Some((index, _)), None) = (alike.next(), alike.next()) {
         return Ok(index);
     }
     let names = || of.values.iter().map(String::as_str);
     let help = did_you_mean(text, names())
-        .unwrap_or_else(|| format!("its values are {}", listed(names().map(quoted))));
+        .unwrap_or_else(|| format!("its values are {}", short_list(names().map(quoted))));
     Err(Mismatch::new(text, format!("is not a value of the enum `{}`", of.name)).help(help))
 }
 

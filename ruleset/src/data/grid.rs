@@ -303,7 +303,7 @@ impl Grid {
 }
 
 /// A column's letters in a spreadsheet: 0 is `A`, and 26 is `AA`.
-pub(crate) fn letters(column: usize) -> String {
+pub(crate) fn column_letters(column: usize) -> String {
     let (mut letters, mut left) = (Vec::new(), column + 1);
     while left > 0 {
         left -= 1;

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::grid::{CellKind, Grid, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY, letters, quoted};
+use super::grid::{
+    CellKind, Grid, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY, column_letters, quoted,
+};
 use super::report::{Report, Source};
-use super::suggestion::{did_you_mean, folded, listed};
+use super::suggestion::{did_you_mean, normalize, short_list};
 use super::{Problem, TableSpec};
 
-/// Labels of a row of totals.
 const TOTALS: [&str; 11] = [
     "total",
     "totals",
@@ -56,12 +57,12 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
     let is_map = !grid.is_sheet() && grid.rows().any(|row| row.cell(MAP_KEY).is_some());
     let mut by_folded: BTreeMap<String, Vec<(usize, &str)>> = BTreeMap::new();
     for entry in &present {
-        by_folded.entry(folded(entry.1)).or_default().push(*entry);
+        by_folded.entry(normalize(entry.1)).or_default().push(*entry);
     }
 
     let mut sources = Vec::new();
     for (index, (column, heading)) in columns.iter().zip(&expected).enumerate() {
-        let key = folded(heading);
+        let key = normalize(heading);
         let mut matches = by_folded.get(&key).cloned().unwrap_or_default();
         let is_exact = key.is_empty() || matches.iter().any(|(_, text)| text == heading);
         matches
@@ -75,15 +76,17 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
             [] if !grid.is_sheet() && may_be_absent => {
                 sources.push(Source { heading: (*heading).to_owned(), column: None });
             }
-            [] => report.error(missing(grid, heading, &present).at(line, 0)),
-            [first, second, ..] => report.error(repeated(grid, heading, first, second).at(line, 0)),
+            [] => report.error(missing_error(grid, heading, &present).at(line, 0)),
+            [first, second, ..] => {
+                report.error(duplicate_error(grid, heading, first, second).at(line, 0))
+            }
         }
     }
     if report.has_errors() {
         return None;
     }
     let headings = Headings { sources, first_row, is_map };
-    if let Some(problem) = undeclared(grid, &headings, &present) {
+    if let Some(problem) = undeclared_warning(grid, &headings, &present) {
         report.warning(problem.at(line, 0));
     }
     Some(headings)
@@ -91,21 +94,21 @@ pub(super) fn find(spec: &TableSpec, grid: &Grid, report: &mut Report) -> Option
 
 /// Returns the first row with the most expected headings, or the widest row if none has any.
 fn heading_row<'a>(grid: &'a Grid, expected: &[&str]) -> Option<(usize, GridRow<'a>)> {
-    let expected: BTreeSet<String> = expected.iter().map(|heading| folded(heading)).collect();
+    let expected: BTreeSet<String> = expected.iter().map(|heading| normalize(heading)).collect();
     grid.rows().take(HEADING_ROWS_MAX).enumerate().max_by_key(|(index, row)| {
-        let own: BTreeSet<String> = row.cells().map(|cell| folded(cell.text)).collect();
+        let own: BTreeSet<String> = row.cells().map(|cell| normalize(cell.text)).collect();
         let matches = own.intersection(&expected).count();
         (matches, if matches == 0 { row.width } else { 0 }, std::cmp::Reverse(*index))
     })
 }
 
-fn missing(grid: &Grid, heading: &str, present: &[(usize, &str)]) -> Problem {
+fn missing_error(grid: &Grid, heading: &str, present: &[(usize, &str)]) -> Problem {
     let names = || present.iter().map(|(_, text)| *text);
     let help = match grid.guessed_encoding() {
         Some(_) if !heading.is_ascii() => "save the file as UTF-8".to_owned(),
         _ => {
             did_you_mean(heading, names())
-                .unwrap_or_else(|| format!("found {};", listed(names().map(quoted))))
+                .unwrap_or_else(|| format!("found {};", short_list(names().map(quoted))))
                 + " `heading = \"…\"` gives a column another heading"
         }
     };
@@ -114,9 +117,14 @@ fn missing(grid: &Grid, heading: &str, present: &[(usize, &str)]) -> Problem {
     grid.error(format!("{subject} {}", quoted(heading))).help(help)
 }
 
-fn repeated(grid: &Grid, heading: &str, first: (usize, &str), second: (usize, &str)) -> Problem {
+fn duplicate_error(
+    grid: &Grid,
+    heading: &str,
+    first: (usize, &str),
+    second: (usize, &str),
+) -> Problem {
     let describe = |(at, text): (usize, &str)| match grid.is_sheet() {
-        true => format!("{} in column {}", quoted(text), letters(at)),
+        true => format!("{} in column {}", quoted(text), column_letters(at)),
         false => quoted(text),
     };
     let (first, second) = (describe(first), describe(second));
@@ -125,7 +133,11 @@ fn repeated(grid: &Grid, heading: &str, first: (usize, &str), second: (usize, &s
 }
 
 /// Lists the columns that have a heading or a value, but no declaration.
-fn undeclared(grid: &Grid, headings: &Headings, present: &[(usize, &str)]) -> Option<Problem> {
+fn undeclared_warning(
+    grid: &Grid,
+    headings: &Headings,
+    present: &[(usize, &str)],
+) -> Option<Problem> {
     let mut others: BTreeMap<usize, Option<&str>> =
         present.iter().map(|(at, text)| (*at, Some(*text))).collect();
     if grid.is_sheet() {
@@ -146,14 +158,14 @@ fn undeclared(grid: &Grid, headings: &Headings, present: &[(usize, &str)]) -> Op
     for column in headings.sources.iter().filter_map(|source| source.column) {
         others.remove(&column);
     }
-    let names = others
-        .iter()
-        .map(|(at, text)| text.map_or_else(|| format!("{} (no heading)", letters(*at)), quoted));
+    let names = others.iter().map(|(at, text)| {
+        text.map_or_else(|| format!("{} (no heading)", column_letters(*at)), quoted)
+    });
     let subject = match others.len() {
         0 => return None,
         1 => "a column is not declared and is left out",
         _ => "columns are not declared and are left out",
     };
-    let problem = grid.error(format!("{subject}: {}", listed(names)));
+    let problem = grid.error(format!("{subject}: {}", short_list(names)));
     Some(problem.help("add a `column` block for each column that games need"))
 }

@@ -19,7 +19,7 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
         return Err(Mismatch::new(text, format!("exceeds the limit of {ITEMS_MAX} items")));
     }
     let items = match inner {
-        Some(inner) => bracketed(inner).ok_or_else(|| {
+        Some(inner) => split_bracketed(inner).ok_or_else(|| {
             Mismatch::new(text, "is not a valid list").help(
                 r#"write ["a", "b"]; for nested quotes or escapes, use a JSON or YAML source"#,
             )
@@ -30,7 +30,7 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
                 .help(r#"use one kind, or quote the items: ["a, b", "c"]"#));
         }
         None if is_numeric && separator == ',' && has_ambiguous_comma(text, kind) => {
-            return Err(ambiguous(text));
+            return Err(ambiguous_comma_error(text));
         }
         None => text.split(separator).map(str::trim).collect(),
     };
@@ -51,12 +51,12 @@ pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, boo
     let is_grouped =
         items.iter().skip(1).any(is_padded) || (has_unspaced_comma(text) && text.contains(", "));
     if is_numeric && separator == ',' && is_grouped {
-        return Err(ambiguous(text));
+        return Err(ambiguous_comma_error(text));
     }
     Ok((items, separator == ','))
 }
 
-fn ambiguous(text: &str) -> Mismatch {
+fn ambiguous_comma_error(text: &str) -> Mismatch {
     Mismatch::new(text, "is ambiguous: a comma may be part of a number")
         .help("put a space after each comma between items, and none inside a number")
 }
@@ -78,7 +78,7 @@ fn has_ambiguous_comma(text: &str, kind: &Kind) -> bool {
 }
 
 /// The items between brackets: bare, or in double or single quotes without escapes.
-fn bracketed(inner: &str) -> Option<Vec<&str>> {
+fn split_bracketed(inner: &str) -> Option<Vec<&str>> {
     let (mut items, mut rest) = (Vec::new(), inner.trim());
     while !rest.is_empty() {
         let (item, after) = match rest.chars().next().filter(|c| matches!(c, '"' | '\'')) {

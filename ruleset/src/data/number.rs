@@ -2,7 +2,6 @@
 
 /// Maximum number of significant digits. More cause [`NumberError::TooLong`].
 const DIGIT_COUNT_MAX: usize = 30;
-/// Maximum magnitude of an exponent.
 const EXPONENT_MAX: i64 = 10_000;
 
 /// `digits × 10^-scale`, without trailing zeros in the fraction.
@@ -12,7 +11,6 @@ pub(crate) struct Exact {
     scale: u32,
 }
 
-/// A failure to parse an [`Exact`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NumberError {
     #[error("not a number")]
@@ -81,13 +79,11 @@ impl Exact {
         Exact { digits, scale }
     }
 
-    /// Converts a percentage to a fraction.
-    pub(crate) fn hundredth(self) -> Exact {
+    pub(crate) fn percent_to_fraction(self) -> Exact {
         Exact::of(self.digits, self.scale + 2)
     }
 
-    /// Converts a fraction to a percentage.
-    pub(crate) fn hundredfold(self) -> Exact {
+    pub(crate) fn fraction_to_percent(self) -> Exact {
         match self.scale.checked_sub(2) {
             Some(scale) => Exact { scale, ..self },
             None => Exact { digits: self.digits * 10_i128.pow(2 - self.scale), scale: 0 },

@@ -8,7 +8,6 @@ use super::grid::{Grid, GridRow, quoted};
 
 /// Maximum errors reported per column, so that a wrong type does not hide the other columns' errors.
 const COLUMN_ERRORS_MAX: usize = 5;
-/// Maximum errors reported per table.
 const ERRORS_MAX: usize = 20;
 /// Reading stops after this many errors.
 const COUNTED_MAX: usize = 1_000;

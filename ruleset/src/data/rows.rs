@@ -76,7 +76,7 @@ impl<'a> RowReader<'a> {
                 self.cells[*index] = Some(cell);
             }
         }
-        if let Some(mismatch) = self.malformed(row) {
+        if let Some(mismatch) = self.shape_error(row) {
             report.row_error(self.grid, row, None, || mismatch);
             return vec![Datum::Empty; self.cells.len()];
         }
@@ -94,7 +94,7 @@ impl<'a> RowReader<'a> {
     }
 
     /// Rejects a row whose cells have shifted, and a second row of headings.
-    fn malformed(&self, row: &GridRow<'_>) -> Option<Mismatch> {
+    fn shape_error(&self, row: &GridRow<'_>) -> Option<Mismatch> {
         let width = self.grid.row(self.headings.first_row.checked_sub(1)?).width;
         let mut pairs = self.cells.iter().zip(&self.headings.sources);
         let (message, help) = match self.grid.layout() {

@@ -168,7 +168,7 @@ impl<'a> Table<'a> {
                 };
                 for value in values.iter().filter(|value| !exists(value)) {
                     self.cell_error((row, index), report, || {
-                        dangling(&text_of(&column.ty.kind, value), target, loot)
+                        dangling_error(&text_of(&column.ty.kind, value), target, loot)
                     });
                 }
             }
@@ -176,7 +176,7 @@ impl<'a> Table<'a> {
     }
 }
 
-fn dangling(value: &str, target: Option<&Table<'_>>, loot: &BTreeSet<String>) -> Mismatch {
+fn dangling_error(value: &str, target: Option<&Table<'_>>, loot: &BTreeSet<String>) -> Mismatch {
     let Some(table) = target else {
         let help = did_you_mean(value, loot.iter().map(String::as_str));
         return Mismatch { help, ..Mismatch::new(value, "is not a loot table") };

@@ -41,7 +41,7 @@ fn messages(table: &TableRows) -> Vec<String> {
 }
 
 /// The first cell's value or error, in a column of these cells.
-fn first(layout: &Layout, ty: &CellType, cells: &[(CellKind, &str)]) -> String {
+fn parse_first_cell(layout: &Layout, ty: &CellType, cells: &[(CellKind, &str)]) -> String {
     let mut grid = Grid::new("t.csv", layout.clone());
     for (number, (kind, text)) in (1..).zip([&(CellKind::Text, "v")].into_iter().chain(cells)) {
         grid.start_row(number, number);
@@ -59,7 +59,7 @@ fn first(layout: &Layout, ty: &CellType, cells: &[(CellKind, &str)]) -> String {
 /// Checks cells of a comma-separated file against their value or a part of their error.
 fn check(ty: &CellType, cases: &[(&str, &str)]) {
     for (text, expected) in cases {
-        let actual = first(&Layout::Delimited(','), ty, &[(CellKind::Text, text)]);
+        let actual = parse_first_cell(&Layout::Delimited(','), ty, &[(CellKind::Text, text)]);
         assert!(actual.contains(expected), "{ty} {text:?}: {actual}");
     }
 }
@@ -117,7 +117,8 @@ fn the_other_cells_of_a_column_decide_its_decimal_mark() {
         (&["1,125", "0,5", "0.5"], "ambiguous"),
     ] {
         let cells: Vec<_> = cells.iter().map(|text| (CellKind::Text, *text)).collect();
-        let actual = first(&Layout::Delimited(';'), &CellType::new(Kind::Decimal), &cells);
+        let actual =
+            parse_first_cell(&Layout::Delimited(';'), &CellType::new(Kind::Decimal), &cells);
         assert!(actual.contains(expected), "{cells:?}: {actual}");
     }
 }
@@ -203,7 +204,8 @@ fn cells_that_a_spreadsheet_changed_are_refused() {
         (Kind::Int, (CellKind::Number, "1234567890123450000"), "15 digits"),
         (Kind::Decimal, (CellKind::Number, "1.125"), "(1125000)"),
     ] {
-        let actual = first(&Layout::Workbook("a".to_owned()), &CellType::new(kind), &[cell]);
+        let actual =
+            parse_first_cell(&Layout::Workbook("a".to_owned()), &CellType::new(kind), &[cell]);
         assert!(actual.contains(expected), "{cell:?}: {actual}");
     }
 }

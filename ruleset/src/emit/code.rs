@@ -68,12 +68,13 @@ impl<'a> Emitter<'a> {
     pub(super) fn store(&mut self, slot: usize, value: impl FnOnce(&mut Self)) {
         self.ops.push(Instruction::LocalGet(OUT));
         value(self);
-        self.ops.push(Instruction::I64Store(word(slot as u64 * 8)));
+        self.ops.push(Instruction::I64Store(mem_arg(slot as u64 * 8)));
     }
 
     /// Pushes an output slot that was stored before.
     pub(super) fn load_out(&mut self, slot: usize) {
-        self.ops.extend([Instruction::LocalGet(OUT), Instruction::I64Load(word(slot as u64 * 8))]);
+        self.ops
+            .extend([Instruction::LocalGet(OUT), Instruction::I64Load(mem_arg(slot as u64 * 8))]);
     }
 
     pub(super) fn constant(&mut self, value: i64) {
@@ -116,11 +117,10 @@ impl<'a> Emitter<'a> {
             Expr::Param(index) => {
                 let offset = u64::from(PARAMS_OFFSET) + u64::from(*index) * 8;
                 self.cached(Cached::Param(*index), |emitter| {
-                    // A constant address: the compiler sees that it lies in memory and drops
-                    // the bounds check.
+                    // A constant address lets the compiler drop the bounds check.
                     emitter
                         .ops
-                        .extend([Instruction::I32Const(0), Instruction::I64Load(word(offset))]);
+                        .extend([Instruction::I32Const(0), Instruction::I64Load(mem_arg(offset))]);
                 });
             }
             Expr::Now => self.cached(Cached::Now, |emitter| emitter.context(NOW_AT.into())),
@@ -288,7 +288,7 @@ impl<'a> Emitter<'a> {
     }
 
     fn context(&mut self, offset: u64) {
-        self.ops.extend([Instruction::LocalGet(CTX), Instruction::I64Load(word(offset))]);
+        self.ops.extend([Instruction::LocalGet(CTX), Instruction::I64Load(mem_arg(offset))]);
     }
 
     /// Pushes draw number `draw` of a rule, as [`rng::draw`].
@@ -361,6 +361,6 @@ impl<'a> Emitter<'a> {
     }
 }
 
-fn word(offset: u64) -> MemArg {
+fn mem_arg(offset: u64) -> MemArg {
     MemArg { offset, align: 3, memory_index: 0 }
 }

@@ -40,8 +40,7 @@ fn canonical<T, E>(decoded: Result<T, E>, bytes: &[u8], encode: impl Fn(&T) -> V
     }
 }
 
-/// Checks a content-addressed format. The value must round-trip, but the bytes may differ, because overlong
-/// varints are accepted.
+/// Checks that a segment's value round-trips. The bytes may differ, since overlong varints are accepted.
 fn segment<T: Segment + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(value) = T::decode(bytes) {
         let encoded = value.encode();

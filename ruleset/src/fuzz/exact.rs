@@ -1,5 +1,4 @@
-//! Evaluates expressions in 128 bits, to check the interval analysis's guarantee that values fit in
-//! 64.
+//! Evaluates expressions in 128 bits, to check that the interval analysis rules out 64-bit overflow.
 //!
 //! This follows the language definition and is independent of the interpreter. Nothing wraps, and every
 //! guarantee of the checker (no overflow, no zero divisor, probabilities and counts in range) is asserted.
@@ -15,8 +14,7 @@ pub(super) struct Exact<'a> {
     pub(super) params: &'a [i64],
 }
 
-/// Asserts that a value fits in an `i64`.
-fn fits(value: i128, expr: &Expr) -> i128 {
+fn assert_fits(value: i128, expr: &Expr) -> i128 {
     assert!(i64::try_from(value).is_ok(), "{value} overflows i64 in {expr:?}");
     value
 }
@@ -51,7 +49,7 @@ impl Exact<'_> {
             }
             Expr::Bucket { n, salt } => self.scaled(rng::draw(self.context.player(), *salt, 0), n),
         };
-        fits(value, expr)
+        assert_fits(value, expr)
     }
 
     fn scaled(&self, bits: u64, n: &Expr) -> i128 {
@@ -80,9 +78,9 @@ impl Exact<'_> {
             BinaryOp::Add => a + b,
             BinaryOp::Sub => a - b,
             BinaryOp::Mul => a * b,
-            BinaryOp::MulDecimal => fits(a * b, expr) / one,
+            BinaryOp::MulDecimal => assert_fits(a * b, expr) / one,
             BinaryOp::Div => a / b,
-            BinaryOp::DivDecimal => fits(a * one, expr) / b,
+            BinaryOp::DivDecimal => assert_fits(a * one, expr) / b,
             BinaryOp::Rem => a % b,
             BinaryOp::Eq => (a == b).into(),
             BinaryOp::Ne => (a != b).into(),

@@ -1,5 +1,4 @@
-//! Fuzzes images with a valid checksum and arbitrary content: if one opens, every accessor must
-//! succeed.
+//! Fuzzes images with valid checksums: if an image opens, every accessor must succeed.
 
 use cairn_merkle::Digest;
 

@@ -8,12 +8,11 @@ pub(super) fn run(wasm: &[u8]) {
     let Ok(proof) = whitelist::examine(wasm) else { return };
     Validator::new().validate_all(wasm).expect("an accepted module is valid");
     let functions = functions(wasm);
-    let eval = eval(wasm).expect("every fragment exports `eval`");
+    let eval = eval_index(wasm).expect("every fragment exports `eval`");
     assert!(proof.cost <= COST_MAX);
     assert_eq!(proof.cost, cost(&functions, eval), "the proof's cost");
 }
 
-/// A function's instruction count and callees.
 #[derive(Default)]
 struct Function {
     instructions: u64,
@@ -69,7 +68,7 @@ fn is_forbidden(operator: &Operator<'_>) -> bool {
     )
 }
 
-fn eval(wasm: &[u8]) -> Option<u32> {
+fn eval_index(wasm: &[u8]) -> Option<u32> {
     let payloads = Parser::new(0).parse_all(wasm).filter_map(Result::ok);
     payloads
         .filter_map(|payload| match payload {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::naming::{Naming, word};
+use super::naming::{NameAllocator, word};
 use crate::content::{COLUMNS_MAX, CellType, Datum, Kind};
 use crate::data::cell::{CellParser, Mismatch, check_identifier};
 use crate::data::grid::{HEADING_ROWS_MAX, MAP_KEY, quoted};
@@ -105,8 +105,8 @@ pub fn declaration(name: &str, from: &str, grid: &Grid) -> Result<Declaration, P
     Ok(Declaration { text, notes })
 }
 
-/// The index of the first row of data, and the headings by column. A sheet's headings are in the first of the
-/// fullest rows without numbers.
+/// Returns the index of the first data row, and the headings by column. A sheet's heading row is the first
+/// row with the most text cells.
 fn headings(grid: &Grid) -> (usize, Vec<(usize, &str)>) {
     if !grid.is_sheet() {
         return (0, grid.fields.iter().map(String::as_str).enumerate().skip(MAP_KEY + 1).collect());
@@ -184,7 +184,7 @@ fn render(
     notes: &[String],
 ) -> String {
     // The keys of a map are named last, so that they take no field's name.
-    let mut naming = Naming::default();
+    let mut naming = NameAllocator::default();
     let fields: Vec<Option<String>> = columns
         .iter()
         .map(|column| column.heading.map(|text| naming.fresh(&snake_case(text))))
@@ -228,7 +228,7 @@ pub(super) fn snake_case(heading: &str) -> String {
     text
 }
 
-/// A string literal of the language.
+/// Quotes `text` as a rule language string literal.
 pub(super) fn string(text: &str) -> String {
     let mut literal = String::from('"');
     for c in text.replace("${", "$${").replace("%{", "%%{").chars() {

@@ -69,7 +69,7 @@ impl Drops {
     }
 
     /// The first candidate whose trial succeeds. Each candidate adds a level of nesting.
-    pub(super) fn first(candidates: Vec<Candidate<'_>>, marks: &mut Marks) -> Drops {
+    pub(super) fn first_success(candidates: Vec<Candidate<'_>>, marks: &mut Marks) -> Drops {
         candidates.into_iter().rfold(Drops::Nothing, |later, one| {
             let odds = one.odds.complement().unwrap_or(Ratio::ZERO);
             let otherwise = Candidate { odds, drops: later, node: one.node };
@@ -88,7 +88,7 @@ impl Drops {
         }
     }
 
-    /// Repeats as often as a uniform real number in the range, rounded: both ends are half as likely as the
+    /// Draws the repeat count as a rounded uniform real number, so both ends are half as likely as the
     /// numbers between them.
     pub(super) fn repeated_rounding(self, (min, max): Count) -> Drops {
         if max < min + 2 || self == Drops::Nothing {
@@ -98,7 +98,7 @@ impl Drops {
     }
 
     /// The table `name`, followed by the tables nested in it.
-    pub(super) fn tables(
+    pub(super) fn into_tables(
         self,
         name: &str,
         id: Option<String>,

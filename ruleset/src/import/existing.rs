@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::naming::Naming;
+use super::naming::NameAllocator;
 use super::table_names::TableNames;
 use super::{ImportError, Target, source};
 use crate::lang::{self, Checked, SUFFIX, Source, scan_blocks};
 
 /// Stem of the file with the `ruleset` block.
-pub(super) const HEAD: &str = "ruleset";
+pub(super) const RULESET_STEM: &str = "ruleset";
 
 /// Returns the name and context from the `ruleset` block in `sources`.
 #[must_use]
@@ -74,14 +74,13 @@ impl<'s> Existing<'s> {
         let mut declared = blocks(&sources);
         if !declared.iter().any(|(kind, _)| kind == "ruleset") {
             // The import will overwrite this file.
-            sources.retain(|source| source.name != format!("{HEAD}{SUFFIX}"));
+            sources.retain(|source| source.name != format!("{RULESET_STEM}{SUFFIX}"));
             declared = blocks(&sources);
         }
         Ok(Existing { sources, blocks: declared })
     }
 
-    /// Returns whether a `ruleset` block exists.
-    pub(super) fn has_head(&self) -> bool {
+    pub(super) fn has_ruleset_block(&self) -> bool {
         self.blocks.iter().any(|(kind, _)| kind == "ruleset")
     }
 
@@ -90,8 +89,8 @@ impl<'s> Existing<'s> {
     }
 
     /// Returns a name allocator with the existing names of `kinds` reserved.
-    pub(super) fn naming(&self, kinds: &[&str]) -> Naming {
-        let mut naming = Naming::default();
+    pub(super) fn naming(&self, kinds: &[&str]) -> NameAllocator {
+        let mut naming = NameAllocator::default();
         for (_, name) in self.blocks.iter().filter(|(kind, _)| kinds.contains(&kind.as_str())) {
             naming.reserve(name);
         }
@@ -102,10 +101,10 @@ impl<'s> Existing<'s> {
         TableNames::of(self.sources.iter().copied())
     }
 
-    /// Returns a name allocator with the existing file stems and [`HEAD`] reserved.
-    pub(super) fn file_names(&self) -> Naming {
-        let mut naming = Naming::default();
-        naming.reserve(HEAD);
+    /// Returns a name allocator with the existing file stems and [`RULESET_STEM`] reserved.
+    pub(super) fn file_names(&self) -> NameAllocator {
+        let mut naming = NameAllocator::default();
+        naming.reserve(RULESET_STEM);
         for source in &self.sources {
             naming.reserve(source.name.strip_suffix(SUFFIX).unwrap_or(&source.name));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::existing::Existing;
-use super::naming::Naming;
+use super::naming::NameAllocator;
 use super::{ImportError, source};
 use crate::lang::{self, Source, Span};
 
@@ -18,14 +18,14 @@ pub(super) const CONDITION: &str = "condition";
 pub(super) const DATA: &str = "data_table";
 
 /// The kind and the name of a declaration.
-pub(super) type Declared = (&'static str, String);
+pub(super) type DeclarationId = (&'static str, String);
 
 /// Packs declarations from the document `origin` into as many files as they need.
 pub(super) fn files(
     declarations: impl IntoIterator<Item = impl AsRef<str>>,
     origin: &str,
     stem: &str,
-    names: &mut Naming,
+    names: &mut NameAllocator,
 ) -> Vec<Source> {
     let mut files: Vec<Source> = Vec::new();
     for text in declarations {
@@ -45,16 +45,16 @@ pub(super) fn files(
 #[derive(Default)]
 pub(super) struct Rejection {
     /// The first error of each declaration.
-    pub(super) declarations: BTreeMap<Declared, String>,
+    pub(super) declarations: BTreeMap<DeclarationId, String>,
     /// The file and the message of the first error.
-    pub(super) first: Option<(String, String)>,
+    pub(super) first_error: Option<(String, String)>,
     /// An error in the existing rules.
-    pub(super) existing: Option<ImportError>,
+    pub(super) existing_error: Option<ImportError>,
 }
 
 impl Rejection {
-    fn add(&mut self, file: &str, declared: Option<Declared>, message: String) {
-        self.first.get_or_insert_with(|| (file.to_owned(), message.clone()));
+    fn add(&mut self, file: &str, declared: Option<DeclarationId>, message: String) {
+        self.first_error.get_or_insert_with(|| (file.to_owned(), message.clone()));
         if let Some(declared) = declared {
             self.declarations.entry(declared).or_insert(message);
         }
@@ -62,7 +62,8 @@ impl Rejection {
 
     /// The error to return if removing declarations does not help.
     pub(super) fn into_error(self) -> ImportError {
-        self.existing.unwrap_or(ImportError::Unsound { first: self.first.unwrap_or_default().1 })
+        self.existing_error
+            .unwrap_or(ImportError::Unsound { first: self.first_error.unwrap_or_default().1 })
     }
 }
 
@@ -80,7 +81,7 @@ pub(super) fn format_and_check(files: &mut [Source], existing: &Existing<'_>) ->
             Err(error) => rejection.add(&file.name, None, error.to_string()),
         }
     }
-    if rejection.first.is_some() {
+    if rejection.first_error.is_some() {
         return Some(rejection);
     }
     let checked = existing.check(files);
@@ -90,12 +91,12 @@ pub(super) fn format_and_check(files: &mut [Source], existing: &Existing<'_>) ->
         let declared = file.and_then(|file| declared_at(&file.text, error.span));
         rejection.add(name, declared, error.message.clone());
     }
-    rejection.existing = existing.first_error(&checked);
+    rejection.existing_error = existing.first_error(&checked);
     checked.program.is_none().then_some(rejection)
 }
 
 /// The declaration around a span. Only top-level blocks start in the first column.
-fn declared_at(text: &str, span: Span) -> Option<Declared> {
+fn declared_at(text: &str, span: Span) -> Option<DeclarationId> {
     let start = text.floor_char_boundary(span.start as usize);
     let line_end = text[start..].find('\n').map_or(text.len(), |at| start + at);
     text[..line_end].lines().rev().find_map(|line| {

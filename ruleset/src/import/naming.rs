@@ -15,13 +15,13 @@ const RESERVED_WORDS: [&str; 10] =
 
 /// Allocates unique names within one namespace.
 #[derive(Debug, Default)]
-pub(super) struct Naming {
+pub(super) struct NameAllocator {
     names: Names,
     /// The next numeric suffix to try for each base name.
     next: BTreeMap<String, usize>,
 }
 
-impl Naming {
+impl NameAllocator {
     /// Returns `base` as a valid name, with a numeric suffix if it is taken or confusable. Each attempt is
     /// logarithmic in the number of names.
     pub(super) fn fresh(&mut self, base: &str) -> String {
@@ -36,7 +36,6 @@ impl Naming {
         name
     }
 
-    /// Reserves an existing name.
     pub(super) fn reserve(&mut self, name: &str) {
         let _ = self.names.add(name, 0, Span { file: 0, start: 0, end: 0 });
     }
@@ -128,7 +127,7 @@ mod tests {
 
     #[test]
     fn confusable_names_get_a_suffix() {
-        let mut naming = Naming::default();
+        let mut naming = NameAllocator::default();
         let names = ["gold_pile", "goldpile", "gold_pile", "tier_1", "tier_l", "tier_l_2"]
             .map(|base| naming.fresh(base));
         assert_eq!(

@@ -38,7 +38,7 @@ impl Ratio {
         Ratio::of(Exact::parse(text.trim()).ok()?)
     }
 
-    pub(super) fn over(self, divisor: Ratio) -> Option<Ratio> {
+    pub(super) fn divided_by(self, divisor: Ratio) -> Option<Ratio> {
         Ratio::new(
             self.numerator.checked_mul(divisor.denominator)?,
             self.denominator.checked_mul(divisor.numerator)?,
@@ -69,7 +69,7 @@ impl Ratio {
             || Chance::new(capped.numerator.try_into().ok()?, capped.denominator.try_into().ok()?);
         match exact() {
             Some(chance) => Some((chance, false)),
-            None => Some((Chance::new(rounded(capped.approximate()), ROUNDED_WHOLE)?, true)),
+            None => Some((Chance::new(to_billionths(capped.approximate()), ROUNDED_WHOLE)?, true)),
         }
     }
 
@@ -79,7 +79,7 @@ impl Ratio {
 }
 
 /// Converts a probability to billionths. A positive probability never rounds to 0.
-fn rounded(share: f64) -> u64 {
+fn to_billionths(share: f64) -> u64 {
     ((share * ROUNDED_WHOLE as f64).round() as u64).max(u64::from(share > 0.0))
 }
 
@@ -108,7 +108,7 @@ pub(super) fn weights(ratios: &[Ratio]) -> (Vec<u64>, bool) {
         return (weights, false);
     }
     let sum: f64 = ratios.iter().map(|ratio| ratio.approximate()).sum();
-    (ratios.iter().map(|ratio| rounded(ratio.approximate() / sum)).collect(), true)
+    (ratios.iter().map(|ratio| to_billionths(ratio.approximate() / sum)).collect(), true)
 }
 
 /// The two numbers of `1/128` or `1 in 128`.

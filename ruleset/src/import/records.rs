@@ -18,7 +18,7 @@ const FIELD_BYTES_MAX: usize = 1_024;
 pub fn records(file: &str, text: &str) -> Result<Grid, Problem> {
     let mut grid = Grid::new(file, Layout::Records);
     grid.fields.push(String::new());
-    let mut reader = Reader { grid, columns: BTreeMap::new(), number: 0 };
+    let mut reader = Reader { grid, columns: BTreeMap::new(), record_number: 0 };
     let mut problem = None;
     let mut each = |key: Option<String>, record: Node| {
         problem = reader.record(key.as_deref(), &record).err();
@@ -43,8 +43,7 @@ struct Reader {
     grid: Grid,
     /// Each field's column, and the last record that had the field.
     columns: BTreeMap<String, (usize, u32)>,
-    /// The number of the current record.
-    number: u32,
+    record_number: u32,
 }
 
 impl Reader {
@@ -58,7 +57,7 @@ impl Reader {
     }
 
     fn record(&mut self, key: Option<&str>, record: &Node) -> Result<(), Problem> {
-        self.number += 1;
+        self.record_number += 1;
         let Node { position, .. } = *record;
         match key {
             Some("") => return Err(self.error(position, "the record's key is empty")),
@@ -71,12 +70,13 @@ impl Reader {
                 return Err(self.wrong_shape(position, &message));
             }
             None => {
-                return Err(
-                    self.wrong_shape(position, &format!("item {} is not a record", self.number))
-                );
+                return Err(self.wrong_shape(
+                    position,
+                    &format!("item {} is not a record", self.record_number),
+                ));
             }
         }
-        self.grid.start_row(self.number, position.line);
+        self.grid.start_row(self.record_number, position.line);
         self.grid.check_limits(MAP_KEY, 0)?;
         if let Some(key) = key {
             self.grid.push_exact(MAP_KEY, position.line, CellKind::Text, key, false)?;
@@ -105,13 +105,13 @@ impl Reader {
     /// The column of a field of the current record.
     fn column(&mut self, name: &str, position: Position) -> Result<usize, Problem> {
         match self.columns.get_mut(name) {
-            Some((_, last)) if *last == self.number => {
+            Some((_, last)) if *last == self.record_number => {
                 let message =
-                    format!("record {} has the field {} twice", self.number, quoted(name));
+                    format!("record {} has the field {} twice", self.record_number, quoted(name));
                 Err(self.error(position, &message).help("remove one of them"))
             }
             Some((column, last)) => {
-                *last = self.number;
+                *last = self.record_number;
                 Ok(*column)
             }
             None if name.len() > FIELD_BYTES_MAX => {
@@ -123,7 +123,7 @@ impl Reader {
                 let column = self.grid.fields.len();
                 self.grid.check_limits(column, 0)?;
                 self.grid.fields.push(name.to_owned());
-                self.columns.insert(name.to_owned(), (column, self.number));
+                self.columns.insert(name.to_owned(), (column, self.record_number));
                 Ok(column)
             }
         }

@@ -192,16 +192,20 @@ impl Marks {
 }
 
 /// Appends the report items for a document. Unmarked values are reported as omitted.
-pub(super) fn items(document: &Document, marks: &Marks, unknown: &str, into: &mut Vec<Item>) {
-    let mut walk = Walk { document, marks, unknown, into };
+pub(super) fn items(
+    document: &Document,
+    marks: &Marks,
+    unmarked_reason: &str,
+    into: &mut Vec<Item>,
+) {
+    let mut walk = Walk { document, marks, unmarked_reason, into };
     walk.node(&document.root, String::new());
 }
 
 struct Walk<'a> {
     document: &'a Document,
     marks: &'a Marks,
-    /// The reason reported for unmarked values.
-    unknown: &'a str,
+    unmarked_reason: &'a str,
     into: &'a mut Vec<Item>,
 }
 
@@ -222,14 +226,14 @@ impl Walk<'_> {
                 for (index, (key, inner)) in entries.iter().enumerate() {
                     let at = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
                     if last[key.as_str()] != index {
-                        let mark = unread("duplicate key; only the last value is used");
+                        let mark = omitted_mark("duplicate key; only the last value is used");
                         self.item(inner, at, mark);
                     } else {
                         self.node(inner, at);
                     }
                 }
             }
-            _ => self.item(node, pointer, unread(self.unknown)),
+            _ => self.item(node, pointer, omitted_mark(self.unmarked_reason)),
         }
     }
 
@@ -246,7 +250,7 @@ impl Walk<'_> {
     }
 }
 
-fn unread(reason: &str) -> Mark {
+fn omitted_mark(reason: &str) -> Mark {
     Mark {
         fate: Fate::LeftOut,
         to: None,

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::naming::{Naming, bare, word};
+use super::naming::{NameAllocator, bare, word};
 use crate::data::number::decimal;
 use crate::lang::limits::ENTRY_COUNT_MAX;
 use crate::loot::Chance;
@@ -19,7 +19,6 @@ pub(super) enum Payout {
     Document(usize),
 }
 
-/// A loot table entry to generate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) payout: Payout,
@@ -33,7 +32,6 @@ pub(super) struct Entry {
     pub(super) fields: Vec<String>,
 }
 
-/// A loot table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Table {
     pub(super) name: String,
@@ -50,7 +48,7 @@ pub(super) struct Table {
 impl Table {
     /// Renders the declaration, labeling each entry after its item or table.
     pub(super) fn text(&self) -> String {
-        let (mut text, mut labels) = (String::new(), Naming::default());
+        let (mut text, mut labels) = (String::new(), NameAllocator::default());
         table(&mut text, self, |base| labels.fresh(base));
         text
     }
@@ -217,7 +215,7 @@ pub(super) fn rule(out: &mut String, rule: &Rule, trigger: &str) {
     let _ = writeln!(out, "}}\n");
 }
 
-/// A chance as a decimal if it has a short one, and otherwise as a fraction.
+/// Formats a chance as a decimal if four places are exact, and otherwise as a fraction.
 pub(super) fn chance(chance: Chance) -> String {
     match chance.fraction() {
         (_, 1) => "1".to_owned(),

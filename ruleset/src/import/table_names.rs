@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::naming::{Naming, word};
+use super::naming::{NameAllocator, word};
 use crate::lang::{Source, scan_blocks};
 
 #[derive(Debug, Default)]
 pub(super) struct TableNames {
-    naming: Naming,
+    naming: NameAllocator,
     /// The table's name, by each name and id in use.
     known: BTreeMap<String, String>,
     /// Ids that will be claimed, and that no generated name may take.
@@ -50,8 +50,8 @@ impl TableNames {
         }
     }
 
-    /// A name for the table that the game calls `id`, and its `id` attribute if it needs one. If another table
-    /// has that id, this one gets only a name.
+    /// Allocates a name for the table that the game calls `id`. Also returns its `id` attribute, unless that
+    /// is already a table's name or id.
     pub(super) fn claim(&mut self, id: &str) -> (String, Option<String>) {
         self.reserved.remove(id);
         let name = self.fresh(&table_name(id));

@@ -81,7 +81,7 @@ pub(crate) fn parser(text: &str) {
 }
 
 fn assert_children_nested(tree: &Tree, id: NodeId, text: &str) {
-    let (start, end) = tree.bytes(id);
+    let (start, end) = tree.byte_range(id);
     assert!(
         text.get(start as usize..end as usize).is_some(),
         "{:?} cuts a character",
@@ -91,7 +91,7 @@ fn assert_children_nested(tree: &Tree, id: NodeId, text: &str) {
     let end = if tree.kind(id) == NodeKind::Block { text.len() as u32 } else { end };
     let mut after = start;
     for child in tree.children(id) {
-        let (from, to) = tree.bytes(child);
+        let (from, to) = tree.byte_range(child);
         assert!(
             after <= from && from <= to && to <= end,
             "{:?} {from}..{to} in {:?} {start}..{end}, after {after}",

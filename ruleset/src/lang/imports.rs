@@ -30,8 +30,8 @@ pub fn imports(source: &Source) -> Vec<String> {
             continue;
         };
         let is_block = tree.kind(block) == NodeKind::Block && tree.kind(label) == NodeKind::Text;
-        if is_block && slice(tree.bytes(kind)) == "import" {
-            let path = literal::string(slice(tree.bytes(label)));
+        if is_block && slice(tree.byte_range(kind)) == "import" {
+            let path = literal::string(slice(tree.byte_range(label)));
             names.extend(resolve(&source.name, &path).ok().filter(|name| !names.contains(name)));
         }
     }

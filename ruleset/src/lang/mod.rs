@@ -171,8 +171,7 @@ fn run<'a>(
     (checked, session, scope)
 }
 
-/// Parses the sources. Files over a limit are reported and replaced by empty ones, which keeps file indices
-/// stable.
+/// Parses the sources. Files over a limit are reported and left empty, which keeps file indices stable.
 fn read<'a>(sorted: &[&'a Source], diagnostics: &mut Vec<Diagnostic>) -> Vec<File<'a>> {
     let mut files = Vec::new();
     let mut total = 0_usize;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use super::check::index::{Index, Symbol};
-use super::check::truth::Truth;
+use super::check::truth::Constancy;
 use super::diagnostics::names;
 use super::limits::ERROR_COUNT_MAX;
 use super::lower::outline::Outline;
@@ -23,7 +23,6 @@ const WARNING_COUNT_MAX: usize = 200;
 /// Maximum number of labels that repeated uses can add to one diagnostic.
 const LABEL_COUNT_MAX: usize = 8;
 
-/// One parsed file.
 pub(crate) struct File<'a> {
     pub(crate) name: &'a str,
     pub(crate) text: &'a str,
@@ -77,17 +76,17 @@ pub(crate) struct Session<'a> {
     /// The real locations of the diagnostics about files that are not rule sources.
     pub(crate) problems: Problems,
     /// Remaining budget of spelling searches, the only operation with superlinear cost.
-    searches: u32,
+    spelling_budget: u32,
     /// Names of invalid declarations. References to them are not reported.
     failed_names: BTreeSet<String>,
     /// Block kinds for which a missing label was reported.
-    unnamed: BTreeSet<String>,
+    unlabeled_kinds: BTreeSet<String>,
     /// Whether a test file has a declaration other than `test`, which rules might reference.
-    misplaced: bool,
+    has_misplaced: bool,
     /// Remaining budget of counterexample searches.
-    witnesses: u32,
+    witness_budget: u32,
     /// Whether each operand of `&&` and `||` was constant in all of its uses.
-    pub(crate) clauses: BTreeMap<At, Truth>,
+    pub(crate) clauses: BTreeMap<At, Constancy>,
     /// The symbol index, if requested for an editor.
     pub(crate) index: Option<Index>,
     /// The trace recorder, if requested for explanations.
@@ -104,11 +103,11 @@ impl<'a> Session<'a> {
             outline: Outline::default(),
             diagnostics,
             problems: Problems::default(),
-            searches: 64,
+            spelling_budget: 64,
             failed_names,
-            unnamed: BTreeSet::new(),
-            misplaced: false,
-            witnesses: 256,
+            unlabeled_kinds: BTreeSet::new(),
+            has_misplaced: false,
+            witness_budget: 256,
             clauses: BTreeMap::new(),
             index: None,
             recorder: None,
@@ -125,13 +124,13 @@ impl<'a> Session<'a> {
     }
 
     pub(crate) fn span(&self, at: At) -> Span {
-        let (start, end) = self.file(at).tree.bytes(at.node);
+        let (start, end) = self.file(at).tree.byte_range(at.node);
         Span { file: at.file, start, end }
     }
 
     pub(crate) fn text(&self, at: At) -> &'a str {
         let file = self.file(at);
-        let (start, end) = file.tree.bytes(at.node);
+        let (start, end) = file.tree.byte_range(at.node);
         file.text.get(start as usize..end as usize).unwrap_or("")
     }
 
@@ -177,7 +176,7 @@ impl<'a> Session<'a> {
     pub(crate) fn record_use(&mut self, at: At, symbol: impl Into<Option<Symbol>>) {
         let span = self.name_span(at);
         if let (Some(index), Some(symbol)) = (&mut self.index, symbol.into()) {
-            index.refer(symbol, span);
+            index.record_use(symbol, span);
         }
     }
 
@@ -187,7 +186,7 @@ impl<'a> Session<'a> {
         let mut lengths = self.text(at).split('.').map(|part| part.len() as u32);
         let start = span.start + lengths.by_ref().take(part).map(|length| length + 1).sum::<u32>();
         if let (Some(index), Some(length)) = (&mut self.index, lengths.next()) {
-            index.refer(symbol, Span { start, end: start + length, ..span });
+            index.record_use(symbol, Span { start, end: start + length, ..span });
         }
     }
 
@@ -212,7 +211,7 @@ impl<'a> Session<'a> {
         let text = self.text(at);
         match self.kind(at) {
             NodeKind::Number => literal::number(text).is_none(),
-            NodeKind::Damaged => true,
+            NodeKind::Error => true,
             NodeKind::Text => {
                 // A plain name is usable even with wrong or missing quotes.
                 let word = || names::is_dotted(&literal::string(text));
@@ -229,7 +228,7 @@ impl<'a> Session<'a> {
     /// Whether the enclosing declaration has a reported syntax error.
     pub(crate) fn in_error_region(&self, at: At) -> bool {
         let file = self.file(at);
-        file.error_regions.contains(file.tree.bytes(at.node).0)
+        file.error_regions.contains(file.tree.byte_range(at.node).0)
     }
 
     /// Whether a rule file was only partly parsed, so that declarations may be missing.
@@ -305,7 +304,7 @@ impl<'a> Session<'a> {
         let mut errors = self.diagnostics.iter().filter(|found| found.severity == Severity::Error);
         // At the error limit, some errors may have been dropped.
         let complete = self.error_count() < ERROR_COUNT_MAX;
-        complete && !self.misplaced && errors.all(|error| self.is_test_only(error))
+        complete && !self.has_misplaced && errors.all(|error| self.is_test_only(error))
     }
 
     /// Whether `error` affects only tests.
@@ -317,7 +316,7 @@ impl<'a> Session<'a> {
             Code::NoRuleset | Code::FileName | Code::TooManyFiles | Code::RulesetTooLarge
         );
         let in_test_file = file.is_test() && error.code.is_syntax();
-        // Stray declarations that rules could use are tracked by `misplaced`.
+        // Stray declarations that rules could use are tracked by `has_misplaced`.
         let stray = matches!(
             error.code,
             Code::UnknownBlock | Code::UnknownAttribute | Code::MisplacedBlock
@@ -328,7 +327,6 @@ impl<'a> Session<'a> {
         !global && (in_test_file || inside)
     }
 
-    /// Reports one error at a node.
     pub(crate) fn error(
         &mut self,
         code: Code,
@@ -348,7 +346,7 @@ impl<'a> Session<'a> {
 
     /// Records that a test file has a declaration other than `test`.
     pub(crate) fn mark_misplaced(&mut self) {
-        self.misplaced = true;
+        self.has_misplaced = true;
     }
 
     /// Whether the error limit has been reached.
@@ -358,12 +356,12 @@ impl<'a> Session<'a> {
 
     /// Records that a declaration of this kind has no label.
     pub(crate) fn mark_unnamed(&mut self, kind: &str) {
-        self.unnamed.insert(kind.to_owned());
+        self.unlabeled_kinds.insert(kind.to_owned());
     }
 
     /// Whether `name` may refer to an invalid or unlabeled declaration of `kind`.
     pub(crate) fn may_have_failed(&self, kind: &str, name: &str) -> bool {
-        self.has_failed(name) || self.unnamed.contains(kind)
+        self.has_failed(name) || self.unlabeled_kinds.contains(kind)
     }
 
     /// Whether `name` belongs to a declaration with a reported error.
@@ -386,15 +384,15 @@ impl<'a> Session<'a> {
         word: &str,
         candidates: impl Iterator<Item = &'n str>,
     ) -> Option<String> {
-        self.searches = self.searches.checked_sub(1)?;
+        self.spelling_budget = self.spelling_budget.checked_sub(1)?;
         names::similar(word, candidates.take(4_096))
     }
 
     /// Consumes one unit of the counterexample search budget, or returns false. Only pathological input
     /// exhausts it.
     pub(crate) fn may_search(&mut self) -> bool {
-        let left = self.witnesses > 0;
-        self.witnesses = self.witnesses.saturating_sub(1);
+        let left = self.witness_budget > 0;
+        self.witness_budget = self.witness_budget.saturating_sub(1);
         left
     }
 

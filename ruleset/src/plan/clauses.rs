@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::canonical::Canonicalizer;
 use super::guided::{self, Goal, Search, Subject};
-use super::space::{Side, Space, frame};
+use super::space::{Side, Space, input_meta};
 use super::witness::{Decision, Witness};
-use super::work::{Work, constants};
+use super::work::{SearchBudget, constants};
 use super::{Action, Change, Detail, Kind};
 use crate::contents::{Contents, Written};
 use crate::ir::{Expr, On, Type};
@@ -39,7 +39,7 @@ fn compare_uses(
     (new, curr): (&Contents, &Uses<'_>),
     (same_text, complete): (bool, bool),
     hash: u64,
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Option<Decision> {
     let name = |contents: &Contents, on: Option<On>| on.map(|on| contents.on_name(on));
     let clause = |contents, on, expr| Clause { contents, on, expr: renumbered(expr, hash) };
@@ -94,11 +94,10 @@ fn merge(first: Decision, second: Decision) -> Decision {
     }
 }
 
-/// Returns the added, removed and changed named conditions.
 pub(super) fn conditions(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Vec<Change> {
     let mut found = Vec::new();
     let (before, after) = (&old.1.outline.conditions, &new.1.outline.conditions);
@@ -171,7 +170,7 @@ pub(super) fn entries(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
     changed: &BTreeSet<&String>,
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Vec<Change> {
     type ByEntry<'a> = BTreeMap<(&'a str, &'a str), Uses<'a>>;
     fn entry_uses<'a>(contents: &'a Contents, source: &'a Written) -> ByEntry<'a> {
@@ -216,7 +215,7 @@ pub(super) fn entries(
 }
 
 /// Searches for an input on which two clauses differ.
-fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision {
+fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut SearchBudget) -> Decision {
     let names =
         (old.on.map(|on| old.contents.on_name(on)), new.on.map(|on| new.contents.on_name(on)));
     // A clause that reads no field is valid on every trigger.
@@ -233,7 +232,8 @@ fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision
         (None, Some(b)) => (find_on(old.contents, b), new.on),
         _ => (old.on, new.on),
     };
-    let (frame_old, frame_new) = (frame(old.contents, on_old), frame(new.contents, on_new));
+    let (frame_old, frame_new) =
+        (input_meta(old.contents, on_old), input_meta(new.contents, on_new));
     let constants = constants(&[&old.expr, &new.expr], old.contents, new.contents);
     let space = Space::new((old.contents, on_old), (new.contents, on_new), &constants, work.at_ms)
         .with_lookups(&work.lookups);
@@ -272,7 +272,6 @@ fn find_witness(old: &Clause<'_>, new: &Clause<'_>, work: &mut Work) -> Decision
     }
 }
 
-/// Looks up a trigger or timer by name.
 fn find_on(contents: &Contents, name: &str) -> Option<On> {
     let at = |position: Option<usize>| position.and_then(|at| u16::try_from(at).ok());
     match name.strip_prefix("timer.") {

@@ -46,7 +46,7 @@ impl<'a> Comparison<'a> {
         new: (&'a Contents, &mut dyn Machine),
         at_ms: i64,
     ) -> Result<Comparison<'a>, ImageError> {
-        Comparison::within(old, new, at_ms, Budget::FULL)
+        Comparison::with_budget(old, new, at_ms, Budget::FULL)
     }
 
     /// As [`Comparison::new`], but runs compiled rules on 20 to 500 inputs instead of 20,000. A rule
@@ -61,10 +61,10 @@ impl<'a> Comparison<'a> {
         at_ms: i64,
     ) -> Result<Comparison<'a>, ImageError> {
         let budget = Budget::quick(old.0, new.0);
-        Comparison::within(old, new, at_ms, budget)
+        Comparison::with_budget(old, new, at_ms, budget)
     }
 
-    fn within(
+    fn with_budget(
         old: (&'a Contents, &mut dyn Machine),
         new: (&'a Contents, &mut dyn Machine),
         at_ms: i64,
@@ -87,8 +87,10 @@ impl<'a> Comparison<'a> {
             entry.breaks = breaks.remove(&(entry.kind, entry.name.clone())).unwrap_or_default();
         }
 
-        let params =
-            params::changes(&params::of(old.0, Some(prev)), &params::of(new.0, Some(curr)));
+        let params = params::changes(
+            &params::collect(old.0, Some(prev)),
+            &params::collect(new.0, Some(curr)),
+        );
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
         let plan = super::assemble(before, after, at_ms, params, findings, &lookups, budget);

@@ -14,7 +14,7 @@ use super::lookups::Lookups;
 use super::odds::{QUICK_STEPS_MAX, STEPS_MAX};
 use super::space::{Role, Side, Space};
 use super::witness::{Decision, Witness};
-use super::{Action, Change, Detail, Kind, Version, paired, seed};
+use super::{Action, Change, Detail, Kind, Version, join_by_name, seed};
 use crate::contents::{Code, Contents};
 use crate::ir::{Audience, On, OnFault};
 use crate::layout::OutShape;
@@ -23,7 +23,7 @@ use crate::rng;
 use crate::value::Value;
 
 /// Maximum number of firing inputs that are kept per rule as starting points for variation.
-const NEAR_COUNT_MAX: usize = 4;
+const HITS_MAX: usize = 4;
 /// Maximum number of constants extracted from a module.
 const CONSTANTS_MAX: usize = 256;
 
@@ -42,8 +42,7 @@ impl Budget {
     pub(super) const FULL: Budget =
         Budget { tries: TRIES_MAX, bytes: 2_000_000_000, odds_steps: STEPS_MAX };
 
-    /// About a fiftieth of [`Budget::FULL`]. Larger versions get fewer inputs per fragment, so that all
-    /// fragments are covered.
+    /// About 1/50 of [`Budget::FULL`], spread over all fragments.
     pub(super) fn quick(old: &Contents, new: &Contents) -> Budget {
         let fragments = old.fragments.iter().chain(&new.fragments);
         let bytes: u64 = fragments.map(|code| code.wasm.len() as u64).sum();
@@ -87,7 +86,7 @@ pub(super) fn changes<'v>(
                     found.push(Change::new(Kind::Rule, name, Action::Changed, details));
                 }
                 let pending =
-                    Pending { name, old: prev.1, new: curr.1, witness: None, near: Vec::new() };
+                    Pending { name, old: prev.1, new: curr.1, witness: None, hits: Vec::new() };
                 shared.entry((prev.0, curr.0)).or_default().push(pending);
             }
             (None, None) => {}
@@ -107,8 +106,7 @@ pub(super) fn changes<'v>(
     found
 }
 
-/// Whether the indexes in identical code refer to the same names in both versions. Appended items are
-/// ignored.
+/// Whether the indexes in identical code name the same items in both versions, ignoring appended ones.
 pub(super) fn has_same_names(old: &Contents, new: &Contents, meta: &FragmentMeta) -> bool {
     fn same_prefix<T, N: PartialEq>(old: &[T], new: &[T], name: impl Fn(&T) -> N) -> bool {
         old.iter().zip(new).all(|(a, b)| name(a) == name(b))
@@ -143,7 +141,7 @@ struct Pending<'a> {
     new: usize,
     witness: Option<Witness>,
     /// Points at which the rule fires in either version.
-    near: Vec<Vec<i64>>,
+    hits: Vec<Vec<i64>>,
 }
 
 fn report(
@@ -194,7 +192,7 @@ fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
     let Some(code) = contents.fragments.get(at.0) else { return Vec::new() };
     let mut details = vec![Detail::added("on", contents.on_name(code.meta.on))];
     for (label, outcome) in code.meta.rules.get(at.1).map(outcomes).unwrap_or_default() {
-        details.push(Detail::added(label, shape(contents, outcome).join(", ")));
+        details.push(Detail::added(label, outcome_signature(contents, outcome).join(", ")));
     }
     details
 }
@@ -218,7 +216,7 @@ fn outcomes(rule: &RuleMeta) -> BTreeMap<String, &OutcomeMeta> {
     found
 }
 
-fn shape(contents: &Contents, outcome: &OutcomeMeta) -> Vec<String> {
+fn outcome_signature(contents: &Contents, outcome: &OutcomeMeta) -> Vec<String> {
     let mut parts = Vec::new();
     if let Some(loot) = &outcome.loot {
         let table = contents.tables.get(usize::from(loot.table));
@@ -251,10 +249,12 @@ fn compare_meta(
     }
     let list = |contents, rule| -> Vec<(String, String)> {
         let outcomes = outcomes(rule).into_iter();
-        outcomes.map(|(label, outcome)| (label, shape(contents, outcome).join(", "))).collect()
+        outcomes
+            .map(|(label, outcome)| (label, outcome_signature(contents, outcome).join(", ")))
+            .collect()
     };
     let (a, b) = (list(prev.0, prev.2), list(curr.0, curr.2));
-    for (label, a, b) in paired(&a, &b, |(label, _)| label) {
+    for (label, a, b) in join_by_name(&a, &b, |(label, _)| label) {
         let (a, b) = (a.map(|(_, shape)| shape.clone()), b.map(|(_, shape)| shape.clone()));
         if a != b {
             details.push(Detail { what: label, old: a, new: b });
@@ -365,7 +365,7 @@ impl Harness<'_, '_> {
             round += 1;
         }
         for index in 0..pending.len() {
-            let near = pending.get(index).map(|rule| rule.near.clone()).unwrap_or_default();
+            let near = pending.get(index).map(|rule| rule.hits.clone()).unwrap_or_default();
             for point in near {
                 self.vary(&point, index, pending, &seeds, tries_max)?;
             }
@@ -461,9 +461,9 @@ impl Harness<'_, '_> {
             let Some(rule) = pending.get_mut(index).filter(|rule| rule.witness.is_none()) else {
                 continue;
             };
-            let fired = (bit(&before, rule.old), bit(&after, rule.new));
-            if (fired.0 || fired.1) && rule.near.len() < NEAR_COUNT_MAX {
-                rule.near.push(point.to_vec());
+            let fired = (has_fired(&before, rule.old), has_fired(&after, rule.new));
+            if (fired.0 || fired.1) && rule.hits.len() < HITS_MAX {
+                rule.hits.push(point.to_vec());
             }
             if self.difference(rule.old, rule.new, &before, &after).is_some() {
                 let witness = self.witness(point, rule.old, rule.new)?;
@@ -492,7 +492,7 @@ impl Harness<'_, '_> {
         before: &[i64],
         after: &[i64],
     ) -> Option<(String, String)> {
-        let fired = (bit(before, old), bit(after, new));
+        let fired = (has_fired(before, old), has_fired(after, new));
         let status = |fired| if fired { "fires" } else { "does not fire" };
         if fired.0 != fired.1 {
             return Some((status(fired.0).to_owned(), status(fired.1).to_owned()));
@@ -536,7 +536,7 @@ impl Harness<'_, '_> {
     }
 }
 
-pub(super) fn bit(slots: &[i64], rule: usize) -> bool {
+pub(super) fn has_fired(slots: &[i64], rule: usize) -> bool {
     slots.get(rule / 64).is_some_and(|word| word >> (rule % 64) & 1 == 1)
 }
 

@@ -62,7 +62,7 @@ impl Extent {
     }
 }
 
-/// The size of a change, whatever part of it is shown. Displays as a phrase.
+/// The size of a whole change, including parts that a view omits. Displays as a phrase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 #[non_exhaustive]

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::content::Totals;
 use super::lookups::Lookups;
-use super::params::{cell_type, same};
-use super::{Detail, paired};
+use super::params::{cell_type, same_value};
+use super::{Detail, join_by_name};
 use crate::content::{Cell, Column, Key, Reference, Row, Table};
 
 /// Maximum number of changed keys per table that are passed to the witness search.
@@ -62,7 +62,7 @@ impl<'a> Tables<'a> {
             lookups.add(self.name(), changed_columns, keys);
         }
         let count =
-            self.declaration().len() + rows_added + rows_removed + cells_changed + cells_added;
+            self.schema_changes().len() + rows_added + rows_removed + cells_changed + cells_added;
         let totals =
             Totals::Table { rows_added, rows_removed, rows_changed, cells_changed, cells_added };
         (count > 0).then_some((totals, count))
@@ -87,7 +87,7 @@ impl<'a> Tables<'a> {
                 .map(|(column, cell)| Detail::added(format!("{}.{column}", row_name(row)), cell))
                 .collect::<Vec<_>>()
         });
-        self.declaration().into_iter().chain(edits).chain(filled)
+        self.schema_changes().into_iter().chain(edits).chain(filled)
     }
 
     fn name(self) -> &'a str {
@@ -95,7 +95,7 @@ impl<'a> Tables<'a> {
     }
 
     /// The columns that both versions have, and those that only the new version has.
-    fn columns(self) -> (Vec<Shared<'a>>, Vec<(&'a str, usize)>) {
+    fn columns(self) -> (Vec<SharedColumn<'a>>, Vec<(&'a str, usize)>) {
         let (mut shared, mut added) = (Vec::new(), Vec::new());
         for (at, column) in columns(self.new).iter().enumerate() {
             match self.old.and_then(|old| old.column(&column.name)) {
@@ -122,7 +122,7 @@ impl<'a> Tables<'a> {
     }
 
     /// The changes to the key, the columns and the descriptions.
-    fn declaration(self) -> Vec<Detail> {
+    fn schema_changes(self) -> Vec<Detail> {
         let mut details = Vec::new();
         let mut compare = |what: String, old: Option<String>, new: Option<String>| {
             if old != new {
@@ -133,7 +133,7 @@ impl<'a> Tables<'a> {
         compare("key".to_owned(), self.old.map(key), self.new.map(key));
         let (before, after) = (columns(self.old), columns(self.new));
         let doc = |doc: &str| Some(format!("{doc:?}"));
-        for (name, prev, curr) in paired(before, after, |column| &column.name) {
+        for (name, prev, curr) in join_by_name(before, after, |column| &column.name) {
             compare(format!("column {name}"), prev.map(column_text), curr.map(column_text));
             if let (Some(prev), Some(curr)) = (prev, curr) {
                 compare(format!("doc of column {name}"), doc(&prev.doc), doc(&curr.doc));
@@ -157,20 +157,20 @@ impl<'a> Tables<'a> {
 }
 
 /// A column's name, and its index in the old and in the new table.
-type Shared<'a> = (&'a str, usize, usize);
+type SharedColumn<'a> = (&'a str, usize, usize);
 
 fn columns(table: Option<Table<'_>>) -> &[Column] {
     table.map_or(&[], |table| &table.def().columns)
 }
 
 fn changed_cells<'a>(
-    shared: &[Shared<'a>],
+    shared: &[SharedColumn<'a>],
     prev: Row<'a>,
     curr: Row<'a>,
 ) -> impl Iterator<Item = (&'a str, Cell<'a>, Cell<'a>)> {
     shared.iter().filter_map(move |(column, before, after)| {
         let (a, b) = (prev.cell(*before)?, curr.cell(*after)?);
-        (!same(a, b)).then_some((*column, a, b))
+        (!same_value(a, b)).then_some((*column, a, b))
     })
 }
 

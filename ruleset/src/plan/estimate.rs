@@ -1,7 +1,7 @@
 //! Estimates expected drops without tracking pity counters, for comparisons that cannot afford `sim::odds`.
 //!
-//! The result is exact for tables without pity and `unique`. Each pity is taken alone, at its long-run rate.
-//! Draws without replacement use Rosén's approximation of successive sampling.
+//! The result is exact for tables without pity and `unique`. Each pity is modeled independently, at its
+//! long-run rate. Draws without replacement use Rosén's approximation of successive sampling.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ impl<'a> Estimate<'a> {
 
     /// The drops of one request for a range of rolls. An entry that cannot drop has the quantity 0.
     pub(super) fn drops(&mut self, table: usize, rolls: (u32, u32)) -> Drops {
-        // The placeholder ends a cycle of tables.
+        // Insert a placeholder first, so that a cycle of tables terminates.
         let parts = self.cache.insert(table, Default::default());
         let parts = parts.unwrap_or_else(|| self.parts(table));
         let none = if rolls.0 == 0 { 1.0 / (f64::from(rolls.1) + 1.0) } else { 0.0 };

@@ -41,7 +41,7 @@ pub(super) struct Unified<'a> {
     pub(super) edits: &'a [Edit],
 }
 
-/// Lines that share a sign, and the lines that they replace or that replace them.
+/// A diff sign, the consecutive lines that have it, and their counterpart in the other version.
 type Run<'a> = (char, &'a str, &'a str);
 
 impl<'a> Unified<'a> {

@@ -23,7 +23,6 @@ const STEP: u64 = 1 << 10;
 
 /// One side of a comparison.
 pub(super) struct Subject<'a> {
-    /// The condition.
     pub(super) when: &'a Expr,
     /// The values that are emitted when the condition holds.
     pub(super) values: Vec<&'a Expr>,
@@ -39,7 +38,6 @@ pub(super) enum Goal<'a> {
     Value(&'a dyn Fn(usize, i64, i64) -> bool),
 }
 
-/// The result of a search.
 pub(super) enum Found {
     /// A minimized point that meets the goal, and the number of tries used.
     Point(Vec<i64>, u64),
@@ -78,12 +76,9 @@ impl<'a> Search<'a> {
         Search { space, old, new, goal, tries: 0, tries_max, buffers }
     }
 
-    /// Runs the search on at most `tries_max` inputs.
-    ///
-    /// # Errors
-    /// A fault of the interpreter, which the checker excludes.
+    /// Tries at most `tries_max` inputs. A checked program never faults.
     pub(super) fn run(&mut self) -> Result<Found, Fault> {
-        let relevant = self.relevant();
+        let relevant = self.relevant_inputs();
         let mut round = 0u32;
         while self.tries < self.tries_max {
             let mut point = self.start(round, &relevant);
@@ -122,7 +117,7 @@ impl<'a> Search<'a> {
     }
 
     /// Inputs that either side reads.
-    fn relevant(&self) -> Vec<usize> {
+    fn relevant_inputs(&self) -> Vec<usize> {
         let mut found = BTreeSet::new();
         for (subject, side) in [(&self.old, Side::Old), (&self.new, Side::New)] {
             for expr in std::iter::once(subject.when).chain(subject.values.iter().copied()) {
@@ -157,8 +152,7 @@ impl<'a> Search<'a> {
         point
     }
 
-    /// Returns the values to try for one input: its candidates, the values that it is compared with, and
-    /// steps by every power of two.
+    /// Returns the values to try for an input: candidates, comparison operands and power-of-two steps.
     fn moves(&mut self, point: &[i64], index: usize) -> Result<Vec<i64>, Fault> {
         let Some(input) = self.space.inputs.get(index) else { return Ok(Vec::new()) };
         let mut moves = input.candidates.clone();
@@ -409,7 +403,7 @@ fn distance(
                 _ => a >= b,
             };
             // Add one, so that an unsatisfied comparison of equal operands has a nonzero distance.
-            if held == want { 0 } else { scaled(delta.saturating_add(1)) }
+            if held == want { 0 } else { log_scale(delta.saturating_add(1)) }
         }
         other => {
             if (value(other)? != 0) == want {
@@ -421,9 +415,8 @@ fn distance(
     })
 }
 
-/// Compresses a distance to its exponent and ten mantissa bits, which preserves order and makes distances
-/// safe to add.
-fn scaled(distance: u64) -> u64 {
+/// Keeps a distance's exponent and ten mantissa bits, which preserves order and makes sums safe.
+fn log_scale(distance: u64) -> u64 {
     let exponent = 63 - u64::from(distance.max(1).leading_zeros());
     let mantissa = (distance << (63 - exponent)) >> 53 & 0x3FF;
     (exponent << 10 | mantissa) + 1

@@ -7,8 +7,7 @@
 
 use std::ops::Range;
 
-/// Maximum number of lines compared between a text's first and last difference. A longer span counts as
-/// replaced.
+/// Maximum number of lines from the first difference to the last. A longer span counts as replaced.
 const LINES_MAX: usize = 2_000_000;
 /// Maximum edit distance for one run of Myers' algorithm, whose memory use is quadratic in it.
 const DISTANCE_MAX: usize = 2_048;
@@ -34,7 +33,7 @@ pub(super) fn line_count(text: &str) -> usize {
 
 /// The edits that turn `old` into `new`, as ascending byte ranges.
 pub(super) fn edits(old: &str, new: &str) -> Vec<Edit> {
-    let span = differing(old, new);
+    let span = changed_span(old, new);
     let (old, new) = (&old[span.old.clone()], &new[span.new.clone()]);
     if old.is_empty() && new.is_empty() {
         return Vec::new();
@@ -44,14 +43,14 @@ pub(super) fn edits(old: &str, new: &str) -> Vec<Edit> {
     }
     let (a, b): (Vec<&str>, Vec<&str>) = (lines(old).collect(), lines(new).collect());
     let budget = WORK_BASE + old.len() + new.len();
-    let mut found = myers(&a, &b, &mut { budget }).unwrap_or_else(|| anchored(&a, &b, budget));
+    let mut found = myers(&a, &b, &mut { budget }).unwrap_or_else(|| anchored_diff(&a, &b, budget));
     to_bytes(found.iter_mut().map(|edit| &mut edit.old), &a, span.old.start);
     to_bytes(found.iter_mut().map(|edit| &mut edit.new), &b, span.new.start);
     found
 }
 
-/// The byte ranges that remain without the equal lines at the start and at the end.
-fn differing(old: &str, new: &str) -> Edit {
+/// Returns the byte ranges left after trimming the common leading and trailing lines.
+fn changed_span(old: &str, new: &str) -> Edit {
     let length = |(a, b): (&str, &str)| (a == b).then_some(a.len());
     let start: usize = lines(old).zip(lines(new)).map_while(length).sum();
     let ends = lines(&old[start..]).rev().zip(lines(&new[start..]).rev());
@@ -125,7 +124,7 @@ fn backtrack(rounds: &[Vec<usize>], mut removed: usize) -> Vec<Edit> {
 }
 
 /// A diff in ranges of lines that keeps the [`anchors`].
-fn anchored(a: &[&str], b: &[&str], mut budget: usize) -> Vec<Edit> {
+fn anchored_diff(a: &[&str], b: &[&str], mut budget: usize) -> Vec<Edit> {
     let (mut found, mut from) = (Vec::new(), (0, 0));
     for (x, y) in anchors(a, b).into_iter().chain([(a.len(), b.len())]) {
         let (old, new) = (&a[from.0..x], &b[from.1..y]);
@@ -183,7 +182,7 @@ mod tests {
     use super::*;
 
     /// Checks that the diff produces `new`, and returns the numbers of added and removed lines.
-    fn checked(old: &str, new: &str) -> (usize, usize) {
+    fn check_diff(old: &str, new: &str) -> (usize, usize) {
         let (mut patched, mut at, mut totals) = (String::new(), 0, (0, 0));
         for edit in edits(old, new) {
             patched += &old[at..edit.old.start];
@@ -212,7 +211,7 @@ mod tests {
         fn small_diffs_are_correct_and_shortest(old in "[aé\n\n]{0,40}", new in "[aé\n\n]{0,40}") {
             let (a, b): (Vec<_>, Vec<_>) = (lines(&old).collect(), lines(&new).collect());
             let common = common_length(&a, &b);
-            prop_assert_eq!(checked(&old, &new), (b.len() - common, a.len() - common));
+            prop_assert_eq!(check_diff(&old, &new), (b.len() - common, a.len() - common));
         }
 
         #[test]
@@ -221,7 +220,7 @@ mod tests {
         ) {
             let (a, b): (Vec<_>, Vec<_>) = (lines(&old).collect(), lines(&new).collect());
             let mut patched = a.clone();
-            for edit in anchored(&a, &b, budget).into_iter().rev() {
+            for edit in anchored_diff(&a, &b, budget).into_iter().rev() {
                 patched.splice(edit.old, b[edit.new].iter().copied());
             }
             prop_assert_eq!(patched, b);
@@ -233,9 +232,9 @@ mod tests {
         let text = |line: &dyn Fn(usize) -> String| (0..20_000).map(line).collect::<String>();
         let old = text(&|n| format!("line {n}\n"));
         let halved = text(&|n| format!("{} {n}\n", ["line", "other"][n % 2]));
-        assert_eq!(checked(&old, &halved), (10_000, 10_000));
-        assert_eq!(checked(&old, &text(&|n| format!("other {n}\n"))), (20_000, 20_000));
+        assert_eq!(check_diff(&old, &halved), (10_000, 10_000));
+        assert_eq!(check_diff(&old, &text(&|n| format!("other {n}\n"))), (20_000, 20_000));
         let tiles = |gap: usize| text(&|n| format!("{}\n", if n % gap == 9 { 7 } else { n % 3 }));
-        assert_eq!(checked(&tiles(1), &tiles(5_000)), (4, 4), "no line is unique");
+        assert_eq!(check_diff(&tiles(1), &tiles(5_000)), (4, 4), "no line is unique");
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Change, Detail, Kind, odds, paired};
+use super::{Action, Change, Detail, Kind, join_by_name, odds};
 use crate::contents::Contents;
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
 pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
     let mut found = BTreeMap::new();
-    for (name, prev, curr) in paired(&old.tables, &new.tables, |table| &table.name) {
+    for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => (Action::Added, lines(new, curr, Detail::added)),
             (Some(prev), None) => (Action::Removed, lines(old, prev, Detail::removed)),
@@ -44,12 +44,12 @@ fn percent(weight: u32, total: u64) -> String {
     let total = u128::from(total.max(1));
     // Millionths of a percent, rounded half up.
     let parts = (u128::from(weight) * 100_000_000 + total / 2) / total;
-    let text = significant(parts);
+    let text = format_millionths(parts);
     if text.contains('.') { format!("{text} %") } else { format!("{text}.0 %") }
 }
 
 /// Formats a number of millionths to four significant digits.
-pub(super) fn significant(parts: u128) -> String {
+pub(super) fn format_millionths(parts: u128) -> String {
     let digits = parts.checked_ilog10().unwrap_or(0);
     let unit = 10u128.pow(digits.saturating_sub(3));
     let parts = (parts + unit / 2) / unit * unit;
@@ -135,7 +135,7 @@ fn pity(table: &TableDef, entry: &EntryDef) -> String {
 }
 
 /// Lists the other entries that reset a pity counter.
-fn better(table: &TableDef, pity: Option<&PityDef>) -> String {
+fn reset_entries(table: &TableDef, pity: Option<&PityDef>) -> String {
     let resets = |at: usize| pity.is_some_and(|pity| at < 64 && pity.or_better >> at & 1 == 1);
     let entries = table.entries.iter().enumerate().filter(|(at, _)| resets(*at));
     let names: Vec<&str> = entries.map(|(_, entry)| entry.name.as_str()).collect();
@@ -160,10 +160,10 @@ fn describe(contents: &Contents, table: &TableDef, entry: &EntryDef, total: u64)
         text.push_str(&format!(", at the latest {}", pity(table, entry)));
     }
     if let Some(pity) = pity_of(table, entry).filter(|pity| pity.or_better != 0) {
-        text.push_str(&format!(" without it and {}", better(table, Some(pity))));
+        text.push_str(&format!(" without it and {}", reset_entries(table, Some(pity))));
     }
     if entry.conditional {
-        text.push_str(&format!(" when {}", when(contents, table, entry)));
+        text.push_str(&format!(" when {}", condition_text(contents, table, entry)));
     }
     text
 }
@@ -183,7 +183,7 @@ fn count(entry: &EntryDef) -> String {
 }
 
 /// Returns the source text of an entry's condition, if available.
-fn when(contents: &Contents, table: &TableDef, entry: &EntryDef) -> String {
+fn condition_text(contents: &Contents, table: &TableDef, entry: &EntryDef) -> String {
     if !entry.conditional {
         return "always".to_owned();
     }
@@ -250,12 +250,12 @@ fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> 
             compare(format!("{} pity", entry.name), a, b);
         }
         if let (Some(a), Some(b)) = (pity_of(prev, known), pity_of(curr, entry)) {
-            let (a, b) = (better(prev, Some(a)), better(curr, Some(b)));
+            let (a, b) = (reset_entries(prev, Some(a)), reset_entries(curr, Some(b)));
             compare(format!("{} pity also ended by", entry.name), a, b);
         }
         // A modified condition needs both sources, and is reported separately with a witness.
         if known.conditional != entry.conditional {
-            let (a, b) = (when(old, prev, known), when(new, curr, entry));
+            let (a, b) = (condition_text(old, prev, known), condition_text(new, curr, entry));
             compare(format!("{} when", entry.name), a, b);
         }
     }

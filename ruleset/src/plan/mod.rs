@@ -211,7 +211,8 @@ fn summary(count: impl Fn(Action) -> usize, differing: usize, breaking: usize) -
 /// The cost is linear in the size of both versions, plus a bounded number of evaluations per changed rule or
 /// condition. The total is bounded too, and skipped searches are reported as [`Decision::NotCompared`].
 pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
-    let params = params::changes(&params::of(old.contents, None), &params::of(new.contents, None));
+    let params =
+        params::changes(&params::collect(old.contents, None), &params::collect(new.contents, None));
     let findings = breaking::compare(old.contents, new.contents);
     assemble(old, new, at_ms, params, findings, &Lookups::default(), Budget::FULL)
 }
@@ -230,7 +231,7 @@ fn assemble<'v>(
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
     changes.extend(loot::changes(old.contents, new.contents, budget.odds_steps));
     changes.extend(rules::changes(&mut old, &mut new, at_ms, lookups, budget));
-    for order in rules::orders(old.contents, new.contents) {
+    for order in rules::order_changes(old.contents, new.contents) {
         match changes.iter_mut().find(|c| (c.kind, &c.name) == (order.kind, &order.name)) {
             Some(change) => change.details.extend(order.details),
             None => changes.push(order),
@@ -250,13 +251,13 @@ fn assemble<'v>(
         }
     }
     renames::annotate(old.contents, new.contents, &mut changes);
-    deprecated(old.contents, new.contents, &mut changes);
+    add_deprecations(old.contents, new.contents, &mut changes);
     changes.sort_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
     Plan { changes }
 }
 
 /// Reports changed deprecations, if both versions have sources.
-fn deprecated(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
+fn add_deprecations(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
     let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return };
     let (prev, curr) = (&prev.outline.deprecated, &curr.outline.deprecated);
     let names: std::collections::BTreeSet<_> = prev.keys().chain(curr.keys()).collect();
@@ -281,7 +282,7 @@ fn deprecated(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
 }
 
 /// Joins two lists by name, in name order, including items that only one list has.
-fn paired<'a, T>(
+fn join_by_name<'a, T>(
     old: &'a [T],
     new: &'a [T],
     name: impl Fn(&T) -> &str,

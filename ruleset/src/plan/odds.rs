@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::estimate::{Drops, Row};
-use super::loot::significant;
-use super::{Detail, paired};
+use super::loot::format_millionths;
+use super::{Detail, join_by_name};
 use crate::contents::Contents;
 use crate::image::Image;
 use crate::ir::{Loot, TableDef};
@@ -63,9 +63,9 @@ impl<'a> Side<'a> {
         Side { contents, image: Image::open(contents.image.as_slice()).ok() }
     }
 
-    /// [`Side::declared`] as text.
+    /// [`Side::exact_odds`] as text.
     fn formatted(&self, table: &TableDef, steps: &mut u64) -> FormattedRows {
-        let rows = self.declared(table, steps)?.into_iter();
+        let rows = self.exact_odds(table, steps)?.into_iter();
         let lines = rows.map(|((of, entry), odds)| {
             let inner = self.contents.tables.get(of);
             let name = inner.and_then(|inner| inner.entries.get(entry));
@@ -81,12 +81,12 @@ impl<'a> Side<'a> {
 
     /// The exact drops of one roll, unless they take too many steps.
     pub(super) fn drops(&self, table: &TableDef, steps: &mut u64) -> Option<Drops> {
-        let rows = self.declared(table, steps).ok()?.into_iter();
+        let rows = self.exact_odds(table, steps).ok()?.into_iter();
         Some(rows.map(|(row, odds)| (row, odds.items)).collect())
     }
 
     /// Returns the exact odds per roll of each row, in table order.
-    fn declared(
+    fn exact_odds(
         &self,
         table: &TableDef,
         steps: &mut u64,
@@ -116,8 +116,8 @@ impl<'a> Side<'a> {
 /// Formats the probability per roll, and the average quantity if it differs.
 fn text(odds: odds::Declared) -> String {
     // Millionths of a percent and of an item. Both are nonnegative and far below 2^64.
-    let share = significant((odds.share * 1e8).round() as u128);
-    let items = significant((odds.items * 1e6).round() as u128);
+    let share = format_millionths((odds.share * 1e8).round() as u128);
+    let items = format_millionths((odds.items * 1e6).round() as u128);
     let percent = if share.contains('.') { share } else { format!("{share}.0") };
     match (odds.items - odds.share).abs() > 1e-9 {
         true => format!("{percent} %, {items} on average"),
@@ -136,7 +136,7 @@ pub(super) fn changes(
 ) -> BTreeMap<String, Vec<Detail>> {
     let (before, after) = (Side::new(old), Side::new(new));
     let mut found = BTreeMap::new();
-    for (name, prev, curr) in paired(&old.tables, &new.tables, |table| &table.name) {
+    for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let mut through: Vec<&str> = prev
             .map_or(BTreeSet::new(), |prev| reachable(&old.tables, prev))
             .union(&curr.map_or(BTreeSet::new(), |curr| reachable(&new.tables, curr)))

@@ -1,4 +1,4 @@
-//! The factor by which the odds of each item change, for limits in a pipeline.
+//! The factor by which each item's odds change, so that a CI pipeline can enforce a limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,8 +39,7 @@ pub struct OddsChange {
 }
 
 impl OddsChange {
-    /// Returns the ratio of the larger quantity to the smaller, or infinity if the item never drops in one
-    /// version.
+    /// The ratio of the larger quantity to the smaller; infinite if one version never drops the item.
     #[must_use]
     pub fn factor(&self) -> f64 {
         self.old.max(self.new) / self.old.min(self.new)
@@ -78,16 +77,16 @@ impl Odds {
     /// a table that is too complex are estimated.
     #[must_use]
     pub fn of_tables(old: &Contents, new: &Contents, plan: &Plan) -> Odds {
-        Odds::within([old, new], plan, STEPS_MAX)
+        Odds::with_budget([old, new], plan, STEPS_MAX)
     }
 
     /// As [`Odds::of_tables`], but it estimates all odds that take more than a few milliseconds.
     #[must_use]
     pub fn quick(old: &Contents, new: &Contents, plan: &Plan) -> Odds {
-        Odds::within([old, new], plan, QUICK_STEPS_MAX)
+        Odds::with_budget([old, new], plan, QUICK_STEPS_MAX)
     }
 
-    fn within(versions: [&Contents; 2], plan: &Plan, mut steps: u64) -> Odds {
+    fn with_budget(versions: [&Contents; 2], plan: &Plan, mut steps: u64) -> Odds {
         let changes = plan.changes.iter().filter(|change| change.kind == Kind::LootTable);
         let changed: BTreeSet<&str> = changes.map(|change| change.name.as_str()).collect();
         let sides = versions.map(Side::new);
@@ -169,8 +168,7 @@ pub(super) fn by_item<'a>(contents: &'a Contents, drops: &Drops) -> BTreeMap<&'a
     items
 }
 
-/// Returns the old and new index of each changed table. An added table is paired with the most similar
-/// removed one.
+/// Returns each changed table's old and new index, pairing added and removed tables by similarity.
 fn pairs(versions: [&Contents; 2], changed: &BTreeSet<&str>) -> Vec<[Option<usize>; 2]> {
     let [mut removed, new] = versions.map(|contents| {
         let named = contents.tables.iter().enumerate().map(|(at, table)| (table.name.as_str(), at));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::{Action, Change, Detail, Kind, paired};
+use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::content::{self, Cell, CellType, Content};
 use crate::contents::Contents;
 use crate::scope::Scope;
@@ -28,7 +28,7 @@ impl PartialEq for Setting<'_> {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Setting::Scalar(a), Setting::Scalar(b)) => a == b,
-            (Setting::Cell(a), Setting::Cell(b)) => same(*a, *b),
+            (Setting::Cell(a), Setting::Cell(b)) => same_value(*a, *b),
             _ => false,
         }
     }
@@ -44,10 +44,10 @@ impl fmt::Display for Setting<'_> {
 }
 
 /// Whether two cells have the same value. An enum's value counts by its name, not by its index.
-pub(super) fn same(a: Cell<'_>, b: Cell<'_>) -> bool {
+pub(super) fn same_value(a: Cell<'_>, b: Cell<'_>) -> bool {
     match (a, b) {
         (Cell::List(a), Cell::List(mut b)) => {
-            a.into_iter().all(|a| b.next().is_some_and(|b| same(a, b))) && b.next().is_none()
+            a.into_iter().all(|a| b.next().is_some_and(|b| same_value(a, b))) && b.next().is_none()
         }
         (Cell::Enum(..), _) | (_, Cell::Enum(..)) => a.text() == b.text(),
         _ => a == b,
@@ -70,8 +70,7 @@ pub(super) fn cell_type(ty: &CellType) -> String {
     if ty.is_list { format!("list({item})") } else { item }
 }
 
-/// The parameters of a version.
-pub(super) fn of<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Vec<Param<'a>> {
+pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Vec<Param<'a>> {
     let metas = &contents.schema.params;
     let scalars = metas.iter().enumerate().map(|(at, meta)| Param {
         name: &meta.name,
@@ -103,7 +102,7 @@ pub(super) fn of<'a>(contents: &'a Contents, content: Option<Content<'a>>) -> Ve
 
 pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>]) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, prev, curr) in paired(old, new, |param| param.name) {
+    for (name, prev, curr) in join_by_name(old, new, |param| param.name) {
         let mut details = values(prev, curr);
         let action = match (prev, curr) {
             (None, Some(curr)) => {

@@ -9,7 +9,6 @@ use crate::draw_keys::draw_keys;
 use crate::ir::Program;
 use crate::rng;
 
-/// The detail label of a rename.
 const RENAMED: &str = "renamed";
 /// The label if the name keys random draws: the odds are unchanged, but a given seed has a different result.
 const RENAMED_DRAWS: &str = "renamed, draws anew";

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::compiled::{bit, has_same_names, module_constants};
+use super::compiled::{has_fired, has_same_names, module_constants};
 use super::estimate::{Drops, Estimate, Masks};
 use super::odds_change::{Odds, OddsChange, TOLERANCE, by_item};
 use super::scenario::{DATES_MAX, Scenario, dates};
@@ -19,7 +19,7 @@ use crate::layout::OutShape;
 const INPUTS: u64 = 1_024;
 /// Number of inputs if only tables changed. Both versions then make the same requests, so there is no noise.
 const UNEDITED_INPUTS: u64 = 64;
-/// A scenario is skipped if it matches the present on this many inputs.
+/// A scenario is skipped if its results equal those of [`Scenario::Present`] on this many inputs.
 const PROBES: u64 = 128;
 /// Number of probes if only tables changed.
 const UNEDITED_PROBES: u64 = 16;
@@ -27,8 +27,7 @@ const UNEDITED_PROBES: u64 = 16;
 const FIRINGS_MIN: u64 = 32;
 /// A difference of fewer standard deviations is treated as sampling noise.
 const DEVIATIONS_MIN: f64 = 3.0;
-/// Maximum total size of the modules that one comparison executes. Remaining triggers are reported as not
-/// examined.
+/// Maximum total bytes of modules executed. Remaining triggers are reported as not examined.
 const BYTES_MAX: u64 = 4_000_000_000;
 
 /// An outcome's request for loot. A fragment computes it whether or not the rule fires.
@@ -183,7 +182,7 @@ impl<'a> Sampler<'a> {
                 let request = Request {
                     table: slot(at + 1) as usize,
                     count: u32::try_from(slot(at + 2)).unwrap_or(0),
-                    has_fired: bit(&slots, rule),
+                    has_fired: has_fired(&slots, rule),
                     masks,
                 };
                 let requests = sample.entry(&code.meta.rules[rule].name).or_default();

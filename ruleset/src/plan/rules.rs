@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::canonical::{Canonicalizer, draws};
 use super::guided::{self, Goal, Search, Subject};
 use super::lookups::Lookups;
-use super::space::{Side, Space, frame};
+use super::space::{Side, Space, input_meta};
 use super::witness::{Decision, Witness};
-use super::work::{Work, constants};
-use super::{Action, Change, Detail, Kind, Machine, Version, clauses, compiled, paired};
+use super::work::{SearchBudget, constants};
+use super::{Action, Change, Detail, Kind, Machine, Version, clauses, compiled, join_by_name};
 use crate::contents::{self, Contents};
 use crate::context::ContextView;
 use crate::interp;
@@ -47,7 +47,7 @@ pub(super) fn changes<'v>(
     let (Some(prev), Some(curr)) = (&before.source, &after.source) else {
         return compiled::changes(old, new, at_ms, lookups, budget);
     };
-    let mut work = Work::new(at_ms, lookups.clone());
+    let mut work = SearchBudget::new(at_ms, lookups.clone());
     let mut found = clauses::conditions((before, prev), (after, curr), &mut work);
     let names: Vec<String> = found.iter().map(|change| change.name.clone()).collect();
     let changed = names.iter().chain(&lookups.columns).collect();
@@ -89,11 +89,11 @@ fn rules(
     new: &mut Version<'_>,
     curr: &contents::Written,
     conditions: &BTreeSet<&String>,
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Vec<Change> {
     let (before, after) = (views(old.contents, prev), views(new.contents, curr));
     let mut found = Vec::new();
-    for (name, prev, curr) in paired(&before, &after, |view| &view.rule.name) {
+    for (name, prev, curr) in join_by_name(&before, &after, |view| &view.rule.name) {
         let change = match (prev, curr) {
             (None, Some(curr)) => {
                 Change::new(Kind::Rule, &name, Action::Added, describe(curr, Detail::added))
@@ -102,7 +102,7 @@ fn rules(
                 Change::new(Kind::Rule, &name, Action::Removed, describe(prev, Detail::removed))
             }
             (Some(prev), Some(curr)) => {
-                let Some(change) = changed(prev, curr, conditions, (old, new), work) else {
+                let Some(change) = diff_rule(prev, curr, conditions, (old, new), work) else {
                     continue;
                 };
                 change
@@ -123,7 +123,7 @@ fn describe(view: &RuleView<'_>, detail: impl Fn(String, String) -> Detail) -> V
         details.push(detail("on_fault".to_owned(), "fail".to_owned()));
     }
     for (label, (_, values)) in &terms(view).outcomes {
-        details.push(detail(label.clone(), listed(values)));
+        details.push(detail(label.clone(), format_values(values)));
     }
     details
 }
@@ -156,7 +156,6 @@ fn outcomes(rule: &RuleDef) -> BTreeMap<String, (usize, &OutcomeDef)> {
 struct Term {
     /// The source text, or a constant's formatted value.
     display: String,
-    /// The type's name.
     ty: &'static str,
     /// See [`Canonicalizer::render`].
     canonical: String,
@@ -185,7 +184,6 @@ impl Term {
     }
 }
 
-/// Returns a type's name, without its range or values.
 fn type_name(ty: Type) -> &'static str {
     match ty {
         Type::Bool => "bool",
@@ -211,7 +209,7 @@ impl RuleTerms<'_> {
     /// Returns the draws that the expression at `key` shares with others, as (own position, other key, other
     /// position). Expressions that differ in `other` are skipped: they are reported separately, and their
     /// positions are not comparable.
-    fn links(&self, key: &str, other: &RuleTerms<'_>) -> BTreeSet<(usize, &str, usize)> {
+    fn shared_draws(&self, key: &str, other: &RuleTerms<'_>) -> BTreeSet<(usize, &str, usize)> {
         let own = self.drawn.get(key).map_or(&[][..], |(_, draws)| draws);
         let mut links = BTreeSet::new();
         for (name, (canonical, theirs)) in &self.drawn {
@@ -227,7 +225,7 @@ impl RuleTerms<'_> {
     }
 
     fn is_relinked(&self, key: &str, curr: &RuleTerms<'_>) -> bool {
-        self.links(key, curr) != curr.links(key, self)
+        self.shared_draws(key, curr) != curr.shared_draws(key, self)
     }
 }
 
@@ -272,7 +270,7 @@ fn terms<'a>(view: &RuleView<'a>) -> RuleTerms<'a> {
 
 /// Reports the triggers and timers whose common rules were reordered. Order matters because a due pity goes
 /// to the first rule that rolls the table. Files are ordered by name.
-pub(super) fn orders(old: &Contents, new: &Contents) -> Vec<Change> {
+pub(super) fn order_changes(old: &Contents, new: &Contents) -> Vec<Change> {
     let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return Vec::new() };
     fn rules<'a>(
         contents: &Contents,
@@ -307,18 +305,18 @@ pub(super) fn orders(old: &Contents, new: &Contents) -> Vec<Change> {
     found
 }
 
-fn listed(values: &BTreeMap<String, Term>) -> String {
+fn format_values(values: &BTreeMap<String, Term>) -> String {
     let parts = values.iter().map(|(name, term)| format!("{name} = {}", term.display));
     let parts: Vec<String> = parts.collect();
     if parts.is_empty() { "nothing more".to_owned() } else { parts.join(", ") }
 }
 
-fn changed(
+fn diff_rule(
     prev: &RuleView<'_>,
     curr: &RuleView<'_>,
     conditions: &BTreeSet<&String>,
     versions: (&mut Version<'_>, &mut Version<'_>),
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Option<Change> {
     let mut details = Vec::new();
     let on = (prev.contents.on_name(prev.on), curr.contents.on_name(curr.on));
@@ -342,7 +340,7 @@ fn changed(
     let mut pairs = Vec::new();
     for (label, (outcome, b)) in &after.outcomes {
         let Some((known, a)) = before.outcomes.get(label) else {
-            details.push(Detail::added(label.clone(), listed(b)));
+            details.push(Detail::added(label.clone(), format_values(b)));
             continue;
         };
         let mut changed = BTreeSet::new();
@@ -365,11 +363,13 @@ fn changed(
                 (None, Some(b)) => details.push(Detail::added(what, &b.display)),
             }
         }
-        pairs.extend(pair(label, known, outcome).into_iter().filter(|p| changed.contains(&p.name)));
+        pairs.extend(
+            value_pairs(label, known, outcome).into_iter().filter(|p| changed.contains(&p.name)),
+        );
     }
     for (label, (_, values)) in &before.outcomes {
         if !after.outcomes.contains_key(label) {
-            details.push(Detail::removed(label.clone(), listed(values)));
+            details.push(Detail::removed(label.clone(), format_values(values)));
         }
     }
     let order = |rule: &RuleDef, others: &RuleTerms<'_>| {
@@ -388,7 +388,7 @@ fn changed(
     change.decision = if moved {
         Some(Decision::NotCompared { reason: "its trigger changed".to_owned() })
     } else if when_changed || !pairs.is_empty() {
-        Some(decision(prev, curr, when_changed, &pairs, versions, work))
+        Some(find_witness(prev, curr, when_changed, &pairs, versions, work))
     } else {
         None
     };
@@ -404,7 +404,7 @@ struct Pair<'a> {
     ty_new: Type,
 }
 
-fn pair<'a>(label: &str, prev: &'a OutcomeDef, curr: &'a OutcomeDef) -> Vec<Pair<'a>> {
+fn value_pairs<'a>(label: &str, prev: &'a OutcomeDef, curr: &'a OutcomeDef) -> Vec<Pair<'a>> {
     let mut pairs = Vec::new();
     if let (Some(old), Some(new)) = (&prev.loot, &curr.loot) {
         let (ty_old, ty_new) = (Type::Int, Type::Int);
@@ -425,16 +425,16 @@ fn pair<'a>(label: &str, prev: &'a OutcomeDef, curr: &'a OutcomeDef) -> Vec<Pair
     pairs
 }
 
-fn decision(
+fn find_witness(
     prev: &RuleView<'_>,
     curr: &RuleView<'_>,
     when_changed: bool,
     pairs: &[Pair<'_>],
     versions: (&mut Version<'_>, &mut Version<'_>),
-    work: &mut Work,
+    work: &mut SearchBudget,
 ) -> Decision {
     let (old, new) = (prev.contents, curr.contents);
-    let (frame_old, frame_new) = (frame(old, Some(prev.on)), frame(new, Some(curr.on)));
+    let (frame_old, frame_new) = (input_meta(old, Some(prev.on)), input_meta(new, Some(curr.on)));
     let mut exprs = vec![&prev.rule.when, &curr.rule.when];
     exprs.extend(pairs.iter().flat_map(|pair| [pair.old, pair.new]));
     let constants = constants(&exprs, old, new);

@@ -23,7 +23,7 @@ pub(super) enum Scenario<'a> {
 }
 
 impl Scenario<'_> {
-    /// The input with this number. Apart from the time and the timers, it is the same in every scenario.
+    /// Returns generated input number `number`. Only its time and timers depend on the scenario.
     pub(super) fn point(self, space: &Space, number: u64) -> Vec<i64> {
         let value = |(input, index): (&Input, u64)| {
             let bits = rng::draw(number, index, 0);
@@ -33,7 +33,7 @@ impl Scenario<'_> {
                 (Role::Timer, Scenario::Timer(name)) => i64::from(input.name == name),
                 (Role::Timer, _) => 0,
                 (Role::Seed | Role::Player, _) => bits as i64,
-                (Role::Field | Role::Counter, _) => spread(input, bits),
+                (Role::Field | Role::Counter, _) => sample_value(input, bits),
             }
         };
         space.inputs.iter().zip(0..).map(value).collect()
@@ -50,7 +50,7 @@ impl Scenario<'_> {
 }
 
 /// Half of the values are uniform. The others lie near the rules' constants, which a wide range would miss.
-fn spread(input: &Input, bits: u64) -> i64 {
+fn sample_value(input: &Input, bits: u64) -> i64 {
     let width = input.max.abs_diff(input.min).saturating_add(1);
     let uniform = input.min.saturating_add_unsigned((bits >> 1) % width);
     let near = input.candidates.get(rng::scale(bits, input.candidates.len() as u64) as usize);
@@ -60,8 +60,8 @@ fn spread(input: &Input, bits: u64) -> i64 {
     }
 }
 
-/// The times from `at_ms` on at which `since(DATE) >= DURATION` may change: the dates among `constants`, and then
-/// each date plus each whole number of hours among them. It stops one past [`DATES_MAX`].
+/// Returns the times from `at_ms` on at which `since(DATE) >= DURATION` may change: each date in `constants`,
+/// then its sum with each whole-hour duration in `constants`. At most [`DATES_MAX`] + 1.
 pub(super) fn dates(constants: &BTreeSet<i64>, at_ms: i64) -> Vec<i64> {
     let earliest = at_ms.saturating_sub(HORIZON_MS).max(HORIZON_MS);
     let range = earliest..at_ms.saturating_add(HORIZON_MS);

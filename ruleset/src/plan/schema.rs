@@ -1,6 +1,6 @@
 //! Compares enums, triggers, counters and the `ruleset` block.
 
-use super::{Action, Change, Detail, Kind, paired};
+use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::contents::Contents;
 use crate::ir::{CounterDef, FieldDef};
 use crate::value::duration_text;
@@ -31,7 +31,7 @@ fn ruleset(old: &Contents, new: &Contents) -> Vec<Change> {
 
 fn enums(old: &Contents, new: &Contents) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, prev, curr) in paired(&old.schema.enums, &new.schema.enums, |def| &def.name) {
+    for (name, prev, curr) in join_by_name(&old.schema.enums, &new.schema.enums, |def| &def.name) {
         let list = |values: &[String]| values.join(", ");
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => {
@@ -64,7 +64,9 @@ fn enums(old: &Contents, new: &Contents) -> Vec<Change> {
 
 fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, prev, curr) in paired(&old.schema.triggers, &new.schema.triggers, |def| &def.name) {
+    for (name, prev, curr) in
+        join_by_name(&old.schema.triggers, &new.schema.triggers, |def| &def.name)
+    {
         let list = |contents: &Contents, fields: &[FieldDef]| {
             let parts =
                 fields.iter().map(|f| format!("{} = {}", f.name, contents.slot_text(&f.slot)));
@@ -91,7 +93,7 @@ fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
 
 fn fields(old: &Contents, prev: &[FieldDef], new: &Contents, curr: &[FieldDef]) -> Vec<Detail> {
     let mut details = Vec::new();
-    for (name, a, b) in paired(prev, curr, |field| &field.name) {
+    for (name, a, b) in join_by_name(prev, curr, |field| &field.name) {
         let what = format!("field {name}");
         match (a.map(|f| old.slot_text(&f.slot)), b.map(|f| new.slot_text(&f.slot))) {
             (None, Some(b)) => details.push(Detail::added(what, b)),
@@ -118,7 +120,9 @@ fn counters(old: &Contents, new: &Contents) -> Vec<Change> {
         trigger.map_or_else(|| "?".to_owned(), |trigger| trigger.name.clone())
     };
     let window = |def: &CounterDef| duration_text(i64::try_from(def.window_ms).unwrap_or(i64::MAX));
-    for (name, prev, curr) in paired(&old.schema.counters, &new.schema.counters, |def| &def.name) {
+    for (name, prev, curr) in
+        join_by_name(&old.schema.counters, &new.schema.counters, |def| &def.name)
+    {
         let describe = |contents, def| format!("{} in {}", on(contents, def), window(def));
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => {

@@ -3,8 +3,7 @@
 
 use crate::rng::{GAMMA, MIX_1, MIX_2, draw_step};
 
-/// Returns the multiplicative inverse modulo 2⁶⁴ by Newton's iteration. Each round doubles the number of
-/// correct bits.
+/// The multiplicative inverse modulo 2⁶⁴, by Newton's iteration: each round doubles the correct bits.
 const fn inverse(odd: u64) -> u64 {
     let mut x = odd;
     let mut round = 0;

@@ -21,7 +21,6 @@ const KEY_COUNT_MAX: usize = 32;
 /// Widest range of an input whose values are all tried when table cells changed.
 const SWEEP_COUNT_MAX: u64 = 1_024;
 
-/// The kind of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Field,
@@ -49,7 +48,6 @@ pub(super) struct Input {
     pub(super) sweep: Vec<i64>,
 }
 
-/// One of the two compared versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Old,
@@ -66,7 +64,7 @@ pub(super) struct Space {
 }
 
 /// Returns fragment metadata that describes only the input slots of `on`.
-pub(super) fn frame(contents: &Contents, on: Option<On>) -> FragmentMeta {
+pub(super) fn input_meta(contents: &Contents, on: Option<On>) -> FragmentMeta {
     let fields = match on {
         Some(On::Trigger(index)) => {
             contents.schema.triggers.get(usize::from(index)).map_or(0, |t| t.fields.len())
@@ -96,7 +94,7 @@ impl Space {
     ) -> Space {
         let (old, on_old) = old;
         let (new, on_new) = new;
-        let (before, after) = (frame(old, on_old), frame(new, on_new));
+        let (before, after) = (input_meta(old, on_old), input_meta(new, on_new));
         let mut inputs = Vec::new();
         let mut add = |role, name: &str, slots, prev: Option<Slot>, curr: Option<Slot>| {
             let Some(known) = curr.or(prev) else { return };
@@ -247,7 +245,6 @@ impl Space {
         context::write(into, trigger, now, seed, player, &slots);
     }
 
-    /// Interprets `bytes` as one version's context.
     pub(super) fn view<'b>(&self, bytes: &'b [u8], side: Side) -> Option<ContextView<'b>> {
         let count = if side == Side::Old { self.counts.0 } else { self.counts.1 };
         ContextView::new(bytes, count)
@@ -268,7 +265,6 @@ impl Space {
         })
     }
 
-    /// Returns the index of the first input with this role.
     pub(super) fn position(&self, role: Role) -> usize {
         self.inputs.iter().position(|input| input.role == role).unwrap_or(0)
     }

@@ -1,6 +1,6 @@
 //! Compares timers' schedules and upcoming firings.
 
-use super::{Action, Change, Detail, Kind, paired};
+use super::{Action, Change, Detail, Kind, join_by_name};
 use crate::calendar::TimeZone;
 use crate::contents::Contents;
 use crate::ir::{Missed, Schedule, TimerDef};
@@ -12,7 +12,7 @@ const NEXT_COUNT: usize = 3;
 
 pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change> {
     let mut found = Vec::new();
-    for (name, prev, curr) in paired(&old.timers, &new.timers, |timer| &timer.name) {
+    for (name, prev, curr) in join_by_name(&old.timers, &new.timers, |timer| &timer.name) {
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => (Action::Added, describe(new, curr, at_ms, Detail::added)),
             (Some(prev), None) => (Action::Removed, describe(old, prev, at_ms, Detail::removed)),
@@ -44,12 +44,12 @@ fn describe(
         details.push(detail("jitter", jitter(timer)));
     }
     if !timer.except.days.is_empty() {
-        details.push(detail("exceptions", except(timer)));
+        details.push(detail("exceptions", excluded_dates(timer)));
     }
     if timer.except.until_ms.is_some() {
         details.push(detail("until", until(timer)));
     }
-    details.push(detail("next", next(contents, timer, at_ms)));
+    details.push(detail("next", next_firings(contents, timer, at_ms)));
     details
 }
 
@@ -79,9 +79,9 @@ fn diff(
     compare("duration", duration(prev), duration(curr));
     compare("missed", missed(prev), missed(curr));
     compare("jitter", jitter(prev), jitter(curr));
-    compare("exceptions", except(prev), except(curr));
+    compare("exceptions", excluded_dates(prev), excluded_dates(curr));
     compare("until", until(prev), until(curr));
-    compare("next", next(old, prev, at_ms), next(new, curr, at_ms));
+    compare("next", next_firings(old, prev, at_ms), next_firings(new, curr, at_ms));
     details
 }
 
@@ -94,7 +94,6 @@ fn until(timer: &TimerDef) -> String {
     timer.except.until_ms.map_or("forever".to_owned(), |until| zone(timer).text(until))
 }
 
-/// Returns the time zone of a timer's schedule.
 fn zone(timer: &TimerDef) -> TimeZone {
     match &timer.schedule {
         Schedule::Cron { zone, .. } => TimeZone::named(zone).unwrap_or_default(),
@@ -102,8 +101,7 @@ fn zone(timer: &TimerDef) -> TimeZone {
     }
 }
 
-/// Lists a timer's excluded dates.
-fn except(timer: &TimerDef) -> String {
+fn excluded_dates(timer: &TimerDef) -> String {
     let dates = timer.except.days.iter().map(|days| {
         let first = date_text(days.first);
         if days.first == days.last { first } else { format!("{first}..{}", date_text(days.last)) }
@@ -124,7 +122,7 @@ fn schedule(timer: &TimerDef) -> String {
 }
 
 /// Lists the next firings in the timer's own zone.
-fn next(contents: &Contents, timer: &TimerDef, at_ms: i64) -> String {
+fn next_firings(contents: &Contents, timer: &TimerDef, at_ms: i64) -> String {
     let Some(firings) = contents.clockwork(timer) else { return "never".to_owned() };
     let zone = zone(timer);
     let mut instants = Vec::new();

@@ -17,15 +17,15 @@ const WORK_MAX: u64 = 100_000_000;
 const LOOKUP_WORK_MAX: u64 = WORK_MAX / 10;
 
 /// The remaining search budget of a plan.
-pub(super) struct Work {
+pub(super) struct SearchBudget {
     pub(super) at_ms: i64,
     pub(super) lookups: Lookups,
     remaining: u64,
 }
 
-impl Work {
-    pub(super) fn new(at_ms: i64, lookups: Lookups) -> Work {
-        Work { at_ms, lookups, remaining: WORK_MAX }
+impl SearchBudget {
+    pub(super) fn new(at_ms: i64, lookups: Lookups) -> SearchBudget {
+        SearchBudget { at_ms, lookups, remaining: WORK_MAX }
     }
 
     /// Runs a search within the remaining budget, and deducts its cost.
@@ -51,7 +51,8 @@ impl Work {
         }
         match run(tries) {
             Ok(Found::Point(point, inputs)) => {
-                // One changed cell can change every rule, and lookups make each of them large.
+                // Charge successful searches too: one changed cell can affect every rule, and lookups are
+                // large.
                 if !self.lookups.is_empty() {
                     self.remaining = self.remaining.saturating_sub(inputs.saturating_mul(size));
                 }

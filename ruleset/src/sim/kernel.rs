@@ -6,7 +6,7 @@ use super::odds::{Eligible, Odds, STATES_MAX, p_zero, uniform};
 use crate::loot::{Gives, LootError, Pity, Tables};
 
 /// Maximum total number of states in a set of distributions. Beyond it, the odds are omitted.
-const HELD_STATES_MAX: usize = 64 * STATES_MAX;
+const TOTAL_STATES_MAX: usize = 64 * STATES_MAX;
 
 /// The probability of each vector of miss counts, ordered like the chain's pities. Sums to less than 1 when
 /// paths that drop the tracked row are removed.
@@ -65,7 +65,7 @@ impl Chain {
         seen.push(table);
         let eligible = odds.eligible(table, &head)?;
         let tried = eligible.trials.iter().map(|(index, _)| *index);
-        let random = tried.chain(eligible.drawn.iter().map(|(index, _)| *index));
+        let random = tried.chain(eligible.weighted.iter().map(|(index, _)| *index));
         let mut stateful = false;
         for slot in head.pity_first..head.pity_first + head.pity_count {
             let Some(pity) = odds.tables.pity(slot) else { continue };
@@ -74,7 +74,7 @@ impl Chain {
                 stateful = true;
             }
         }
-        for index in eligible.certain.iter().copied().chain(random) {
+        for index in eligible.guaranteed.iter().copied().chain(random) {
             if let Some(Gives::Table(inner)) = odds.tables.entry(table, index).map(|e| e.gives) {
                 stateful |= self.reach(odds, inner, depth + 1, seen)?;
             }
@@ -118,7 +118,7 @@ impl Chain {
                 if !transitions.contains_key(&misses) {
                     let start = Distribution::from([(misses.clone(), 1.0)]);
                     let next = self.request(odds, &mut walk, start, plan.table, 1, 0)?;
-                    hold(&mut held, next.len())?;
+                    count_states(&mut held, next.len())?;
                     transitions.insert(misses.clone(), next);
                 }
                 merge(odds, &mut state, &transitions[&misses], share)?;
@@ -127,8 +127,7 @@ impl Chain {
         Ok(occupied)
     }
 
-    /// Returns the probability that one roll from `start` misses `row`, and the row's expected drops and
-    /// items.
+    /// Returns the probability that a roll from `start` misses `row`, and the expected drops and items.
     pub(super) fn row_odds<T: Tables + ?Sized>(
         &self,
         odds: &mut Odds<'_, T>,
@@ -161,14 +160,14 @@ impl Chain {
             return self.stateless(odds, walk, state, table, (k, k), depth);
         }
         let eligible = odds.eligible(table, &head)?;
-        for index in &eligible.certain {
+        for index in &eligible.guaranteed {
             state = self.drop_entry(odds, walk, state, table, *index, depth)?;
         }
         for _ in 0..k {
             for entry in &eligible.trials {
                 state = self.trial(odds, walk, state, table, *entry, depth)?;
             }
-            if !eligible.drawn.is_empty() {
+            if !eligible.weighted.is_empty() {
                 state = self.draws(odds, walk, state, table, &eligible, depth)?;
             }
         }
@@ -225,7 +224,7 @@ impl Chain {
             let mut held = 0;
             let removes = eligible.draws.is_unique() && drawn + 1 < max;
             for (taken, mut state) in std::mem::take(&mut states) {
-                let left = eligible.drawn.iter().filter(|(index, _)| taken >> index & 1 == 0);
+                let left = eligible.weighted.iter().filter(|(index, _)| taken >> index & 1 == 0);
                 let left: Vec<(usize, u32)> = left.copied().collect();
                 if drawn == max || left.is_empty() {
                     merge(odds, &mut after, &state, 1.0)?;
@@ -244,7 +243,7 @@ impl Chain {
                         states.entry(if removes { taken | 1 << index } else { 0 }).or_default();
                     let before = next.len();
                     merge(odds, next, &dropped, 1.0)?;
-                    hold(&mut held, next.len() - before)?;
+                    count_states(&mut held, next.len() - before)?;
                 }
             }
         }
@@ -269,13 +268,13 @@ impl Chain {
                 let mut missed = 0.0;
                 for (k, prob) in uniform(rolls) {
                     odds.spend(1)?;
-                    missed += prob * odds.missed(table, k, row, depth)?;
+                    missed += prob * odds.p_miss(table, k, row, depth)?;
                 }
                 state.values_mut().for_each(|share| *share *= missed);
             }
             Some((row, false)) => {
                 let mass: f64 = state.values().sum();
-                let (drops, items) = odds.expected(table, row, depth)?.of(rolls);
+                let (drops, items) = odds.expected(table, row, depth)?.mean_over(rolls);
                 walk.expected.0 += mass * drops;
                 walk.expected.1 += mass * items;
             }
@@ -382,10 +381,9 @@ impl Chain {
     }
 }
 
-/// Counts states against [`HELD_STATES_MAX`].
-fn hold(held: &mut usize, more: usize) -> Result<(), Stopped> {
+fn count_states(held: &mut usize, more: usize) -> Result<(), Stopped> {
     *held += more;
-    if *held > HELD_STATES_MAX { Err(Stopped::TooMany) } else { Ok(()) }
+    if *held > TOTAL_STATES_MAX { Err(Stopped::TooMany) } else { Ok(()) }
 }
 
 /// Adds `from`, scaled by `share`, to `into`. Each state costs one step.

@@ -77,25 +77,25 @@ pub fn declared_within<T: Tables + ?Sized>(
     }
 }
 
-/// An entry's expected (drops, items) for a request of `k` rolls: `once + each × k`.
+/// An entry's expected (drops, items) for a request of `k` rolls: `once + per_roll × k`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Expected {
     once: (f64, f64),
-    each: (f64, f64),
+    per_roll: (f64, f64),
 }
 
 impl Expected {
     /// Returns the mean over a range of roll counts. Zero rolls drop nothing, not even guaranteed entries.
-    pub(super) fn of(self, rolls: (u32, u32)) -> (f64, f64) {
+    pub(super) fn mean_over(self, rolls: (u32, u32)) -> (f64, f64) {
         let (any, rolls) = (1.0 - p_zero(rolls), mean(rolls));
-        (self.once.0 * any + self.each.0 * rolls, self.once.1 * any + self.each.1 * rolls)
+        (self.once.0 * any + self.per_roll.0 * rolls, self.once.1 * any + self.per_roll.1 * rolls)
     }
 }
 
 pub(super) struct Odds<'a, T: ?Sized> {
     pub(super) tables: &'a T,
     pub(super) plan: &'a Plan,
-    /// By table: the probabilities that its guaranteed entries, and that one roll, miss the current row.
+    /// Per table, the probability of missing the current row with the guaranteed entries, and with one roll.
     missed: BTreeMap<u16, (f64, f64)>,
     expected: BTreeMap<u16, Expected>,
     /// The remaining step budget.
@@ -118,7 +118,6 @@ pub(super) fn mean(range: (u32, u32)) -> f64 {
 }
 
 impl<T: Tables + ?Sized> Odds<'_, T> {
-    /// Deducts steps from the budget.
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), Stopped> {
         self.steps = self.steps.checked_sub(steps as u64).ok_or(Stopped::TooMany)?;
         Ok(())
@@ -131,7 +130,6 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         self.tables.head(table).ok_or(LootError::NoTable { table })
     }
 
-    /// Eligible entries of a table.
     pub(super) fn eligible(&self, table: u16, head: &Head) -> Result<Eligible, LootError> {
         let mask = self.plan.mask(table);
         let (mut certain, mut trials, mut drawn) = (Vec::new(), Vec::new(), Vec::new());
@@ -151,17 +149,25 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         if weighted > 0 && drawn.iter().all(|(_, weight)| *weight == 0) {
             return Err(LootError::NothingEligible { table, mask });
         }
-        Ok(Eligible { certain, trials, drawn, draws: Draws::unpack(head.rolls) })
+        Ok(Eligible {
+            guaranteed: certain,
+            trials,
+            weighted: drawn,
+            draws: Draws::unpack(head.rolls),
+        })
     }
 
-    /// [`urn::expectation`] for one roll, from [`Ball::gain`] and [`Ball::later`] of each weighted entry.
+    /// [`urn::expectation`] for one roll, from [`Ball::gain`] and [`Ball::later_gain_factor`] of each weighted entry.
     fn without_replacement(
         &mut self,
         eligible: &Eligible,
         values: impl Iterator<Item = (f64, f64)>,
     ) -> Result<f64, Stopped> {
-        let balls =
-            eligible.shares().zip(values).map(|(share, (gain, later))| Ball { share, gain, later });
+        let balls = eligible.shares().zip(values).map(|(share, (gain, later_gain_factor))| Ball {
+            share,
+            gain,
+            later_gain_factor,
+        });
         let balls: Vec<Ball> = balls.filter(|ball| ball.share > 0.0).collect();
         let range = eligible.draws.range();
         self.spend(urn::steps(&balls, range.1))?;
@@ -169,7 +175,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     }
 
     /// Returns the probability that a request for `k` rolls does not drop the row.
-    pub(super) fn missed(
+    pub(super) fn p_miss(
         &mut self,
         table: u16,
         k: u32,
@@ -186,15 +192,15 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
                 self.spend(head.entry_count)?;
                 let eligible = self.eligible(table, &head)?;
                 let mut once = 1.0;
-                for index in &eligible.certain {
-                    once *= self.missed_by(table, *index, row, depth)?;
+                for index in &eligible.guaranteed {
+                    once *= self.p_entry_miss(table, *index, row, depth)?;
                 }
                 let missed = eligible
-                    .drawn
+                    .weighted
                     .iter()
-                    .map(|(index, _)| self.missed_by(table, *index, row, depth));
+                    .map(|(index, _)| self.p_entry_miss(table, *index, row, depth));
                 let missed: Vec<f64> = missed.collect::<Result<_, _>>()?;
-                let mut roll = if eligible.drawn.is_empty() {
+                let mut roll = if eligible.weighted.is_empty() {
                     1.0
                 } else if eligible.draws.is_unique() {
                     // Only the first draw that drops the row counts.
@@ -206,7 +212,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
                     uniform(eligible.draws.range()).map(|(n, share)| share * power(draw, n)).sum()
                 };
                 for (index, chance) in &eligible.trials {
-                    roll *= 1.0 - chance * (1.0 - self.missed_by(table, *index, row, depth)?);
+                    roll *= 1.0 - chance * (1.0 - self.p_entry_miss(table, *index, row, depth)?);
                 }
                 self.missed.insert(table, (once, roll));
                 (once, roll)
@@ -216,7 +222,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
     }
 
     /// Returns the probability that selecting one entry does not drop the row.
-    fn missed_by(
+    fn p_entry_miss(
         &mut self,
         table: u16,
         index: usize,
@@ -231,7 +237,7 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
                 let count = entry.count;
                 let mut missed = 0.0;
                 for (k, share) in uniform(count) {
-                    missed += share * self.missed(inner, k, row, depth + 1)?;
+                    missed += share * self.p_miss(inner, k, row, depth + 1)?;
                 }
                 Ok(missed)
             }
@@ -252,27 +258,31 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
         self.spend(head.entry_count)?;
         let eligible = self.eligible(table, &head)?;
         let mut expected = Expected::default();
-        for index in &eligible.certain {
+        for index in &eligible.guaranteed {
             let (drops, items) = self.expected_from(table, *index, row, depth)?;
             expected.once = (expected.once.0 + drops, expected.once.1 + items);
         }
-        let gains =
-            eligible.drawn.iter().map(|(index, _)| self.expected_from(table, *index, row, depth));
+        let gains = eligible
+            .weighted
+            .iter()
+            .map(|(index, _)| self.expected_from(table, *index, row, depth));
         let gains: Vec<(f64, f64)> = gains.collect::<Result<_, _>>()?;
         if eligible.draws.is_unique() {
-            expected.each.0 =
+            expected.per_roll.0 =
                 self.without_replacement(&eligible, gains.iter().map(|gain| (gain.0, 1.0)))?;
-            expected.each.1 =
+            expected.per_roll.1 =
                 self.without_replacement(&eligible, gains.iter().map(|gain| (gain.1, 1.0)))?;
         } else {
             for (share, (drops, items)) in eligible.shares().zip(gains) {
                 let share = share * mean(eligible.draws.range());
-                expected.each = (expected.each.0 + share * drops, expected.each.1 + share * items);
+                expected.per_roll =
+                    (expected.per_roll.0 + share * drops, expected.per_roll.1 + share * items);
             }
         }
         for (index, chance) in &eligible.trials {
             let (drops, items) = self.expected_from(table, *index, row, depth)?;
-            expected.each = (expected.each.0 + chance * drops, expected.each.1 + chance * items);
+            expected.per_roll =
+                (expected.per_roll.0 + chance * drops, expected.per_roll.1 + chance * items);
         }
         self.expected.insert(table, expected);
         Ok(expected)
@@ -291,26 +301,25 @@ impl<T: Tables + ?Sized> Odds<'_, T> {
                 Ok((1.0 - p_zero(entry.count), mean(entry.count)))
             }
             Gives::Item(_) => Ok((0.0, 0.0)),
-            Gives::Table(inner) => Ok(self.expected(inner, row, depth + 1)?.of(entry.count)),
+            Gives::Table(inner) => Ok(self.expected(inner, row, depth + 1)?.mean_over(entry.count)),
         }
     }
 }
 
-/// The eligible entries of a table.
 pub(super) struct Eligible {
-    pub(super) certain: Vec<usize>,
+    pub(super) guaranteed: Vec<usize>,
     /// Independent entries, with their chances.
     pub(super) trials: Vec<(usize, f64)>,
     /// Weighted entries, with their weights.
-    pub(super) drawn: Vec<(usize, u32)>,
+    pub(super) weighted: Vec<(usize, u32)>,
     pub(super) draws: Draws,
 }
 
 impl Eligible {
     /// Each weighted entry's share of the sum of the weights.
     fn shares(&self) -> impl Iterator<Item = f64> {
-        let sum: f64 = self.drawn.iter().map(|(_, weight)| f64::from(*weight)).sum();
-        self.drawn.iter().map(move |(_, weight)| f64::from(*weight) / sum)
+        let sum: f64 = self.weighted.iter().map(|(_, weight)| f64::from(*weight)).sum();
+        self.weighted.iter().map(move |(_, weight)| f64::from(*weight) / sum)
     }
 }
 

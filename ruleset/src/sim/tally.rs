@@ -70,7 +70,7 @@ pub struct Tally {
     /// The current player's current and longest run of misses, per row.
     streaks: Vec<(u32, u32)>,
     /// The one-based number of the last roll that hit each row.
-    last: Vec<u64>,
+    last_hit: Vec<u64>,
 }
 
 const NONE: u32 = u32::MAX;
@@ -95,7 +95,7 @@ impl Tally {
         Tally {
             rows: vec![Row::default(); rows.len()],
             streaks: vec![(0, 0); rows.len()],
-            last: vec![0; rows.len()],
+            last_hit: vec![0; rows.len()],
             index,
             values,
             ..Tally::default()
@@ -116,14 +116,14 @@ impl Tally {
             row.drops += 1;
             row.items += u64::from(drop.count);
             worth += i128::from(self.values[at]) * i128::from(drop.count);
-            if self.last[at] != self.rolls {
-                self.last[at] = self.rolls;
+            if self.last_hit[at] != self.rolls {
+                self.last_hit[at] = self.rolls;
                 row.hits += 1;
             }
         }
         self.worth.sum += worth;
         self.worth.squares += Wide::square(worth);
-        for (streak, last) in self.streaks.iter_mut().zip(&self.last) {
+        for (streak, last) in self.streaks.iter_mut().zip(&self.last_hit) {
             streak.0 = if *last == self.rolls { 0 } else { streak.0 + 1 };
             streak.1 = streak.1.max(streak.0);
         }
@@ -147,8 +147,7 @@ impl Tally {
         }
     }
 
-    /// Returns the mean value of a roll in millionths, and the half-width of its confidence interval for the
-    /// z-score `z`.
+    /// Returns a roll's mean value in millionths, and its margin of error for the z-score `z`.
     #[must_use]
     pub fn mean_worth(&self, z: f64) -> (f64, f64) {
         let rolls = self.rolls.max(1);

@@ -35,7 +35,7 @@ fn odds_of(tables: &[TableDef], plan: &Plan) -> Vec<Declared> {
 }
 
 /// Returns the seeds in `0..seeds` for which a row's declared share is outside its confidence interval.
-fn outside(tables: &[TableDef], runs: u64, per_player: u32, seeds: u64) -> Vec<u64> {
+fn outlier_seeds(tables: &[TableDef], runs: u64, per_player: u32, seeds: u64) -> Vec<u64> {
     let odds = odds_of(tables, &plan(0, runs, per_player));
     let seeds = (0..seeds).filter(|seed| {
         let tally = simulated(tables, &plan(*seed, runs, per_player));
@@ -47,7 +47,7 @@ fn outside(tables: &[TableDef], runs: u64, per_player: u32, seeds: u64) -> Vec<u
     seeds.collect()
 }
 
-fn known() -> Vec<TableDef> {
+fn flat_table() -> Vec<TableDef> {
     vec![table(
         "known",
         vec![item("half", 5_000), item("third", 3_000), item("rare", 1_990), item("one", 10)],
@@ -87,33 +87,33 @@ fn banner() -> Vec<TableDef> {
 
 #[test]
 fn flat_table_stays_within_the_confidence_interval() {
-    let odds = odds_of(&known(), &plan(0, 1, 1));
+    let odds = odds_of(&flat_table(), &plan(0, 1, 1));
     let shares: Vec<f64> = odds.iter().map(|odds| odds.share).collect();
     for (share, expected) in shares.iter().zip([0.5, 0.3, 0.199, 0.001]) {
         assert!((share - expected).abs() < 1e-12, "{shares:?}");
     }
-    let outside = outside(&known(), 20_000, 100, 100);
+    let outside = outlier_seeds(&flat_table(), 20_000, 100, 100);
     assert!(outside.len() <= 1, "outside with the seeds {outside:?}");
 }
 
 #[test]
 fn nested_tables_and_pities_stay_within_the_confidence_interval() {
-    let nested = outside(&nested(), 10_000, 100, 40);
+    let nested = outlier_seeds(&nested(), 10_000, 100, 40);
     assert!(nested.len() <= 1, "outside with the seeds {nested:?}");
-    let pity = outside(&with_pity(), 10_000, 100, 40);
+    let pity = outlier_seeds(&with_pity(), 10_000, 100, 40);
     assert!(pity.len() <= 1, "outside with the seeds {pity:?}");
-    let banner = outside(&banner(), 10_000, 100, 40);
+    let banner = outlier_seeds(&banner(), 10_000, 100, 40);
     assert!(banner.len() <= 1, "outside with the seeds {banner:?}");
 }
 
 /// Shows that the interval check can fail: it detects odds that are off by 2%.
 #[test]
 fn wrong_odds_are_detected() {
-    let mut wrong = known();
+    let mut wrong = flat_table();
     wrong[0].entries[0].weight += 200;
     let odds = odds_of(&wrong, &plan(0, 1, 1));
     let seen = (0..20).filter(|seed| {
-        let tally = simulated(&known(), &plan(*seed, 20_000, 100));
+        let tally = simulated(&flat_table(), &plan(*seed, 20_000, 100));
         let (low, high) = wilson(tally.rows[0].hits, tally.rolls, Z_999);
         !(low..=high).contains(&odds[0].share)
     });
@@ -168,8 +168,7 @@ fn pity_odds_match_a_hand_calculation() {
     assert!((odds[1].share - expected).abs() < 1e-12);
 }
 
-/// One miss guarantees four stars or better. Five stars drop in a quarter of all draws, whether or not the
-/// pity is due.
+/// One miss guarantees four stars or better. Five stars drop in 1/4 of draws, regardless of pity.
 #[test]
 fn or_better_odds_match_a_hand_calculation() {
     let mut banner = table("banner", vec![item("three", 2), item("four", 1), item("five", 1)]);
@@ -369,11 +368,11 @@ fn the_markov_chain_equals_the_closed_form_until_a_pity_is_due() {
 #[test]
 fn rolls_with_chances_and_unique_draws_match_the_declared_odds() {
     let mut tables = satchel();
-    assert_eq!(outside(&tables, 100_000, 50, 1), [0_u64; 0]);
+    assert_eq!(outlier_seeds(&tables, 100_000, 50, 1), [0_u64; 0]);
     tables[0].pities = vec![
         PityDef { entry: 0, after: 6, ..PityDef::default() },
         PityDef { entry: 2, after: 4, soft_from: 2, soft_step: 3, or_better: 1 << 6 },
     ];
     tables[1].pities = vec![PityDef { entry: 1, after: 2, ..PityDef::default() }];
-    assert_eq!(outside(&tables, 100_000, 50, 1), [0_u64; 0]);
+    assert_eq!(outlier_seeds(&tables, 100_000, 50, 1), [0_u64; 0]);
 }

@@ -23,7 +23,7 @@ fn key(n: u8) -> SecretKey {
     SecretKey::from_seed([n; 32])
 }
 
-fn listed(n: u8, roles: &[Role]) -> KeyEntry {
+fn key_entry(n: u8, roles: &[Role]) -> KeyEntry {
     KeyEntry { key: key(n).public(), name: format!("key {n}"), roles: roles.to_vec() }
 }
 
@@ -32,10 +32,10 @@ fn trust(threshold: u8) -> Trust {
     let mut list = KeyList::new(
         1,
         vec![
-            listed(2, &[Role::Publisher]),
-            listed(3, &[Role::Publisher, Role::Operator]),
-            listed(4, &[Role::Operator]),
-            listed(5, &[Role::Controller]),
+            key_entry(2, &[Role::Publisher]),
+            key_entry(3, &[Role::Publisher, Role::Operator]),
+            key_entry(4, &[Role::Operator]),
+            key_entry(5, &[Role::Controller]),
         ],
     );
     list.threshold.publisher = threshold;

@@ -245,11 +245,11 @@ const WORDS: &str = "abstract array as assert async await become big_int binary_
 
 /// Returns a rule set that uses [`WORDS`] as the names of enums, values, triggers, fields, parameters,
 /// counters, timers, outcomes and payload values. Names that the rule language reserves are skipped.
-fn hostile() -> Contents {
-    hostile_with("")
+fn reserved_names() -> Contents {
+    reserved_names_with("")
 }
 
-fn hostile_with(more: &str) -> Contents {
+fn reserved_names_with(more: &str) -> Contents {
     let refused = ["bool", "decimal", "int", "instant", "duration", "symbol", "trigger", "param"];
     let words: Vec<&str> = WORDS
         .split_whitespace()
@@ -315,7 +315,7 @@ fn hostile_with(more: &str) -> Contents {
 #[test]
 fn reserved_names_compile_in_rust() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "hunt.rs", &generate(&hostile(), Language::Rust));
+    write(dir.path(), "hunt.rs", &generate(&reserved_names(), Language::Rust));
     compilers::rustc(dir.path(), &["--crate-type=rlib", "hunt.rs"]);
 }
 
@@ -323,7 +323,7 @@ fn reserved_names_compile_in_rust() {
 #[ignore = "needs c++"]
 fn reserved_names_compile_in_cpp() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "hunt.hpp", &generate(&hostile(), Language::Cpp));
+    write(dir.path(), "hunt.hpp", &generate(&reserved_names(), Language::Cpp));
     // Templates are checked when they are used; macros of the platform exist in GNU mode.
     let main = "#include <cassert>\n#include <cerrno>\n#include <cstdio>\n#include <sys/sysmacros.h>\n\
         #include \"hunt.hpp\"\ntemplate class cairn::class_::Params<std::optional<std::int64_t> (*)(std::uint16_t)>;\n\
@@ -338,7 +338,7 @@ fn reserved_names_compile_in_cpp() {
 #[ignore = "needs node and npm"]
 fn reserved_names_compile_in_typescript() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "hunt.ts", &generate(&hostile(), Language::TypeScript));
+    write(dir.path(), "hunt.ts", &generate(&reserved_names(), Language::TypeScript));
     compilers::tsc(dir.path(), &["hunt.ts"]);
     // Some redeclarations are detected only when the module is loaded.
     run(compilers::node().current_dir(&dir).arg("hunt.js"), "");
@@ -348,7 +348,7 @@ fn reserved_names_compile_in_typescript() {
 #[ignore = "needs go"]
 fn reserved_names_compile_in_go() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "class/hunt.go", &generate(&hostile(), Language::Go));
+    write(dir.path(), "class/hunt.go", &generate(&reserved_names(), Language::Go));
     compilers::go(dir.path(), &["vet", "./..."]);
     compilers::go(dir.path(), &["build", "./..."]);
 }
@@ -357,7 +357,7 @@ fn reserved_names_compile_in_go() {
 #[ignore = "needs mono"]
 fn reserved_names_compile_in_csharp() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "Hunt.cs", &generate(&hostile(), Language::CSharp));
+    write(dir.path(), "Hunt.cs", &generate(&reserved_names(), Language::CSharp));
     compilers::mcs(dir.path(), &["-target:library", "-out:hunt.dll", "Hunt.cs"]);
 }
 
@@ -373,7 +373,9 @@ fn java_agrees_on_the_layout_and_compiles_reserved_names() {
          enum \"item\" {{ values = {values:?} }}\n"
     );
     let files = ["Time.java", "Class.java", "List_.java"];
-    for (file, rules) in files.iter().zip([&hunt, &hostile_with(reserved), &contents(&largest)]) {
+    for (file, rules) in
+        files.iter().zip([&hunt, &reserved_names_with(reserved), &contents(&largest)])
+    {
         write(dir.path(), file, &java(rules, None, None).unwrap());
     }
     let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen/Driver.java");

@@ -5,12 +5,12 @@
 use cairn_ruleset::lang::{Diagnostic, Edit, Source, check, line_col};
 
 /// A file in which each faulty line follows a comment with its expected error code.
-const THIRTY: &str = include_str!("mistakes/thirty.rules.hcl");
+const THIRTY_ERRORS: &str = include_str!("mistakes/thirty.rules.hcl");
 
 /// Typical beginner errors. Each case starts with `=== line:column code … | title`, optionally followed by `|
 /// part of the help`. Its text is appended to the rule set at the top of the file, unless it declares its
 /// own.
-const NEWCOMERS: &str = include_str!("mistakes/newcomers.txt");
+const BEGINNER_ERRORS: &str = include_str!("mistakes/newcomers.txt");
 
 /// Returns a file's errors in source order.
 fn errors(text: &str) -> Vec<Diagnostic> {
@@ -23,7 +23,7 @@ fn errors(text: &str) -> Vec<Diagnostic> {
     found
 }
 
-/// One case of [`NEWCOMERS`].
+/// One case of [`BEGINNER_ERRORS`].
 struct Case {
     title: &'static str,
     /// `line:column code` of every error.
@@ -36,7 +36,7 @@ struct Case {
 }
 
 fn cases() -> Vec<Case> {
-    let (base, cases) = NEWCOMERS.split_once("\n=== ").unwrap();
+    let (base, cases) = BEGINNER_ERRORS.split_once("\n=== ").unwrap();
     let case = |case: &'static str| {
         let (title, body) = case.split_once('\n').unwrap();
         let (expected, title) = title.split_once(" | ").unwrap();
@@ -56,13 +56,13 @@ fn cases() -> Vec<Case> {
 #[test]
 fn thirty_errors_in_one_file_are_reported_exactly() {
     let mut expected = Vec::new();
-    for (index, line) in (2..).zip(THIRTY.lines()) {
+    for (index, line) in (2..).zip(THIRTY_ERRORS.lines()) {
         let words = line.trim().strip_prefix("# C").and_then(|rest| rest.split_once(' '));
         expected.extend(words.map(|(code, _)| (index, format!("C{code}"))));
     }
-    let found = errors(THIRTY);
+    let found = errors(THIRTY_ERRORS);
     let locations: Vec<(u32, String)> = (found.iter())
-        .map(|found| (line_col(THIRTY, found.span.start).0, found.code.to_string()))
+        .map(|found| (line_col(THIRTY_ERRORS, found.span.start).0, found.code.to_string()))
         .collect();
     assert_eq!(locations, expected, "{found:#?}");
     assert!(expected.len() >= 30, "{} errors", expected.len());

@@ -94,7 +94,7 @@ fn digests(program: &Program) -> BTreeMap<FragmentKind, cairn_merkle::Digest> {
     built.manifest.fragments.iter().map(|entry| (entry.kind, entry.digest)).collect()
 }
 
-fn changed(change: impl FnOnce(&mut Program)) -> Vec<FragmentKind> {
+fn changed_kinds(change: impl FnOnce(&mut Program)) -> Vec<FragmentKind> {
     let mut program = program(vec![rule("a", 1)]);
     let before = digests(&program);
     change(&mut program);
@@ -104,14 +104,17 @@ fn changed(change: impl FnOnce(&mut Program)) -> Vec<FragmentKind> {
 
 #[test]
 fn each_edit_changes_only_its_own_fragment() {
-    assert_eq!(changed(|_| {}), []);
-    assert_eq!(changed(|p| p.params[0].value = 6), [FragmentKind::Params]);
+    assert_eq!(changed_kinds(|_| {}), []);
+    assert_eq!(changed_kinds(|p| p.params[0].value = 6), [FragmentKind::Params]);
     let scope = |zone| Scope::new(Some(zone), None).unwrap();
     let over = |value| vec![OverrideDef { scope: scope("eu"), value }];
-    assert_eq!(changed(|p| p.params[0].overrides = over(6)), [FragmentKind::Params]);
-    assert_eq!(changed(|p| p.tables[0].entries[0].weight = 10), [FragmentKind::Loot]);
-    assert_eq!(changed(|p| p.params[0].doc = "new".into()), [FragmentKind::Schema]);
-    assert_eq!(changed(|p| p.fragments[0].rules[0].when = Expr::Const(1)), [FragmentKind::Code]);
+    assert_eq!(changed_kinds(|p| p.params[0].overrides = over(6)), [FragmentKind::Params]);
+    assert_eq!(changed_kinds(|p| p.tables[0].entries[0].weight = 10), [FragmentKind::Loot]);
+    assert_eq!(changed_kinds(|p| p.params[0].doc = "new".into()), [FragmentKind::Schema]);
+    assert_eq!(
+        changed_kinds(|p| p.fragments[0].rules[0].when = Expr::Const(1)),
+        [FragmentKind::Code]
+    );
 }
 
 #[test]

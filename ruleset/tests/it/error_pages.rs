@@ -8,7 +8,6 @@ use cairn_ruleset::lang::{Code, Source, page, page_names};
 
 use crate::doc;
 
-/// A parsed error page.
 struct Page {
     code: Code,
     path: String,
@@ -131,8 +130,7 @@ fn generate(code: Code, block: &doc::Block) -> Vec<Source> {
                 name
             };
             let line = excerpt.lines().last().unwrap();
-            // Pad so that the tree limit falls between two declarations. A truncated declaration would cause
-            // a second error.
+            // Pad so that the tree limit falls between declarations; a truncated one would add an error.
             let fill = "enum \"tool\" { values = [\"a\"] }\n";
             let more = (0..470).map(|i| line.replace("zone", &name(i)) + "\n");
             vec![file("a", excerpt.clone() + fill + &more.collect::<String>())]

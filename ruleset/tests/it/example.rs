@@ -1,5 +1,4 @@
-//! Tests the example rule set: it has no diagnostics, has the advertised size, builds reproducibly, and its
-//! hotfix changes only a few fragments.
+//! Tests the example rule set: diagnostics, size, reproducible builds and the scope of its hotfix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -38,7 +37,7 @@ fn read(folder: &Path) -> Vec<Source> {
     sources
 }
 
-/// The rules. They do not read the content, whose sources only `cairn-sources` can load.
+/// The example's sources, except the content declarations, whose files only `cairn-sources` can load.
 fn example() -> Vec<Source> {
     let mut sources = read(&examples().join("treasure-hunt"));
     sources.retain(|source| source.name != "content.rules.hcl");

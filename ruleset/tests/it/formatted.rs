@@ -1,5 +1,4 @@
-//! All published rule source is formatted: the example rule set, the fixtures and the examples in
-//! the docs.
+//! The example rule set, the fixtures and the examples in the docs must be formatted.
 //!
 //! `CAIRN_FORMAT=1 cargo test -p cairn-ruleset --test it formatted` formats all of them; for rule
 //! files alone there is `cairn fmt`.

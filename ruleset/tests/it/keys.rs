@@ -1,5 +1,5 @@
-//! Key lists: every earlier format opens, revoked keys stay valid for what the list names, and all
-//! nodes converge on the same list.
+//! Key lists: every earlier format opens, a revoked key is valid only for its listed digests, and all nodes
+//! converge on the same list.
 
 use cairn_merkle::Digest;
 use cairn_ruleset::key::{PublicKey, SecretKey};
@@ -15,7 +15,7 @@ fn key(n: u8) -> SecretKey {
     SecretKey::from_seed([n; 32])
 }
 
-fn announced(n: u8) -> Digest {
+fn key_digest(n: u8) -> Digest {
     digest_of(&key(n).public())
 }
 
@@ -27,11 +27,11 @@ fn entry(n: u8, role: Role) -> KeyEntry {
 fn initial() -> Keyring {
     let entries = vec![entry(101, Role::Publisher), entry(102, Role::Operator)];
     let mut draft = Draft::of(key(1).public(), KeyList::new(1, entries));
-    draft.announce(&key(1), None, announced(2)).unwrap();
-    opened(&draft.sign(&key(1)).unwrap())
+    draft.announce(&key(1), None, key_digest(2)).unwrap();
+    open_list(&draft.sign(&key(1)).unwrap())
 }
 
-fn opened(list: &SignedKeyList) -> Keyring {
+fn open_list(list: &SignedKeyList) -> Keyring {
     let read = SignedKeyList::decode(&list.encode()).unwrap();
     Keyring::open(&key(1).public(), &read).unwrap()
 }
@@ -64,12 +64,11 @@ fn every_list_format_opens() {
     assert_eq!((keyring.cluster(), keyring.next_root()), (digest_of(&root), None));
     assert_eq!(list.encode(), include_bytes!("keys/format-1.list"));
 
-    // Root 2 succeeded root 1 and announces root 3. Key 101 is revoked, but one digest that it signed stays
-    // valid.
+    // Root 2 succeeded root 1 and announces root 3. Key 101 is revoked, except for one digest.
     let list = SignedKeyList::decode(include_bytes!("keys/format-2.list")).unwrap();
     let keyring = Keyring::open(&key(1).public(), &list).unwrap();
-    assert_eq!((keyring.cluster(), keyring.root()), (announced(1), key(2).public()));
-    assert_eq!((keyring.next_root(), keyring.list().serial), (Some(announced(3)), 2));
+    assert_eq!((keyring.cluster(), keyring.root()), (key_digest(1), key(2).public()));
+    assert_eq!((keyring.next_root(), keyring.list().serial), (Some(key_digest(3)), 2));
     assert_eq!(keyring.list().entries, [entry(102, Role::Operator)]);
     let valid = vec![Digest::of(b"live")];
     assert_eq!(keyring.revoked(), [Revoked { entry: entry(101, Role::Publisher), valid }]);
@@ -88,7 +87,7 @@ fn revoked_key_is_valid_only_for_listed_digests() {
     let mut draft = before.draft();
     let revoked = key(101).public().id();
     draft.revoke(revoked, &[live]).unwrap();
-    let keyring = opened(&draft.sign(&key(1)).unwrap());
+    let keyring = open_list(&draft.sign(&key(1)).unwrap());
     assert_eq!(verify(&keyring, Role::Publisher, live), Ok(()));
     let unknown = Err(TrustError::UnknownKey { key: revoked });
     assert_eq!(verify(&keyring, Role::Publisher, other), unknown);
@@ -112,27 +111,27 @@ fn revoked_key_is_valid_only_for_listed_digests() {
 fn only_the_announced_root_can_take_over_and_reannouncing_needs_both_keys() {
     let current = initial();
     let mut draft = current.draft();
-    let needs = RootError::NeedsBoth { announced: announced(2) };
-    assert_eq!(draft.announce(&key(1), None, announced(3)), Err(needs.clone()));
-    assert_eq!(draft.announce(&key(1), Some(&key(3)), announced(3)), Err(needs));
-    assert_eq!(draft.announce(&key(1), Some(&key(2)), announced(2)), Err(RootError::Unchanged));
-    let unannounced = |n| Err(RootError::NotAnnounced { key: announced(n) });
-    assert_eq!(draft.succeed(&key(3), announced(4)), unannounced(3));
-    assert_eq!(draft.announce(&key(2), None, announced(4)), unannounced(2));
+    let needs = RootError::NeedsBoth { announced: key_digest(2) };
+    assert_eq!(draft.announce(&key(1), None, key_digest(3)), Err(needs.clone()));
+    assert_eq!(draft.announce(&key(1), Some(&key(3)), key_digest(3)), Err(needs));
+    assert_eq!(draft.announce(&key(1), Some(&key(2)), key_digest(2)), Err(RootError::Unchanged));
+    let unannounced = |n| Err(RootError::NotAnnounced { key: key_digest(n) });
+    assert_eq!(draft.succeed(&key(3), key_digest(4)), unannounced(3));
+    assert_eq!(draft.announce(&key(2), None, key_digest(4)), unannounced(2));
 
     // Both keys together can announce a different successor, which invalidates the earlier one.
-    draft.announce(&key(1), Some(&key(2)), announced(3)).unwrap();
-    assert_eq!(draft.succeed(&key(2), announced(4)), unannounced(2));
+    draft.announce(&key(1), Some(&key(2)), key_digest(3)).unwrap();
+    assert_eq!(draft.succeed(&key(2), key_digest(4)), unannounced(2));
     let changed = draft.sign(&key(1)).unwrap();
     assert!(matches!(succession(&current, &changed), Succession::Accept(_)));
 
     // The announced root takes over without the former root, which can then no longer sign.
-    let mut draft = opened(&changed).draft();
-    draft.succeed(&key(3), announced(4)).unwrap();
+    let mut draft = open_list(&changed).draft();
+    draft.succeed(&key(3), key_digest(4)).unwrap();
     assert!(matches!(draft.sign(&key(1)), Err(TrustError::UnknownKey { .. })));
     let replaced = draft.sign(&key(3)).unwrap();
     let Succession::Accept(keyring) = succession(&current, &replaced) else { panic!() };
-    assert_eq!((keyring.root(), keyring.cluster()), (key(3).public(), announced(1)));
+    assert_eq!((keyring.root(), keyring.cluster()), (key(3).public(), key_digest(1)));
     assert!(keyring.is_former_root(&key(1).public()) && !keyring.is_former_root(&key(2).public()));
     assert!(matches!(succession(&keyring, &changed), Succession::Older));
     // The list verifies against any root in its chain, also through the 0.1 API, and against no other key.
@@ -145,14 +144,14 @@ fn stolen_root_key_cannot_choose_its_successor() {
     let current = initial();
     // Forge a history without the real announcement. A new node cannot detect this, but an existing one can.
     let mut draft = Draft::of(key(1).public(), KeyList::new(9, Vec::new()));
-    draft.announce(&key(1), None, announced(66)).unwrap();
-    draft.succeed(&key(66), announced(67)).unwrap();
+    draft.announce(&key(1), None, key_digest(66)).unwrap();
+    draft.succeed(&key(66), key_digest(67)).unwrap();
     let theft = draft.sign(&key(66)).unwrap();
     assert_eq!(refusal(&current, &theft), Refusal::Forked);
 
     let mut draft = Draft::of(key(66).public(), KeyList::new(9, Vec::new()));
     let foreign = draft.sign(&key(66)).unwrap();
-    let (ours, theirs) = (current.cluster(), announced(66));
+    let (ours, theirs) = (current.cluster(), key_digest(66));
     assert_eq!(refusal(&current, &foreign), Refusal::OtherCluster { ours, theirs });
     draft.list.serial += 1;
     let old_foreign = SignedKeyList::sign(&key(66), &draft.list).unwrap();
@@ -184,13 +183,13 @@ fn full_list_fits_and_oversized_list_is_rejected_before_signing() {
 #[test]
 fn root_rotations_are_limited() {
     let mut draft = Draft::of(key(1).public(), KeyList::new(1, Vec::new()));
-    draft.announce(&key(1), None, announced(2)).unwrap();
+    draft.announce(&key(1), None, key_digest(2)).unwrap();
     for n in 2..=ROOT_CHANGES_MAX as u8 {
-        draft.succeed(&key(n), announced(n + 1)).unwrap();
+        draft.succeed(&key(n), key_digest(n + 1)).unwrap();
     }
     let last = ROOT_CHANGES_MAX as u8 + 1;
-    assert_eq!(draft.succeed(&key(last), announced(last + 1)), Err(RootError::TooMany));
-    opened(&draft.sign(&key(last - 1)).unwrap());
+    assert_eq!(draft.succeed(&key(last), key_digest(last + 1)), Err(RootError::TooMany));
+    open_list(&draft.sign(&key(last - 1)).unwrap());
 }
 
 #[test]
@@ -210,7 +209,6 @@ fn every_bit_flip_and_truncation_is_rejected() {
     }
 }
 
-/// A key management operation.
 #[derive(Clone, Copy, Debug)]
 enum Op {
     /// Adds a key to any earlier list, which may be stale.
@@ -243,15 +241,15 @@ fn history(ops: &[Op]) -> Vec<SignedKeyList> {
             Op::Add(_, n) if draft.list.entries.iter().any(|e| e.key == key(*n).public()) => {}
             Op::Add(_, n) => draft.list.entries.push(entry(*n, Role::Publisher)),
             Op::Announce => {
-                draft.announce(&key(root), Some(&key(next)), announced(next + 1)).unwrap();
+                draft.announce(&key(root), Some(&key(next)), key_digest(next + 1)).unwrap();
                 next += 1;
             }
             Op::Succeed => {
-                draft.succeed(&key(next), announced(next + 1)).unwrap();
+                draft.succeed(&key(next), key_digest(next + 1)).unwrap();
                 (root, next) = (next, next + 1);
             }
         }
-        keyrings.push((opened(&draft.sign(&key(root)).unwrap()), root));
+        keyrings.push((open_list(&draft.sign(&key(root)).unwrap()), root));
         if !matches!(op, Op::Add(..)) {
             newest = keyrings.len() - 1;
         }

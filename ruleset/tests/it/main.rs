@@ -1,5 +1,4 @@
-//! The integration tests, in one binary because each additional binary links all dependencies
-//! again.
+//! The integration tests share one binary, to link the dependencies only once.
 
 mod budget;
 mod bundle;

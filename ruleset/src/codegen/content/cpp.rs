@@ -11,8 +11,7 @@ const MACROS: &str = "check checkf ensure likely unlikely verify";
 pub(in crate::codegen) const BACKEND: ContentBackend =
     ContentBackend { reserved_members: &[KEYWORDS, MACROS], prelude: "", table, params };
 
-/// A member's type, and the call on a cell that reads it. A type check has proved that a required cell has a
-/// value of its type.
+/// Returns a member's type and the call that reads it from a cell. Required cells are already type-checked.
 fn read(member: &Member, is_optional: bool) -> (String, String) {
     let (ty, value) = match &member.item {
         Item::Flag => ("bool", "flag()".to_owned()),

@@ -105,7 +105,7 @@ fn params(ident: &str, params: &[Member]) -> String {
         public sealed class {ident}
         {{
             private readonly global::Cairn.Content content;
-            /// <summary>Reads them from pinned content.</summary>
+            /// <summary>Reads from pinned content.</summary>
             public {ident}(global::Cairn.Content content) {{ this.content = content; }}{properties}
         }}"
     )

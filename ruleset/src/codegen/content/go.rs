@@ -13,7 +13,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
         VET_METHODS,
         "Format ReadFrom Scan Seek UnmarshalXML Version WriteByte WriteTo",
     ],
-    prelude: r#"// expected is a column as this code knows it. values are those of its enum.
+    prelude: r#"// expected describes a column at generation time. values lists its enum's values, if any.
         type expected struct {
             name, spelled string
             kind cairn.Kind
@@ -36,7 +36,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
                     return nil, nil, fmt.Errorf("data table `%s` has no column `%s`", name, want.name)
                 }
                 column := table.Columns[indexes[at]]
-                // The agent does not name a column's enum. One without any known value is another enum.
+                // The agent omits the enum's name, so enums match if they share at least one value.
                 isKnown := want.values == nil
                 for _, value := range column.Values {
                     if !isKnown {
@@ -54,7 +54,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
         }
 
         // named finds an enum value by its name, because its index may differ between versions. It returns an
-        // index that no value has if the name is unknown.
+        // out-of-range index if the name is unknown.
         func named(value cairn.Value, names []string) (uint16, bool) {
             if uint64(value.Raw) < uint64(len(names)) && names[value.Raw] == value.Text {
                 return uint16(value.Raw), true
@@ -103,7 +103,7 @@ fn items(item: &Item, check: &str) -> String {
 /// Returns a doc note for enum lists, which use a sentinel for unknown values.
 fn sentinel_note(member: &Member) -> &'static str {
     match member.item {
-        Item::Enum(_) if member.is_list => " An absent value is 65535.",
+        Item::Enum(_) if member.is_list => " An unknown value is 65535.",
         _ => "",
     }
 }
@@ -137,7 +137,7 @@ fn method(row: &str, column: &Member) -> String {
 
 fn table(def: &Table, types: &mut Scope) -> String {
     let Table { name, quoted, ident, row, key, doc, columns, .. } = def;
-    let new = types.take(format!("New{ident}"));
+    let new = types.allocate(format!("New{ident}"));
     let (key_ty, find) = if def.has_int_key { ("int64", "RowInt") } else { ("string", "Row") };
     let expected =
         each(columns, |Member { quoted, ty, kind, is_list, is_optional, item, .. }| {

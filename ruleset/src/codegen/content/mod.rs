@@ -37,7 +37,6 @@ pub(super) struct EnumIdents {
     pub(super) names: String,
 }
 
-/// The type of a single value.
 pub(super) enum Item {
     Flag,
     Number,
@@ -82,13 +81,13 @@ pub(super) fn parts(
     enums: &[EnumIdents],
     types: &mut Scope,
 ) -> Vec<String> {
-    if !is_generated(content) {
+    if !has_types(content) {
         return Vec::new();
     }
     let generator = Generator { backend, enums };
     let mut parts = vec![backend.content.prelude.to_owned()];
     if content.params().len() > 0 {
-        let ident = types.take("ContentParams".to_owned());
+        let ident = types.allocate("ContentParams".to_owned());
         let mut scope = generator.scope(&ident);
         let params = content.params().enumerate().map(|(index, param)| {
             let def = param.def();
@@ -106,7 +105,7 @@ pub(super) fn parts(
 }
 
 /// Whether [`parts`] generates anything. Files have no types.
-pub(super) fn is_generated(content: Content<'_>) -> bool {
+pub(super) fn has_types(content: Content<'_>) -> bool {
     content.params().len() + content.tables().len() > 0
 }
 
@@ -125,7 +124,7 @@ impl Generator<'_> {
     }
 
     fn table(&self, def: &TableDef, types: &mut Scope) -> Table {
-        let [ident, row] = ["Table", "Row"].map(|end| types.take(pascal(&def.name) + end));
+        let [ident, row] = ["Table", "Row"].map(|end| types.allocate(pascal(&def.name) + end));
         let mut scope = self.scope(&row);
         let columns = def.columns.iter().enumerate().map(|(index, column)| {
             let target = match &column.references {
@@ -143,7 +142,7 @@ impl Generator<'_> {
             quoted: quoted(&def.name),
             key: quoted(&key.name),
             has_int_key: key.ty.kind == Kind::Int,
-            doc: line(&format!("the data table `{}`", def.name), &[&def.doc]),
+            doc: doc_line(&format!("the data table `{}`", def.name), &[&def.doc]),
             columns: columns.collect(),
             ident,
             row,
@@ -174,20 +173,20 @@ impl Generator<'_> {
         };
         Member {
             quoted: quoted(name),
-            ident: scope.take((self.backend.member)(name)),
+            ident: scope.allocate((self.backend.member)(name)),
             index,
             item,
             is_list: ty.is_list,
             is_optional: false,
             ty: quoted(&ty.to_string()),
             kind: quoted(if matches!(ty.kind, Kind::Enum(_)) { "enum" } else { ty.kind.name() }),
-            doc: line(&format!("`{name}`: {ty}{unit}"), notes),
+            doc: doc_line(&format!("`{name}`: {ty}{unit}"), notes),
         }
     }
 }
 
 /// Joins a subject and its notes into one sentence for a comment.
-fn line(subject: &str, notes: &[&str]) -> String {
+fn doc_line(subject: &str, notes: &[&str]) -> String {
     let notes = notes.iter().copied().filter(|note| !note.is_empty());
     let text = [subject].into_iter().chain(notes).collect::<Vec<_>>().join("; ");
     // Compilers reject characters that change the direction of text, and Go rejects a byte order mark.

@@ -12,7 +12,7 @@ const ITERATOR: &str = "::core::iter::Iterator";
 pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
     // An inherent method would shadow the derived one.
     reserved_members: &[KEYWORDS, "clone"],
-    prelude: "/// The enum value with a cell's name. Its index may differ between versions.
+    prelude: "/// Looks up a cell's enum value by name, since indexes may differ between versions.
         fn named<T: ::core::marker::Copy>(cell: ::cairn_sdk::Cell<'_>, all: &[T], name: fn(T) -> &'static str) -> Option<T> {
             let ::cairn_sdk::Cell::Enum(index, text) = cell else { return None };
             all.get(index as usize).into_iter().chain(all).copied().find(|value| name(*value) == text)

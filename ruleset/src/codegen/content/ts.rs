@@ -13,7 +13,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
         // Unused in a rule set without triggers.
         void inRange;
 
-        /** A column as this code knows it. `values` are those of its enum. */
+        /** A column at generation time. `values` lists its enum's values, if any. */
         type expected = readonly [name: string, spelled: string, kind: string, list: boolean, optional: boolean, values?: readonly string[]];
 
         /** Helpers of the generated classes. */
@@ -34,7 +34,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
               if (column === undefined) {
                 throw new Error(`data table \`${name}\` has no column \`${wanted}\``);
               }
-              // The agent does not name a column's enum. One without any known value is another enum.
+              // The agent omits the enum's name, so enums match if they share at least one value.
               const isKnown = values?.some((value) => column.values.includes(value)) ?? true;
               if (column.kind !== kind || column.list !== list || !isKnown) {
                 throw new Error(`column \`${wanted}\` of data table \`${name}\` has another type, expected ${spelled}`);
@@ -46,7 +46,7 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
             });
             return [table, indexes];
           },
-          /** The enum value with a cell's name. Its index may differ between versions. */
+          /** Looks up a cell's enum value by name, since indexes may differ between versions. */
           named<T extends string>(cell: cairn.Cell, values: readonly T[]): T | undefined {
             const same = values[Number(cell.raw)];
             return same === cell.value ? same : values.find((value) => value === cell.value);

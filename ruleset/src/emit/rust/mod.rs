@@ -100,7 +100,7 @@ pub fn module(program: &Program) -> String {
     put!(text, "    /// The context that games supply.");
     put!(text, "    pub const CONTEXT: &str = {:?};", program.context);
     let symbols = &program.symbols;
-    put!(text, "    /// Texts of the symbols in payloads, by their number.");
+    put!(text, "    /// Payload symbols, by index.");
     put!(text, "    pub const SYMBOLS: [&str; {}] = {symbols:?};", symbols.len());
     text.push_str(PRELUDE);
     enums(&mut text, program);
@@ -127,7 +127,7 @@ fn enums(text: &mut String, program: &Program) {
     if program.enums.is_empty() {
         return;
     }
-    text.push_str("    /// The enums: a value is its place in the declaration.\n");
+    text.push_str("    /// Enum values, numbered in declaration order.\n");
     text.push_str("    pub mod enums {\n");
     let mut modules = Names::default();
     for def in &program.enums {
@@ -150,8 +150,8 @@ fn enums(text: &mut String, program: &Program) {
 fn slot_doc(program: &Program, slot: &Slot) -> String {
     let Slot { ty, min, max } = slot;
     match ty {
-        Type::Bool => "Yes or no.".to_owned(),
-        Type::Int => format!("A whole number from {min} to {max}."),
+        Type::Bool => "A boolean.".to_owned(),
+        Type::Int => format!("An integer from {min} to {max}."),
         Type::Decimal => format!("A decimal times 10⁶, from {min} to {max}."),
         Type::Duration => format!("Milliseconds, from {min} to {max}."),
         Type::Instant => "Milliseconds since the Unix epoch.".to_owned(),
@@ -159,7 +159,7 @@ fn slot_doc(program: &Program, slot: &Slot) -> String {
             let name = program.enums.get(usize::from(*of)).map_or("?", |def| &def.name);
             format!("A value of the enum `{name}`.")
         }
-        Type::Symbol => "A symbol's number.".to_owned(),
+        Type::Symbol => "An index into `SYMBOLS`.".to_owned(),
     }
 }
 
@@ -176,12 +176,12 @@ fn fields(text: &mut String, program: &Program, summary: &str, docs: &[String], 
     }
     text.push_str("    }\n");
     put!(text, "    impl {ty} {{");
-    put!(text, "        /// How many slots it has.");
+    put!(text, "        /// The number of slots.");
     put!(text, "        pub const SLOTS: usize = {count};");
-    put!(text, "        /// Smallest and largest value of each slot; a host refuses others.");
+    put!(text, "        /// The inclusive range of each slot, which the host must enforce.");
     let ranges: Vec<_> = fields.slots.iter().map(|slot| (slot.min, slot.max)).collect();
     put!(text, "        pub const RANGES: [(i64, i64); {count}] = {ranges:?};");
-    put!(text, "        /// From slots in the order of their declaration.");
+    put!(text, "        /// Creates a value from slots in declaration order.");
     put!(text, "        pub const fn from_slots(slots: &[i64; {count}]) -> {ty} {{");
     put!(text, "            {ty} {{");
     for (index, (name, slot)) in fields.names.iter().zip(&fields.slots).enumerate() {
@@ -218,8 +218,7 @@ fn params(text: &mut String, program: &Program, ty: String) -> Fields {
     layout
 }
 
-/// Emits `Params::at`, which resolves overrides for a zone and shard. The least specific come first, so that
-/// a later `match` takes precedence.
+/// Emits `Params::at`, which applies zone and shard overrides from least to most specific.
 fn overrides(text: &mut String, program: &Program, params: &Fields) {
     let ty = &params.ty;
     let mut by_scope: BTreeMap<&Place, Vec<(usize, i64)>> = BTreeMap::new();
@@ -228,11 +227,8 @@ fn overrides(text: &mut String, program: &Program, params: &Fields) {
             by_scope.entry(&entry.scope).or_default().push((index, entry.value));
         }
     }
-    put!(
-        text,
-        "        /// The values of this version in a zone and a shard: for this shard of this"
-    );
-    put!(text, "        /// zone, else for the shard, else for the zone, else the default.");
+    put!(text, "        /// Returns the values for a zone and shard. In order of precedence:");
+    put!(text, "        /// the override for both, for the shard, for the zone, or the default.");
     put!(
         text,
         "        pub fn at(zone: ::core::option::Option<&str>, shard: ::core::option::Option<&str>) -> {ty} {{"
@@ -280,12 +276,12 @@ fn context(text: &mut String, program: &Program, on: On, types: &mut Names) -> F
             let trigger = program.triggers.get(usize::from(index));
             let name = trigger.map_or("", |trigger| trigger.name.as_str());
             let fields = trigger.map_or(&[][..], |trigger| &trigger.fields);
-            (format!("What rules on the trigger `{name}` read."), types.camel(name), fields)
+            (format!("The input of the trigger `{name}`."), types.camel(name), fields)
         }
         On::Timer(index) => {
             let name = program.timers.get(usize::from(index)).map_or("", |timer| &timer.name);
             let ty = types.camel(&format!("timer_{name}"));
-            (format!("What rules on the timer `{name}` read."), ty, &[][..])
+            (format!("The input of the timer `{name}`."), ty, &[][..])
         }
     };
     let mut layout = Fields { ty, names: Vec::new(), slots: Vec::new() };
@@ -322,21 +318,18 @@ fn fragment(
     put!(text, "    /// Fragment `{}`.", def.name);
     put!(text, "    pub mod {module} {{");
     text.push_str("        use super::*;\n");
-    put!(text, "        /// What it reads.\n        pub use super::{} as Context;", context.ty);
-    put!(text, "        /// Its name.\n        pub const NAME: &str = {:?};", def.name);
-    put!(text, "        /// How many slots [`eval`] writes.");
+    put!(text, "        /// The input type.\n        pub use super::{} as Context;", context.ty);
+    put!(text, "        /// The fragment's name.\n        pub const NAME: &str = {:?};", def.name);
+    put!(text, "        /// The number of slots that [`eval`] writes.");
     put!(text, "        pub const OUT: usize = {};", shape.slots);
     put!(text, "        /// Names of the rules; rule `i` is bit `i` of the first words.");
     let rules: Vec<_> = def.rules.iter().map(|rule| &rule.name).collect();
     put!(text, "        pub const RULES: [&str; {}] = {rules:?};", rules.len());
     slot_constants(text, program, def, &shape);
 
-    put!(text, "        /// Evaluates every rule: the bit set of those that fired, the masks of");
-    put!(
-        text,
-        "        /// eligible loot entries, then the records of all outcomes, of which those"
-    );
-    put!(text, "        /// of rules that fired count.");
+    put!(text, "        /// Evaluates every rule. Writes the bit set of fired rules, the masks of");
+    put!(text, "        /// eligible loot entries, and then all outcome records.");
+    put!(text, "        /// A record is valid only if its rule fired.");
     put!(text, "        pub fn eval(");
     put!(text, "            header: &Header, context: &Context, params: &{},", params.ty);
     put!(text, "            out: &mut [i64; OUT],");

@@ -17,18 +17,18 @@ pub fn formats(data: &[u8], max: usize, seed: u32, fallback: Plain<'_>) -> Vec<u
         return bytes;
     };
     let mut content = content.to_vec();
-    if rng.below(8) > 0 || !pad(&mut content, max - 1, &mut rng) {
+    if rng.below(8) > 0 || !pad_varint(&mut content, max - 1, &mut rng) {
         fallback(&mut content, max - 1);
     }
     if tag == MANIFEST && rng.below(4) > 0 {
-        reroot(&mut content);
+        recompute_root(&mut content);
     }
     content.insert(0, tag);
     content
 }
 
 /// Rewrites a random byte as an overlong two-byte varint. The byte may not actually be a varint.
-fn pad(bytes: &mut Vec<u8>, max: usize, rng: &mut Rng) -> bool {
+fn pad_varint(bytes: &mut Vec<u8>, max: usize, rng: &mut Rng) -> bool {
     let at = rng.below(bytes.len());
     match bytes.get_mut(at) {
         Some(byte) if *byte < 0x80 => *byte |= 0x80,
@@ -39,7 +39,7 @@ fn pad(bytes: &mut Vec<u8>, max: usize, rng: &mut Rng) -> bool {
 }
 
 /// Recomputes the manifest's Merkle root from its fragments.
-fn reroot(bytes: &mut [u8]) {
+fn recompute_root(bytes: &mut [u8]) {
     let Ok((manifest, _)) = postcard::take_from_bytes::<Manifest>(bytes) else { return };
     let (old, new) = (manifest.root.0, inclusion::root(&manifest.fragments).0);
     let found = bytes.windows(old.len()).position(|window| window == old);

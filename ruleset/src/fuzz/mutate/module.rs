@@ -1,5 +1,4 @@
-//! Mutations of modules: sections, functions and instructions change, and all lengths are
-//! recomputed.
+//! Mutates a module's sections, functions and instructions, and recomputes all lengths.
 
 use wasm_encoder::{Encode, Instruction};
 use wasmparser::{BinaryReader, FunctionBody};
@@ -83,7 +82,7 @@ impl Module {
                 let at = rng.below(bodies.len());
                 fallback(&mut bodies[at], max);
             }
-            3 | 4 => self.call(rng),
+            3 | 4 => self.insert_call(rng),
             5 => self.splice(rng),
             _ => self.functions(rng),
         }
@@ -113,7 +112,7 @@ impl Module {
     }
 
     /// Inserts a call, which may be recursive or target a missing function.
-    fn call(&mut self, rng: &mut Rng) {
+    fn insert_call(&mut self, rng: &mut Rng) {
         let Some(bodies) = self.bodies() else { return };
         let callee = rng.below(bodies.len() + 1) as u32;
         let function = rng.below(bodies.len());
@@ -126,7 +125,7 @@ impl Module {
             instruction.encode(&mut code);
         }
         let body = &mut bodies[function];
-        let starts = starts(body);
+        let starts = op_offsets(body);
         let Some(at) = starts.get(rng.below(starts.len())) else { return };
         body.splice(at..at, code);
     }
@@ -136,7 +135,7 @@ impl Module {
         let Some(bodies) = self.bodies() else { return };
         let (from, to) = (rng.below(bodies.len()), rng.below(bodies.len()));
         let cut = |body: &[u8], rng: &mut Rng| {
-            let starts = starts(body);
+            let starts = op_offsets(body);
             let range = rng.range(starts.len().checked_sub(1)?);
             Some(starts[range.start]..starts[range.end])
         };
@@ -181,7 +180,6 @@ impl Section {
         known.unwrap_or_else(|| Section::Other(id, bytes.to_vec()))
     }
 
-    /// Returns the section's id and encoded content.
     fn write(&self) -> (u8, Vec<u8>) {
         let mut bytes = Vec::new();
         match self {
@@ -220,7 +218,7 @@ fn bodies(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
 }
 
 /// Returns the offset of each instruction in a body, up to the first parse error.
-fn starts(body: &[u8]) -> Vec<usize> {
+fn op_offsets(body: &[u8]) -> Vec<usize> {
     let body = FunctionBody::new(BinaryReader::new(body, 0));
     let Ok(operators) = body.get_operators_reader() else { return Vec::new() };
     operators.into_iter_with_offsets().map_while(|found| Some(found.ok()?.1)).collect()

@@ -1,5 +1,4 @@
-//! Mutations of rule files: numbers, words, operators and lines are swapped, so most results still
-//! parse and many compile.
+//! Mutates rule files by swapping tokens and lines, so most results parse and many compile.
 
 use std::ops::Range;
 use std::sync::OnceLock;

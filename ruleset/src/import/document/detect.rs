@@ -19,7 +19,7 @@ pub(super) fn read(extension: &str, text: &str) -> Parsed {
     };
     within(VALUES_BYTES_MAX)?;
     let json = || json::parse(text, None, VALUES_NODE_COUNT_MAX);
-    let yaml = || yaml::bounded(text, None, VALUES_NODE_COUNT_MAX);
+    let yaml = || yaml::parse_bounded(text, None, VALUES_NODE_COUNT_MAX);
     let toml = || toml::read(within(DOCUMENT_BYTES_MAX)?);
     let lines = |kind| lines::read(within(DOCUMENT_BYTES_MAX)?, kind);
 

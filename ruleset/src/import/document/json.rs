@@ -254,13 +254,13 @@ impl Reader<'_> {
             Some('r') => '\r',
             Some('t') => '\t',
             Some('u') => {
-                let first = self.unit(position)?;
+                let first = self.code_unit(position)?;
                 let mut units = vec![first];
                 if (0xd800..0xdc00).contains(&first) {
                     if (self.next(), self.next()) != (Some('\\'), Some('u')) {
                         return Err((position, "half of a surrogate pair".to_owned()));
                     }
-                    units.push(self.unit(position)?);
+                    units.push(self.code_unit(position)?);
                 }
                 let half = |_| (position, "half of a surrogate pair".to_owned());
                 let text = String::from_utf16(&units).map_err(half)?;
@@ -270,7 +270,7 @@ impl Reader<'_> {
         })
     }
 
-    fn unit(&mut self, position: Position) -> Result<u16, ParseError> {
+    fn code_unit(&mut self, position: Position) -> Result<u16, ParseError> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.next().and_then(|c| c.to_digit(16));

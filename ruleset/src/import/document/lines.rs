@@ -8,7 +8,6 @@ use crate::import::report::Position;
 
 type ParseError = (Position, String);
 
-/// The file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Properties,
@@ -51,7 +50,7 @@ pub(super) fn read(text: &str, kind: Kind) -> Result<(Node, usize), ParseError> 
             return Err((position, "expected `key = value`".to_owned()));
         };
         let decode = |text: &str| match kind {
-            Kind::Properties => unescaped(text.trim()),
+            Kind::Properties => unescape(text.trim()),
             Kind::Ini => Some(text.trim().to_owned()),
         };
         let (Some(key), Some(value)) = (decode(key), decode(value)) else {
@@ -67,7 +66,7 @@ pub(super) fn read(text: &str, kind: Kind) -> Result<(Node, usize), ParseError> 
     let mut nodes = 1;
     let keyed = found.into_iter().map(|(key, position, value)| {
         nodes += 1;
-        (levels(&key, &full_keys), Node { id: nodes - 1, position, value })
+        (key_path(&key, &full_keys), Node { id: nodes - 1, position, value })
     });
     let keyed: Vec<Keyed> = keyed.collect();
     let root =
@@ -92,7 +91,7 @@ fn split_line(line: &str, kind: Kind) -> Option<(&str, &str)> {
 }
 
 /// Decodes Java escapes such as `\u91d1` and `\:`. Returns `None` for a bad escape or an unpaired surrogate.
-fn unescaped(text: &str) -> Option<String> {
+fn unescape(text: &str) -> Option<String> {
     let (mut units, mut chars) = (Vec::with_capacity(text.len()), text.chars());
     while let Some(c) = chars.next() {
         let c = match c {
@@ -131,18 +130,18 @@ fn scalar(text: &str, kind: Kind) -> Value {
             // `#` and `//` may be part of a string, but not of a number or a bool.
             let end = ["#", "//", ";"].iter().filter_map(|sign| text.find(sign)).min();
             let value = end.map(|end| &text[..end]).filter(|value| value.ends_with([' ', '\t']));
-            match value.map(|value| yaml::plain(value.trim_end())) {
+            match value.map(|value| yaml::plain_scalar(value.trim_end())) {
                 Some(value @ (Value::Number(_) | Value::Bool(_))) => value,
-                _ => yaml::plain(text),
+                _ => yaml::plain_scalar(text),
             }
         }
-        (Kind::Properties, _) => yaml::plain(text),
+        (Kind::Properties, _) => yaml::plain_scalar(text),
     }
 }
 
 /// Splits a key at its dots. Splitting stops at a prefix that has its own value, because a node cannot be
 /// both a value and a map.
-fn levels(key: &str, full_keys: &BTreeSet<String>) -> Vec<String> {
+fn key_path(key: &str, full_keys: &BTreeSet<String>) -> Vec<String> {
     let parts: Vec<&str> = key.split('.').collect();
     if parts.len() > NESTING_MAX || parts.contains(&"") {
         return vec![key.to_owned()];

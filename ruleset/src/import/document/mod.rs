@@ -20,7 +20,7 @@ pub const NESTING_MAX: usize = 32;
 /// Maximum number of values in a document, after expanding aliases.
 pub const NODE_COUNT_MAX: usize = 100_000;
 
-/// Receives each value of the outermost list or map, with its key, instead of the tree. An error ends reading.
+/// Receives each top-level value with its key, so that no tree is built. An error stops parsing.
 type Sink<'a> = &'a mut dyn FnMut(Option<String>, Node) -> Result<(), (Position, String)>;
 
 /// A document that cannot be read.
@@ -37,7 +37,6 @@ pub struct DocumentError {
     pub reason: String,
 }
 
-/// A value and its source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
     /// The node's 0-based index in the document.
@@ -58,7 +57,6 @@ pub(super) enum Value {
     Map(Vec<(String, Node)>),
 }
 
-/// A parsed document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Document {
     pub(super) path: String,

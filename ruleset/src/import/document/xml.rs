@@ -129,7 +129,7 @@ impl Element {
     fn node(&self, repeated: &BTreeSet<(&str, &str)>, count: &mut usize) -> Node {
         let text = self.text.trim();
         if self.children.is_empty() {
-            return self.numbered(yaml::plain(text), count);
+            return self.new_node(yaml::plain_scalar(text), count);
         }
         let (mut entries, mut lists) = (Vec::new(), BTreeMap::new());
         for child in &self.children {
@@ -139,7 +139,7 @@ impl Element {
                 continue;
             }
             let at = *lists.entry(&child.name).or_insert_with(|| {
-                entries.push((child.name.clone(), child.numbered(Value::List(Vec::new()), count)));
+                entries.push((child.name.clone(), child.new_node(Value::List(Vec::new()), count)));
                 entries.len() - 1
             });
             if let Value::List(nodes) = &mut entries[at].1.value {
@@ -147,12 +147,12 @@ impl Element {
             }
         }
         if !text.is_empty() {
-            entries.push((TEXT_KEY.to_owned(), self.numbered(yaml::plain(text), count)));
+            entries.push((TEXT_KEY.to_owned(), self.new_node(yaml::plain_scalar(text), count)));
         }
-        self.numbered(Value::Map(entries), count)
+        self.new_node(Value::Map(entries), count)
     }
 
-    fn numbered(&self, value: Value, count: &mut usize) -> Node {
+    fn new_node(&self, value: Value, count: &mut usize) -> Node {
         *count += 1;
         Node { id: *count - 1, position: self.position, value }
     }

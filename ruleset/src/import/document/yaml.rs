@@ -20,7 +20,7 @@ const COPIED_BYTES_MAX: usize = 256 << 20;
 const LOOKAHEAD_MAX: usize = 2 << 20;
 
 /// A list or a map that is not complete yet.
-struct Open {
+struct OpenNode {
     node: Node,
     anchor: usize,
     /// The key whose value comes next.
@@ -28,7 +28,7 @@ struct Open {
 }
 
 struct Reader<'a> {
-    open: Vec<Open>,
+    open: Vec<OpenNode>,
     /// Completed values and their node counts, by anchor.
     anchors: BTreeMap<usize, (Node, usize)>,
     root: Option<Node>,
@@ -45,11 +45,11 @@ pub(super) fn read(text: &str) -> Result<(Node, usize), ParseError> {
 
 /// Streams the top-level items to `sink` and returns the empty root. The node limit applies per item.
 pub(in crate::import) fn stream(text: &str, sink: Sink<'_>) -> Result<Node, ParseError> {
-    bounded(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
+    parse_bounded(text, Some(sink), NODE_COUNT_MAX).map(|(root, _)| root)
 }
 
 /// Parses a large text with bounded lookahead.
-pub(super) fn bounded(
+pub(super) fn parse_bounded(
     text: &str,
     sink: Option<Sink<'_>>,
     nodes_max: usize,
@@ -126,7 +126,7 @@ impl Reader<'_> {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 // Keys are always strings.
-                if let Some(Open { node: Node { value: Value::Map(_), .. }, key, .. }) =
+                if let Some(OpenNode { node: Node { value: Value::Map(_), .. }, key, .. }) =
                     self.open.last_mut()
                     && key.is_none()
                 {
@@ -144,7 +144,9 @@ impl Reader<'_> {
                 self.start(at, Value::Map(Vec::new()), anchor, tag.as_deref(), "map")
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let Some(Open { mut node, anchor, .. }) = self.open.pop() else { return Ok(()) };
+                let Some(OpenNode { mut node, anchor, .. }) = self.open.pop() else {
+                    return Ok(());
+                };
                 merge(&mut node)?;
                 self.finish_node(node, anchor)
             }
@@ -192,13 +194,13 @@ impl Reader<'_> {
         }
         self.reject_complex_key(at)?;
         let node = self.node(at, value)?;
-        self.open.push(Open { node, anchor, key: None });
+        self.open.push(OpenNode { node, anchor, key: None });
         Ok(())
     }
 
     fn reject_complex_key(&self, at: Position) -> Result<(), ParseError> {
         match self.open.last() {
-            Some(Open { node: Node { value: Value::Map(_), .. }, key: None, .. }) => {
+            Some(OpenNode { node: Node { value: Value::Map(_), .. }, key: None, .. }) => {
                 Err((at, "a list or a map cannot be a key here".to_owned()))
             }
             _ => Ok(()),
@@ -220,8 +222,8 @@ impl Reader<'_> {
         }
         match self.open.last_mut() {
             None => self.root = Some(node),
-            Some(Open { node: Node { value: Value::List(nodes), .. }, .. }) => nodes.push(node),
-            Some(Open { node: Node { value: Value::Map(entries), .. }, key, .. }) => {
+            Some(OpenNode { node: Node { value: Value::List(nodes), .. }, .. }) => nodes.push(node),
+            Some(OpenNode { node: Node { value: Value::Map(entries), .. }, key, .. }) => {
                 entries.push((key.take().unwrap_or_default(), node));
             }
             Some(_) => {}
@@ -304,7 +306,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
     let text_value = || Value::Text(text.to_owned());
     match tag {
         Some(tag) if tag.is_yaml_core_schema() => {
-            let value = plain(text);
+            let value = plain_scalar(text);
             match (tag.suffix.as_str(), &value) {
                 ("str", _) => Ok(text_value()),
                 ("int" | "float", Value::Number(_)) | ("bool", Value::Bool(_)) => Ok(value),
@@ -318,14 +320,14 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
         // The non-specific tag `!` forces a string.
         Some(tag) if tag.handle.is_empty() && tag.suffix == "!" => Ok(text_value()),
         Some(tag) => Err(format!("the tag `{tag}` is not known")),
-        None if style == ScalarStyle::Plain => Ok(plain(text)),
+        None if style == ScalarStyle::Plain => Ok(plain_scalar(text)),
         None => Ok(text_value()),
     }
 }
 
 /// Resolves a plain scalar by the YAML 1.2 core schema, where `yes` and `1_000` are strings. `.inf` and
 /// `.nan` also stay strings, because the language cannot represent them.
-pub(super) fn plain(text: &str) -> Value {
+pub(super) fn plain_scalar(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
         "true" | "True" | "TRUE" => return Value::Bool(true),

@@ -27,7 +27,7 @@ type Resolve<'r, 'a> = &'r mut dyn FnMut(&'a str) -> Result<(String, Visits<'a>)
 pub(super) struct Reader<'r, 'a> {
     pub(super) marks: &'r mut Marks,
     /// The destination of the values, for the report.
-    pub(super) to: String,
+    pub(super) destination: String,
     /// Finds the table of another list.
     pub(super) resolve: Resolve<'r, 'a>,
 }
@@ -40,7 +40,7 @@ impl<'a> Reader<'_, 'a> {
             }
         });
         if root.entries().is_empty() {
-            self.marks.imported(root, &self.to);
+            self.marks.imported(root, &self.destination);
         }
         match (self.field(root, "Container"), self.field(root, "Parent")) {
             (Some(container), _) => {
@@ -58,11 +58,11 @@ impl<'a> Reader<'_, 'a> {
         }
     }
 
-    /// A field that is not null. It counts as imported unless it has values inside it.
+    /// Returns the field unless it is null. Marks it as imported unless it has children.
     fn field(&mut self, node: &'a Node, key: &str) -> Option<&'a Node> {
         let field = node.get(key)?;
         if field.list().is_empty() && field.entries().is_empty() {
-            self.marks.imported(field, &self.to);
+            self.marks.imported(field, &self.destination);
         }
         (field.value != Value::Null).then_some(field)
     }
@@ -136,7 +136,7 @@ impl<'a> Reader<'_, 'a> {
         for child in children.list() {
             let weight = self.field(child, "Weight");
             let odds = weight.map_or(Some(HUNDRED), |weight| Ratio::parse(weight.scalar()?));
-            let Some(odds) = odds.and_then(|odds| odds.over(scale)) else {
+            let Some(odds) = odds.and_then(|odds| odds.divided_by(scale)) else {
                 self.omit(child, "`Weight` is not a number of 0 or more");
                 continue;
             };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::document::{Document, Node};
 use super::drops::Drops;
-use super::existing::{Existing, HEAD};
+use super::existing::{Existing, RULESET_STEM};
 use super::generated::{self, ATTEMPT_COUNT_MAX};
 use super::naming::{id_error, short_name};
 use super::report::{Effect, Marks, Report, items};
@@ -17,7 +17,8 @@ use crate::lang::limits::TABLE_DEPTH_MAX;
 use crate::lang::{SUFFIX, Source};
 use container::{Reader, Visits};
 
-/// Up to this many lists get a file each. More share files, because a rule set has at most 1,024.
+/// Maximum number of lists that each get their own file. Beyond it, lists share files, because a rule set has
+/// at most 1,024 files.
 const SEPARATE_COUNT_MAX: usize = 900;
 
 /// Imports Hytale drop lists into a rule set that already has the files `found`. An input's id is its file name
@@ -42,7 +43,7 @@ pub fn hytale(
             documents: &documents,
             rejected: rejected.clone(),
             names: existing.table_names(),
-            open: Vec::new(),
+            in_progress: Vec::new(),
             lists: BTreeMap::new(),
         };
         documents.keys().for_each(|id| converter.names.reserve(id));
@@ -79,7 +80,7 @@ fn parse(inputs: &[Input]) -> Result<BTreeMap<&str, Document>, ImportError> {
     if errors.is_empty() { Ok(documents) } else { Err(ImportError::Unreadable(errors)) }
 }
 
-/// `Server/Drops/*`: the folder that holds all inputs.
+/// Returns a glob for the folder that holds all inputs, such as `Server/Drops/*`.
 fn common_pattern(inputs: &[Input]) -> String {
     let first = inputs.first().map_or("", |input| &input.path);
     let mut folders = first.rmatch_indices(['/', '\\']).map(|(at, _)| &first[..=at]);
@@ -102,7 +103,7 @@ struct Converter<'a> {
     rejected: BTreeMap<&'a str, String>,
     names: TableNames,
     /// The chain of references that is being converted.
-    open: Vec<&'a str>,
+    in_progress: Vec<&'a str>,
     lists: BTreeMap<&'a str, List<'a>>,
 }
 
@@ -117,17 +118,18 @@ impl<'a> Converter<'a> {
             list.marks.omitted(&document.root, Effect::Odds, reason, hint);
         } else {
             let (name, own_id) = self.names.claim(id);
-            self.open.push(id);
+            self.in_progress.push(id);
             let (drops, visits) = Reader {
                 marks: &mut list.marks,
-                to: format!("loot_table {name}"),
+                destination: format!("loot_table {name}"),
                 resolve: &mut |other| self.resolve(other),
             }
             .list(&document.root);
-            self.open.pop();
+            self.in_progress.pop();
             // An empty table would hide that the list's content was lost.
             if drops != Drops::Nothing || !list.marks.has_lost_odds() {
-                (list.tables, list.visits) = (drops.tables(&name, own_id, &mut self.names), visits);
+                (list.tables, list.visits) =
+                    (drops.into_tables(&name, own_id, &mut self.names), visits);
             }
         }
         self.lists.insert(id, list);
@@ -156,10 +158,10 @@ impl<'a> Converter<'a> {
                 self.names.find(id).ok_or("the list is neither imported nor in the rule set")?;
             return Ok((name.to_owned(), Visits::default()));
         };
-        if self.open.contains(&id) {
+        if self.in_progress.contains(&id) {
             return Err("the lists refer to each other in a cycle".to_owned());
         }
-        if self.open.len() >= TABLE_DEPTH_MAX as usize {
+        if self.in_progress.len() >= TABLE_DEPTH_MAX as usize {
             return Err(format!("references are nested deeper than {TABLE_DEPTH_MAX}"));
         }
         self.convert(id, document);
@@ -190,10 +192,10 @@ impl<'a> Converter<'a> {
                 ));
             }
         }
-        if !existing.has_head() {
+        if !existing.has_ruleset_block() {
             let mut text = String::new();
             source::ruleset(&mut text, &target.ruleset, &target.context);
-            files.push(Source { name: format!("{HEAD}{SUFFIX}"), text });
+            files.push(Source { name: format!("{RULESET_STEM}{SUFFIX}"), text });
         }
         files
     }

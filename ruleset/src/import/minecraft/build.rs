@@ -184,25 +184,25 @@ impl<'a> Converter<'a> {
         &mut self,
         base: &str,
         payout: Payout,
-        sure: (i64, i64),
-        tries: u32,
+        offset: (i64, i64),
+        trials: u32,
         share: Share,
     ) -> Result<Payout, String> {
-        if tries > TABLE_ROLLS_MAX {
-            return Err(format!("a count of {tries} trials, limit {TABLE_ROLLS_MAX}"));
+        if trials > TABLE_ROLLS_MAX {
+            return Err(format!("a count of {trials} trials, limit {TABLE_ROLLS_MAX}"));
         }
         let limit = count_limit(&payout);
-        let count = match sure {
+        let count = match offset {
             (0, 0) => None,
             (_, high) => Some(
-                checked_count(&payout, sure)
+                checked_count(&payout, offset)
                     .ok_or(format!("a count of up to {high}, limit {limit}"))?,
             ),
         };
         let name = self.tables.fresh(&format!("{base}_tries"));
         let Share { part, whole } = share;
         let (yes, no) = ((payout.clone(), (1, 1)), (nothing(), (1, 1)));
-        self.binary_choice(name.clone(), (tries, tries), (yes, part), (no, whole - part))?;
+        self.binary_choice(name.clone(), (trials, trials), (yes, part), (no, whole - part))?;
         if let (Some(count), Some((_, table))) = (count, self.generated.last_mut()) {
             table.entries.insert(0, Entry { count, ..guaranteed(payout, &Cond::Always) });
         }
@@ -339,7 +339,6 @@ fn positive_count(payout: &Payout, count: Dist) -> Option<(u32, u32)> {
     }
 }
 
-/// Returns the maximum count of one entry.
 fn count_limit(payout: &Payout) -> u32 {
     if let Payout::Item(_) = payout { ITEM_COUNT_MAX } else { ENTRY_ITEMS_MAX }
 }

@@ -130,7 +130,6 @@ impl Cond {
         self.substitute(draw, if yes { &Cond::Always } else { &Cond::Never })
     }
 
-    /// Replaces `draw` with `other`.
     pub(super) fn substitute(&self, draw: usize, other: &Cond) -> Cond {
         self.map(&|part| (*part == Cond::Draw(draw)).then(|| other.clone()))
     }

@@ -13,7 +13,7 @@ use crate::import::naming::bare;
 use crate::import::report::Effect;
 
 /// The type of enchantment level fields, with the game's range.
-pub(super) const LEVEL: &str = "int(0, 255)";
+pub(super) const LEVEL_TYPE: &str = "int(0, 255)";
 /// Maximum coefficient of a level-dependent chance, in millionths.
 const MILLIONTHS_MAX: i128 = 1_000_000_000_000;
 
@@ -66,7 +66,7 @@ impl<'a> Converter<'a> {
             "inverted" => node.get("term").map(|term| self.condition(term).negate()),
             "all_of" => self.terms(node).map(Cond::all),
             "any_of" | "alternative" => self.terms(node).map(Cond::any),
-            "killed_by_player" => return self.killed(node, kind),
+            "killed_by_player" => return self.killed_by_player(node, kind),
             _ => None,
         };
         match converted {
@@ -94,7 +94,7 @@ impl<'a> Converter<'a> {
             self.marks().imported(kind, "a chance");
             value = value.get("value")?;
         }
-        let (odds, exact) = Odds::of(Self::exact(value)?)?;
+        let (odds, exact) = Odds::of(Self::exact_number(value)?)?;
         let cond = self.draw_of(odds);
         let to = match odds {
             Odds::Share(share) => format!("{} of {}", share.part, share.whole),
@@ -103,7 +103,7 @@ impl<'a> Converter<'a> {
         };
         match exact {
             true => self.marks().imported(value, to),
-            false => self.rounded(value, &to),
+            false => self.report_rounded(value, &to),
         }
         Some(cond)
     }
@@ -124,7 +124,7 @@ impl<'a> Converter<'a> {
 
     /// Returns the number in millionths, if that is exact and within the limit.
     fn millionths(node: &Node) -> Option<i128> {
-        let number = Self::exact(node).filter(|number| number.scale() <= 6)?;
+        let number = Self::exact_number(node).filter(|number| number.scale() <= 6)?;
         number.units(6).filter(|units| units.abs() <= MILLIONTHS_MAX)
     }
 
@@ -132,7 +132,7 @@ impl<'a> Converter<'a> {
     fn with_looting(&mut self, node: &'a Node) -> Option<Cond> {
         let (base, step) = (node.get("chance")?, node.get("looting_multiplier")?);
         let (from, by) = (Self::millionths(base)?, Self::millionths(step)?);
-        let field = self.level("looting");
+        let field = self.level_field("looting");
         let text = format!("{} + {} * trigger.{field}", decimal(from), decimal(by));
         self.level_draw(&[base, step], field, &text, |level| from + by * level)
     }
@@ -157,7 +157,7 @@ impl<'a> Converter<'a> {
                 (Self::millionths(base)?, Self::millionths(step)?)
             }
         };
-        let field = self.level(&name);
+        let field = self.level_field(&name);
         let enchanted = match step {
             0 => decimal(base),
             step => format!("{} + {} * (trigger.{field} - 1)", decimal(base), decimal(step)),
@@ -195,18 +195,18 @@ impl<'a> Converter<'a> {
     }
 
     /// The trigger's field for the level of an enchantment.
-    fn level(&mut self, enchantment: &str) -> String {
+    fn level_field(&mut self, enchantment: &str) -> String {
         let known = self.predicates.get(&format!("level {enchantment}")).cloned();
         known.unwrap_or_else(|| {
             let field = self.fields.fresh(enchantment);
             self.predicates.insert(format!("level {enchantment}"), field.clone());
-            self.types.insert(field.clone(), (LEVEL.to_owned(), None));
+            self.types.insert(field.clone(), (LEVEL_TYPE.to_owned(), None));
             field
         })
     }
 
-    fn killed(&mut self, node: &'a Node, kind: &'a Node) -> Cond {
-        let field = self.field("killed_by_player", "killed_by_player", None);
+    fn killed_by_player(&mut self, node: &'a Node, kind: &'a Node) -> Cond {
+        let field = self.predicate_field("killed_by_player", "killed_by_player", None);
         let reason = "it depends on game state that rules cannot read";
         let hint = format!("have the game pass the result in the trigger field `{field}`");
         self.marks().adapted(kind, format!("trigger.{field}"), reason, hint);
@@ -221,7 +221,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Returns the boolean trigger field for a predicate. Equal predicates share a field.
-    fn field(&mut self, predicate: &str, base: &str, comment: Option<String>) -> String {
+    fn predicate_field(&mut self, predicate: &str, base: &str, comment: Option<String>) -> String {
         if let Some(known) = self.predicates.get(predicate) {
             return known.clone();
         }
@@ -234,7 +234,7 @@ impl<'a> Converter<'a> {
     /// Converts a condition that only the game can evaluate to a trigger field.
     fn external(&mut self, node: &'a Node, name: &str) -> Cond {
         let predicate = node.canonical();
-        let field = self.field(&predicate, name, Some(predicate.clone()));
+        let field = self.predicate_field(&predicate, name, Some(predicate.clone()));
         let reason = match name {
             "survives_explosion" | "table_bonus" | "random_chance" => {
                 "its chance depends on game state, so one result applies to the whole event"

@@ -30,8 +30,7 @@ pub(super) struct PoolBuilder<'a, 'p> {
     /// Functions of the pool, then of the table.
     pub(super) ops: &'p [Op<'a>],
     pub(super) leaves: Vec<Leaf<'a>>,
-    /// Number of condition nodes generated so far.
-    pub(super) parts: usize,
+    pub(super) condition_nodes: usize,
 }
 
 impl<'a> Converter<'a> {
@@ -43,8 +42,8 @@ impl<'a> Converter<'a> {
         path: Cond,
         pool: &mut PoolBuilder<'a, '_>,
     ) -> Result<Cond, String> {
-        pool.parts += path.size();
-        if pool.parts > CONDITION_PARTS_MAX {
+        pool.condition_nodes += path.size();
+        if pool.condition_nodes > CONDITION_PARTS_MAX {
             return Err(format!(
                 "its conditions have more than {CONDITION_PARTS_MAX} parts together"
             ));
@@ -54,7 +53,7 @@ impl<'a> Converter<'a> {
             self.skip_entry(node, "the entry has no `type`");
             return Ok(Cond::Never);
         };
-        let own = match type_name {
+        let own_cond = match type_name {
             "group" | "alternatives" | "sequence" | "item" | "empty" | "loot_table" | "tag"
             | "dynamic" => self.conditions(node),
             _ => {
@@ -63,7 +62,7 @@ impl<'a> Converter<'a> {
             }
         };
         self.marks().imported(kind, type_name);
-        let path = Cond::all([path, own.clone()]);
+        let path = Cond::all([path, own_cond.clone()]);
         let children = node.get("children");
         if let ("group" | "alternatives" | "sequence", Some(list)) = (type_name, children)
             && list.is_list()
@@ -77,7 +76,7 @@ impl<'a> Converter<'a> {
                 for child in children {
                     self.entry(child, path.clone(), pool)?;
                 }
-                Ok(own)
+                Ok(own_cond)
             }
             "alternatives" | "sequence" => {
                 // The condition under which the next child is evaluated.
@@ -89,11 +88,11 @@ impl<'a> Converter<'a> {
                     reached = Cond::all([reached, continues]);
                 }
                 let all = if type_name == "sequence" { reached } else { reached.negate() };
-                Ok(Cond::all([own, all]))
+                Ok(Cond::all([own_cond, all]))
             }
             _ => {
                 self.leaf(node, type_name, path, pool);
-                Ok(own)
+                Ok(own_cond)
             }
         }
     }
@@ -127,14 +126,14 @@ impl<'a> Converter<'a> {
         self.quality(node);
         for (when, count) in counts.into_iter().filter(|_| weight > 0) {
             let (payout, cond) = (payout.clone(), Cond::all([cond.clone(), when]));
-            pool.parts += cond.size();
+            pool.condition_nodes += cond.size();
             pool.leaves.push(Leaf { payout, weight, count, cond, node });
         }
     }
 
     fn weight(&mut self, node: &'a Node, to: &str) -> Option<u64> {
         let Some(weight) = node.get("weight") else { return Some(1) };
-        match Self::exact(weight).and_then(|number| number.to_i64()) {
+        match Self::exact_number(weight).and_then(|number| number.to_i64()) {
             Some(number) if number <= 0 => {
                 let hint = "give it a positive weight if it should drop";
                 let reason = "without luck an entry of this weight is never drawn";
@@ -155,7 +154,7 @@ impl<'a> Converter<'a> {
 
     fn quality(&mut self, node: &'a Node) {
         let Some(quality) = node.get("quality") else { return };
-        match Self::exact(quality).and_then(|number| number.to_i64()) {
+        match Self::exact_number(quality).and_then(|number| number.to_i64()) {
             Some(0) => self.marks().imported(quality, "no luck bonus"),
             _ => self.marks().omitted(
                 quality,

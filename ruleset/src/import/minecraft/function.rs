@@ -135,8 +135,8 @@ impl<'a> Converter<'a> {
         if bare(formula.text()?) != "binomial_with_bonus_count" {
             return None;
         }
-        let tries = u32::try_from(Self::exact(extra)?.to_i64()?).ok()?;
-        let (odds, exact) = Odds::of(Self::exact(chance)?)?;
+        let tries = u32::try_from(Self::exact_number(extra)?.to_i64()?).ok()?;
+        let (odds, exact) = Odds::of(Self::exact_number(chance)?)?;
         if tries > TABLE_ROLLS_MAX {
             return None;
         }
@@ -144,7 +144,7 @@ impl<'a> Converter<'a> {
         self.marks().imported(extra, "count");
         match exact {
             true => self.marks().imported(chance, "count"),
-            false => self.rounded(chance, "count"),
+            false => self.report_rounded(chance, "count"),
         }
         if let Some(enchantment) = node.get("enchantment") {
             let reason = "each level adds a trial; only the unenchanted count is imported";

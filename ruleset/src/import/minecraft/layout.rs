@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Converter, Files};
 use crate::import::Input;
 use crate::import::document::Node;
-use crate::import::naming::{Naming, bare, short_name};
+use crate::import::naming::{NameAllocator, bare, short_name};
 use crate::import::source::{self, Payout, Rule, Table};
 use crate::lang::limits::{FIELD_COUNT_MAX, TRIGGER_COUNT_MAX};
 use crate::lang::{self, FormatError, Source};
@@ -13,7 +13,6 @@ use crate::lang::{self, FormatError, Source};
 /// Maximum size of a file shared by several documents, which keeps its syntax tree within the limit.
 const FILE_TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// A generated file.
 pub(super) struct File {
     pub(super) source: Source,
     /// The start offset and index of each document in the file.
@@ -127,7 +126,7 @@ impl Converter<'_> {
             out.push_str(&self.trigger(name, &fields));
         }
         for table in tables {
-            let mut labels = Naming::default();
+            let mut labels = NameAllocator::default();
             let on = triggers.get(table.name.as_str()).cloned();
             let table = Table { on, ..(*table).clone() };
             source::table(&mut out, &table, |base| labels.fresh(base));
@@ -192,7 +191,7 @@ impl Converter<'_> {
 
 /// Packs sections into files.
 struct Packer {
-    names: Naming,
+    names: NameAllocator,
     files: Vec<File>,
     /// The group of the last file.
     group: Option<String>,

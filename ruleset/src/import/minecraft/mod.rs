@@ -19,8 +19,8 @@ mod provider;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{Document, Node};
-use super::existing::{Existing, HEAD};
-use super::naming::{Naming, bare, id_error, short_name};
+use super::existing::{Existing, RULESET_STEM};
+use super::naming::{NameAllocator, bare, id_error, short_name};
 use super::report::{Effect, Marks, Report, items};
 use super::source::{self, Entry, Payout, Rule, Table};
 use super::{ImportError, Imported, Input, Target, validate};
@@ -47,11 +47,10 @@ pub(super) const CONDITION_PARTS_MAX: usize = 20_000;
 /// Maximum number of attempts to compile after removing rejected tables.
 const ATTEMPT_COUNT_MAX: usize = 16;
 /// The reported reason for values that the importer never visited.
-const UNKNOWN: &str = "the importer does not recognize this field";
+const UNKNOWN_FIELD: &str = "the importer does not recognize this field";
 /// Maximum total number of nodes converted again to specialize referenced tables for outer count functions.
 const SPECIALIZED_NODES_MAX: usize = 1_000_000;
 
-/// The odds of a draw.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Chance {
     Share(Share),
@@ -87,8 +86,8 @@ struct Converter<'a> {
     /// The index of the document being converted.
     current: usize,
     marks: Vec<Marks>,
-    tables: Naming,
-    fields: Naming,
+    tables: NameAllocator,
+    fields: NameAllocator,
     /// The type and optional comment of each trigger field.
     types: BTreeMap<String, (String, Option<String>)>,
     /// The trigger field for each predicate that the game evaluates.
@@ -181,7 +180,7 @@ pub fn loot_tables(
 struct Ids<'i> {
     exact: BTreeMap<&'i str, usize>,
     /// Documents by last path segment, the candidates for an id with no exact match.
-    last: BTreeMap<&'i str, Vec<(&'i str, usize)>>,
+    by_last_segment: BTreeMap<&'i str, Vec<(&'i str, usize)>>,
 }
 
 /// The path of an id, without its namespace.
@@ -189,14 +188,14 @@ fn path_of(id: &str) -> &str {
     id.split_once(':').map_or(id, |(_, path)| path)
 }
 
-fn last_of(id: &str) -> &str {
+fn last_segment(id: &str) -> &str {
     path_of(id).rsplit('/').next().unwrap_or("")
 }
 
 impl<'i> Ids<'i> {
     /// Registers an id, and returns the document that already had it, if any.
     fn add(&mut self, id: &'i str, index: usize) -> Option<usize> {
-        self.last.entry(last_of(id)).or_default().push((path_of(id), index));
+        self.by_last_segment.entry(last_segment(id)).or_default().push((path_of(id), index));
         self.exact.insert(id, index)
     }
 
@@ -211,7 +210,7 @@ impl<'i> Ids<'i> {
         let ends = |text: &str, end: &str| {
             text.strip_suffix(end).is_some_and(|before| before.is_empty() || before.ends_with('/'))
         };
-        let known = self.last.get(last_of(&full_id)).map_or(&[][..], Vec::as_slice);
+        let known = self.by_last_segment.get(last_segment(&full_id)).map_or(&[][..], Vec::as_slice);
         let mut similar = known.iter().filter(|(path, _)| ends(target, path) || ends(path, target));
         let (_, index) = similar.next()?;
         similar.next().is_none().then_some((*index, false))
@@ -267,7 +266,7 @@ impl<'a> Converter<'a> {
     ) -> Converter<'a> {
         let mut tables = existing.naming(&["trigger", "loot_table", "rule"]);
         // The file with the `ruleset` block has this name.
-        tables.reserve(HEAD);
+        tables.reserve(RULESET_STEM);
         let names = inputs.iter().map(|input| tables.fresh(&short_name(bare(&input.id)))).collect();
         Converter {
             documents,
@@ -279,7 +278,7 @@ impl<'a> Converter<'a> {
             current: 0,
             marks: documents.iter().map(Marks::of).collect(),
             tables,
-            fields: Naming::default(),
+            fields: NameAllocator::default(),
             types: BTreeMap::new(),
             predicates: BTreeMap::new(),
             draws: Vec::new(),
@@ -341,12 +340,12 @@ impl<'a> Converter<'a> {
         }
         let mut files = self.files(inputs, &by_document, is_triggered);
         files.rule_count = by_document.iter().map(Vec::len).sum();
-        if !self.existing.has_head() {
+        if !self.existing.has_ruleset_block() {
             let mut head = String::new();
             source::ruleset(&mut head, &target.ruleset, &target.context);
             // The names were validated, so formatting cannot fail.
             let text = lang::format(&head).unwrap_or(head);
-            let source = Source { name: format!("{HEAD}{}", lang::SUFFIX), text };
+            let source = Source { name: format!("{RULESET_STEM}{}", lang::SUFFIX), text };
             files.files.push(File { source, parts: Vec::new() });
         }
         files
@@ -416,8 +415,9 @@ impl<'a> Converter<'a> {
 
     /// Returns the draws whose chance depends on a level.
     fn level_draws(&self, cond: &Cond) -> Vec<usize> {
-        let follows = |draw: &usize| matches!(self.draws.get(*draw), Some(Chance::ByLevel { .. }));
-        cond.draws().into_iter().filter(follows).collect()
+        let is_by_level =
+            |draw: &usize| matches!(self.draws.get(*draw), Some(Chance::ByLevel { .. }));
+        cond.draws().into_iter().filter(is_by_level).collect()
     }
 
     /// Returns whether a single table can express all of a document's pools.
@@ -442,7 +442,7 @@ impl<'a> Converter<'a> {
             let chance = self.draw_of(odds);
             Cond::all([Cond::Level(field.clone(), level), cond.substitute(draw, &chance)])
         });
-        Some(cases.filter(|way| *way != Cond::Never).collect())
+        Some(cases.filter(|case| *case != Cond::Never).collect())
     }
 
     /// Builds the table that combines all pools, for games and entries that roll the whole document.
@@ -484,7 +484,11 @@ impl<'a> Converter<'a> {
     }
 
     /// Builds a document's rules. Unconditional pools share rules, and each conditional pool gets its own.
-    fn rules(&mut self, pools: &[Pool<'a>], naming: &mut Naming) -> Vec<(Rule, BTreeSet<String>)> {
+    fn rules(
+        &mut self,
+        pools: &[Pool<'a>],
+        naming: &mut NameAllocator,
+    ) -> Vec<(Rule, BTreeSet<String>)> {
         let base = self.names[self.current].clone();
         let unconditional: Vec<Payout> = (pools.iter())
             .filter(|pool| pool.cond == Cond::Always)
@@ -548,7 +552,7 @@ impl<'a> Converter<'a> {
         let converted: BTreeSet<usize> = self.generated.iter().map(|(source, _)| *source).collect();
         for (index, (document, marks)) in self.documents.iter().zip(&self.marks).enumerate() {
             let before = report.items.len();
-            items(document, marks, UNKNOWN, &mut report.items);
+            items(document, marks, UNKNOWN_FIELD, &mut report.items);
             let is_lost = report.items[before..].iter().any(|i| i.effect == Some(Effect::Odds));
             if is_lost && !converted.contains(&index) {
                 report.missing.push(document.path.clone());

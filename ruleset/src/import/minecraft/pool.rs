@@ -10,7 +10,6 @@ use crate::import::report::Effect;
 use crate::import::source::Payout;
 use crate::lang::limits::TABLE_ROLLS_MAX;
 
-/// A converted pool.
 #[derive(Clone, Debug)]
 pub(super) struct Pool<'a> {
     /// The condition for rolling the pool, which may be random.
@@ -92,11 +91,12 @@ impl<'a> Converter<'a> {
                 ((trials.into(), trials.into()), Some(self.draw(Chance::Share(share))))
             }
         };
-        self.bonus(node);
+        self.bonus_rolls(node);
         let cond = self.conditions(node);
         let mut ops = self.functions(node);
         ops.extend(outer.iter().cloned());
-        let mut builder = PoolBuilder { base: &name, ops: &ops, leaves: Vec::new(), parts: 0 };
+        let mut builder =
+            PoolBuilder { base: &name, ops: &ops, leaves: Vec::new(), condition_nodes: 0 };
         let entries = node.get("entries").ok_or("a pool without `entries`")?;
         if entries.is_list() && entries.list().is_empty() {
             self.marks().imported(entries, "a pool that gives nothing");
@@ -129,9 +129,9 @@ impl<'a> Converter<'a> {
         Ok(Some(Pool { cond, payout: Payout::Table(name), node }))
     }
 
-    fn bonus(&mut self, node: &'a Node) {
+    fn bonus_rolls(&mut self, node: &'a Node) {
         let Some(bonus) = node.get("bonus_rolls") else { return };
-        match Self::exact(bonus).map(|number| number.to_i64()) {
+        match Self::exact_number(bonus).map(|number| number.to_i64()) {
             Some(Some(0)) => self.marks().imported(bonus, "no luck bonus"),
             _ => self.marks().omitted(
                 bonus,

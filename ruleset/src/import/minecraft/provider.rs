@@ -91,7 +91,7 @@ impl Dist {
 
 impl<'a> Converter<'a> {
     /// Parses a number node. Returns `None` for other nodes and unsupported numbers.
-    pub(super) fn exact(node: &Node) -> Option<Exact> {
+    pub(super) fn exact_number(node: &Node) -> Option<Exact> {
         Exact::parse(node.number()?).ok()
     }
 
@@ -123,11 +123,11 @@ impl<'a> Converter<'a> {
             "binomial" => {
                 let (tries, chance) = (node.get("n")?, node.get("p")?);
                 let count = u32::try_from(Self::peek_constant(tries)?).ok()?;
-                let (odds, exact) = Odds::of(Self::exact(chance)?)?;
+                let (odds, exact) = Odds::of(Self::exact_number(chance)?)?;
                 self.constant(tries, to)?;
                 match exact {
                     true => self.marks().imported(chance, to),
-                    false => self.rounded(chance, to),
+                    false => self.report_rounded(chance, to),
                 }
                 Dist::successes(count, odds)
             }
@@ -139,8 +139,7 @@ impl<'a> Converter<'a> {
         Some(dist)
     }
 
-    /// Reports that a chance was rounded.
-    pub(super) fn rounded(&mut self, node: &'a Node, to: &str) {
+    pub(super) fn report_rounded(&mut self, node: &'a Node, to: &str) {
         let reason = format!("it has more than {SHARE_SCALE_MAX} decimals and is rounded");
         self.marks().adapted(node, to, reason, "check whether the difference matters");
     }
@@ -154,7 +153,7 @@ impl<'a> Converter<'a> {
             Value::Map(_) => return None,
             _ => node,
         };
-        Self::exact(number)?.nearest().filter(|number| number.abs() <= NUMBER_MAX)
+        Self::exact_number(number)?.nearest().filter(|number| number.abs() <= NUMBER_MAX)
     }
 
     /// Converts a number or a constant provider.
@@ -174,7 +173,7 @@ impl<'a> Converter<'a> {
 
     /// Converts a number to an integer, with the game's rounding.
     fn integer(&mut self, node: &'a Node, to: &str) -> Option<i64> {
-        let exact = Self::exact(node)?;
+        let exact = Self::exact_number(node)?;
         let number = exact.nearest().filter(|number| number.abs() <= NUMBER_MAX)?;
         match exact.scale() {
             0 => self.marks().imported(node, to),

@@ -277,7 +277,7 @@ fn column(heading: &str, reading: &Reading) -> Option<Column> {
     (!is_taken).then_some(column)
 }
 
-/// A heading without its unit, and the number that means 100%: `Rate (1/10,000)`, `Rate per 1000`, `Chance %`.
+/// Splits a heading such as `Rate (1/10,000)` or `Chance %` into its name and the number that means 100%.
 fn unit(heading: &str) -> (&str, Option<u64>) {
     if let Some((name, whole)) =
         ["1/", "/", "per ", "out of "].iter().find_map(|sign| heading.split_once(sign))
@@ -290,7 +290,7 @@ fn unit(heading: &str) -> (&str, Option<u64>) {
     (heading, signs.into_iter().find(|(sign, _)| lower.contains(sign)).map(|(_, per)| per))
 }
 
-/// Lowercase letters and digits: `Min_Count` and `MinCount` are `mincount`.
+/// Keeps only letters and digits, in lowercase: `Min_Count` becomes `mincount`.
 pub(super) fn normalize(heading: &str) -> String {
     heading.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }

@@ -9,7 +9,7 @@ use crate::lang::{Source, scan_blocks};
 
 /// Whether a text differs from its name in the rules only in case and separators: true for `Crypt (rare)`,
 /// false for `PORING_` and `Сундук`.
-pub(super) fn is_spelling(text: &str) -> bool {
+pub(super) fn is_name_variant(text: &str) -> bool {
     let is_end = |c: char| c.is_ascii_alphanumeric() || "()[]".contains(c);
     text.is_ascii() && text.starts_with(is_end) && text.ends_with(is_end)
 }
@@ -30,7 +30,7 @@ pub(super) fn resolve(sources: &[Source], tables: &[Table]) -> Result<Vec<Table>
     let (mut resolved, mut owners) = (tables.to_vec(), BTreeMap::new());
     let mut by_raw_name: BTreeMap<String, String> = BTreeMap::new();
     for table in &mut resolved {
-        let is_respelled = is_spelling(&table.raw_name)
+        let is_respelled = is_name_variant(&table.raw_name)
             && ids
                 .get(&table.name)
                 .is_some_and(|id| id.as_ref().is_none_or(|id| word(id) != table.name));
@@ -57,7 +57,7 @@ pub(super) fn resolve(sources: &[Source], tables: &[Table]) -> Result<Vec<Table>
             let known = by_raw_name.get(target).map(String::as_str).or(names.find(target));
             let name = known
                 .map(str::to_owned)
-                .or_else(|| is_spelling(target).then(|| table_name(target)));
+                .or_else(|| is_name_variant(target).then(|| table_name(target)));
             *target = name.ok_or_else(|| {
                 let message = format!("the row rolls on `{target:.40}`, which is not a loot table");
                 Question::new(&entry.location, message, "correct the name, or add that table")

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{Entry, Odds, Payout, Question, Table, identity, odds};
-use crate::import::naming::{Naming, short_name};
+use crate::import::naming::{NameAllocator, short_name};
 use crate::import::ratio::{Ratio, split_fraction};
 use crate::import::source::{self, range};
 use crate::import::{Target, word};
@@ -87,7 +87,7 @@ pub fn merge(
             merged.changes.push(change);
         }
         if !edits.is_empty() {
-            let text = edited(&source.text, edits);
+            let text = apply_edits(&source.text, edits);
             merged.files.push(Source { name: source.name.clone(), text });
         }
     }
@@ -146,7 +146,6 @@ fn formatted(text: String) -> String {
     lang::format(&text).unwrap_or(text)
 }
 
-/// Renders a new table.
 fn render_table(table: &Table, change: &mut Change) -> Result<String, Question> {
     if let Some(over) = table.entries.get(ENTRY_COUNT_MAX) {
         return Err(Question {
@@ -161,7 +160,7 @@ fn render_table(table: &Table, change: &mut Change) -> Result<String, Question> 
                 .to_owned(),
         });
     }
-    let (mut entries, mut naming) = (Vec::new(), Naming::default());
+    let (mut entries, mut naming) = (Vec::new(), NameAllocator::default());
     for (entry, weight) in table.entries.iter().zip(table.weights(None)?.0) {
         let label = fresh_label(entry, &mut naming);
         match entry.odds {
@@ -180,7 +179,7 @@ fn render_table(table: &Table, change: &mut Change) -> Result<String, Question> 
 }
 
 /// Allocates a label from the sheet's label, or else from the item or table name.
-fn fresh_label(entry: &Entry, naming: &mut Naming) -> String {
+fn fresh_label(entry: &Entry, naming: &mut NameAllocator) -> String {
     let (Payout::Item(name) | Payout::Table(name)) = &entry.payout;
     naming.fresh(entry.label.as_deref().unwrap_or(name))
 }
@@ -216,7 +215,8 @@ fn update(
     let mut unmatched: Vec<usize> = (0..entries.len()).collect();
     let mut pairs: Vec<Option<&RawBlock<'_>>> = Vec::new();
     for entry in &table.entries {
-        let same = |at: &usize| entries.get(*at).is_some_and(|known| is_same(text, known, entry));
+        let same =
+            |at: &usize| entries.get(*at).is_some_and(|known| matches_entry(text, known, entry));
         let found = unmatched.iter().position(same).map(|at| unmatched.remove(at));
         pairs.push(found.and_then(|at| entries.get(at).copied()));
     }
@@ -233,11 +233,11 @@ fn update(
     let kept: Vec<&RawBlock<'_>> =
         unmatched.iter().filter_map(|at| entries.get(*at).copied()).collect();
     let weight_of = |known: &RawBlock<'_>| literal(known.value("weight")?).parse::<u64>().ok();
-    let both: Vec<(u64, u64)> = (pairs.iter().zip(&weights))
+    let weight_pairs: Vec<(u64, u64)> = (pairs.iter().zip(&weights))
         .filter_map(|(known, weight)| Some((weight_of((*known)?)?, *weight)))
         .collect();
-    let scale = Scale::of(table, &both, unit, sum);
-    let mut naming = Naming::default();
+    let scale = Scale::of(table, &weight_pairs, unit, sum);
+    let mut naming = NameAllocator::default();
     for known in &entries {
         naming.fresh(&known.label);
     }
@@ -273,7 +273,7 @@ fn update(
                     edits.push((at, range(count)));
                 }
                 None if count != (1, 1) => {
-                    edits.extend(inserted(
+                    edits.extend(insertion_edits(
                         text,
                         known,
                         "    ",
@@ -288,14 +288,14 @@ fn update(
         }
     }
     if !added.is_empty() {
-        edits.extend(inserted(text, block, "  ", &added));
+        edits.extend(insertion_edits(text, block, "  ", &added));
     }
     for known in kept {
         let Some(at) = known.value("weight") else {
             change.kept.push(known.label.clone());
             continue;
         };
-        if table.is_share {
+        if table.is_probability {
             return Err(missing_row(table, block, known, "whose chances already cover 100%"));
         }
         match scale.apply(&literal(at.clone())) {
@@ -354,7 +354,7 @@ impl Scale {
         if !both.is_empty() && both.iter().all(|(old, new)| old == new) {
             return Scale::Same;
         }
-        if table.is_share {
+        if table.is_probability {
             return if sum == 0 || unit == sum { Scale::Same } else { Scale::By(unit, sum) };
         }
         // Unedited entries reveal the factor, and whether an earlier import already applied it.
@@ -399,7 +399,7 @@ impl Scale {
 /// Parses the value of a `chance` attribute.
 fn parse_chance(text: &str) -> Option<Chance> {
     let (part, whole) = split_fraction(text).unwrap_or((text, "1"));
-    Some(Ratio::parse(part)?.over(Ratio::parse(whole)?)?.chance()?.0)
+    Some(Ratio::parse(part)?.divided_by(Ratio::parse(whole)?)?.chance()?.0)
 }
 
 /// Returns the error for an entry that is absent from the sheet and cannot be kept.
@@ -418,7 +418,7 @@ fn missing_row(
 }
 
 /// Returns whether a row refers to the existing entry `known`.
-fn is_same(text: &str, known: &RawBlock<'_>, entry: &Entry) -> bool {
+fn matches_entry(text: &str, known: &RawBlock<'_>, entry: &Entry) -> bool {
     if let Some(label) = entry.label.as_ref().filter(|label| lang::is_name(label)) {
         return *label == known.label;
     }
@@ -427,8 +427,8 @@ fn is_same(text: &str, known: &RawBlock<'_>, entry: &Entry) -> bool {
         Payout::Table(name) => table == Some(name),
         Payout::Item(item) => {
             let item_id = known.text(text, "item");
-            let is_label =
-                known.label == *item || (identity::is_spelling(item) && known.label == word(item));
+            let is_label = known.label == *item
+                || (identity::is_name_variant(item) && known.label == word(item));
             table.is_none() && item_id.as_ref().map_or(is_label, |item_id| item_id == item)
         }
     }
@@ -468,7 +468,7 @@ fn kind_conflict(
 }
 
 /// Returns edits that insert `lines` before a block's closing brace. A single-line block is expanded.
-fn inserted(text: &str, block: &RawBlock<'_>, indent: &str, lines: &str) -> Vec<Edit> {
+fn insertion_edits(text: &str, block: &RawBlock<'_>, indent: &str, lines: &str) -> Vec<Edit> {
     let Range { start, end } = block.inside.clone();
     let inside = &text[start..end];
     let Some(line) = inside.rfind('\n') else {
@@ -490,7 +490,7 @@ fn inserted(text: &str, block: &RawBlock<'_>, indent: &str, lines: &str) -> Vec<
 }
 
 /// Applies the edits. The result is reformatted only if the original was formatted.
-fn edited(text: &str, mut edits: Vec<Edit>) -> String {
+fn apply_edits(text: &str, mut edits: Vec<Edit>) -> String {
     edits.sort_by_key(|(at, _)| (at.start, at.end));
     let is_windows = text.contains("\r\n");
     let (mut result, mut done) = (String::with_capacity(text.len() + 256), 0);

@@ -26,7 +26,7 @@ use super::naming::id_error;
 use super::ratio::split_range;
 use crate::data::amount::parse;
 use crate::data::cell::SPREADSHEET_ERRORS;
-use crate::data::grid::letters;
+use crate::data::grid::column_letters;
 use crate::data::is_total;
 use crate::data::number::Exact;
 use crate::lang::limits::{ITEM_COUNT_MAX, NAME_BYTES_MAX, TABLE_COUNT_MAX, WEIGHT_SUM_MAX};
@@ -135,7 +135,7 @@ pub struct Table {
     id: Option<String>,
     entries: Vec<Entry>,
     /// Whether the numbers are probabilities rather than weights.
-    is_share: bool,
+    is_probability: bool,
     /// The common denominator of the probabilities.
     denominator: u64,
     unit: Unit,
@@ -251,7 +251,7 @@ pub fn tables_with(
 
 /// Formats a cell reference such as `C5`.
 fn cell_ref(row: usize, column: usize) -> String {
-    format!("{}{row}", letters(column))
+    format!("{}{row}", column_letters(column))
 }
 
 /// An entry whose number has not been normalized yet.
@@ -416,7 +416,7 @@ impl<'a> Reader<'a> {
             return None;
         };
         if independent.is_some() {
-            let part = self.independent(number.share(1), &entry.location);
+            let part = self.independent(number.probability(1), &entry.location);
             entry.odds = part.map_err(|question| self.errors.push(question)).ok()?;
         }
         Some(RawEntry { entry, number: independent.is_none().then_some(number) })
@@ -517,7 +517,7 @@ impl<'a> Reader<'a> {
 
 /// Returns the offsets at which a spreadsheet could see a formula: the start of the text, and after the cell
 /// separator of any locale.
-fn formulas(text: &str) -> impl Iterator<Item = usize> + '_ {
+fn formula_offsets(text: &str) -> impl Iterator<Item = usize> + '_ {
     let starts = text.match_indices([';', ',', '\t']).map(|(at, _)| at + 1);
     std::iter::once(0).chain(starts).filter(move |at| {
         let rest = text.get(*at..).unwrap_or("");
@@ -529,7 +529,7 @@ fn formulas(text: &str) -> impl Iterator<Item = usize> + '_ {
 #[must_use]
 pub fn guarded(text: &str) -> String {
     let (mut safe, mut done) = (String::with_capacity(text.len() + 1), 0);
-    for at in formulas(text) {
+    for at in formula_offsets(text) {
         safe.push_str(&text[done..at]);
         safe.push('\'');
         done = at;
@@ -540,7 +540,7 @@ pub fn guarded(text: &str) -> String {
 /// Reverses [`guarded`].
 fn unguarded(text: &str) -> String {
     let (mut plain, mut done) = (String::with_capacity(text.len()), 0);
-    for at in formulas(text).filter(|at| text[*at..].starts_with('\'')) {
+    for at in formula_offsets(text).filter(|at| text[*at..].starts_with('\'')) {
         plain.push_str(&text[done..at]);
         done = at + 1;
     }
@@ -575,7 +575,7 @@ impl Table {
                 Odds::Guaranteed | Odds::Independent(_) | Odds::Never => None,
             })
             .collect();
-        let scaled = total.filter(|_| self.is_share).and_then(|total| {
+        let scaled = total.filter(|_| self.is_probability).and_then(|total| {
             let share = |part: Exact| {
                 let product = part.times(total)?;
                 product.is_multiple_of(self.denominator).then(|| product / self.denominator)

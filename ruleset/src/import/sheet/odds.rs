@@ -22,7 +22,7 @@ impl Number {
     pub(super) fn parse(text: &str, mark: Mark) -> Option<Number> {
         if let Some((part, whole)) = split_fraction(text) {
             let ratio = |text| Ratio::of(parse(text, mark).filter(|one| !one.is_percent)?.exact);
-            return ratio(part)?.over(ratio(whole)?).map(Number::Fraction);
+            return ratio(part)?.divided_by(ratio(whole)?).map(Number::Fraction);
         }
         let amount = parse(text, mark).filter(|amount| !amount.is_negative())?;
         Some(if amount.is_percent {
@@ -33,19 +33,21 @@ impl Number {
     }
 
     /// Returns the probability, where the bare number `per` means 100%.
-    pub(super) fn share(self, per: u64) -> Option<Ratio> {
+    pub(super) fn probability(self, per: u64) -> Option<Ratio> {
         match self {
-            Number::Bare(exact) => Ratio::of(exact)?.over(Ratio::whole(per)),
-            Number::Percent(exact) => Ratio::of(exact.hundredth()),
+            Number::Bare(exact) => Ratio::of(exact)?.divided_by(Ratio::whole(per)),
+            Number::Percent(exact) => Ratio::of(exact.percent_to_fraction()),
             Number::Fraction(ratio) => Some(ratio),
         }
     }
 
-    /// As [`Number::share`], if it is written as a decimal fraction or a percentage.
+    /// As [`Number::probability`], if it is written as a decimal fraction or a percentage.
     fn decimal(self, per: u64) -> Option<Exact> {
         match (self, per) {
             (Number::Bare(exact), 1) => Some(exact),
-            (Number::Bare(exact), 100) | (Number::Percent(exact), _) => Some(exact.hundredth()),
+            (Number::Bare(exact), 100) | (Number::Percent(exact), _) => {
+                Some(exact.percent_to_fraction())
+            }
             _ => None,
         }
     }
@@ -68,7 +70,7 @@ fn numbers(rows: &[RawEntry]) -> impl Iterator<Item = (&str, Number)> + Clone {
     rows.iter().filter_map(|row| Some((row.entry.location.as_str(), row.number?)))
 }
 
-/// The first number without a unit, other than 0. It is an error if other numbers have one.
+/// Returns the first nonzero number without a unit. Fails if other numbers have a unit.
 fn first_bare<'r>(
     mut all: impl Iterator<Item = (&'r str, Number)> + Clone,
 ) -> Result<Option<(&'r str, Exact)>, Question> {
@@ -112,9 +114,9 @@ impl Reader<'_> {
         let all = groups.iter().flat_map(|(_, rows)| numbers(rows));
         let Some((location, first)) = first_bare(all.clone())? else { return stated(1) };
         let above =
-            |per| all.clone().find(|(_, one)| one.share(per).is_none_or(Ratio::exceeds_one));
+            |per| all.clone().find(|(_, one)| one.probability(per).is_none_or(Ratio::exceeds_one));
         let sums_to_one = |(_, rows): &(String, Vec<RawEntry>)| {
-            let shares = numbers(rows).filter_map(|(_, number)| number.share(1));
+            let shares = numbers(rows).filter_map(|(_, number)| number.probability(1));
             let sum: f64 = shares.map(Ratio::approximate).sum();
             sum == 0.0 || (sum - 1.0).abs() < 0.010_001
         };
@@ -130,7 +132,10 @@ impl Reader<'_> {
             (true, None) if !may_fall_short && groups.iter().all(sums_to_one) => stated(1),
             (true, None) => ambiguous(
                 location,
-                format!("in a % column, `{first}` may be {first} % or {} %", first.hundredfold()),
+                format!(
+                    "in a % column, `{first}` may be {first} % or {} %",
+                    first.fraction_to_percent()
+                ),
             ),
             (false, _) if self.chances.is_independent => {
                 ambiguous(location, format!("`{first}` has no unit"))
@@ -156,14 +161,15 @@ impl Reader<'_> {
         let is_id = name != raw_name
             && (self.reading.is_id
                 || raw_name != self.reading.table
-                || !super::identity::is_spelling(&raw_name));
+                || !super::identity::is_name_variant(&raw_name));
         if let Some(reason) = id_error(&raw_name).filter(|_| is_id) {
             let message = format!("`{raw_name:.40}` is not a valid table id: {reason}");
             return Err(Question::new(&location, message, "rename it"));
         }
         let all: Vec<Number> = numbers(&rows).map(|(_, number)| number).collect();
         let is_drawn = !all.is_empty() && !self.chances.is_independent;
-        let is_share = is_drawn && (self.has_chances() || all.iter().any(|one| one.has_unit()));
+        let is_probability =
+            is_drawn && (self.has_chances() || all.iter().any(|one| one.has_unit()));
         let too_fine = || {
             let message =
                 "the fractions of this table have no common denominator that fits its weights";
@@ -176,14 +182,14 @@ impl Reader<'_> {
         let (parts, denominator) =
             parts(if is_drawn { &all } else { &[] }, unit.per).ok_or_else(too_fine)?;
         let remainder =
-            if is_share { self.remainder(&parts, denominator, &location)? } else { None };
+            if is_probability { self.remainder(&parts, denominator, &location)? } else { None };
         let (mut entries, mut parts) = (Vec::new(), parts.into_iter());
         for RawEntry { mut entry, number } in rows {
             if let Some(number) = number {
                 entry.odds = match parts.next() {
                     Some(part) if part.to_i64() == Some(0) => Odds::Never,
                     Some(part) => Odds::Weighted(part),
-                    None => self.independent(number.share(unit.per), &entry.location)?,
+                    None => self.independent(number.probability(unit.per), &entry.location)?,
                 };
             }
             entries.push(entry);
@@ -197,7 +203,7 @@ impl Reader<'_> {
         }));
         let (id, has_remainder) = (is_id.then(|| raw_name.clone()), remainder.is_some());
         let table =
-            Table { name, raw_name, id, entries, is_share, denominator, unit, has_remainder };
+            Table { name, raw_name, id, entries, is_probability, denominator, unit, has_remainder };
         if table.is_rounded() {
             self.left_out.push(format!(
                 "{location}: the last decimals of this table's numbers (effect: odds)"
@@ -270,13 +276,13 @@ impl Reader<'_> {
     }
 }
 
-/// The numbers over one denominator: decimals over 1, or else integers.
+/// Returns numerators and their common denominator: decimals over 1 if possible, otherwise integers.
 fn parts(numbers: &[Number], per: u64) -> Option<(Vec<Exact>, u64)> {
     if let Some(decimals) = numbers.iter().map(|number| number.decimal(per)).collect() {
         return Some((decimals, 1));
     }
     let shares: Vec<Ratio> =
-        numbers.iter().map(|number| number.share(per)).collect::<Option<_>>()?;
+        numbers.iter().map(|number| number.probability(per)).collect::<Option<_>>()?;
     let (numerators, denominator) = common_denominator(&shares)?;
     let exact = |numerator| Some(Exact::of(u64::try_from(numerator).ok()?.into(), 0));
     Some((numerators.into_iter().map(exact).collect::<Option<_>>()?, denominator.try_into().ok()?))

@@ -6,7 +6,7 @@ fn file(path: &str, text: &str) -> Input {
     Input { path: path.to_owned(), id: String::new(), text: text.to_owned() }
 }
 
-fn mapped(path: &str, text: &str, mapping: &str) -> Result<Imported, ImportError> {
+fn import_mapped(path: &str, text: &str, mapping: &str) -> Result<Imported, ImportError> {
     values(&file(path, text), &file("map.yaml", mapping), &target(), &[])
 }
 
@@ -14,7 +14,7 @@ fn mapped(path: &str, text: &str, mapping: &str) -> Result<Imported, ImportError
 fn check_suggested(path: &str, text: &str, expected: &str, omitted: &[&str]) -> Imported {
     let mapping = suggest(&file(path, text)).unwrap();
     let imported =
-        mapped(path, text, &mapping).unwrap_or_else(|error| panic!("{error}\n{mapping}"));
+        import_mapped(path, text, &mapping).unwrap_or_else(|error| panic!("{error}\n{mapping}"));
     assert_eq!(means(&program(&imported)), expected, "{mapping}");
     assert_eq!(omissions(&imported), omitted, "{mapping}");
     imported
@@ -103,8 +103,10 @@ Footer: {Imports: [{Path: more.yml}]}
 fn an_unknown_unit_must_be_stated() {
     let text = "drops: [{item: a, rate: 70}, {item: b, rate: 5}]";
     let mapping = suggest(&file("bat.yaml", text)).unwrap();
-    assert!(mapped("bat.yaml", text, &mapping).unwrap_err().to_string().contains("set `per`"));
-    let with = |per| mapped("bat.yaml", text, &mapping.replace("\"?\"", per)).unwrap();
+    assert!(
+        import_mapped("bat.yaml", text, &mapping).unwrap_err().to_string().contains("set `per`")
+    );
+    let with = |per| import_mapped("bat.yaml", text, &mapping.replace("\"?\"", per)).unwrap();
     assert_eq!(means(&program(&with("10000"))), "bat: a 0.007, b 0.0005");
     assert_eq!(omissions(&with("10")), ["odds /drops/0"]);
 }
@@ -136,7 +138,8 @@ fn fields_that_affect_odds_are_applied_or_reported() {
     ] {
         check_suggested("x.yaml", &text, expected, omitted);
     }
-    let ignored = mapped("x.yaml", list, "map: [{path: drops.*.item, ignore: names}]").unwrap();
+    let ignored =
+        import_mapped("x.yaml", list, "map: [{path: drops.*.item, ignore: names}]").unwrap();
     assert!(omissions(&ignored).contains(&"odds /drops/0/item".to_owned()));
 }
 

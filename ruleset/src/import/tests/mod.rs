@@ -43,7 +43,7 @@ pub(super) fn means(program: &Program) -> String {
     for (index, table) in
         (0..).zip(&program.tables).filter(|(_, table)| !table.name.contains("_pool"))
     {
-        let means = odds::declared(program, index).into_iter();
+        let means = odds::mean_counts(program, index).into_iter();
         let means: Vec<String> =
             means.map(|(item, mean)| format!("{item} {}", (mean * 1e12).round() / 1e12)).collect();
         lines.push(format!("{}: {}", table.id.as_ref().unwrap_or(&table.name), means.join(", ")));

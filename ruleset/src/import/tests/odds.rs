@@ -326,7 +326,7 @@ impl<'p> Evaluator<'p> {
                 let one = self.value(chance) as f64 / 1e6;
                 p *= if bits >> at & 1 == 1 { one } else { 1.0 - one };
             }
-            let fixed = fixed(expr, &|draw| {
+            let fixed = with_fixed_draws(expr, &|draw| {
                 let at = draws.iter().position(|(of, _)| *of == draw).unwrap();
                 bits >> at & 1 == 1
             });
@@ -356,13 +356,13 @@ impl<'p> Evaluator<'p> {
             all.entry(item).or_insert(Yield { mean: 0.0, none: 1.0 }).mean += declared.items;
         }
         for (item, stats) in &mut all {
-            stats.none = self.none(table, 1, item);
+            stats.none = self.zero_chance(table, 1, item);
         }
         all
     }
 
     /// The chance that a request gives none of an item.
-    fn none(&self, table: u16, rolls: u32, item: &str) -> f64 {
+    fn zero_chance(&self, table: u16, rolls: u32, item: &str) -> f64 {
         let def = &self.program.tables[usize::from(table)];
         let eligible = |at: &usize| self.masks[usize::from(table)] >> at & 1 == 1;
         let entry = |at: usize| -> f64 {
@@ -372,7 +372,7 @@ impl<'p> Evaluator<'p> {
                 Loot::Table(inner) => {
                     let (min, max) = entry.count;
                     let each = 1.0 / f64::from(max - min + 1);
-                    (min..=max).map(|rolls| each * self.none(*inner, rolls, item)).sum()
+                    (min..=max).map(|rolls| each * self.zero_chance(*inner, rolls, item)).sum()
                 }
             }
         };
@@ -404,19 +404,21 @@ fn chances<'e>(expr: &'e Expr, found: &mut Vec<(u32, &'e Expr)>) {
     }
 }
 
-fn fixed(expr: &Expr, result_of: &impl Fn(u32) -> bool) -> Expr {
+fn with_fixed_draws(expr: &Expr, result_of: &impl Fn(u32) -> bool) -> Expr {
     match expr {
         Expr::Chance { draw, .. } => Expr::Const(result_of(*draw).into()),
-        Expr::Not(inner) => Expr::Not(Box::new(fixed(inner, result_of))),
-        Expr::Binary(op, a, b) => {
-            Expr::Binary(*op, Box::new(fixed(a, result_of)), Box::new(fixed(b, result_of)))
-        }
+        Expr::Not(inner) => Expr::Not(Box::new(with_fixed_draws(inner, result_of))),
+        Expr::Binary(op, a, b) => Expr::Binary(
+            *op,
+            Box::new(with_fixed_draws(a, result_of)),
+            Box::new(with_fixed_draws(b, result_of)),
+        ),
         other => other.clone(),
     }
 }
 
 /// Describes the first difference beyond floating-point tolerance, if any.
-pub(super) fn differ(actual: &Yields, expected: &Yields) -> Option<String> {
+pub(super) fn first_difference(actual: &Yields, expected: &Yields) -> Option<String> {
     let names = actual.keys().chain(expected.keys());
     names.into_iter().find_map(|item| {
         let (a, b) = (actual.get(item).unwrap_or(&NO_DROP), expected.get(item).unwrap_or(&NO_DROP));
@@ -427,7 +429,7 @@ pub(super) fn differ(actual: &Yields, expected: &Yields) -> Option<String> {
 }
 
 /// Returns the mean count of each item in one roll of a table.
-pub(super) fn declared(program: &Program, table: u16) -> BTreeMap<String, f64> {
+pub(super) fn mean_counts(program: &Program, table: u16) -> BTreeMap<String, f64> {
     let masks = vec![u64::MAX; program.tables.len()];
     let plan = Plan { table, hash: 0, runs: 1, rolls_per_player: 1, seed: 0, masks };
     let tables = program.tables.as_slice();

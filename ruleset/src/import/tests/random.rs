@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
-use super::odds::{Document, by_table_id, by_trigger, differ};
+use super::odds::{Document, by_table_id, by_trigger, first_difference};
 use super::{import, program};
 use crate::import::{Effect, Fate, Imported, Input, Target, loot_tables};
 
@@ -60,20 +60,20 @@ pub(super) fn check_coverage(imported: &Imported, path: &str, value: &Value) -> 
 }
 
 /// Converts a document to Minecraft 26.3 syntax: `condition` and `modifier`, each with a `type`.
-fn newer(value: &Value) -> Value {
+fn to_newer_syntax(value: &Value) -> Value {
     match value {
-        Value::Array(values) => values.iter().map(newer).collect(),
+        Value::Array(values) => values.iter().map(to_newer_syntax).collect(),
         Value::Object(values) => {
             let renamed = values.iter().map(|(key, value)| match (key.as_str(), value) {
                 ("condition" | "function", Value::String(_)) => ("type".to_owned(), value.clone()),
                 ("conditions" | "functions", Value::Array(all)) => {
                     let key = if key == "conditions" { "condition" } else { "modifier" };
-                    let all: Vec<Value> = all.iter().map(newer).collect();
+                    let all: Vec<Value> = all.iter().map(to_newer_syntax).collect();
                     // A single element needs no list.
                     let value = if all.len() == 1 { all[0].clone() } else { Value::Array(all) };
                     (key.to_owned(), value)
                 }
-                _ => (key.clone(), newer(value)),
+                _ => (key.clone(), to_newer_syntax(value)),
             });
             Value::Object(renamed.collect())
         }
@@ -82,7 +82,7 @@ fn newer(value: &Value) -> Value {
 }
 
 /// Returns the generated source without comments.
-fn generated(imported: &Imported) -> String {
+fn generated_source(imported: &Imported) -> String {
     let lines = imported.files.iter().flat_map(|file| file.text.lines());
     let lines = lines.filter(|line| !line.trim_start().starts_with('#'));
     lines.collect::<Vec<_>>().join("\n")
@@ -246,7 +246,7 @@ fn arbitrary_json() -> impl Strategy<Value = Value> {
 }
 
 /// Generates a valid table and replaces one value with arbitrary JSON.
-fn broken() -> impl Strategy<Value = Value> {
+fn corrupted_table() -> impl Strategy<Value = Value> {
     (table(0), any::<prop::sample::Index>(), arbitrary_json()).prop_map(|(mut table, at, other)| {
         let mut found = BTreeMap::new();
         leaves(&table, "", &mut found);
@@ -274,11 +274,11 @@ fn odds_are_kept() {
             texts.iter().map(|(id, text)| (id.as_str(), text.as_str())).collect();
         let imported = import(&files);
         let again: Vec<(String, String)> = (tables.iter())
-            .map(|(id, table)| (format!("minecraft:{id}"), newer(table).to_string()))
+            .map(|(id, table)| (format!("minecraft:{id}"), to_newer_syntax(table).to_string()))
             .collect();
         let again: Vec<(&str, &str)> =
             again.iter().map(|(id, text)| (id.as_str(), text.as_str())).collect();
-        let (one, other) = (generated(&imported), generated(&import(&again)));
+        let (one, other) = (generated_source(&imported), generated_source(&import(&again)));
         prop_assert!(one == other, "the newer spelling gives other rules:\n{one}\n\n{other}");
         for (id, table) in &tables {
             check_coverage(&imported, &format!("{id}.json"), table).map_err(TestCaseError::fail)?;
@@ -295,15 +295,19 @@ fn odds_are_kept() {
         let document = Document { tables: &tables, world: &world, looting: 0.0 };
         for id in tables.keys() {
             let (actual, expected) = (by_trigger(&program, id, &world, 0), document.table(id));
-            if let Some(error) = differ(&actual, &expected) {
+            if let Some(error) = first_difference(&actual, &expected) {
                 let sources: Vec<&str> = imported.files.iter().map(|f| f.text.as_str()).collect();
                 let error = format!("{id}: {error}\n{}\n{:#}", sources.concat(), tables[id]);
                 return Err(TestCaseError::fail(error));
             }
             if program.triggers.iter().any(|trigger| trigger.name == *id) {
                 let by_id = by_table_id(&program, &format!("minecraft:{id}"), id, &world, 0);
-                let differ = differ(&by_id, &expected);
-                prop_assert!(differ.is_none(), "{id} by id: {differ:?}\n{}", generated(&imported));
+                let differ = first_difference(&by_id, &expected);
+                prop_assert!(
+                    differ.is_none(),
+                    "{id} by id: {differ:?}\n{}",
+                    generated_source(&imported)
+                );
             }
         }
         Ok(())
@@ -316,7 +320,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) })]
 
     #[test]
-    fn every_leaf_is_reported_and_output_compiles(table in prop_oneof![broken(), arbitrary_json()]) {
+    fn every_leaf_is_reported_and_output_compiles(table in prop_oneof![corrupted_table(), arbitrary_json()]) {
         let imported = import(&[("minecraft:a", &table.to_string())]);
         program(&imported);
         if let Err(error) = check_coverage(&imported, "a.json", &table) {

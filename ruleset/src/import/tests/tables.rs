@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::odds::{Document, Yield, by_table_id, by_trigger, differ};
+use super::odds::{Document, Yield, by_table_id, by_trigger, first_difference};
 use super::*;
 
 /// A chest: two pools, ranges, an empty entry.
@@ -60,7 +60,7 @@ const TREASURE: &str = r#"{"pools": [
   {"rolls": 1, "entries": [{"type": "item", "name": "bow", "weight": 2}, {"type": "item", "name": "saddle"}]},
   {"rolls": 1, "conditions": [{"condition": "random_chance", "chance": 0.0666667}], "entries": [{"type": "item", "name": "shell"}]}]}"#;
 
-fn realistic() -> Imported {
+fn import_realistic() -> Imported {
     import(&[
         ("minecraft:chests/crypt", CRYPT),
         ("minecraft:entities/ghoul", GHOUL),
@@ -72,7 +72,7 @@ fn realistic() -> Imported {
 
 #[test]
 fn realistic_tables_keep_their_odds() {
-    let imported = realistic();
+    let imported = import_realistic();
     let program = program(&imported);
     let parsed = |text| serde_json::from_str::<Value>(text).unwrap();
     let tables = BTreeMap::from([
@@ -93,7 +93,11 @@ fn realistic_tables_keep_their_odds() {
                 let trigger = id.replace('/', "_");
                 let expected = document.table(id);
                 let actual = by_trigger(&program, &trigger, &world, looting);
-                assert_eq!(differ(&actual, &expected), None, "{id}, {world:?}, looting {looting}");
+                assert_eq!(
+                    first_difference(&actual, &expected),
+                    None,
+                    "{id}, {world:?}, looting {looting}"
+                );
                 // Direct rolls distinguish levels only up to 3.
                 if looting <= 3 {
                     let actual = by_table_id(
@@ -104,7 +108,7 @@ fn realistic_tables_keep_their_odds() {
                         looting,
                     );
                     assert_eq!(
-                        differ(&actual, &expected),
+                        first_difference(&actual, &expected),
                         None,
                         "{id} by id, {world:?}, {looting}"
                     );
@@ -123,7 +127,7 @@ fn realistic_tables_keep_their_odds() {
 
 #[test]
 fn omissions_have_position_and_effect() {
-    let imported = realistic();
+    let imported = import_realistic();
     let omitted: Vec<String> = (imported.report.with(Fate::LeftOut))
         .map(|i| {
             format!("{}:{}:{} {} {}", i.path, i.line, i.column, i.pointer, i.effect.unwrap().word())
@@ -367,7 +371,7 @@ fn unreadable_documents_are_all_reported() {
 
 #[test]
 fn the_same_documents_give_the_same_files_in_any_order() {
-    let one = realistic();
+    let one = import_realistic();
     let mut inputs: Vec<(&str, &str)> = vec![
         ("minecraft:gameplay/fishing/treasure", TREASURE),
         ("minecraft:gameplay/fishing/junk", JUNK),
@@ -477,7 +481,10 @@ fn imports_bonus_trials_and_conditional_counts() {
         let yields = by_trigger(&program, "a", &world, 0);
         assert_eq!(yields["seed"], Yield { mean: 2.5, none: 0.0 });
         assert_eq!(yields["berry"].mean, berries, "{one} {other}");
-        assert_eq!(differ(&by_table_id(&program, "minecraft:a", "a", &world, 0), &yields), None);
+        assert_eq!(
+            first_difference(&by_table_id(&program, "minecraft:a", "a", &world, 0), &yields),
+            None
+        );
     }
 }
 

@@ -199,7 +199,7 @@ fn items_keep_their_game_ids_in_split_tables() {
     let program = program(&imported);
     let table =
         program.tables.iter().position(|table| table.id.as_deref() == Some("Truhe 1")).unwrap();
-    let means = super::odds::declared(&program, table as u16);
+    let means = super::odds::mean_counts(&program, table as u16);
     assert_eq!(means.keys().map(String::as_str).collect::<Vec<_>>(), {
         let mut sorted = all.clone();
         sorted.sort_unstable();

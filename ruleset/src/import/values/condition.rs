@@ -20,7 +20,7 @@ impl<'a> Converter<'a> {
             leaves.push(name);
         }
         let preferred = expand(template, captures, Some(node));
-        let Some(name) = self.name(CONDITION, &preferred, node) else { return };
+        let Some(name) = self.allocate_name(CONDITION, &preferred, node) else { return };
         self.emit(CONDITION, format!("condition \"{name}\" {{ when = {when} }}\n\n"));
         for leaf in leaves {
             let to = format!("condition {name}: {when}").chars().take(200).collect::<String>();

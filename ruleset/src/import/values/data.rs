@@ -16,7 +16,7 @@ impl<'a> Converter<'a> {
     pub(super) fn data(&mut self, list: &'a Node, preferred: &str, keys: &mut Vec<String>) {
         let mut rows = Vec::new();
         self.each_child(list, keys, |converter, key, record, keys| {
-            if record.is_map() && converter.line(record, keys).is_none() {
+            if record.is_map() && converter.matching_line(record, keys).is_none() {
                 let mut row = Row::new();
                 converter.cells(record, "", keys, &mut row);
                 rows.push((key.to_owned(), row));
@@ -39,7 +39,8 @@ impl<'a> Converter<'a> {
     /// Collects the fields that no other line of the mapping matches.
     fn cells(&mut self, record: &'a Node, prefix: &str, keys: &mut Vec<String>, row: &mut Row<'a>) {
         self.each_child(record, keys, |converter, key, value, keys| {
-            if converter.line(value, keys).is_some() || value.list().iter().any(Node::is_container)
+            if converter.matching_line(value, keys).is_some()
+                || value.list().iter().any(Node::is_container)
             {
                 converter.node(value, keys);
             } else if value.is_map() {

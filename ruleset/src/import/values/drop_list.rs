@@ -32,7 +32,7 @@ struct Group<'a> {
     candidates: Vec<Candidate<'a>>,
     records: Vec<&'a Node>,
     used: Vec<&'a Node>,
-    has_loss: bool,
+    has_omissions: bool,
 }
 
 impl<'a> Converter<'a> {
@@ -55,7 +55,7 @@ impl<'a> Converter<'a> {
             let read = self.table_id(&spec.name, captures, record, &mut used).and_then(|id| {
                 let group = groups.entry(id).or_default();
                 group.used.append(&mut used);
-                group.add(&key, record, spec).inspect_err(|_| group.has_loss = true)
+                group.add(&key, record, spec).inspect_err(|_| group.has_omissions = true)
             });
             if let Err(reason) = read {
                 self.omit(record, reason, HINT);
@@ -68,7 +68,8 @@ impl<'a> Converter<'a> {
         }
     }
 
-    /// Fills in `{1}` (a wildcard), `{key}` (a field around the list) and `{.key}` (a field of the record).
+    /// Expands `{1}` (a wildcard), `{key}` (a field of an enclosing map) and `{.key}` (a field of the
+    /// record).
     fn table_id(
         &self,
         template: &str,
@@ -105,7 +106,7 @@ impl<'a> Converter<'a> {
                 let count = candidates.len();
                 return Err(format!("{count} entries with `draw: first`, limit {TABLE_DEPTH_MAX}"));
             }
-            Draw::First => Drops::first(candidates, &mut self.marks),
+            Draw::First => Drops::first_success(candidates, &mut self.marks),
             Draw::One => {
                 let all: Vec<Ratio> = candidates.iter().map(|one| one.odds).collect();
                 let sum =
@@ -117,7 +118,7 @@ impl<'a> Converter<'a> {
                 Drops::weighted(candidates, &mut self.marks)
             }
         };
-        if drops == Drops::Nothing && group.has_loss {
+        if drops == Drops::Nothing && group.has_omissions {
             return Err("no entry of the list can drop".to_owned());
         }
         let Some(&parent) = self.parents.last() else { return Ok(drops) };
@@ -158,11 +159,11 @@ impl<'a> Converter<'a> {
     }
 
     /// Writes the tables, once all ids are known.
-    pub(super) fn drop_tables(&mut self) {
+    pub(super) fn emit_drop_tables(&mut self) {
         for DropList { id, drops, records, used } in std::mem::take(&mut self.lists) {
             let is_taken = self.table_names.find(&id).is_some();
             let (name, own_id) = self.table_names.claim(&id);
-            let tables = drops.map(|drops| drops.tables(&name, own_id, &mut self.table_names));
+            let tables = drops.map(|drops| drops.into_tables(&name, own_id, &mut self.table_names));
             if let Err(reason) = tables.and_then(|tables| self.add_tables(&tables)) {
                 records.iter().chain(&used).for_each(|node| self.omit(node, &reason, HINT));
                 continue;
@@ -275,11 +276,11 @@ fn odds(text: &str, spec: &DropFields) -> Result<Ratio, String> {
             return weight.ok_or_else(|| format!("`{name}` is not a number of 0 or more"));
         }
         (Some(Ratio::ZERO), _) => Some(Ratio::ZERO),
-        (Some(number), Some(per)) => number.over(per),
+        (Some(number), Some(per)) => number.divided_by(per),
         (Some(_), None) => {
             return Err(format!("`{name}` has no unit, and the mapping has no `per`"));
         }
-        (None, _) => fields::with_unit(text),
+        (None, _) => fields::parse_with_unit(text),
     };
     match chance {
         Some(chance) if chance.exceeds_one() => Err(format!("`{name}` exceeds 100%; check `per`")),

@@ -61,7 +61,8 @@ pub(super) fn role(key: &str) -> Option<Role> {
 pub(super) fn has_odds(record: &Node) -> bool {
     record.entries().iter().any(|(key, value)| {
         value.scalar().is_some_and(|text| {
-            matches!(role(key), Some(Role::Weight | Role::Chance)) || with_unit(text).is_some()
+            matches!(role(key), Some(Role::Weight | Role::Chance))
+                || parse_with_unit(text).is_some()
         })
     })
 }
@@ -90,10 +91,10 @@ pub(super) fn modifies_list(key: &str) -> bool {
 }
 
 /// A probability that states its unit: `12.5%`, `1/128`, `1 in 10,000` or `always`.
-pub(super) fn with_unit(text: &str) -> Option<Ratio> {
+pub(super) fn parse_with_unit(text: &str) -> Option<Ratio> {
     let text = text.trim();
     if let Some(percent) = text.strip_suffix('%') {
-        return Ratio::parse(percent)?.over(Ratio::whole(100));
+        return Ratio::parse(percent)?.divided_by(Ratio::whole(100));
     }
     if ["always", "guaranteed"].iter().any(|word| text.eq_ignore_ascii_case(word)) {
         return Some(Ratio::ONE);
@@ -103,7 +104,7 @@ pub(super) fn with_unit(text: &str) -> Option<Ratio> {
     if whole.contains('.') && matches!(amount::detect_mark(whole), MarkHint::Ambiguous) {
         return None;
     }
-    Ratio::parse(part)?.over(Ratio::of(amount::parse(whole, Mark::Point)?.exact)?)
+    Ratio::parse(part)?.divided_by(Ratio::of(amount::parse(whole, Mark::Point)?.exact)?)
 }
 
 /// A record's field: `a.b` is nested, and `.` is the value itself.

@@ -73,7 +73,6 @@ pub(super) enum Draw {
     First,
 }
 
-/// The type of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ty {
     Bool,
@@ -93,7 +92,6 @@ pub(super) struct Line {
     pub(super) node: Node,
 }
 
-/// A parsed mapping.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mapping {
     pub(super) path: String,
@@ -138,7 +136,6 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads an optional string field.
     fn text(&mut self, node: &Node, key: &str) -> Option<String> {
         let value = node.get(key)?;
         match value.text() {
@@ -201,7 +198,7 @@ impl Reader<'_> {
 
     fn line(&mut self, index: usize, node: &Node) -> Option<Line> {
         let text = self.text(node, "path").unwrap_or_default();
-        let Some(path) = Path::parse(&text).filter(|path| path.any_count() <= 1) else {
+        let Some(path) = Path::parse(&text).filter(|path| path.globstar_count() <= 1) else {
             let form = "a line needs a `path` such as spawn.*.rate, with at most one `**`";
             self.report(node, form);
             return None;

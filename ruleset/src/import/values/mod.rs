@@ -19,9 +19,9 @@ pub use suggest::suggest;
 
 use super::declaration::string;
 use super::document::{Document, Node, Value};
-use super::existing::{Existing, HEAD};
-use super::generated::{self, ATTEMPT_COUNT_MAX, CONDITION, DATA, Declared, PARAM, TABLE};
-use super::naming::{Naming, id_error, is_placeholder, word};
+use super::existing::{Existing, RULESET_STEM};
+use super::generated::{self, ATTEMPT_COUNT_MAX, CONDITION, DATA, DeclarationId, PARAM, TABLE};
+use super::naming::{NameAllocator, id_error, is_placeholder, word};
 use super::report::{Effect, Fate, Item, Marks, Report, items};
 use super::source::{Entry, Payout, Table, quoted};
 use super::table_names::TableNames;
@@ -49,7 +49,7 @@ pub fn values(
     let document = Document::detect(&input.path, &input.text)
         .map_err(|error| ImportError::Unreadable(vec![error]))?;
     let existing = Existing::new(found, &[&input.path], target)?;
-    let mut rejected: BTreeMap<Declared, String> = BTreeMap::new();
+    let mut rejected: BTreeMap<DeclarationId, String> = BTreeMap::new();
     for _ in 0..ATTEMPT_COUNT_MAX {
         let known = rejected.clone();
         let mut converter = Converter::new(&document, &mapping, &existing, &known);
@@ -57,14 +57,17 @@ pub fn values(
         converter.check_ids().map_err(|error| ImportError::Unreadable(vec![error]))?;
         let ids = converter.tables.keys().chain(converter.lists.iter().map(|list| &list.id));
         ids.for_each(|id| converter.table_names.reserve(id));
-        converter.tables();
-        converter.drop_tables();
+        converter.emit_weight_tables();
+        converter.emit_drop_tables();
         let mut file_names = existing.file_names();
-        let head_name =
-            if existing.has_head() { file_names.fresh("schema") } else { HEAD.to_owned() };
+        let head_name = if existing.has_ruleset_block() {
+            file_names.fresh("schema")
+        } else {
+            RULESET_STEM.to_owned()
+        };
         let head_name = format!("{head_name}{}", lang::SUFFIX);
         let mut files = Vec::new();
-        if let Some(text) = converter.head(target) {
+        if let Some(text) = converter.header_file(target) {
             files.push(Source { name: head_name.clone(), text });
         }
         for (kind, stem) in
@@ -79,9 +82,9 @@ pub fn values(
         };
         rejected.append(&mut rejection.declarations);
         if rejected.len() == known.len() {
-            return Err(match &rejection.first {
+            return Err(match &rejection.first_error {
                 // This file's trigger and enums are copied from the mapping, so the error is there.
-                Some((file, first)) if *file == head_name && rejection.existing.is_none() => {
+                Some((file, first)) if *file == head_name && rejection.existing_error.is_none() => {
                     ImportError::Unreadable(vec![DocumentError {
                         path: mapping.path.clone(),
                         line: 1,
@@ -101,9 +104,9 @@ struct Converter<'a> {
     document: &'a Document,
     mapping: &'a Mapping,
     existing: &'a Existing<'a>,
-    rejected: &'a BTreeMap<Declared, String>,
+    rejected: &'a BTreeMap<DeclarationId, String>,
     marks: Marks,
-    names: BTreeMap<&'static str, Naming>,
+    names: BTreeMap<&'static str, NameAllocator>,
     /// The kind and text of each generated declaration, in document order.
     declarations: Vec<(&'static str, String)>,
     /// Weights by table, in document order.
@@ -115,7 +118,7 @@ struct Converter<'a> {
     data_sources: Vec<Source>,
     /// The lists and maps around the current value, outermost first.
     parents: Vec<&'a Node>,
-    used: BTreeSet<usize>,
+    matched_lines: BTreeSet<usize>,
     counts: BTreeMap<&'static str, usize>,
 }
 
@@ -131,7 +134,7 @@ impl<'a> Converter<'a> {
         document: &'a Document,
         mapping: &'a Mapping,
         existing: &'a Existing<'a>,
-        rejected: &'a BTreeMap<Declared, String>,
+        rejected: &'a BTreeMap<DeclarationId, String>,
     ) -> Converter<'a> {
         let names = [PARAM, DATA, CONDITION].map(|kind| (kind, existing.naming(&[kind])));
         Converter {
@@ -148,7 +151,7 @@ impl<'a> Converter<'a> {
             table_names: existing.table_names(),
             data_sources: Vec::new(),
             parents: Vec::new(),
-            used: BTreeSet::new(),
+            matched_lines: BTreeSet::new(),
             counts: BTreeMap::new(),
         }
     }
@@ -158,7 +161,7 @@ impl<'a> Converter<'a> {
     }
 
     /// The first line that matches the path and can convert this kind of value.
-    fn line(&self, node: &Node, keys: &[String]) -> Option<(&'a Line, Vec<String>)> {
+    fn matching_line(&self, node: &Node, keys: &[String]) -> Option<(&'a Line, Vec<String>)> {
         self.mapping.lines.iter().find_map(|line| match line.action {
             Action::Param { is_list: true, .. } if !node.is_list() => None,
             Action::Param { is_list: false, .. } | Action::Weight { .. } if node.is_container() => {
@@ -188,7 +191,7 @@ impl<'a> Converter<'a> {
         self.each_child(node, keys, |converter, _, child, keys| converter.node(child, keys));
     }
 
-    /// Ignoring a drop, or its item, odds or count, changes what drops.
+    /// Returns `Effect::Odds` if the ignored value is a drop, or a drop's item, odds or count.
     fn effect_of_ignoring(&self, node: &Node, keys: &[String]) -> Effect {
         let is_part = keys.last().is_some_and(|key| fields::role(key).is_some())
             && self.parents.iter().rev().take(2).any(|parent| fields::is_drop(parent));
@@ -196,10 +199,10 @@ impl<'a> Converter<'a> {
     }
 
     fn node(&mut self, node: &'a Node, keys: &mut Vec<String>) {
-        let Some((line, captures)) = self.line(node, keys) else {
+        let Some((line, captures)) = self.matching_line(node, keys) else {
             return self.children(node, keys);
         };
-        self.used.insert(line.index);
+        self.matched_lines.insert(line.index);
         match &line.action {
             Action::Ignore { note, effect } => {
                 let reason = format!("the mapping ignores it: {note}");
@@ -222,7 +225,12 @@ impl<'a> Converter<'a> {
 
     /// Allocates a unique name based on `preferred`, or reports `node` as omitted. Names are stable across
     /// attempts.
-    fn name(&mut self, kind: &'static str, preferred: &str, node: &'a Node) -> Option<String> {
+    fn allocate_name(
+        &mut self,
+        kind: &'static str,
+        preferred: &str,
+        node: &'a Node,
+    ) -> Option<String> {
         if is_placeholder(preferred) || (kind == CONDITION && preferred.contains('{')) {
             let reason = "the name contains an unexpanded placeholder";
             self.omit(node, reason, "run your template tool before importing");
@@ -285,7 +293,7 @@ impl<'a> Converter<'a> {
             }
         };
         let preferred = expand(name, captures, None);
-        let Some(name) = self.name(PARAM, &preferred, node) else { return };
+        let Some(name) = self.allocate_name(PARAM, &preferred, node) else { return };
         let mut text =
             format!("param \"{name}\" {{\n  type = {type_name}\n  default = {literal}\n");
         if let Some((low, high)) = range {
@@ -329,7 +337,7 @@ impl<'a> Converter<'a> {
 
     /// Generates loot tables from the collected weights, scaling each table by a power of ten to get
     /// integers.
-    fn tables(&mut self) {
+    fn emit_weight_tables(&mut self) {
         for (raw_name, weights) in std::mem::take(&mut self.weights) {
             let scale = weights.iter().map(|weight| weight.exact.scale()).max().unwrap_or(0);
             let units: Vec<Option<u64>> = weights
@@ -386,7 +394,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Renders the `ruleset` block and the mapping's enums and trigger. Returns `None` if all already exist.
-    fn head(&self, target: &Target) -> Option<String> {
+    fn header_file(&self, target: &Target) -> Option<String> {
         let mut text = String::new();
         for (name, values) in &self.mapping.enums {
             if !self.existing.has("enum", name) {
@@ -409,7 +417,7 @@ impl<'a> Converter<'a> {
             false => format!("# From {}.\n\n", source::comment_text(&self.document.path)),
         };
         let mut head = String::new();
-        if !self.existing.has_head() {
+        if !self.existing.has_ruleset_block() {
             source::ruleset(&mut head, &target.ruleset, &target.context);
         }
         let file = format!("{origin}{head}{text}");
@@ -427,7 +435,9 @@ impl<'a> Converter<'a> {
         };
         items(self.document, &self.marks, "no line of the mapping matches it", &mut report.items);
         // A line that matches nothing probably has a wrong path.
-        for line in self.mapping.lines.iter().filter(|line| !self.used.contains(&line.index)) {
+        for line in
+            self.mapping.lines.iter().filter(|line| !self.matched_lines.contains(&line.index))
+        {
             report.items.push(Item {
                 path: self.mapping.path.clone(),
                 line: line.node.position.line,

@@ -1,6 +1,5 @@
 //! Path patterns in a mapping: `spawn.*.rate`, or `/a.b/*/c` if a key contains a dot.
 
-/// A path segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Key(String),
@@ -10,7 +9,6 @@ enum Part {
     Any,
 }
 
-/// A path with wildcards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Path {
     parts: Vec<Part>,
@@ -83,7 +81,7 @@ impl Path {
     }
 
     /// Returns the number of `**` segments. More than one would make matching too slow.
-    pub(super) fn any_count(&self) -> usize {
+    pub(super) fn globstar_count(&self) -> usize {
         self.parts.iter().filter(|part| **part == Part::Any).count()
     }
 }

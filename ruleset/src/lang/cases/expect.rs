@@ -30,26 +30,28 @@ impl<'c> Reader<'c, '_> {
     /// Reads `fired`, `not_fired` and `fired_exactly` of a test or row.
     pub(super) fn read_fired(&mut self, block: &Block, on: On, expect: &mut Expect) {
         if let Some((names, _)) = self.names(block, "fired") {
-            let rules: Vec<_> = names.into_iter().filter_map(|at| self.rule(at, on)).collect();
+            let rules: Vec<_> =
+                names.into_iter().filter_map(|at| self.resolve_rule(at, on)).collect();
             expect.fired.extend(rules);
         }
         if let Some((names, _)) = self.names(block, "not_fired") {
-            let rules: Vec<_> = names.into_iter().filter_map(|at| self.rule(at, on)).collect();
+            let rules: Vec<_> =
+                names.into_iter().filter_map(|at| self.resolve_rule(at, on)).collect();
             expect.not_fired.extend(rules);
         }
         if let Some((names, at)) = self.names(block, "fired_exactly") {
-            let rules = names.into_iter().filter_map(|at| self.rule(at, on));
+            let rules = names.into_iter().filter_map(|at| self.resolve_rule(at, on));
             let rules = rules.map(|(rule, _)| rule).collect();
             expect.exactly = Some((rules, self.session.span(at)));
         }
     }
 
     /// Resolves a rule name, and checks that the rule is on the test's trigger or timer.
-    fn rule(&mut self, at: At, on: On) -> Option<(RuleAt, Span)> {
+    fn resolve_rule(&mut self, at: At, on: On) -> Option<(RuleAt, Span)> {
         let name = self.session.text(at);
         let Some(rule) = self.rules.get(name).copied() else {
             let rules = Rc::clone(&self.rules);
-            self.unknown(at, "rule", name, rules.keys().copied());
+            self.report_unknown(at, "rule", name, rules.keys().copied());
             return None;
         };
         self.session.record_use(at, self.scope.rule_names.find(name).map(Symbol::Rule));
@@ -79,14 +81,13 @@ impl<'c> Reader<'c, '_> {
         }
     }
 
-    /// Reads an `expect` block.
     pub(super) fn read_expect(&mut self, at: At, on: On) -> Option<Wanted> {
         let block = shape::read(self.session, at, &EXPECT);
         let label_at = *block.labels.first()?;
         let label = self.session.string(label_at);
         let rule = match block.value("rule") {
             None => None,
-            Some(at) => Some(self.rule(at, on)?.0),
+            Some(at) => Some(self.resolve_rule(at, on)?.0),
         };
         let by_name = self.outcomes.get(&on).map(Rc::clone).unwrap_or_default();
         let in_rule = |at: &RuleAt| rule.is_none_or(|rule| rule == *at);
@@ -113,11 +114,11 @@ impl<'c> Reader<'c, '_> {
                 Some(_) => "outcome of this rule called".to_owned(),
                 None => format!("outcome of a rule on {} called", self.on_text(on)),
             };
-            self.unknown(label_at, &subject, &label, known.map(|(name, _)| *name));
+            self.report_unknown(label_at, &subject, &label, known.map(|(name, _)| *name));
             return None;
         }
         let mut expected = Wanted { label, span: self.session.span(label_at), options: candidates };
-        self.values(&block, &mut expected).then_some(expected)
+        self.read_values(&block, &mut expected).then_some(expected)
     }
 
     /// Merges a row's values into the test's `expect` block. Returns false unless there is exactly one.
@@ -144,7 +145,7 @@ impl<'c> Reader<'c, '_> {
             return false;
         };
         let mut completed = expected.clone();
-        if self.values(row, &mut completed) {
+        if self.read_values(row, &mut completed) {
             *expected = completed;
         }
         true
@@ -152,7 +153,7 @@ impl<'c> Reader<'c, '_> {
 
     /// Sets the expected values on each candidate, and drops candidates that cannot have them. Reports an
     /// error and returns false if none remains.
-    fn values(&mut self, block: &Block, expected: &mut Wanted) -> bool {
+    fn read_values(&mut self, block: &Block, expected: &mut Wanted) -> bool {
         let lists = ["payload", "loot", "eligible", "not_eligible", "misses"];
         let lists = lists.iter().filter_map(|name| block.value(name));
         let count = lists.map(|at| self.session.children(at).len()).sum::<usize>();
@@ -175,7 +176,7 @@ impl<'c> Reader<'c, '_> {
                 known.sort_unstable();
                 known.dedup();
                 let subject = format!("payload value of {} called", expected.label);
-                self.unknown(name_at, &subject, name, known.into_iter());
+                self.report_unknown(name_at, &subject, name, known.into_iter());
                 return false;
             };
             // Rules may use different types for one payload name. The first candidate's type applies.
@@ -194,7 +195,7 @@ impl<'c> Reader<'c, '_> {
             });
             expected.options = candidates;
         }
-        self.loot(block, expected)
+        self.read_loot(block, expected)
     }
 
     fn def(&self, candidate: &Meant) -> Option<&'c OutcomeDef> {
@@ -202,7 +203,7 @@ impl<'c> Reader<'c, '_> {
         rules.get(candidate.at.rule)?.outcomes.get(candidate.outcome)
     }
 
-    fn loot(&mut self, block: &Block, expected: &mut Wanted) -> bool {
+    fn read_loot(&mut self, block: &Block, expected: &mut Wanted) -> bool {
         let attributes = ["rolls", "loot", "eligible", "not_eligible", "misses"];
         let Some(first) = attributes.iter().find_map(|name| block.value(name)) else { return true };
         let rolls = |reader: &Self, candidate: &Meant| {
@@ -255,7 +256,7 @@ impl<'c> Reader<'c, '_> {
                     Loot::Item(item) => Some(item.as_str()),
                     Loot::Table(_) => None,
                 });
-                let subject = format!("item in {} called", self.table(table));
+                let subject = format!("item in {} called", self.table_name(table));
                 self.unknown_with_hint(name_at, &subject, name, item, known.into_iter());
                 return false;
             }
@@ -266,7 +267,7 @@ impl<'c> Reader<'c, '_> {
                 candidate.loot.insert(name.to_owned(), (count.unsigned_abs(), span));
             }
         }
-        for (slot, count, at) in self.misses(block, "misses") {
+        for (slot, count, at) in self.read_misses(block, "misses") {
             let span = self.session.span(at);
             for candidate in &mut expected.options {
                 candidate.misses.insert(slot, (count, span));
@@ -275,7 +276,7 @@ impl<'c> Reader<'c, '_> {
         for (attribute, is_eligible) in [("eligible", true), ("not_eligible", false)] {
             let Some((names, _)) = self.names(block, attribute) else { continue };
             for at in names {
-                if !self.entry(at, table, is_eligible, expected) {
+                if !self.read_eligibility(at, table, is_eligible, expected) {
                     return false;
                 }
             }
@@ -296,7 +297,13 @@ impl<'c> Reader<'c, '_> {
     }
 
     /// Records the expected eligibility of `entry` in the outcome's table, or of a nested `table.entry`.
-    fn entry(&mut self, at: At, table: u16, is_eligible: bool, expected: &mut Wanted) -> bool {
+    fn read_eligibility(
+        &mut self,
+        at: At,
+        table: u16,
+        is_eligible: bool,
+        expected: &mut Wanted,
+    ) -> bool {
         let text = self.session.text(at);
         let (inner, name) = match text.split_once('.') {
             Some((inner, name)) => (Some(inner), name),
@@ -304,7 +311,7 @@ impl<'c> Reader<'c, '_> {
         };
         let program = self.program;
         let span = self.session.span(at);
-        let mut named = None;
+        let mut resolved = None;
         let mut candidates = std::mem::take(&mut expected.options);
         candidates.retain_mut(|candidate| {
             let Some(own) = self.def(candidate).and_then(|def| def.loot.as_ref()) else {
@@ -323,11 +330,11 @@ impl<'c> Reader<'c, '_> {
             if let Some((owner, entry)) = found {
                 candidate.eligible.insert((owner, entry), (is_eligible, span));
             }
-            named = found.or(named);
+            resolved = found.or(resolved);
             found.is_some()
         });
         expected.options = candidates;
-        if let Some((table, entry)) = named {
+        if let Some((table, entry)) = resolved {
             let table = usize::from(table);
             self.session.record_use(at, Symbol::Entry(table, entry));
             if inner.is_some() {
@@ -353,14 +360,14 @@ impl<'c> Reader<'c, '_> {
             let drops_item = |entry: &&crate::ir::EntryDef| matches!(&entry.loot, Loot::Item(item) if item == text);
             let candidate = def.and_then(|def| def.entries.iter().find(drops_item));
             let candidate = candidate.map(|entry| entry.name.as_str());
-            let subject = format!("entry in {} called", self.table(table));
+            let subject = format!("entry in {} called", self.table_name(table));
             self.unknown_with_hint(at, &subject, text, candidate, known.iter().map(String::as_str));
             return false;
         }
         true
     }
 
-    fn table(&self, index: u16) -> &'c str {
+    fn table_name(&self, index: u16) -> &'c str {
         self.program.tables.get(usize::from(index)).map_or("?", |table| &table.name)
     }
 
@@ -413,9 +420,9 @@ impl<'c> Reader<'c, '_> {
         let exactly: BTreeSet<RuleAt> = exactly.copied().collect();
         let is_exactly = |rule: &RuleAt| exactly.contains(rule);
         let excluded_by = |rule: &RuleAt| -> Option<Span> {
-            let named = excluded.get(rule).copied();
+            let explicit = excluded.get(rule).copied();
             let outside = expect.exactly.as_ref().filter(|_| !is_exactly(rule));
-            named.or(outside.map(|(_, span)| *span))
+            explicit.or(outside.map(|(_, span)| *span))
         };
         let mut conflict = None;
         for (rule, span) in &expect.fired {

@@ -35,7 +35,7 @@ impl Reader<'_, '_> {
 
     /// Applies the inputs of a test or row on top of `given`.
     pub(super) fn read_inputs(&mut self, block: &Block, on: On, given: &mut Given) {
-        self.fields(block, on, given);
+        self.read_fields(block, on, given);
         let program = self.program;
         for (name_at, value_at) in self.pairs(block, "params") {
             let name = self.session.text(name_at);
@@ -49,7 +49,7 @@ impl Reader<'_, '_> {
             }
             let Some(index) = program.params.iter().position(|param| param.name == name) else {
                 let known = program.params.iter().map(|param| param.name.as_str());
-                self.unknown(name_at, "parameter", name, known);
+                self.report_unknown(name_at, "parameter", name, known);
                 continue;
             };
             self.session.record_use(name_at, Symbol::Param(index));
@@ -67,7 +67,7 @@ impl Reader<'_, '_> {
             let name = self.session.text(name_at);
             let Some(index) = program.counters.iter().position(|c| c.name == name) else {
                 let known = program.counters.iter().map(|counter| counter.name.as_str());
-                self.unknown(name_at, "counter", name, known);
+                self.report_unknown(name_at, "counter", name, known);
                 continue;
             };
             self.session.record_use(name_at, Symbol::Counter(index));
@@ -85,7 +85,7 @@ impl Reader<'_, '_> {
             let name = self.session.text(name_at);
             let Some(index) = program.timers.iter().position(|timer| timer.name == name) else {
                 let known = program.timers.iter().map(|timer| timer.name.as_str());
-                self.unknown(name_at, "timer", name, known);
+                self.report_unknown(name_at, "timer", name, known);
                 continue;
             };
             self.session.record_use(name_at, Symbol::Timer(index));
@@ -121,7 +121,7 @@ impl Reader<'_, '_> {
             }
             *name = text.or_else(|| name.take());
         }
-        for (slot, count, at) in self.misses(block, "pity") {
+        for (slot, count, at) in self.read_misses(block, "pity") {
             if self.reject_in_timer(on, at, "a player's misses") {
                 continue;
             }
@@ -135,8 +135,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Reads `pity` or `misses`, written `{ table = { entry = misses } }`, as counts by pity slot.
-    pub(super) fn misses(&mut self, block: &Block, name: &str) -> Vec<(usize, u32, At)> {
+    /// Reads `pity` or `read_misses`, written `{ table = { entry = misses } }`, as counts by pity slot.
+    pub(super) fn read_misses(&mut self, block: &Block, name: &str) -> Vec<(usize, u32, At)> {
         let program = self.program;
         let (mut found, mut offsets) = (Vec::new(), Vec::new());
         let mut offset = 0;
@@ -152,7 +152,7 @@ impl Reader<'_, '_> {
             let (Some(table), Some(def)) = (table, def) else {
                 let known = program.tables.iter().filter(|table| !table.pities.is_empty());
                 let known = known.map(|table| table.name.as_str());
-                self.unknown(table_at, "loot table with a pity", text, known);
+                self.report_unknown(table_at, "loot table with a pity", text, known);
                 continue;
             };
             self.session.record_use(table_at, Symbol::Table(table));
@@ -165,7 +165,7 @@ impl Reader<'_, '_> {
                 let Some(index) = pity else {
                     let known = def.pities.iter().map(|pity| entry_name(pity.entry));
                     let subject = format!("pity of the loot table {} for an entry", def.name);
-                    self.unknown(entry_at, &subject, text, known);
+                    self.report_unknown(entry_at, &subject, text, known);
                     continue;
                 };
                 let entry = def.pities.get(index).map_or(0, |pity| usize::from(pity.entry));
@@ -179,7 +179,7 @@ impl Reader<'_, '_> {
         found
     }
 
-    fn fields(&mut self, block: &Block, on: On, given: &mut Given) {
+    fn read_fields(&mut self, block: &Block, on: On, given: &mut Given) {
         let program = self.program;
         let On::Trigger(trigger) = on else {
             if let Some(at) = block.value("trigger") {
@@ -192,7 +192,7 @@ impl Reader<'_, '_> {
             let name = self.session.text(name_at);
             let Some(index) = def.fields.iter().position(|field| field.name == name) else {
                 let known = def.fields.iter().map(|field| field.name.as_str());
-                self.unknown(name_at, &format!("field of {}", def.name), name, known);
+                self.report_unknown(name_at, &format!("field of {}", def.name), name, known);
                 continue;
             };
             self.session.record_use(name_at, Symbol::Field(trigger.into(), index));
@@ -283,7 +283,7 @@ impl Reader<'_, '_> {
         let found = program.symbols.iter().position(|symbol| *symbol == text);
         if found.is_none() {
             let known = program.symbols.iter().map(String::as_str);
-            self.unknown(at, "outcome that sends the text", &text, known);
+            self.report_unknown(at, "outcome that sends the text", &text, known);
         }
         found.and_then(|at| i64::try_from(at).ok())
     }

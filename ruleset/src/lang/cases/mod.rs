@@ -78,7 +78,6 @@ pub(crate) const ROW: Schema = Schema {
     blocks: &[],
 };
 
-/// Whether the node is in a test file.
 pub(crate) fn is_test_file(session: &Session<'_>, at: At) -> bool {
     session.files.get(at.file as usize).is_some_and(|file| file.is_test())
 }
@@ -112,10 +111,10 @@ pub(crate) fn read(session: &mut Session<'_>, scope: &Scope, program: &Program) 
             }
             count += 1;
             if count > TEST_COUNT_MAX {
-                reader.too_many(at, "test", TEST_COUNT_MAX);
+                reader.report_too_many(at, "test", TEST_COUNT_MAX);
                 return reader.cases;
             }
-            if reader.test(at, &mut seen).is_err() {
+            if reader.read_test(at, &mut seen).is_err() {
                 return reader.cases;
             }
         }
@@ -139,7 +138,7 @@ pub(crate) struct Reader<'c, 'a> {
     scanned: usize,
     /// Whether all `expect` blocks of the current test are valid.
     expects_valid: bool,
-    full: bool,
+    limit_reached: bool,
     /// Cache of the tables reachable from each table.
     reachable: BTreeMap<u16, Rc<TableSet>>,
     /// Cache of the tables that drop each item.
@@ -196,7 +195,7 @@ impl<'c, 'a> Reader<'c, 'a> {
         }
         let outcomes = outcomes.into_iter().map(|(on, by_name)| (on, Rc::new(by_name))).collect();
         let rules = Rc::new(rules);
-        let (size, pending, full, item_tables, errors_before) = (0, 0, false, None, 0);
+        let (size, pending, limit_reached, item_tables, errors_before) = (0, 0, false, None, 0);
         let (cases, reachable) = (Vec::new(), BTreeMap::new());
         Reader {
             session,
@@ -209,7 +208,7 @@ impl<'c, 'a> Reader<'c, 'a> {
             pending,
             scanned: 0,
             expects_valid: true,
-            full,
+            limit_reached,
             reachable,
             item_tables,
             errors_before,
@@ -221,7 +220,7 @@ impl<'c, 'a> Reader<'c, 'a> {
         self.session.error_count() > self.errors_before
     }
 
-    fn too_many(&mut self, at: At, subject: &str, limit: usize) {
+    fn report_too_many(&mut self, at: At, subject: &str, limit: usize) {
         self.session.error(
             Code::TooMany,
             at,
@@ -231,17 +230,17 @@ impl<'c, 'a> Reader<'c, 'a> {
         );
     }
 
-    fn test(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Result<(), LimitReached> {
+    fn read_test(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Result<(), LimitReached> {
         if self.session.is_full() {
             return Err(LimitReached);
         }
         self.errors_before = self.session.error_count();
         (self.pending, self.expects_valid) = (0, true);
         let block = shape::read(self.session, at, &TEST);
-        let name = block.labels.first().and_then(|label| self.name(*label, seen));
+        let name = block.labels.first().and_then(|label| self.read_name(*label, seen));
         let Some(on) = block
             .value("on")
-            .and_then(|at| super::lower::program::on(self.session, self.scope, at))
+            .and_then(|at| super::lower::program::resolve_on(self.session, self.scope, at))
         else {
             return Ok(());
         };
@@ -250,13 +249,13 @@ impl<'c, 'a> Reader<'c, 'a> {
         let mut expect = Expect::default();
         self.read_fired(&block, on, &mut expect);
         if let Some((_, excess)) = block.blocks.get(EXPECT_COUNT_MAX) {
-            self.too_many(*excess, "`expect` of this test", EXPECT_COUNT_MAX);
+            self.report_too_many(*excess, "`expect` of this test", EXPECT_COUNT_MAX);
         }
         for (_, inner) in block.blocks.iter().take(EXPECT_COUNT_MAX) {
             let expected = self.read_expect(*inner, on);
             self.expects_valid &= expected.is_some();
             expect.outcomes.extend(expected);
-            if self.full {
+            if self.limit_reached {
                 return Err(LimitReached);
             }
         }
@@ -269,11 +268,11 @@ impl<'c, 'a> Reader<'c, 'a> {
                 }
                 self.push(Case { test, row: None, span: block.header, on, given, expect })
             }
-            Some(rows) => self.rows(rows, &test, on, &given, &expect),
+            Some(rows) => self.read_rows(rows, &test, on, &given, &expect),
         }
     }
 
-    fn rows(
+    fn read_rows(
         &mut self,
         at: At,
         test: &str,
@@ -296,7 +295,7 @@ impl<'c, 'a> Reader<'c, 'a> {
             return Ok(());
         }
         if let Some(excess) = rows.get(ROW_COUNT_MAX) {
-            self.too_many(*excess, "row of this test", ROW_COUNT_MAX);
+            self.report_too_many(*excess, "row of this test", ROW_COUNT_MAX);
         }
         let mut names: BTreeMap<String, At> = BTreeMap::new();
         let failed = self.failed();
@@ -317,13 +316,13 @@ impl<'c, 'a> Reader<'c, 'a> {
             if unambiguous {
                 self.pending = 0;
                 unambiguous = self.merge_row(&row, &mut expect);
-                if self.full {
+                if self.limit_reached {
                     return Err(LimitReached);
                 }
             }
             self.check_contradictions(&expect);
             let name = match row.value("name") {
-                Some(at) => self.name(at, &mut names),
+                Some(at) => self.read_name(at, &mut names),
                 None => None,
             };
             let name = name.unwrap_or_else(|| (number + 1).to_string());
@@ -381,18 +380,18 @@ impl<'c, 'a> Reader<'c, 'a> {
                 "the test cases together could match {read} outcomes and values, limit {CASES_READ_MAX}"
             )
         } else {
-            return !self.full;
+            return !self.limit_reached;
         };
-        if !self.full {
-            self.full = true;
+        if !self.limit_reached {
+            self.limit_reached = true;
             let span = self.session.span(at);
             self.report_limit(span, message);
         }
-        !self.full
+        !self.limit_reached
     }
 
     /// Validates the name of a test or row, and reports duplicates.
-    fn name(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Option<String> {
+    fn read_name(&mut self, at: At, seen: &mut BTreeMap<String, At>) -> Option<String> {
         let name = constant::text(self.session, at, "the name")?;
         let valid = name.trim() == name && !name.is_empty() && !name.chars().any(char::is_control);
         if !valid || name.len() > TEST_NAME_BYTES_MAX {
@@ -427,7 +426,7 @@ impl<'c, 'a> Reader<'c, 'a> {
         Some(name)
     }
 
-    fn unknown<'n>(
+    fn report_unknown<'n>(
         &mut self,
         at: At,
         subject: &str,

@@ -1,7 +1,7 @@
 //! Type checking and lowering of built-in functions.
 
 use super::index::Symbol;
-use super::infer::{Checker, Keep, Ty, Val};
+use super::infer::{Checker, RecordMode, Ty, Val};
 use super::interval::{self, Interval};
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, INSTANT_MAX, On, Schedule, Type};
 use crate::lang::Code;
@@ -131,8 +131,8 @@ impl Checker<'_, '_> {
                     return self.error_val(at);
                 };
                 let Ty::Known(ty) = value.ty else { return self.error_val(at) };
-                let value = self.operate(at, BinaryOp::Max, ty, value, low);
-                self.operate(at, BinaryOp::Min, ty, value, high)
+                let value = self.lower_binary(at, BinaryOp::Max, ty, value, low);
+                self.lower_binary(at, BinaryOp::Min, ty, value, high)
             }
             (_, args) => {
                 let op = if name == "min" { BinaryOp::Min } else { BinaryOp::Max };
@@ -143,7 +143,7 @@ impl Checker<'_, '_> {
                 let Some(mut value) = args.next() else { return self.error_val(at) };
                 for arg in args {
                     let Ty::Known(ty) = value.ty else { return self.error_val(at) };
-                    value = self.operate(at, op, ty, value, arg);
+                    value = self.lower_binary(at, op, ty, value, arg);
                 }
                 value
             }
@@ -272,7 +272,7 @@ impl Checker<'_, '_> {
         if low.range.min > high.range.max {
             // An artificially narrowed input range may be the only reason that the bounds are reversed.
             let fixed = args.iter().skip(1).all(|bound| self.is_input_free(*bound));
-            if self.keep == Keep::Nothing && !fixed {
+            if self.record_mode == RecordMode::Nothing && !fixed {
                 return self.error_val(at);
             }
             self.error(
@@ -284,8 +284,8 @@ impl Checker<'_, '_> {
             );
             return self.error_val(at);
         }
-        let above = self.operate(at, BinaryOp::Ge, Type::Bool, value.clone(), low);
-        let below = self.operate(at, BinaryOp::Le, Type::Bool, value, high);
+        let above = self.lower_binary(at, BinaryOp::Ge, Type::Bool, value.clone(), low);
+        let below = self.lower_binary(at, BinaryOp::Le, Type::Bool, value, high);
         self.logic(at, BinaryOp::And, above, below)
     }
 
@@ -312,7 +312,7 @@ impl Checker<'_, '_> {
             return None;
         }
         let Some(index) = names.find(name) else {
-            self.unknown(arg, kind, name, names);
+            self.unknown_name(arg, kind, name, names);
             return None;
         };
         self.session.record_use(arg, Symbol::block(kind, index));
@@ -387,7 +387,7 @@ impl Checker<'_, '_> {
             Ty::Known(Type::Instant) => {
                 let range = Interval::new(0, INSTANT_MAX);
                 let now = self.typed_val(at, Type::Instant, range, Expr::Now, 1);
-                self.operate(at, BinaryOp::Sub, Type::Duration, now, instant)
+                self.lower_binary(at, BinaryOp::Sub, Type::Duration, now, instant)
             }
             _ => self.argument_mismatch(at, "since", &instant, "an instant"),
         }
@@ -406,7 +406,7 @@ impl Checker<'_, '_> {
     }
 
     /// Returns the hash that seeds this rule's draws. Reports an error where draws are not allowed.
-    fn hash(&mut self, at: At, name: &str) -> Option<u64> {
+    fn draw_hash(&mut self, at: At, name: &str) -> Option<u64> {
         if self.rule_hash.is_none() {
             self.error(
                 Code::RandomEligibility,
@@ -438,11 +438,11 @@ impl Checker<'_, '_> {
         match p.ty {
             Ty::Error => return self.error_val(at),
             Ty::Known(Type::Decimal) => {}
-            Ty::Text if self.percent(&p) => return self.error_val(at),
+            Ty::Text if self.report_percentage(&p) => return self.error_val(at),
             _ => return self.argument_mismatch(at, "chance", &p, "a decimal from 0 to 1"),
         }
         if !p.range.within(0, DECIMAL_ONE) {
-            if !self.percent(&p) {
+            if !self.report_percentage(&p) {
                 let one = i128::from(DECIMAL_ONE);
                 let bounds = ("0.0", "1.0");
                 self.report_out_of_range(Code::ChanceRange, &p, "0 to 1", bounds, |value| {
@@ -452,7 +452,7 @@ impl Checker<'_, '_> {
             return self.error_val(at);
         }
         let draw = self.draw(at);
-        let Some(rule_hash) = self.hash(at, "chance") else { return self.error_val(at) };
+        let Some(rule_hash) = self.draw_hash(at, "chance") else { return self.error_val(at) };
         let range = match p.range.single() {
             Some(0) => Interval::point(0),
             Some(DECIMAL_ONE) => Interval::point(1),
@@ -463,7 +463,7 @@ impl Checker<'_, '_> {
     }
 
     /// Reports a chance that is written as a percentage: `15`, `"15%"`.
-    fn percent(&mut self, value: &Val) -> bool {
+    fn report_percentage(&mut self, value: &Val) -> bool {
         let at = value.at;
         let text = match self.session.kind(at) {
             NodeKind::Text => self.session.string(at),
@@ -484,7 +484,7 @@ impl Checker<'_, '_> {
     }
 
     /// Checks the argument of `pick` or `bucket`, which is the number of outcomes.
-    fn outcomes(&mut self, at: At, arg: At, name: &str) -> Option<Val> {
+    fn outcome_count(&mut self, at: At, arg: At, name: &str) -> Option<Val> {
         let n = self.infer(arg, None);
         match n.ty {
             Ty::Error => return None,
@@ -505,9 +505,9 @@ impl Checker<'_, '_> {
     }
 
     fn pick(&mut self, at: At, arg: At) -> Val {
-        let Some(n) = self.outcomes(at, arg, "pick") else { return self.error_val(at) };
+        let Some(n) = self.outcome_count(at, arg, "pick") else { return self.error_val(at) };
         let draw = self.draw(at);
-        let Some(rule_hash) = self.hash(at, "pick") else { return self.error_val(at) };
+        let Some(rule_hash) = self.draw_hash(at, "pick") else { return self.error_val(at) };
         let range = Interval::new(0, n.range.max - 1);
         let size = n.size + 4;
         self.typed_val(
@@ -520,7 +520,7 @@ impl Checker<'_, '_> {
     }
 
     fn bucket(&mut self, at: At, arg: At) -> Val {
-        let Some(n) = self.outcomes(at, arg, "bucket") else { return self.error_val(at) };
+        let Some(n) = self.outcome_count(at, arg, "bucket") else { return self.error_val(at) };
         if self.reject_in_timer(at, "bucket", "a player") {
             return self.error_val(at);
         }

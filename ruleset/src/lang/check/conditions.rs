@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::infer::Shared;
-use super::truth::Truth;
+use super::infer::SharedState;
+use super::truth::Constancy;
 use crate::lang::declare::scope::Scope;
 use crate::lang::limits::RULE_NODE_COUNT_MAX;
-use crate::lang::lower::program::{CONTRADICTION_HELP, EntryTruths};
+use crate::lang::lower::program::{CONTRADICTION_HELP, EntryConstancy};
 use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::NodeKind;
 use crate::lang::{Code, Diagnostic};
 
-/// Reports cycles, and marks the conditions that are in a cycle or depend on one. Linear in the number of
-/// references.
+/// Reports cycles, and marks the conditions that are in a cycle or depend on one, in linear time.
 pub(crate) fn check_cycles(session: &mut Session<'_>, scope: &mut Scope) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
@@ -143,13 +142,13 @@ impl References {
 pub(crate) fn report_constant(
     session: &mut Session<'_>,
     scope: &Scope,
-    shared: &mut Shared,
-    entries: &EntryTruths,
+    shared: &mut SharedState,
+    entries: &EntryConstancy,
 ) {
     let rules = std::mem::take(&mut shared.constants);
-    let truths = &shared.truths;
+    let truths = &shared.constancy;
     let is_follow_on = |deps: &BTreeSet<usize>| {
-        deps.iter().any(|index| truths.get(index).is_some_and(Truth::is_constant))
+        deps.iter().any(|index| truths.get(index).is_some_and(Constancy::is_constant))
     };
     for rule in rules {
         if !is_follow_on(&rule.constant_deps) {
@@ -214,8 +213,8 @@ pub(crate) fn report_constant(
 
 /// Returns the message suffix and help for a condition that is never true. The help is `widen` unless a
 /// contradiction was found.
-fn explain_never<'h>(truth: &Truth, widen: &'h str) -> (String, &'h str) {
-    match &truth.contradicted {
+fn explain_never<'h>(truth: &Constancy, widen: &'h str) -> (String, &'h str) {
+    match &truth.conflicting_input {
         Some(input) => {
             (format!(": its parts contradict each other about {input}"), CONTRADICTION_HELP)
         }
@@ -224,6 +223,6 @@ fn explain_never<'h>(truth: &Truth, widen: &'h str) -> (String, &'h str) {
 }
 
 /// Returns a message suffix with the range of the deciding input, if known.
-fn range_suffix(truth: &Truth) -> String {
+fn range_suffix(truth: &Constancy) -> String {
     truth.input_range.as_ref().map_or(String::new(), |range| format!(": {range}"))
 }

@@ -65,13 +65,12 @@ impl Index {
         self.declared.entry(symbol).or_insert(name);
     }
 
-    /// Records a use.
-    pub(crate) fn refer(&mut self, symbol: Symbol, name: Span) {
+    pub(crate) fn record_use(&mut self, symbol: Symbol, name: Span) {
         self.used.insert((name, symbol));
     }
 
     /// Records an expression's type and range. Ranges from several uses of a condition are merged.
-    pub(crate) fn value(&mut self, at: Span, ty: Ty, range: Interval) {
+    pub(crate) fn record_type(&mut self, at: Span, ty: Ty, range: Interval) {
         if let Ty::Known(ty) = ty {
             let known = self.values.entry(at).or_insert((ty, range));
             known.1 = known.1.hull(range);
@@ -118,8 +117,8 @@ mod tests {
     fn adjacent_names_resolve_to_the_second() {
         let span = |start, end| Span { file: 0, start, end };
         let mut index = Index::default();
-        index.refer(Symbol::Param(0), span(0, 4));
-        index.refer(Symbol::Param(1), span(4, 8));
+        index.record_use(Symbol::Param(0), span(0, 4));
+        index.record_use(Symbol::Param(1), span(4, 8));
         index.declare(Symbol::Rule(0), span(20, 24));
         assert_eq!(index.at(0, 4), Some((span(4, 8), vec![Symbol::Param(1)])));
         assert_eq!(index.at(0, 3), Some((span(0, 4), vec![Symbol::Param(0)])));
@@ -131,10 +130,10 @@ mod tests {
     fn ranges_of_all_uses_are_merged() {
         let span = Span { file: 0, start: 3, end: 9 };
         let mut index = Index::default();
-        index.value(span, Ty::Error, Interval::point(9));
+        index.record_type(span, Ty::Error, Interval::point(9));
         assert_eq!(index.expression(0, 5), None);
         for value in [3, 7] {
-            index.value(span, Ty::Known(Type::Int), Interval::point(value));
+            index.record_type(span, Ty::Known(Type::Int), Interval::point(value));
         }
         assert_eq!(index.expression(0, 5), Some((span, Type::Int, Interval::new(3, 7))));
     }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::interval::Interval;
-use super::truth::{Constant, Truth};
+use super::truth::{Constancy, ConstantWhen};
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, On, Type};
 use crate::lang::declare::constant::{self, shorten};
 use crate::lang::declare::scope::Scope;
@@ -48,13 +48,13 @@ pub(crate) struct Val {
 
 /// Checker state that is shared across rules.
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct SharedState {
     pub(crate) symbols: Vec<String>,
     symbol_index: BTreeMap<String, i64>,
     /// Constancy of each used condition, by index.
-    pub(crate) truths: BTreeMap<usize, Truth>,
+    pub(crate) constancy: BTreeMap<usize, Constancy>,
     /// Rules that always or never fire.
-    pub(crate) constants: Vec<Constant>,
+    pub(crate) constants: Vec<ConstantWhen>,
     /// Cache of the constant-condition analysis, by condition and trigger or timer.
     constant_conditions: BTreeMap<(usize, Option<On>), Option<ConstantCondition>>,
     /// Number of operations searched for constant conditions.
@@ -63,7 +63,7 @@ pub(crate) struct Shared {
     nodes: u32,
 }
 
-impl Shared {
+impl SharedState {
     /// Counts one visit. Returns false if the visit budget is exhausted.
     pub(crate) fn visit(&mut self) -> bool {
         self.nodes = self.nodes.saturating_add(1);
@@ -81,7 +81,7 @@ impl Shared {
 
     /// Runs `work` as an alternative to the work done since the visit count was `before`, and charges only
     /// the more expensive of the two.
-    pub(crate) fn charge_max(&mut self, before: u32, work: impl FnOnce(&mut Shared)) {
+    pub(crate) fn charge_max(&mut self, before: u32, work: impl FnOnce(&mut SharedState)) {
         let once = std::mem::replace(&mut self.nodes, before);
         work(self);
         self.nodes = self.nodes.max(once);
@@ -94,7 +94,6 @@ impl Shared {
         self.nodes = self.nodes.max(before.saturating_add(scanned).min(RULESET_NODE_COUNT_MAX));
     }
 
-    /// Whether the visit budget is exhausted.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.nodes > RULESET_NODE_COUNT_MAX
     }
@@ -122,7 +121,7 @@ impl Shared {
 
 /// Selects the constancy results that the checker records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Keep {
+pub(crate) enum RecordMode {
     /// An actual use: records the expression and the conditions that it references.
     All,
     /// A standalone check: records only the expression, because no rule uses its conditions this way.
@@ -135,10 +134,10 @@ pub(crate) enum Keep {
 pub(crate) struct Checker<'c, 'a> {
     pub(crate) session: &'c mut Session<'a>,
     pub(crate) scope: &'c Scope,
-    pub(crate) shared: &'c mut Shared,
+    pub(crate) shared: &'c mut SharedState,
     /// The trigger or timer; `None` for an unused declaration that matches no trigger.
     pub(crate) on: Option<On>,
-    pub(crate) keep: Keep,
+    pub(crate) record_mode: RecordMode,
     /// Hash of the rule's name; `None` where draws are not allowed.
     pub(crate) rule_hash: Option<u64>,
     /// Hash of the name of the declaration that is being read.
@@ -164,7 +163,7 @@ impl<'c, 'a> Checker<'c, 'a> {
     pub(crate) fn new(
         session: &'c mut Session<'a>,
         scope: &'c Scope,
-        shared: &'c mut Shared,
+        shared: &'c mut SharedState,
         on: Option<On>,
         rule_hash: Option<u64>,
         salt: u64,
@@ -174,7 +173,7 @@ impl<'c, 'a> Checker<'c, 'a> {
             scope,
             shared,
             on,
-            keep: Keep::All,
+            record_mode: RecordMode::All,
             rule_hash,
             salt,
             uses: Vec::new(),
@@ -187,7 +186,6 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
     }
 
-    /// Returns the number of draws allocated so far.
     pub(crate) fn draw_count(&self) -> u32 {
         self.draws.len() as u32
     }
@@ -233,14 +231,14 @@ impl<'c, 'a> Checker<'c, 'a> {
             None => (ir, size),
         };
         if size > RULE_NODE_COUNT_MAX {
-            self.too_costly(at, rule_size_message());
+            self.report_cost_limit(at, rule_size_message());
             return self.error_val(at);
         }
         Val { at, ty: Ty::Known(ty), range, ir, size, literal: false }
     }
 
     /// Reports an exceeded cost limit, at most once per checker.
-    fn too_costly(&mut self, at: At, message: String) {
+    fn report_cost_limit(&mut self, at: At, message: String) {
         if !self.exhausted {
             self.exhausted = true;
             self.error(
@@ -264,13 +262,13 @@ impl<'c, 'a> Checker<'c, 'a> {
     /// Checks the expression at `at`. `hint` is the expected type of its string literals.
     pub(crate) fn infer(&mut self, at: At, hint: Option<Type>) -> Val {
         self.nodes += 1;
-        let within = self.shared.visit();
+        let within_budget = self.shared.visit();
         if self.exhausted {
             return self.error_val(at);
         }
         let message = if self.nodes > RULE_NODE_COUNT_MAX {
             Some(rule_size_message())
-        } else if !within {
+        } else if !within_budget {
             Some(format!(
                 "more than {RULESET_NODE_COUNT_MAX} operations in all rules together, after inlining conditions"
             ))
@@ -283,7 +281,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         };
         if let Some(message) = message {
             let at = self.uses.first().copied().unwrap_or(at);
-            self.too_costly(at, message);
+            self.report_cost_limit(at, message);
             return self.error_val(at);
         }
         self.depth += 1;
@@ -297,7 +295,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         }
         let span = self.session.span(at);
         if let Some(index) = &mut self.session.index {
-            index.value(span, value.ty, value.range);
+            index.record_type(span, value.ty, value.range);
         }
         value
     }
@@ -313,10 +311,11 @@ impl<'c, 'a> Checker<'c, 'a> {
 
     /// Records an expression and its span in the trace.
     fn record(&mut self, at: At, value: &Val) {
-        let keeps = self.session.recorder.as_ref().is_some_and(trace::Recorder::has_capacity);
+        let has_capacity =
+            self.session.recorder.as_ref().is_some_and(trace::Recorder::has_capacity);
         let (span, shape) = (self.session.span(at), trace::shape(self.session, at));
         let part = match value.ty {
-            Ty::Known(ty) if keeps => {
+            Ty::Known(ty) if has_capacity => {
                 Some(Part { span, shape, ty, ir: value.ir.clone(), parts: Vec::new() })
             }
             Ty::Known(_) | Ty::Text | Ty::Error => None,
@@ -341,8 +340,8 @@ impl<'c, 'a> Checker<'c, 'a> {
             NodeKind::Call => self.call(at, hint),
             NodeKind::Unary(op) => self.unary(at, op),
             NodeKind::Binary(op) => self.binary(at, op),
-            NodeKind::Choice => self.conditional(at, hint),
-            NodeKind::Damaged => self.error_val(at),
+            NodeKind::Conditional => self.conditional(at, hint),
+            NodeKind::Error => self.error_val(at),
             _ => {
                 let snippet = shorten(self.session.text(at));
                 self.error(
@@ -497,7 +496,7 @@ impl<'c, 'a> Checker<'c, 'a> {
         let children = || self.session.children(at).into_iter();
         match self.session.kind(at) {
             NodeKind::Text => true,
-            NodeKind::Choice => children().skip(1).all(|part| self.is_only_text(part)),
+            NodeKind::Conditional => children().skip(1).all(|part| self.is_only_text(part)),
             NodeKind::Call => {
                 let name = self.session.child(at, 0).map_or("", |name| self.session.text(name));
                 matches!(name, "min" | "max" | "clamp" | "abs")
@@ -511,7 +510,7 @@ impl<'c, 'a> Checker<'c, 'a> {
     pub(crate) fn widen(&mut self, value: Val) -> Val {
         let at = value.at;
         let one = Val { size: 1, ..self.constant(at, Type::Int, DECIMAL_ONE) };
-        self.operate(at, BinaryOp::Mul, Type::Decimal, value, one)
+        self.lower_binary(at, BinaryOp::Mul, Type::Decimal, value, one)
     }
 
     /// Widens an int operand if the other operand is a decimal.

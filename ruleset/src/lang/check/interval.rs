@@ -17,8 +17,7 @@ pub(crate) struct Interval {
 pub(crate) enum Hazard {
     /// The result can exceed 64 bits, before or after rescaling. Holds the exact bounds.
     Overflow(i128, i128),
-    /// The divisor may be zero.
-    Zero,
+    DivisionByZero,
 }
 
 pub(crate) const BOOL: Interval = Interval { min: 0, max: 1 };
@@ -97,7 +96,7 @@ pub(crate) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<In
         }
         BinaryOp::Div | BinaryOp::DivDecimal => {
             if b.min <= 0 && b.max >= 0 {
-                return Err(Hazard::Zero);
+                return Err(Hazard::DivisionByZero);
             }
             let scale = if op == BinaryOp::Div { 1 } else { one };
             fit(i128::from(a.min) * scale, i128::from(a.max) * scale)?;
@@ -106,9 +105,10 @@ pub(crate) fn binary(op: BinaryOp, left: Interval, right: Interval) -> Result<In
         }
         BinaryOp::Rem => {
             // Seeded defect: misses divisors whose maximum is zero.
-            let reaches = if cfg!(cairn_planted = "compiler") { b.max > 0 } else { b.max >= 0 };
-            if b.min <= 0 && reaches {
-                return Err(Hazard::Zero);
+            let reaches_zero =
+                if cfg!(cairn_planted = "compiler") { b.max > 0 } else { b.max >= 0 };
+            if b.min <= 0 && reaches_zero {
+                return Err(Hazard::DivisionByZero);
             }
             if let (Some(a), Some(b)) = (a.single(), b.single()) {
                 let rest = i128::from(a) % i128::from(b);
@@ -218,8 +218,8 @@ mod tests {
         let full = Interval::new(i64::MIN + 1, i64::MAX);
         let small = Interval::new(-2, 3);
         assert!(matches!(binary(BinaryOp::Add, full, small), Err(Hazard::Overflow(..))));
-        assert_eq!(binary(BinaryOp::Div, small, small), Err(Hazard::Zero));
-        assert_eq!(binary(BinaryOp::Rem, small, Interval::point(0)), Err(Hazard::Zero));
+        assert_eq!(binary(BinaryOp::Div, small, small), Err(Hazard::DivisionByZero));
+        assert_eq!(binary(BinaryOp::Rem, small, Interval::point(0)), Err(Hazard::DivisionByZero));
         let big = Interval::point(4_000_000_000_000);
         assert!(matches!(binary(BinaryOp::MulDecimal, big, big), Err(Hazard::Overflow(..))));
         assert!(matches!(

@@ -27,7 +27,6 @@ struct Source<'s> {
     slot: Slot,
 }
 
-/// A checked key.
 enum Key {
     Text(String),
     /// An int or enum expression.
@@ -79,7 +78,7 @@ impl<'c> Checker<'c, '_> {
         };
         self.shared.charge(runs.len() as u32);
         if let (Some(missing), None) = (runs.iter().find(|run| run.cell.is_none()), &default) {
-            self.missing(source, key_at, &key, missing.start);
+            self.report_missing_row(source, key_at, &key, missing.start);
             return None;
         }
         if let Some(Val { ir: Expr::Const(value), .. }) = default {
@@ -121,11 +120,11 @@ impl<'c> Checker<'c, '_> {
         let index = data_tables::find(self.session, scope, at, table)?;
         let table = scope.content.tables.get(index)?;
         let column = table.column(self.session, index, at, column)?;
-        let slot = self.readable(at, table, &table.columns[column])?;
+        let slot = self.readable_slot(at, table, &table.columns[column])?;
         Some(Source { table, key: table.key?, column, slot })
     }
 
-    fn readable(&mut self, at: At, table: &DataTable, column: &Column) -> Option<Slot> {
+    fn readable_slot(&mut self, at: At, table: &DataTable, column: &Column) -> Option<Slot> {
         let (span, name) = (self.session.span(at), &column.name);
         let diagnostic = match column.ty? {
             ValueType { item: Item::Raw(_, Some(slot)), is_list: false } => return Some(slot),
@@ -229,7 +228,7 @@ impl<'c> Checker<'c, '_> {
     }
 
     /// Reports that the key can be `absent`, which has no row.
-    fn missing(&mut self, source: Source<'_>, at: At, key: &Key, absent: i64) {
+    fn report_missing_row(&mut self, source: Source<'_>, at: At, key: &Key, absent: i64) {
         let (scope, snippet) = (self.scope, shorten(self.session.text(at)));
         let missing = match key {
             Key::Raw(ty, value) if value.range.single().is_none() => {

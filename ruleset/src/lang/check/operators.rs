@@ -16,7 +16,7 @@ use crate::lang::{Code, Diagnostic};
 
 impl Checker<'_, '_> {
     /// Lowers a well-typed operation and computes its range, or reports an input for which it fails.
-    pub(crate) fn operate(&mut self, at: At, op: BinaryOp, ty: Type, a: Val, b: Val) -> Val {
+    pub(crate) fn lower_binary(&mut self, at: At, op: BinaryOp, ty: Type, a: Val, b: Val) -> Val {
         if a.ty == Ty::Error || b.ty == Ty::Error {
             return self.error_val(at);
         }
@@ -48,7 +48,7 @@ impl Checker<'_, '_> {
         let scope = self.scope;
         let snippet = shorten(self.session.text(at));
         match hazard {
-            Hazard::Zero if b.range.single() == Some(0) => {
+            Hazard::DivisionByZero if b.range.single() == Some(0) => {
                 let divisor = shorten(self.session.text(b.at));
                 self.error(
                     Code::DivisionByZero,
@@ -58,7 +58,7 @@ impl Checker<'_, '_> {
                     "divide by something else",
                 );
             }
-            Hazard::Zero => {
+            Hazard::DivisionByZero => {
                 let when = self.witness(&[&b.ir], |values| values == [0]);
                 let range = match b.ty {
                     Ty::Known(ty) => format!(
@@ -140,7 +140,6 @@ impl Checker<'_, '_> {
         }
     }
 
-    /// Returns help for a divisor that can be zero.
     fn divisor_help(&self, divisor: &Val) -> String {
         let inputs = match self.session.kind(divisor.at) {
             NodeKind::Path => Vec::new(),
@@ -299,7 +298,7 @@ impl Checker<'_, '_> {
                     (BinOp::Remainder, Int | Decimal | Duration, _) if x == y => (BinaryOp::Rem, x),
                     _ => return self.mismatch(at, op.symbol(), &a, &b),
                 };
-                self.operate(at, ir_op, ty, a, b)
+                self.lower_binary(at, ir_op, ty, a, b)
             }
         }
     }
@@ -315,7 +314,7 @@ impl Checker<'_, '_> {
             NodeKind::Unary(UnaryOp::Negate) => {
                 parts.iter().all(|part| self.is_quoted_number(*part))
             }
-            NodeKind::Choice | NodeKind::Call => {
+            NodeKind::Conditional | NodeKind::Call => {
                 self.is_only_text(at)
                     && parts.iter().skip(1).all(|part| self.is_quoted_number(*part))
             }
@@ -407,7 +406,7 @@ impl Checker<'_, '_> {
             );
             return self.error_val(at);
         }
-        self.operate(at, op, Type::Bool, a, b)
+        self.lower_binary(at, op, Type::Bool, a, b)
     }
 
     /// Lowers `a && b` or `a || b`. Both operands must already be checked as bools.
@@ -423,7 +422,7 @@ impl Checker<'_, '_> {
         if b.range.single() == Some(neutral) {
             return Val { at, ..a };
         }
-        self.operate(at, op, Type::Bool, a, b)
+        self.lower_binary(at, op, Type::Bool, a, b)
     }
 
     /// Returns an operand's source text, parenthesized if necessary, or an ellipsis if it is long.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::index::Symbol;
-use super::infer::{Checker, Keep, Ty, Val};
+use super::infer::{Checker, RecordMode, Ty, Val};
 use super::interval::Interval;
-use super::truth::Truth;
+use super::truth::Constancy;
 use crate::ir::{EnumDef, Expr, On, Type};
 use crate::lang::declare::constant::shorten;
 use crate::lang::declare::scope::Trigger;
@@ -192,7 +192,7 @@ impl Checker<'_, '_> {
                 Some(format!("trigger.{field}"))
             });
             // An unused condition is not tied to the trigger that it happens to be checked with.
-            let on = self.on.filter(|_| self.keep == Keep::All);
+            let on = self.on.filter(|_| self.record_mode == RecordMode::All);
             self.error(
                 Code::UnknownField,
                 at,
@@ -219,7 +219,7 @@ impl Checker<'_, '_> {
     fn param(&mut self, at: At, name: &str) -> Val {
         let scope = self.scope;
         let Some(index) = scope.param_names.find(name) else {
-            return self.unknown(at, "param", name, &scope.param_names);
+            return self.unknown_name(at, "param", name, &scope.param_names);
         };
         self.session.record_use(at, Symbol::Param(index));
         if let Some(param) = scope.content_param(index) {
@@ -240,7 +240,7 @@ impl Checker<'_, '_> {
     fn condition(&mut self, at: At, name: &str) -> Val {
         let scope = self.scope;
         let Some(index) = scope.condition_names.find(name) else {
-            return self.unknown(at, "condition", name, &scope.condition_names);
+            return self.unknown_name(at, "condition", name, &scope.condition_names);
         };
         self.session.record_use(at, Symbol::Condition(index));
         let Some(condition) = scope.conditions.get(index) else { return self.error_val(at) };
@@ -255,21 +255,21 @@ impl Checker<'_, '_> {
         self.salt = salt;
         let inner = std::mem::replace(&mut self.constant_deps, outer);
         if value.ty == Ty::Error {
-            if self.keep == Keep::All {
+            if self.record_mode == RecordMode::All {
                 // The condition has an error, so do not report it as constant.
-                self.shared.truths.insert(index, Truth::default());
+                self.shared.constancy.insert(index, Constancy::default());
             }
         } else {
-            let truth = self.truth(index, &value, inner);
+            let truth = self.condition_constancy(index, &value, inner);
             if truth.is_constant() {
                 self.constant_deps.insert(index);
             }
-            if self.keep == Keep::All {
-                truth.merge_into(index, &mut self.shared.truths);
+            if self.record_mode == RecordMode::All {
+                truth.merge_into(index, &mut self.shared.constancy);
             }
-            if self.keep != Keep::Nothing {
+            if self.record_mode != RecordMode::Nothing {
                 let text = self.session.text(when);
-                self.session.outline.condition(&condition.name, text, self.on, &value.ir);
+                self.session.outline.record_condition(&condition.name, text, self.on, &value.ir);
             }
         }
         Val { at, ..value }
@@ -277,46 +277,46 @@ impl Checker<'_, '_> {
 
     /// Determines whether condition `index` is constant in this use. Skips the search, and may report it as
     /// variable, if another use is already known to vary.
-    pub(crate) fn truth(
+    pub(crate) fn condition_constancy(
         &mut self,
         index: usize,
         value: &Val,
         constant_deps: BTreeSet<usize>,
-    ) -> Truth {
+    ) -> Constancy {
         let single = value.range.single();
-        let undecided = self.shared.truths.get(&index).is_none_or(Truth::is_constant);
+        let undecided = self.shared.constancy.get(&index).is_none_or(Constancy::is_constant);
         let constant = match undecided && single.is_none() && !self.reads_data {
             true => {
                 // Cache only uses by rules, where the inputs have the trigger's declared ranges.
-                let key = (self.keep == Keep::All).then_some((index, self.on));
+                let key = (self.record_mode == RecordMode::All).then_some((index, self.on));
                 self.shared.constant_condition(self.scope, self.on, key, value)
             }
             false => None,
         };
-        Truth { constant_deps, ..self.build_truth(value, constant) }
+        Constancy { constant_deps, ..self.build_constancy(value, constant) }
     }
 
     /// Determines whether the entry condition that was just checked is constant in this use.
-    pub(crate) fn entry_truth(&mut self, value: &Val) -> Truth {
+    pub(crate) fn entry_constancy(&mut self, value: &Val) -> Constancy {
         let known = value.ty != Ty::Error;
         let undecided = known && value.range.single().is_none() && !self.reads_data;
         let constant =
             undecided.then(|| constant_conditions::find(self.scope, self.on, &value.ir)).flatten();
         let constant_deps = std::mem::take(&mut self.constant_deps);
         match known {
-            true => Truth { constant_deps, ..self.build_truth(value, constant) },
-            false => Truth { constant_deps, ..Truth::default() },
+            true => Constancy { constant_deps, ..self.build_constancy(value, constant) },
+            false => Constancy { constant_deps, ..Constancy::default() },
         }
     }
 
-    fn build_truth(&self, value: &Val, constant: Option<ConstantCondition>) -> Truth {
+    fn build_constancy(&self, value: &Val, constant: Option<ConstantCondition>) -> Constancy {
         let single = value.range.single();
-        Truth {
+        Constancy {
             always: single == Some(1) || constant.is_some_and(|constant| constant.always),
             never: single == Some(0) || constant.is_some_and(|constant| !constant.always),
-            contradicted: constant.and_then(|it| it.contradicted(self.scope, self.on)),
+            conflicting_input: constant.and_then(|it| it.conflicting_input(self.scope, self.on)),
             input_range: single.and_then(|single| self.deciding_clause(value.at, single == 1).1),
-            ..Truth::default()
+            ..Constancy::default()
         }
     }
 
@@ -356,7 +356,7 @@ impl Checker<'_, '_> {
         let condition = scope.condition_names.find(name).and_then(|at| scope.conditions.get(at));
         let condition = condition.filter(|condition| !condition.when.is_some_and(encloses));
         // An unused condition is not tied to the trigger that it happens to be checked with.
-        let field = match self.on.filter(|_| self.keep == Keep::All) {
+        let field = match self.on.filter(|_| self.record_mode == RecordMode::All) {
             Some(On::Trigger(index)) => (scope.triggers.get(usize::from(index)))
                 .is_some_and(|trigger| trigger.names.find(name).is_some()),
             _ => scope.has_field(name),
@@ -424,7 +424,7 @@ impl Checker<'_, '_> {
         self.error_val(at)
     }
 
-    pub(crate) fn unknown(
+    pub(crate) fn unknown_name(
         &mut self,
         at: At,
         kind: &str,

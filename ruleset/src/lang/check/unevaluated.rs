@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::conditions::References;
-use super::infer::{Checker, Keep, Shared, Ty};
+use super::infer::{Checker, RecordMode, SharedState, Ty};
 use crate::ir::{On, Slot};
 use crate::lang::declare::scope::Scope;
 use crate::lang::limits::FIELD_COUNT_MAX;
-use crate::lang::lower::program::{EntryTruths, unchecked};
+use crate::lang::lower::program::{EntryConstancy, unchecked_entries};
 use crate::lang::session::{At, Session};
 use crate::lang::{Code, Diagnostic};
 use crate::rng;
@@ -37,22 +37,22 @@ enum Unevaluated {
 }
 
 /// Checks all unevaluated expressions. `scope` is restored before returning.
-pub(crate) fn unused(
+pub(crate) fn check_all(
     session: &mut Session<'_>,
     scope: &mut Scope,
-    shared: &mut Shared,
-    truths: &mut EntryTruths,
+    shared: &mut SharedState,
+    truths: &mut EntryConstancy,
 ) {
     let mut all = Vec::new();
     all.extend(scope.unnamed.conditions.iter().map(|when| (Unevaluated::NamelessCondition, *when)));
     all.extend(scope.unnamed.entries.iter().map(|when| (Unevaluated::NamelessEntry, *when)));
     for (index, condition) in scope.conditions.iter().enumerate() {
-        let used = condition.cyclic || shared.truths.contains_key(&index);
+        let used = condition.cyclic || shared.constancy.contains_key(&index);
         all.extend(
             condition.when.filter(|_| !used).map(|when| (Unevaluated::Condition(index), when)),
         );
     }
-    for (table, entry) in unchecked(scope, truths) {
+    for (table, entry) in unchecked_entries(scope, truths) {
         let def = scope.tables.get(table).and_then(|table| table.entries.get(entry));
         let when = def.and_then(|entry| entry.when);
         all.extend(when.map(|when| (Unevaluated::Entry(table, entry), when)));
@@ -76,7 +76,7 @@ pub(crate) fn unused(
             && !fields.is_empty()
             && fields.len() == referenced
         {
-            no_trigger(session, at, &fields);
+            report_no_trigger(session, at, &fields);
         }
         let cacheable = fields.len() <= FIELD_COUNT_MAX && cache.len() < CACHED_COUNT_MAX;
         if cacheable && matches!(*candidates, Candidates::Some { .. }) {
@@ -91,7 +91,7 @@ pub(crate) fn unused(
 enum Candidates {
     None,
     /// Too many triggers to compare.
-    Many,
+    TooMany,
     /// The first matching trigger, with the hull (`any`) and intersection (`common`) of the field ranges.
     Some {
         first: usize,
@@ -102,7 +102,7 @@ enum Candidates {
 
 impl Candidates {
     fn of(scope: &Scope, fields: &BTreeSet<String>) -> Candidates {
-        let Some(matching) = matching_triggers(scope, fields) else { return Candidates::Many };
+        let Some(matching) = matching_triggers(scope, fields) else { return Candidates::TooMany };
         let Some(&first) = matching.first() else { return Candidates::None };
         let slots = |join| slots(scope, first, &matching, fields, join);
         Candidates::Some { first, any: slots(hull), common: slots(intersection) }
@@ -135,26 +135,26 @@ fn matching_triggers(scope: &Scope, fields: &BTreeSet<String>) -> Option<Vec<usi
 fn check_both_passes(
     session: &mut Session<'_>,
     scope: &mut Scope,
-    shared: &mut Shared,
-    truths: &mut EntryTruths,
+    shared: &mut SharedState,
+    truths: &mut EntryConstancy,
     (unevaluated, at): (Unevaluated, At),
     candidates: &Candidates,
 ) {
     let Candidates::Some { first, any, common } = candidates else {
-        check(session, scope, shared, truths, (unevaluated, None, at), Keep::Own);
+        check(session, scope, shared, truths, (unevaluated, None, at), RecordMode::Own);
         return;
     };
-    let (found, visits) = (session.diagnostic_count(), shared.visits());
+    let (diagnostics_before, visits) = (session.diagnostic_count(), shared.visits());
     let on = u16::try_from(*first).ok().map(On::Trigger);
     let original = swap_slots(scope, *first, any.clone());
-    check(session, scope, shared, truths, (unevaluated, on, at), Keep::Own);
-    if session.diagnostic_count() > found && any != common && !shared.is_exhausted() {
-        session.truncate_diagnostics(found);
+    check(session, scope, shared, truths, (unevaluated, on, at), RecordMode::Own);
+    if session.diagnostic_count() > diagnostics_before && any != common && !shared.is_exhausted() {
+        session.truncate_diagnostics(diagnostics_before);
         swap_slots(scope, *first, common.clone());
         // The editor index keeps the wider ranges of the first pass.
         let (index, recorder) = (session.index.take(), session.recorder.take());
         shared.charge_max(visits, |shared| {
-            check(session, scope, shared, truths, (unevaluated, on, at), Keep::Nothing);
+            check(session, scope, shared, truths, (unevaluated, on, at), RecordMode::Nothing);
         });
         (session.index, session.recorder) = (index, recorder);
     }
@@ -188,7 +188,6 @@ fn slots(
     fields.iter().filter_map(|field| Some((position(field)?, joined(field)))).collect()
 }
 
-/// Returns the smallest range that contains both ranges.
 fn hull(a: Slot, b: Slot) -> Option<Slot> {
     Some(Slot { ty: a.ty, min: a.min.min(b.min), max: a.max.max(b.max) })
 }
@@ -212,12 +211,12 @@ fn swap_slots(scope: &mut Scope, trigger: usize, slots: Slots) -> Slots {
 fn check(
     session: &mut Session<'_>,
     scope: &Scope,
-    shared: &mut Shared,
-    truths: &mut EntryTruths,
+    shared: &mut SharedState,
+    truths: &mut EntryConstancy,
     (unevaluated, on, at): (Unevaluated, Option<On>, At),
-    keep: Keep,
+    keep: RecordMode,
 ) {
-    let found = session.diagnostic_count();
+    let diagnostics_before = session.diagnostic_count();
     let (rule_hash, salt) = match unevaluated {
         Unevaluated::Condition(index) => {
             let name = scope.conditions.get(index).map_or("", |condition| &condition.name);
@@ -232,31 +231,31 @@ fn check(
         Unevaluated::NamelessEntry => (None, 0),
     };
     let mut checker = Checker::new(session, scope, shared, on, rule_hash, salt);
-    checker.keep = keep;
+    checker.record_mode = keep;
     let value = checker.check_when(at);
-    let valid = value.ty != Ty::Error && checker.session.diagnostic_count() == found;
+    let valid = value.ty != Ty::Error && checker.session.diagnostic_count() == diagnostics_before;
     let valid = valid && !checker.shared.is_exhausted();
     match unevaluated {
-        Unevaluated::Condition(index) if valid && keep == Keep::Own => {
+        Unevaluated::Condition(index) if valid && keep == RecordMode::Own => {
             let constant_deps = std::mem::take(&mut checker.constant_deps);
-            let truth = checker.truth(index, &value, constant_deps);
-            truth.merge_into(index, &mut checker.shared.truths);
+            let truth = checker.condition_constancy(index, &value, constant_deps);
+            truth.merge_into(index, &mut checker.shared.constancy);
             let name = scope.conditions.get(index).map_or("", |condition| &condition.name);
-            session.outline.condition(name, session.text(at), on, &value.ir);
+            session.outline.record_condition(name, session.text(at), on, &value.ir);
         }
-        Unevaluated::Entry(table, entry) if valid && keep == Keep::Own => {
-            let truth = checker.entry_truth(&value);
+        Unevaluated::Entry(table, entry) if valid && keep == RecordMode::Own => {
+            let truth = checker.entry_constancy(&value);
             truth.merge_into((table, entry), truths);
         }
         // The expression is not known to be constant.
-        Unevaluated::Condition(index) => drop(shared.truths.entry(index).or_default()),
+        Unevaluated::Condition(index) => drop(shared.constancy.entry(index).or_default()),
         Unevaluated::Entry(table, entry) => drop(truths.entry((table, entry)).or_default()),
         Unevaluated::NamelessCondition | Unevaluated::NamelessEntry => {}
     }
 }
 
 /// Reports that each of `fields` exists in some trigger, but no trigger has them all.
-fn no_trigger(session: &mut Session<'_>, at: At, fields: &BTreeSet<String>) {
+fn report_no_trigger(session: &mut Session<'_>, at: At, fields: &BTreeSet<String>) {
     let fields: Vec<&str> = fields.iter().map(String::as_str).take(8).collect();
     let span = session.span(at);
     session.report(

@@ -29,7 +29,6 @@ impl Input {
         })
     }
 
-    /// Returns the input's type and range.
     pub(crate) fn range(self, scope: &Scope, on: Option<On>) -> (Type, Interval) {
         let slot = match self {
             Input::Field(index) => match on {
@@ -78,13 +77,13 @@ const WORK_MAX: usize = 1 << 16;
 /// Maximum number of values tried per input.
 const CANDIDATE_COUNT_MAX: usize = 8;
 
-/// Describes inputs for which the values of `exprs` satisfy `breaks`, such as "trigger.level is 100". Returns
+/// Describes inputs for which the values of `exprs` satisfy `fails`, such as "trigger.level is 100". Returns
 /// an empty string if the bounded search finds none.
 pub(crate) fn find(
     scope: &Scope,
     on: Option<On>,
     exprs: &[&Expr],
-    breaks: impl Fn(&[i128]) -> bool,
+    fails: impl Fn(&[i128]) -> bool,
 ) -> String {
     let mut inputs = BTreeMap::new();
     let mut constants = Vec::new();
@@ -110,7 +109,7 @@ pub(crate) fn find(
             .map(|((input, candidates), at)| (*input, candidates.get(*at).copied().unwrap_or(0)))
             .collect();
         let results: Option<Vec<i128>> = exprs.iter().map(|expr| eval(expr, &values)).collect();
-        if results.is_some_and(|results| breaks(&results)) {
+        if results.is_some_and(|results| fails(&results)) {
             let parts: Vec<String> = (values.iter().take(6))
                 .map(|(input, value)| {
                     let (ty, _) = input.range(scope, on);

@@ -341,7 +341,15 @@ fn counter(session: &mut Session<'_>, at: At, scope: &mut Scope) {
     }
     let window = block.value("window").and_then(|at| {
         let window = constant::duration(session, at, "`window`")?;
-        timers::bounded(session, at, Code::WindowRange, "the window", window, 1_000, WINDOW_MS_MAX)
+        timers::check_range(
+            session,
+            at,
+            Code::WindowRange,
+            "the window",
+            window,
+            1_000,
+            WINDOW_MS_MAX,
+        )
     });
     if let Some(name) = name {
         let trigger = trigger.and_then(|index| u16::try_from(index).ok()).unwrap_or(0);

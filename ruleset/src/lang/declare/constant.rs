@@ -51,12 +51,10 @@ pub(crate) fn informal_range(session: &Session<'_>, at: At) -> Option<(u32, u32)
     (low <= high).then_some((low, high))
 }
 
-/// Whether the node is a decimal literal.
 pub(crate) fn is_decimal(session: &Session<'_>, at: At) -> bool {
     matches!(number(session, at), Some(Number::Decimal(_)))
 }
 
-/// Reads `true` or `false`.
 pub(crate) fn boolean(session: &mut Session<'_>, at: At, subject: &str) -> Option<bool> {
     match session.kind(at) {
         NodeKind::True => return Some(true),
@@ -75,7 +73,6 @@ pub(crate) fn boolean(session: &mut Session<'_>, at: At, subject: &str) -> Optio
     None
 }
 
-/// Reads a string literal.
 pub(crate) fn text(session: &mut Session<'_>, at: At, subject: &str) -> Option<String> {
     if session.is_malformed(at) {
         return None;
@@ -303,7 +300,6 @@ pub(crate) fn literal_help(ty: Type) -> &'static str {
     }
 }
 
-/// The built-in type names.
 const TYPES: [&str; 5] = ["bool", "int", "decimal", "duration", "instant"];
 
 /// Reads a type expression. Returns the type, and its range if the expression determines one.

@@ -25,7 +25,6 @@ pub(crate) enum Access<'a> {
     Skip,
 }
 
-/// The declared content.
 #[derive(Default)]
 pub(crate) struct Content {
     /// Text and list parameters. Their indices in `Scope::param_names` follow those of `Scope::params`.
@@ -34,10 +33,10 @@ pub(crate) struct Content {
     pub(crate) table_names: Names,
     /// Names and ids of the loot tables that cells reference.
     pub(crate) referenced_loot: BTreeSet<String>,
-    /// Values of all enums that were copied into column and list types.
+    /// Total number of enum values copied into column and list types.
     pub(crate) enum_copies: usize,
     /// The first block that declares content. Errors about the content as a whole point here.
-    pub(crate) first: Option<At>,
+    pub(crate) first_block: Option<At>,
     /// The files that were loaded.
     draft: Draft,
 }
@@ -170,7 +169,7 @@ impl Content {
 
     /// Consumes the rows and files, and returns the content stream. It is empty if there is any error.
     pub(crate) fn encode(&mut self, session: &mut Session<'_>) -> Vec<u8> {
-        let Some(first) = self.first.filter(|_| session.error_count() == 0) else {
+        let Some(first) = self.first_block.filter(|_| session.error_count() == 0) else {
             return Vec::new();
         };
         self.stream().unwrap_or_else(|error| {
@@ -187,7 +186,7 @@ impl Content {
 
     fn stream(&mut self) -> Result<Vec<u8>, ContentError> {
         let mut draft = std::mem::take(&mut self.draft);
-        // Without errors, only a skipped table has an absent part.
+        // There are no errors, so these fields are `None` only for a skipped table.
         for param in &self.params {
             if let (Some(def), Some(default)) = (&param.def, &param.default) {
                 draft.add_param(def.clone(), default, &param.overrides)?;

@@ -17,7 +17,7 @@ use crate::lang::syntax::literal;
 use crate::lang::syntax::tree::NodeKind;
 use crate::scope as place;
 
-/// A parameter of type text or list. An absent part has a reported error.
+/// A parameter of type text or list. A field is `None` after a reported error.
 pub(crate) struct ContentParam {
     pub(crate) name: String,
     pub(crate) ty: Option<ValueType>,
@@ -54,7 +54,7 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         def
     });
     scope.external.insert(name.clone());
-    scope.content.first.get_or_insert(at);
+    scope.content.first_block.get_or_insert(at);
     scope.content.params.push(ContentParam { name, ty, def, default, overrides });
 }
 

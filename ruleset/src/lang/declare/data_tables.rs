@@ -47,7 +47,6 @@ pub(crate) struct Column {
     heading: Option<String>,
 }
 
-/// The target of a column's references.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A data table, by index.
@@ -63,7 +62,7 @@ pub(crate) fn declare(session: &mut Session<'_>, blocks: &[At], scope: &mut Scop
         let (index, names) = (scope.content.tables.len(), &mut scope.content.table_names);
         let name = label(session, &block, "data_table", names, index, DATA_TABLE_COUNT_MAX);
         let Some(name) = name else { continue };
-        scope.content.first.get_or_insert(at);
+        scope.content.first_block.get_or_insert(at);
         scope.content.tables.push(DataTable {
             name,
             is_incomplete: block.incomplete,

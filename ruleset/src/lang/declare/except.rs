@@ -72,7 +72,7 @@ pub(crate) fn read(
                 );
             }
             Err(error @ ScheduleError::Zone { .. }) => {
-                timers::bad_zone(session, block.value("zone").unwrap_or(*at), &error);
+                timers::report_bad_zone(session, block.value("zone").unwrap_or(*at), &error);
                 return Except::default();
             }
             // All other errors were caught when the dates were parsed.
@@ -91,9 +91,9 @@ pub(crate) fn read(
 fn remove_overlaps(sorted: &[Days]) -> Vec<Days> {
     let mut disjoint: Vec<Days> = Vec::new();
     for days in sorted {
-        let free = disjoint.last().map_or(0, |last| last.last + 1);
-        if days.last >= free {
-            disjoint.push(Days { first: days.first.max(free), last: days.last });
+        let first_free = disjoint.last().map_or(0, |last| last.last + 1);
+        if days.last >= first_free {
+            disjoint.push(Days { first: days.first.max(first_free), last: days.last });
         }
     }
     disjoint

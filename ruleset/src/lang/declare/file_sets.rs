@@ -36,7 +36,7 @@ pub(crate) fn declare(
         set.exclude = exclude.unwrap_or_default();
         set.unchecked = unchecked.unwrap_or_default();
         set.schemas = schemas.unwrap_or_default();
-        scope.content.first.get_or_insert(at);
+        scope.content.first_block.get_or_insert(at);
         if session.error_count() == errors && !block.incomplete {
             sets.push((set, from_at));
         }

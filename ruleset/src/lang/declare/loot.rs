@@ -240,11 +240,11 @@ fn entries(
         read_drop(session, &inner, scope, &mut entry, edges);
         entries.push(entry);
     }
-    let draws = entries.iter().any(Entry::is_weighted);
-    let always = |entry: &Entry| entry.when.is_none() && entry.is_weighted() == draws;
-    let may_give_nothing = !draws && entries.iter().any(|entry| entry.chance.is_some());
+    let has_weighted = entries.iter().any(Entry::is_weighted);
+    let always = |entry: &Entry| entry.when.is_none() && entry.is_weighted() == has_weighted;
+    let may_give_nothing = !has_weighted && entries.iter().any(|entry| entry.chance.is_some());
     if !may_give_nothing && !entries.iter().any(always) && !block.incomplete {
-        let kind = if draws { "weighted entry" } else { "entry" };
+        let kind = if has_weighted { "weighted entry" } else { "entry" };
         session.report(
             Diagnostic::error(
                 Code::NoUnconditionalEntry,

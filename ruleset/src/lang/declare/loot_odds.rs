@@ -24,7 +24,7 @@ pub(crate) fn chance(session: &mut Session<'_>, block: &Block, entry: &mut Entry
         );
         None
     } else {
-        fraction(session, at).and_then(|fraction| exact(session, at, fraction))
+        fraction(session, at).and_then(|fraction| exact_chance(session, at, fraction))
     };
     entry.invalid |= chance.is_none();
     entry.chance = Some(chance.unwrap_or(Chance::CERTAIN));
@@ -57,7 +57,7 @@ fn fraction(session: &mut Session<'_>, at: At) -> Option<(i64, i64)> {
     }
 }
 
-fn exact(
+fn exact_chance(
     session: &mut Session<'_>,
     at: At,
     (numerator, denominator): (i64, i64),

@@ -19,7 +19,6 @@ pub(crate) const OVERRIDE: Schema = Schema {
     blocks: &[],
 };
 
-/// A parsed `override` block.
 struct Override<V> {
     /// The block's first line.
     header: Span,
@@ -82,7 +81,8 @@ pub(crate) fn read<V: PartialEq>(
         overrides.insert(target, Override { header: block.header, value });
     }
     if let Some(default) = default {
-        let redundant = redundant(param, default, &overrides, |value| display(scope, value));
+        let redundant =
+            redundancy_warnings(param, default, &overrides, |value| display(scope, value));
         scope.redundant_overrides.extend(redundant);
     }
     overrides.into_iter().filter_map(|(scope, entry)| Some((scope, entry.value?))).collect()
@@ -146,7 +146,7 @@ pub(crate) fn is_name(
 }
 
 /// Returns a warning for each override whose removal would not change the value in any scope.
-fn redundant<V: PartialEq>(
+fn redundancy_warnings<V: PartialEq>(
     param: &Block,
     default: &V,
     overrides: &BTreeMap<place::Scope, Override<V>>,

@@ -20,11 +20,11 @@ pub(crate) const PARAM: Schema = schema(
 
 /// Reads all parameters; their types may name enums.
 pub(crate) fn params(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
-    let (content, others): (Vec<At>, Vec<At>) = blocks.iter().partition(|at| {
+    let (content, scalars): (Vec<At>, Vec<At>) = blocks.iter().partition(|at| {
         let ty = uses::attribute(session, **at, "type");
         ty.is_some_and(|ty| value_type::is_text_or_list(session, scope, ty))
     });
-    for at in others {
+    for at in scalars {
         param(session, at, scope);
     }
     for at in content {
@@ -52,7 +52,7 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
         };
         let ranged_type = block.value("type").filter(|at| session.kind(*at) == NodeKind::Call);
         if let (Some(ranged_type), Some(range)) = (ranged_type, block.value("range")) {
-            range_given_twice(session, ranged_type, range);
+            report_duplicate_range(session, ranged_type, range);
             slot = None;
         }
         if slot.is_none() && block.value("range").is_none() && !block.incomplete {
@@ -99,7 +99,7 @@ fn param(session: &mut Session<'_>, at: At, scope: &mut Scope) {
 }
 
 /// Reports a `range` next to a type that has one.
-pub(crate) fn range_given_twice(session: &mut Session<'_>, ty: At, range: At) {
+pub(crate) fn report_duplicate_range(session: &mut Session<'_>, ty: At, range: At) {
     let (ty, span) = (session.span(ty), session.span(range));
     session.report(
         Diagnostic::error(Code::DuplicateAttribute, span, "the range is given twice")

@@ -44,7 +44,7 @@ pub(crate) fn pities(
         let inner = shape::read(session, at, &PITY);
         let label = inner.labels.first().copied();
         let entry = label.and_then(|label| entry(session, table, label, entries, &found));
-        let after = inner.value("after").and_then(|at| after(session, at, min));
+        let after = inner.value("after").and_then(|at| read_after(session, at, min));
         let target = entry.and_then(|(index, _)| entries.get(usize::from(index)));
         if target.is_some_and(|target| target.chance.is_some())
             && let Some((name, at)) =
@@ -60,7 +60,7 @@ pub(crate) fn pities(
             continue;
         }
         let soft = match after {
-            Some(after) => soft(session, &inner, after),
+            Some(after) => read_soft_pity(session, &inner, after),
             None => None,
         };
         if let (Some((entry, span)), Some(after), Some((soft_from, soft_step))) =
@@ -196,7 +196,7 @@ fn find_entry(
     None
 }
 
-fn after(session: &mut Session<'_>, at: At, min: u32) -> Option<u32> {
+fn read_after(session: &mut Session<'_>, at: At, min: u32) -> Option<u32> {
     let value = constant::integer(session, at, "`after`")?;
     let fits = u32::try_from(value).ok().filter(|n| (min..=PITY_AFTER_MAX).contains(n));
     if fits.is_none() {
@@ -217,7 +217,7 @@ fn after(session: &mut Session<'_>, at: At, min: u32) -> Option<u32> {
 }
 
 /// Reads `soft_from` and `soft_step`. Returns zeros if both are absent.
-fn soft(session: &mut Session<'_>, block: &Block, after: u32) -> Option<(u32, u32)> {
+fn read_soft_pity(session: &mut Session<'_>, block: &Block, after: u32) -> Option<(u32, u32)> {
     let (from_at, step_at) = match (block.value("soft_from"), block.value("soft_step")) {
         (None, None) => return Some((0, 0)),
         (Some(from), Some(step)) => (from, step),

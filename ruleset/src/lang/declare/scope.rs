@@ -49,7 +49,6 @@ impl Entry {
     }
 }
 
-/// A loot table.
 pub(crate) struct Table {
     pub(crate) name: String,
     pub(crate) entries: Vec<Entry>,

@@ -50,14 +50,12 @@ impl Block {
         }
     }
 
-    /// The value of an attribute.
     pub(crate) fn value(&self, name: &str) -> Option<At> {
         let index = self.names.iter().position(|known| known == name)?;
         self.attributes.get(index).map(|(_, value)| *value)
     }
 }
 
-/// Reads the block at `at`.
 pub(crate) fn read(session: &mut Session<'_>, at: At, schema: &Schema) -> Block {
     let mut block = Block {
         header: session.span(at),
@@ -73,7 +71,7 @@ pub(crate) fn read(session: &mut Session<'_>, at: At, schema: &Schema) -> Block 
             NodeKind::Text => block.labels.push(child),
             NodeKind::Attribute => attribute(session, child, schema, &mut block),
             NodeKind::Block => nested_block(session, child, schema, &mut block),
-            NodeKind::Damaged => block.incomplete = true,
+            NodeKind::Error => block.incomplete = true,
             _ => {}
         }
     }

@@ -35,17 +35,22 @@ pub(crate) const TIMER: Schema = Schema {
 };
 
 /// Maximum number of cron schedule scans per rule set, for the overlap and DST checks.
-const WALK_COUNT_MAX: u32 = 64;
+const SCAN_COUNT_MAX: u32 = 64;
 
-/// Reads all timers.
 pub(crate) fn timers(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
-    let (mut zones, mut walks) = (Zones::default(), WALK_COUNT_MAX);
+    let (mut zones, mut scans_left) = (Zones::default(), SCAN_COUNT_MAX);
     for at in blocks {
-        timer(session, *at, scope, &mut zones, &mut walks);
+        timer(session, *at, scope, &mut zones, &mut scans_left);
     }
 }
 
-fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones, walks: &mut u32) {
+fn timer(
+    session: &mut Session<'_>,
+    at: At,
+    scope: &mut Scope,
+    zones: &mut Zones,
+    scans_left: &mut u32,
+) {
     let block = shape::read(session, at, &TIMER);
     let index = scope.timers.len();
     let name = label(session, &block, "timer", &mut scope.timer_names, index, TIMER_COUNT_MAX);
@@ -64,7 +69,7 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
     }
     let duration_ms = match (block.value("duration"), &schedule) {
         (Some(at), _) => constant::duration(session, at, "`duration`").and_then(|duration| {
-            bounded(session, at, Code::WindowRange, "the duration", duration, 1, ACTIVE_MS_MAX)
+            check_range(session, at, Code::WindowRange, "the duration", duration, 1, ACTIVE_MS_MAX)
         }),
         (None, Some((schedule, _))) => until::duration(session, &block, schedule, &except),
         (None, None) => None,
@@ -79,13 +84,13 @@ fn timer(session: &mut Session<'_>, at: At, scope: &mut Scope, zones: &mut Zones
             duration.unsigned_abs(),
             schedule,
             &except,
-            (zones, walks),
+            (zones, scans_left),
         );
     }
     if let (Some(at), Some(duration), Some((schedule, plan))) =
         (block.value("duration"), duration_ms, &schedule)
     {
-        overlaps(session, at, duration.unsigned_abs(), (schedule, plan), walks);
+        warn_overlap(session, at, duration.unsigned_abs(), (schedule, plan), scans_left);
     }
     let missed = match block.value("missed") {
         None => Missed::Skip,
@@ -146,7 +151,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
                         Some(suggestion) => format!("write \"{suggestion}\""),
                         // No example here: copying it would also change the valid fields.
                         None if expression.split_whitespace().count() == 5 => {
-                            cron::nth_weekday(&expression).unwrap_or_else(|| {
+                            cron::nth_weekday_help(&expression).unwrap_or_else(|| {
                                 "correct this field and leave the others unchanged".to_owned()
                             })
                         }
@@ -161,7 +166,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
             let schedule = Schedule::Cron { expression, zone };
             match Plan::new(&schedule) {
                 Ok(plan) => return Some((schedule, plan)),
-                Err(error @ ScheduleError::Zone { .. }) => bad_zone(session, zone_at, &error),
+                Err(error @ ScheduleError::Zone { .. }) => report_bad_zone(session, zone_at, &error),
                 Err(error @ ScheduleError::Never { .. }) => session.error(
                     Code::BadCron,
                     cron_at,
@@ -194,7 +199,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
             }
             let period = constant::duration(session, at, "`every`")?;
             let (code, min, max) = (Code::PeriodRange, PERIOD_MS_MIN, PERIOD_MS_MAX);
-            let period = bounded(session, at, code, "the period", period, min, max)?;
+            let period = check_range(session, at, code, "the period", period, min, max)?;
             let schedule = Schedule::Every { period_ms: period.unsigned_abs() };
             let plan = Plan::new(&schedule).ok()?;
             Some((schedule, plan))
@@ -216,8 +221,7 @@ fn read_schedule(session: &mut Session<'_>, block: &Block) -> Option<(Schedule, 
     }
 }
 
-/// Reports an unknown time zone.
-pub(crate) fn bad_zone(session: &mut Session<'_>, at: At, error: &ScheduleError) {
+pub(crate) fn report_bad_zone(session: &mut Session<'_>, at: At, error: &ScheduleError) {
     let zone = session.string(at);
     let suggestion = match schedule::zone_of(&zone) {
         Some(name) => Some(name.to_owned()),
@@ -242,7 +246,7 @@ pub(crate) fn bad_zone(session: &mut Session<'_>, at: At, error: &ScheduleError)
 fn jitter(session: &mut Session<'_>, at: At, plan: &Plan) -> u64 {
     let Some(jitter) = constant::duration(session, at, "`jitter`") else { return 0 };
     let subject = "the jitter";
-    if bounded(session, at, Code::JitterRange, subject, jitter, 1, JITTER_MS_MAX).is_none() {
+    if check_range(session, at, Code::JitterRange, subject, jitter, 1, JITTER_MS_MAX).is_none() {
         return 0;
     }
     let (jitter_ms, max) = (jitter.unsigned_abs(), plan.jitter_ms_max());
@@ -265,20 +269,20 @@ fn jitter(session: &mut Session<'_>, at: At, plan: &Plan) -> u64 {
 }
 
 /// Warns of a timer that fires again before its duration is over.
-fn overlaps(
+fn warn_overlap(
     session: &mut Session<'_>,
     at: At,
     duration_ms: u64,
     (schedule, plan): (&Schedule, &Plan),
-    walks: &mut u32,
+    scans_left: &mut u32,
 ) {
     // Scanning a cron schedule is expensive. Most durations need no scan, and the number of scans is capped.
     if duration_ms <= plan.gap_ms_least() {
         return;
     }
     if matches!(schedule, Schedule::Cron { .. }) {
-        let Some(left) = walks.checked_sub(1) else { return };
-        *walks = left;
+        let Some(left) = scans_left.checked_sub(1) else { return };
+        *scans_left = left;
     }
     let gap_ms = plan.gap_ms();
     if duration_ms <= gap_ms {
@@ -286,7 +290,7 @@ fn overlaps(
     }
     let text = |ms: u64| literal::duration_text(ms.into());
     // Suggest 0 instead of `*` as the minute if that removes the overlap.
-    let minutes = match schedule {
+    let hourly_fits = match schedule {
         Schedule::Cron { expression, zone } => {
             expression.trim_start().strip_prefix("* ").is_some_and(|rest| {
                 let (expression, zone) = (format!("0 {rest}"), zone.clone());
@@ -296,7 +300,7 @@ fn overlaps(
         }
         Schedule::Every { .. } => false,
     };
-    let help = match minutes {
+    let help = match hourly_fits {
         true => "write 0 as the minute to fire once an hour: `*` is every minute".to_owned(),
         false => format!("choose a duration of \"{}\" at most, or fire less often", text(gap_ms)),
     };
@@ -360,7 +364,7 @@ fn warn_dst(session: &mut Session<'_>, at: At, schedule: &Schedule, changes: [Op
 }
 
 /// Returns the duration `value` if it is within `min..=max`. Otherwise reports an error.
-pub(crate) fn bounded(
+pub(crate) fn check_range(
     session: &mut Session<'_>,
     at: At,
     code: Code,

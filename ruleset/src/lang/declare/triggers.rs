@@ -14,7 +14,6 @@ use crate::lang::syntax::tree::NodeKind;
 
 pub(crate) const TRIGGER: Schema = schema("trigger", &["fields"], &["deprecated"], &[]);
 
-/// Reads all triggers.
 pub(crate) fn triggers(session: &mut Session<'_>, blocks: &[At], scope: &mut Scope) {
     for &at in blocks {
         trigger(session, at, scope);

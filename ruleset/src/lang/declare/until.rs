@@ -29,7 +29,7 @@ pub(crate) fn read(session: &mut Session<'_>, block: &Block, schedule: &Schedule
     if let Some(instant) = literal::instant(&text) {
         return Some(instant);
     }
-    let Some(local) = local(&text) else {
+    let Some(local) = parse_local(&text) else {
         let suggestion = literal::date(&text).map(|_| format!("{text} 00:00"));
         session.error(
             Code::BadInstant,
@@ -49,14 +49,14 @@ pub(crate) fn read(session: &mut Session<'_>, block: &Block, schedule: &Schedule
     match schedule::local_instant(&zone, local) {
         Ok(instant) => Some(instant.clamp(0, INSTANT_MAX)),
         Err(error) => {
-            timers::bad_zone(session, block.value("zone").unwrap_or(at), &error);
+            timers::report_bad_zone(session, block.value("zone").unwrap_or(at), &error);
             None
         }
     }
 }
 
 /// Parses `2026-11-08 20:00`, with optional seconds.
-fn local(text: &str) -> Option<NaiveDateTime> {
+fn parse_local(text: &str) -> Option<NaiveDateTime> {
     let (date, time) = text.split_once([' ', 'T'])?;
     literal::date(date)?;
     // chrono would also accept `8:5`.
@@ -97,7 +97,7 @@ pub(crate) fn duration(
         return None;
     };
     let (code, subject) = (Code::WindowRange, "the time from the last occurrence to `until`");
-    timers::bounded(session, at, code, subject, until_ms - last, 1, ACTIVE_MS_MAX)
+    timers::check_range(session, at, code, subject, until_ms - last, 1, ACTIVE_MS_MAX)
 }
 
 /// Warns if DST makes a duration of whole days end at a different time of day than it started. Only yearly
@@ -108,12 +108,12 @@ pub(crate) fn warn_shifted_end(
     duration_ms: u64,
     (zone, plan): (&str, &Plan),
     except: &Except,
-    (zones, walks): (&mut Zones, &mut u32),
+    (zones, scans_left): (&mut Zones, &mut u32),
 ) {
-    if !duration_ms.is_multiple_of(DAY_MS) || *walks == 0 {
+    if !duration_ms.is_multiple_of(DAY_MS) || *scans_left == 0 {
         return;
     }
-    *walks -= 1;
+    *scans_left -= 1;
     if plan.gap_ms() < YEARLY_MS {
         return;
     }

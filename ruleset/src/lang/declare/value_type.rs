@@ -20,7 +20,6 @@ pub(crate) enum Item {
     Raw(Type, Option<Slot>),
 }
 
-/// A declared type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ValueType {
     pub(crate) item: Item,
@@ -74,7 +73,7 @@ pub(crate) fn read(
         };
         let slot = params::param_range(session, scope, range, ty);
         if session.kind(at) == NodeKind::Call {
-            params::range_given_twice(session, at, range);
+            params::report_duplicate_range(session, at, range);
             return None;
         }
         item = Item::Raw(ty, Some(slot?));
@@ -97,7 +96,7 @@ fn item_of(session: &mut Session<'_>, list: At) -> Option<At> {
         _ => session.error(
             Code::WrongArguments,
             list,
-            format!("`list` with {}, where one belongs", pluralize(parts.len() - 1, "argument")),
+            format!("`list` with {}, expected 1", pluralize(parts.len() - 1, "argument")),
             "a list has items of one type",
             "write for example `list(text)` or `list(int(1, 100))`",
         ),
@@ -129,7 +128,7 @@ impl ValueType {
                 scope.content.enum_copies += def.values.len();
                 if scope.content.enum_copies > ENUM_COPY_COUNT_MAX {
                     if before <= ENUM_COPY_COUNT_MAX {
-                        too_many_copies(session, block);
+                        report_too_many_copies(session, block);
                     }
                     return None;
                 }
@@ -155,7 +154,7 @@ impl ValueType {
     }
 }
 
-fn too_many_copies(session: &mut Session<'_>, block: &Block) {
+fn report_too_many_copies(session: &mut Session<'_>, block: &Block) {
     let message =
         format!("the enums of all columns and lists have over {ENUM_COPY_COUNT_MAX} values");
     session.report(

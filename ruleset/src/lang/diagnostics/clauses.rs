@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ir::{On, Slot, Type};
-use crate::lang::check::infer::{Checker, Keep, Ty, Val};
-use crate::lang::check::truth::Truth;
+use crate::lang::check::infer::{Checker, RecordMode, Ty, Val};
+use crate::lang::check::truth::Constancy;
 use crate::lang::declare::scope::Scope;
 use crate::lang::session::{At, Session};
 use crate::lang::syntax::tree::{BinOp, NodeKind, UnaryOp};
@@ -17,17 +17,17 @@ use crate::lang::{Code, Diagnostic};
 impl Checker<'_, '_> {
     /// Records whether an `&&` or `||` expression, or one of its operands, is constant in this use.
     pub(crate) fn record_clause(&mut self, value: &Val) {
-        let kept = match self.keep {
-            Keep::All => true,
-            Keep::Own => self.uses.is_empty(),
-            Keep::Nothing => false,
+        let kept = match self.record_mode {
+            RecordMode::All => true,
+            RecordMode::Own => self.uses.is_empty(),
+            RecordMode::Nothing => false,
         };
         if !kept {
             return;
         }
         let single = value.range.single().filter(|_| value.ty != Ty::Error);
         let (always, never) = (single == Some(1), single == Some(0));
-        let truth = Truth { always, never, ..Truth::default() };
+        let truth = Constancy { always, never, ..Constancy::default() };
         truth.merge_into(value.at, &mut self.session.clauses);
     }
 
@@ -126,7 +126,7 @@ pub(crate) fn report(session: &mut Session<'_>, scope: &Scope) {
 
 /// Maps each clause to the outermost chain that it can make constant: a conjunction that is never true, or a
 /// disjunction that is always true. Linear time.
-fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Truth>) -> BTreeMap<At, At> {
+fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Constancy>) -> BTreeMap<At, At> {
     let mut all: Vec<(At, BinOp)> = (clauses.iter())
         .filter_map(|(at, truth)| match session.kind(*at) {
             NodeKind::Binary(op @ BinOp::And) if truth.never => Some((*at, op)),
@@ -161,7 +161,7 @@ fn groups(session: &Session<'_>, clauses: &BTreeMap<At, Truth>) -> BTreeMap<At, 
 /// Whether the expression is not `&&`, `||` or `?:`, ignoring negation.
 fn is_atomic(session: &Session<'_>, at: At) -> bool {
     match session.kind(at) {
-        NodeKind::Binary(BinOp::And | BinOp::Or) | NodeKind::Choice => false,
+        NodeKind::Binary(BinOp::And | BinOp::Or) | NodeKind::Conditional => false,
         NodeKind::Unary(UnaryOp::Not) => {
             session.child(at, 0).is_some_and(|inner| is_atomic(session, inner))
         }

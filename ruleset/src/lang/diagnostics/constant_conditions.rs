@@ -23,7 +23,7 @@ pub(crate) struct ConstantCondition {
 
 impl ConstantCondition {
     /// Returns the name of the input on which the operands contradict each other.
-    pub(crate) fn contradicted(self, scope: &Scope, on: Option<On>) -> Option<String> {
+    pub(crate) fn conflicting_input(self, scope: &Scope, on: Option<On>) -> Option<String> {
         self.input.filter(|_| self.contradictory).map(|input| input.name(scope, on))
     }
 }
@@ -130,7 +130,6 @@ fn opposite(a: &Expr, b: &Expr) -> bool {
     }
 }
 
-/// Returns the negation of a comparison operator.
 fn negated(op: BinaryOp) -> Option<BinaryOp> {
     use BinaryOp::*;
     Some(match op {

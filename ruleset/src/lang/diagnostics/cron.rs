@@ -19,7 +19,6 @@ const MACROS: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 
-/// An error in a cron expression.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct CronError {
     pub(crate) message: String,
@@ -31,7 +30,7 @@ pub(crate) struct CronError {
 pub(crate) fn check(expression: &str) -> Result<(), CronError> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     if fields.len() != FIELDS.len() {
-        let short = MACROS.iter().find(|(name, _)| *name == expression.trim());
+        let expansion = MACROS.iter().find(|(name, _)| *name == expression.trim());
         // Some cron implementations have a leading seconds field.
         let seconds = fields.strip_prefix(&["0"]).filter(|rest| rest.len() == FIELDS.len());
         let seconds = seconds.map(|rest| rest.join(" "));
@@ -42,8 +41,9 @@ pub(crate) fn check(expression: &str) -> Result<(), CronError> {
             let named = days.len() > 1 && days.iter().all(name);
             named.then(|| format!("{} {}", others.join(" "), days.join(",")))
         });
-        let short = short.map(|(_, suggestion)| (*suggestion).to_owned());
-        let mut suggestion = [seconds, days, short, from_clock_time(&fields)].into_iter().flatten();
+        let expansion = expansion.map(|(_, suggestion)| (*suggestion).to_owned());
+        let mut suggestion =
+            [seconds, days, expansion, from_clock_time(&fields)].into_iter().flatten();
         let order = NAMES.join(", ");
         let s = if fields.len() == 1 { "" } else { "s" };
         let message = format!("{} field{s} instead of 5: {order}", fields.len());
@@ -67,14 +67,14 @@ pub(crate) fn check(expression: &str) -> Result<(), CronError> {
                     suggestion: check(&suggestion).is_ok().then_some(suggestion),
                 });
             }
-            let late = index == 1 && part == "24" && !every_day;
+            let is_next_day = index == 1 && part == "24" && !every_day;
             let (message, suggestion) = describe_error(field, NAMES[index], part, &error);
             return Err(CronError {
-                message: match late {
+                message: match is_next_day {
                     true => format!("{message}: midnight is hour 0 of the day after"),
                     false => message,
                 },
-                suggestion: suggestion.filter(|_| !late).map(|suggestion| {
+                suggestion: suggestion.filter(|_| !is_next_day).map(|suggestion| {
                     let parts = text
                         .split(',')
                         .map(|other| if other == part { suggestion.as_str() } else { other });
@@ -113,7 +113,7 @@ pub(crate) fn both_day_fields(expression: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns help for `SUN#1` (the first Sunday of the month), which no single expression supports.
-pub(crate) fn nth_weekday(expression: &str) -> Option<String> {
+pub(crate) fn nth_weekday_help(expression: &str) -> Option<String> {
     let fields: Vec<&str> = expression.split_whitespace().collect();
     let [minute, hour, "*", month, day] = fields[..] else { return None };
     let (day, week) = day.split_once('#')?;
@@ -340,11 +340,11 @@ mod tests {
             assert_eq!(check(&format!("0 20 * * {day}")).unwrap_err().suggestion, None, "{day}");
         }
         for (day, dates) in [("SUN#1", "\"0 20 1-7 * *\""), ("SUN#5", "\"0 20 29-31 * *\"")] {
-            let help = nth_weekday(&format!("0 20 * * {day}")).unwrap();
+            let help = nth_weekday_help(&format!("0 20 * * {day}")).unwrap();
             assert!(help.contains(dates) && help.contains("\"0 * * * SUN\""), "{help}");
         }
         for expression in ["0 20 * * SUN#6", "0 20 * * SAT,SUN#1", "0 25 * * SUN#1"] {
-            assert_eq!(nth_weekday(expression), None, "{expression}");
+            assert_eq!(nth_weekday_help(expression), None, "{expression}");
         }
     }
 

@@ -50,12 +50,10 @@ fn skeleton(name: &str) -> String {
     name.chars().filter(|c| *c != '_').map(fold).collect()
 }
 
-/// The digits of a name, in order.
 fn digits(name: &str) -> String {
     name.chars().filter(char::is_ascii_digit).collect()
 }
 
-/// A conflict with an existing name.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NameConflict {
     /// The same name is declared at this span.

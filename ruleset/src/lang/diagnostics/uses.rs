@@ -93,7 +93,6 @@ pub(crate) fn triggers<'a>(session: &Session<'a>) -> Vec<&'a str> {
     names.filter(|name| names::is_name(name)).take(2).collect()
 }
 
-/// The value of an attribute of a block.
 pub(crate) fn attribute(session: &Session<'_>, block: At, name: &str) -> Option<At> {
     session.children(block).into_iter().find_map(|child| {
         let is_match = session.kind(child) == NodeKind::Attribute
@@ -134,10 +133,10 @@ impl<'a> Walk<'_, 'a> {
             ("rule" | "counter" | "loot_table", "on") => {
                 match self.session.text(value).strip_prefix("timer.") {
                     Some(timer) => self.add(Kind::Timer, timer, value, top),
-                    None => self.bare(Kind::Trigger, value, top),
+                    None => self.bare_name(Kind::Trigger, value, top),
                 }
             }
-            ("entry" | "emit" | "broadcast", "table") => self.bare(Kind::Table, value, top),
+            ("entry" | "emit" | "broadcast", "table") => self.bare_name(Kind::Table, value, top),
             ("param" | "column", "type") => self.type_of(value, top),
             ("trigger", "fields") => {
                 for pair in self.session.children(value) {
@@ -151,10 +150,10 @@ impl<'a> Walk<'_, 'a> {
     }
 
     fn type_of(&mut self, at: At, top: At) {
-        self.bare(Kind::Enum, at, top);
+        self.bare_name(Kind::Enum, at, top);
         // The argument of `list(…)`.
         if let Some(item) = self.session.child(at, 1) {
-            self.bare(Kind::Enum, item, top);
+            self.bare_name(Kind::Enum, item, top);
         }
     }
 
@@ -177,7 +176,7 @@ impl<'a> Walk<'_, 'a> {
                 };
                 for &argument in parts.iter().skip(1) {
                     match kind {
-                        Some(kind) => self.bare(kind, argument, top),
+                        Some(kind) => self.bare_name(kind, argument, top),
                         None => self.expression(argument, top),
                     }
                 }
@@ -192,7 +191,7 @@ impl<'a> Walk<'_, 'a> {
 
     /// Records a name in a position that implies its kind. A redundant prefix, as in `rate(counter.hits)`, is
     /// allowed.
-    fn bare(&mut self, kind: Kind, at: At, top: At) {
+    fn bare_name(&mut self, kind: Kind, at: At, top: At) {
         if self.session.kind(at) == NodeKind::Path {
             let text = self.session.text(at);
             let name = text.strip_prefix(kind.keyword()).and_then(|rest| rest.strip_prefix('.'));

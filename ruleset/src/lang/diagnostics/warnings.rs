@@ -15,7 +15,6 @@ use crate::lang::{Code, Diagnostic, Span};
 /// An entry gets a warning if it drops in fewer than one in this many rolls.
 const RARITY_MAX: u64 = 1_000_000;
 
-/// A deprecation message.
 struct Deprecated {
     text: String,
     /// The span of the `deprecated` value.
@@ -36,28 +35,28 @@ pub(crate) fn report(session: &mut Session<'_>, scope: &Scope) {
         return;
     }
     let uses = uses::all(session);
-    deprecated(session, &deprecations, &uses);
+    warn_deprecated(session, &deprecations, &uses);
     for warning in &scope.redundant_overrides {
         session.report(warning.clone());
     }
     let mut missing_table = false;
     for (keyword, at) in uses::top_level(session).collect::<Vec<_>>() {
         match keyword {
-            "loot_table" => table(session, at),
+            "loot_table" => lint_table(session, at),
             "rule" => missing_table |= payload_typos::report(session, at),
             "timer" => {
-                days(session, at);
-                zone(session, at);
+                warn_either_day(session, at);
+                warn_zone_abbreviation(session, at);
             }
             _ => {}
         }
     }
-    unused(session, scope, &deprecations, &uses, missing_table);
+    warn_unused(session, scope, &deprecations, &uses, missing_table);
     clauses::report(session, scope);
 }
 
 /// Warns if a cron expression sets both day fields. It matches either day, but most authors expect both.
-fn days(session: &mut Session<'_>, at: At) {
+fn warn_either_day(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "cron") else { return };
     let expression = session.string(value);
     let Some((date, day)) = cron::both_day_fields(&expression) else { return };
@@ -73,10 +72,10 @@ fn days(session: &mut Session<'_>, at: At) {
 }
 
 /// Warns about an abbreviation that is a valid zone, because the name does not show whether it observes DST.
-fn zone(session: &mut Session<'_>, at: At) {
+fn warn_zone_abbreviation(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "zone") else { return };
     let short = session.string(value);
-    let (offset, changing, fixed) = match short.as_str() {
+    let (offset, dst_zone, fixed) = match short.as_str() {
         "EST" => ("5 hours behind UTC all year", "America/New_York", "America/Panama"),
         "MST" => ("7 hours behind UTC all year", "America/Denver", "America/Phoenix"),
         "HST" => ("10 hours behind UTC all year", "America/Adak", "Pacific/Honolulu"),
@@ -91,7 +90,7 @@ fn zone(session: &mut Session<'_>, at: At) {
         Diagnostic::warning(Code::FixedZone, span, format!("`{short}` is {offset}"))
             .cause("places with and without daylight saving time use this abbreviation")
             .help(format!(
-                "write \"{changing}\" for daylight saving time, or \"{fixed}\" for none"
+                "write \"{dst_zone}\" for daylight saving time, or \"{fixed}\" for none"
             )),
     );
 }
@@ -122,7 +121,7 @@ fn read_deprecations(session: &mut Session<'_>) -> Deprecations {
     deprecations
 }
 
-fn deprecated(session: &mut Session<'_>, deprecations: &Deprecations, uses: &[Use<'_>]) {
+fn warn_deprecated(session: &mut Session<'_>, deprecations: &Deprecations, uses: &[Use<'_>]) {
     for found in uses {
         // A deprecated declaration may use other deprecated declarations.
         if deprecations.blocks.contains(&found.top) {
@@ -152,7 +151,7 @@ fn deprecated(session: &mut Session<'_>, deprecations: &Deprecations, uses: &[Us
 
 /// Reports unused declarations. A single unused table is skipped if an outcome was already reported for a
 /// missing `table`.
-fn unused(
+fn warn_unused(
     session: &mut Session<'_>,
     scope: &Scope,
     deprecations: &Deprecations,
@@ -217,7 +216,7 @@ struct Entry {
     signature: BTreeSet<String>,
 }
 
-fn table(session: &mut Session<'_>, at: At) {
+fn lint_table(session: &mut Session<'_>, at: At) {
     // Without replacement, a small weight may be drawn often, and two equal entries differ from their sum.
     if uses::attribute(session, at, "unique").is_some_and(|at| session.kind(at) == NodeKind::True) {
         return;
@@ -236,13 +235,13 @@ fn table(session: &mut Session<'_>, at: At) {
         .filter(|(block, _)| uses::attribute(session, *block, "chance").is_none())
         .map(|(block, label)| entry(session, block, label, &pity_entries))
         .collect();
-    let draws = draws(session, at);
-    tiny_weights(session, &entries, draws);
-    repeated(session, &entries);
+    let draws = max_draws(session, at);
+    warn_tiny_weights(session, &entries, draws);
+    warn_duplicate_entries(session, &entries);
 }
 
 /// Returns the maximum number of entries that one roll draws.
-fn draws(session: &Session<'_>, at: At) -> u64 {
+fn max_draws(session: &Session<'_>, at: At) -> u64 {
     let Some(value) = uses::attribute(session, at, "rolls") else { return 1 };
     let max = match session.kind(value) {
         NodeKind::List => session.children(value).last().copied(),
@@ -273,8 +272,9 @@ fn entry(session: &Session<'_>, at: At, label: At, pity_entries: &BTreeSet<Strin
             signature.insert(format!("{name}={text}"));
         }
     }
-    let named = ["item", "table"].iter().any(|key| uses::attribute(session, at, key).is_some());
-    if !named {
+    let has_target =
+        ["item", "table"].iter().any(|key| uses::attribute(session, at, key).is_some());
+    if !has_target {
         signature.insert(format!("item={}", session.text(label)));
     }
     Entry {
@@ -286,14 +286,14 @@ fn entry(session: &Session<'_>, at: At, label: At, pity_entries: &BTreeSet<Strin
     }
 }
 
-fn tiny_weights(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
+fn warn_tiny_weights(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
     let weight = |entry: &Entry| entry.weight.map_or(0, |(_, weight)| weight);
-    let always: u64 = entries.iter().filter(|entry| !entry.conditional).map(weight).sum();
+    let base_weight: u64 = entries.iter().filter(|entry| !entry.conditional).map(weight).sum();
     // An entry with pity drops regardless of its weight.
     for entry in entries.iter().filter(|entry| !entry.has_pity) {
         let Some((at, own)) = entry.weight else { continue };
         // In the best case, only unconditional entries compete with this entry.
-        let total = if entry.conditional { always.saturating_add(own) } else { always };
+        let total = if entry.conditional { base_weight.saturating_add(own) } else { base_weight };
         let per_roll = own.saturating_mul(draws);
         if per_roll.saturating_mul(RARITY_MAX) >= total {
             continue;
@@ -312,7 +312,7 @@ fn tiny_weights(session: &mut Session<'_>, entries: &[Entry], draws: u64) {
     }
 }
 
-fn repeated(session: &mut Session<'_>, entries: &[Entry]) {
+fn warn_duplicate_entries(session: &mut Session<'_>, entries: &[Entry]) {
     let mut first: BTreeMap<&BTreeSet<String>, &Entry> = BTreeMap::new();
     // Merging an entry that has pity would change which drops its counter tracks.
     for entry in entries.iter().filter(|entry| !entry.has_pity) {

@@ -18,8 +18,7 @@ pub(super) struct Body<'a> {
 /// A statement, or comments on a line of their own.
 #[derive(Debug)]
 pub(super) struct Item<'a> {
-    /// Whether a blank line precedes the item.
-    pub(super) blank: bool,
+    pub(super) blank_before: bool,
     pub(super) kind: ItemKind<'a>,
     /// Comments at the end of the item's last line.
     pub(super) trailing: Vec<String>,
@@ -92,7 +91,6 @@ impl<'a> Reader<'a> {
             .unwrap_or("")
     }
 
-    /// Consumes consecutive comments.
     fn comments(&mut self) -> Vec<String> {
         let mut comments = Vec::new();
         while self.kind() == TokenKind::Comment {
@@ -124,9 +122,9 @@ impl<'a> Reader<'a> {
                     if first && self.kind() == TokenKind::Newline {
                         body.head = comments;
                     } else if own_line {
-                        let blank = newlines > 1;
+                        let blank_before = newlines > 1;
                         let (kind, trailing) = (ItemKind::Comments(comments), Vec::new());
-                        body.items.push(Item { blank, kind, trailing });
+                        body.items.push(Item { blank_before, kind, trailing });
                         newlines = 0;
                     } else {
                         let lead = comments.into_iter().map(Piece::Comment).collect();
@@ -142,7 +140,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn statement(&mut self, body: &mut Body<'a>, mut key: Vec<Piece<'a>>, blank: bool) {
+    fn statement(&mut self, body: &mut Body<'a>, mut key: Vec<Piece<'a>>, blank_before: bool) {
         loop {
             match self.kind() {
                 TokenKind::Comment => key.push(Piece::Comment(comment(self.take()))),
@@ -177,7 +175,7 @@ impl<'a> Reader<'a> {
                 self.at = at;
             }
         }
-        body.items.push(Item { blank, kind, trailing });
+        body.items.push(Item { blank_before, kind, trailing });
     }
 
     /// Reads an expression. Inside brackets, it continues across line breaks and commas.

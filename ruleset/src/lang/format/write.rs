@@ -49,8 +49,8 @@ fn items(items: &[Item<'_>], level: usize, head: &[String]) -> Vec<String> {
     let mut run_kind = "";
     for (index, (item, part)) in items.iter().zip(&rendered).enumerate() {
         let first = index == 0 && head.is_empty();
-        let blank =
-            !first && (item.blank || (level == 0 && needs_blank_line(items, &rendered, index)));
+        let blank = !first
+            && (item.blank_before || (level == 0 && needs_blank_line(items, &rendered, index)));
         let same = matches!(part, Rendered::Row(kind, _) if *kind == run_kind);
         if blank || !same {
             flush(&mut run, &mut lines);
@@ -82,7 +82,7 @@ fn needs_blank_line(items: &[Item<'_>], rendered: &[Rendered], index: usize) -> 
     let Some(before) = index.checked_sub(1).filter(|before| block(*before)) else { return false };
     let mut next = index;
     while matches!(items.get(next), Some(item) if matches!(item.kind, ItemKind::Comments(_)))
-        && items.get(next + 1).is_some_and(|item| !item.blank)
+        && items.get(next + 1).is_some_and(|item| !item.blank_before)
     {
         next += 1;
     }

@@ -230,7 +230,7 @@ impl Analysis {
             (Some("trigger"), _) => {
                 for trigger in self.triggers(&cursor.enclosing) {
                     for (name, slot) in &trigger.fields {
-                        let detail = slot.map_or(String::new(), |slot| self.slot(slot));
+                        let detail = slot.map_or(String::new(), |slot| self.slot_text(slot));
                         let from = format!("field of `{}`", trigger.name);
                         if !out.items.iter().any(|known| known.label == *name) {
                             out.add(CompletionKind::Reference, name, &detail, &from);
@@ -285,14 +285,14 @@ impl Analysis {
             ("test", "trigger") => {
                 for trigger in self.triggers(&cursor.enclosing) {
                     for (name, slot) in &trigger.fields {
-                        let detail = slot.map_or(String::new(), |slot| self.slot(slot));
+                        let detail = slot.map_or(String::new(), |slot| self.slot_text(slot));
                         self.key(name, &detail, out);
                     }
                 }
             }
             ("test", "params") => {
                 for param in &scope.params {
-                    self.key(&param.name, &self.slot(param.slot), out);
+                    self.key(&param.name, &self.slot_text(param.slot), out);
                 }
             }
             ("test", "rates") => {
@@ -414,7 +414,6 @@ impl Analysis {
         }
     }
 
-    /// Completes the columns of a data table.
     fn columns(&self, table: &str, out: &mut Completions) {
         let content = &self.scope.content;
         let table = content.table_names.find(table).and_then(|index| content.tables.get(index));
@@ -451,7 +450,7 @@ impl Analysis {
                 .then(|| self.scope.params.iter().find(|param| param.name == name))
                 .flatten();
             let (detail, doc) = match param {
-                Some(param) => (self.slot(param.slot), param.doc.as_str()),
+                Some(param) => (self.slot_text(param.slot), param.doc.as_str()),
                 // Rules cannot read text and list parameters.
                 None if kind == "param" => continue,
                 None => (kind.to_owned(), ""),

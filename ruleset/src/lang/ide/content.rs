@@ -60,8 +60,8 @@ impl Analysis {
     fn value_type(&self, ty: Option<ValueType>) -> String {
         match ty {
             Some(ValueType { item: Item::Raw(_, Some(slot)), is_list }) => match is_list {
-                true => format!("list({})", self.slot(slot)),
-                false => self.slot(slot),
+                true => format!("list({})", self.slot_text(slot)),
+                false => self.slot_text(slot),
             },
             Some(ty) => ty.name(&self.scope),
             None => "of unknown type".to_owned(),

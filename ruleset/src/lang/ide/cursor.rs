@@ -1,7 +1,7 @@
 //! The cursor's context, derived from tokens alone: the enclosing blocks and what is valid there.
 //! It works on the incomplete statements that exist while the user types.
 
-use super::lines::floor;
+use super::lines::floor_boundary;
 use crate::lang::syntax::lexer::{Lexer, Token, TokenKind};
 use crate::lang::syntax::parser::TOP_BLOCKS;
 
@@ -21,7 +21,6 @@ impl<'a> EnclosingBlock<'a> {
     }
 }
 
-/// The syntactic context of the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Context<'a> {
     /// The name of an attribute or of a block.
@@ -49,7 +48,6 @@ pub(super) enum Context<'a> {
     Nothing,
 }
 
-/// The enclosing blocks and context of a cursor position.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor<'a> {
     /// Outermost first.
@@ -104,7 +102,7 @@ const DEPTH_MAX: usize = 64;
 
 /// Determines the context at `offset`. Linear in the text.
 pub(super) fn read(text: &str, offset: u32) -> Cursor<'_> {
-    let at = floor(text, offset as usize);
+    let at = floor_boundary(text, offset as usize);
     let mut lexer = Lexer::new(text);
     let mut reader = Reader {
         text,
@@ -129,7 +127,7 @@ pub(super) fn read(text: &str, offset: u32) -> Cursor<'_> {
         token = lexer.next();
     }
     let (context, word, replace) = reader.context(at, token);
-    let open = reader.open();
+    let open = reader.open_blocks();
     // Scan the rest of the outermost block, because `on` may come after the cursor.
     while token.kind != TokenKind::End
         && !reader.stack.is_empty()
@@ -159,7 +157,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The open blocks, outermost first.
-    fn open(&self) -> Vec<usize> {
+    fn open_blocks(&self) -> Vec<usize> {
         let index = |frame: &Frame<'_>| match frame {
             Frame::Block(index) => Some(*index),
             _ => None,

@@ -32,7 +32,7 @@ impl Analysis {
             Symbol::Field(at, field) => {
                 let trigger = scope.triggers.get(at)?;
                 let (name, slot) = trigger.fields.get(field)?;
-                let slot = slot.map_or("of unknown type".to_owned(), |slot| self.slot(slot));
+                let slot = slot.map_or("of unknown type".to_owned(), |slot| self.slot_text(slot));
                 format!(
                     "```hcl\ntrigger.{name}: {slot}\n```\nfield of the trigger `{}`",
                     trigger.name
@@ -69,7 +69,7 @@ impl Analysis {
                     "`{}`: {odds} of the {unit} on `{}`{}",
                     entry.name,
                     table.name,
-                    self.drops(entry)
+                    self.drop_text(entry)
                 )
             }
             Symbol::Rule(at) => format!("```hcl\nrule \"{}\"\n```", scope.rules.get(at)?.name),
@@ -77,7 +77,7 @@ impl Analysis {
     }
 
     /// Formats a type with its range: `int, 1 to 100`.
-    pub(super) fn slot(&self, slot: Slot) -> String {
+    pub(super) fn slot_text(&self, slot: Slot) -> String {
         self.type_with_range(slot.ty, Interval::new(slot.min, slot.max))
     }
 
@@ -106,7 +106,7 @@ impl Analysis {
     fn trigger(&self, trigger: &Trigger) -> String {
         let mut text = format!("```hcl\ntrigger \"{}\"\n```\n", trigger.name);
         for (name, slot) in trigger.fields.iter().take(LISTED_MAX) {
-            let slot = slot.map_or("of unknown type".to_owned(), |slot| self.slot(slot));
+            let slot = slot.map_or("of unknown type".to_owned(), |slot| self.slot_text(slot));
             let _ = writeln!(text, "- `{name}`: {slot}");
         }
         append_omitted(&mut text, trigger.fields.len());
@@ -124,7 +124,7 @@ impl Analysis {
                 let text = |value| self.value_text(Type::Instant, value);
                 format!("instant, {} to {}", text(low), text(high))
             }
-            _ => self.slot(param.slot),
+            _ => self.slot_text(param.slot),
         };
         let value = self.value_text(param.slot.ty, param.value);
         let mut text =
@@ -161,7 +161,7 @@ impl Analysis {
         text.push_str("| entry | odds |");
         text.push_str(if conditional { " when | \n|---|---:|---|\n" } else { "\n|---|---:|\n" });
         for entry in &table.entries {
-            let drops = self.drops(entry);
+            let drops = self.drop_text(entry);
             let _ = write!(text, "| `{}`{drops} | {} |", entry.name, odds(table, entry));
             if conditional {
                 let when = entry.when.map_or(String::new(), |at| {
@@ -195,7 +195,7 @@ impl Analysis {
         text
     }
 
-    fn drops(&self, entry: &Entry) -> String {
+    fn drop_text(&self, entry: &Entry) -> String {
         let (min, max) = entry.count;
         let count = match (min, max) {
             (1, 1) => String::new(),
@@ -211,7 +211,7 @@ impl Analysis {
 
     fn node_text(&self, at: crate::lang::session::At) -> &str {
         let Some(tree) = self.trees.get(at.file as usize) else { return "" };
-        let (start, end) = tree.bytes(at.node);
+        let (start, end) = tree.byte_range(at.node);
         self.slice(crate::lang::Span { file: at.file, start, end })
     }
 }
@@ -284,8 +284,8 @@ pub(super) fn percent(part: u64, whole: u64) -> String {
     let millionths = (u128::from(part) * 100_000_000 + u128::from(whole) / 2) / u128::from(whole);
     // Keep four significant digits, and at least two decimal places.
     let digits = millionths.to_string().len();
-    let keep = digits.saturating_sub(4).min(4) as u32;
-    let unit = 10_u128.pow(keep);
+    let dropped_digits = digits.saturating_sub(4).min(4) as u32;
+    let unit = 10_u128.pow(dropped_digits);
     let rounded = (millionths + unit / 2) / unit * unit;
     let decimals = format!("{:06}", rounded % 1_000_000);
     let decimals = decimals.trim_end_matches('0');

@@ -61,7 +61,7 @@ impl LineStarts {
 
     /// As [`Lines::position`].
     pub fn position(&self, text: &str, offset: u32, encoding: Encoding) -> (u32, u32) {
-        let offset = floor(text, offset as usize);
+        let offset = floor_boundary(text, offset as usize);
         let line = self.0.partition_point(|start| *start as usize <= offset).max(1) - 1;
         let start = self.0.get(line).map_or(0, |start| *start as usize);
         let before = text.get(start..offset).unwrap_or("");
@@ -119,7 +119,7 @@ impl<'a> Lines<'a> {
 }
 
 /// Returns the nearest character boundary at or before `at`.
-pub(super) fn floor(text: &str, at: usize) -> usize {
+pub(super) fn floor_boundary(text: &str, at: usize) -> usize {
     let mut at = at.min(text.len());
     while !text.is_char_boundary(at) {
         at -= 1;
@@ -153,7 +153,7 @@ mod tests {
         #[test]
         fn positions_round_trip(text in "[ab\né𝄞\r]{0,40}", at in 0_usize..200) {
             let lines = Lines::new(&text);
-            let at = floor(&text, at);
+            let at = floor_boundary(&text, at);
             // An offset inside `\r\n` maps to the end of the line.
             prop_assume!(!(at > 0 && text[..at].ends_with('\r') && text[at..].starts_with('\n')));
             for encoding in ALL {
@@ -169,8 +169,8 @@ mod tests {
         ) {
             let mut starts = LineStarts::new(&text);
             for (at, length, inserted) in edits {
-                let start = floor(&text, at);
-                let end = floor(&text, start + length);
+                let start = floor_boundary(&text, at);
+                let end = floor_boundary(&text, start + length);
                 text.replace_range(start..end, &inserted);
                 starts.replaced(&text, start, end, inserted.len());
                 prop_assert_eq!(&starts, &LineStarts::new(&text), "{:?}", text);

@@ -34,7 +34,7 @@ use super::syntax::tree::Tree;
 use super::{Checked, Diagnostic, Problems, Source, Span};
 use crate::data::Inputs;
 use crate::ir::Program;
-use recorded::{Recorded, Recorder};
+use recorded::{RecordedTables, Recorder};
 
 /// A checked rule set, with the data needed to answer editor queries.
 pub struct Analysis {
@@ -45,8 +45,8 @@ pub struct Analysis {
     checked: Checked,
     cases: Vec<Case>,
     problems: Problems,
-    /// The table sources; `None` for an analysis without inputs.
-    recorded: Option<Recorded>,
+    /// `None` for an analysis without inputs.
+    table_sources: Option<RecordedTables>,
 }
 
 impl Analysis {
@@ -60,7 +60,7 @@ impl Analysis {
     pub fn with_inputs(sources: Vec<Source>, inputs: &dyn Inputs) -> Analysis {
         let recorder = Recorder { inputs, recorded: Default::default() };
         let analysis = Analysis::of(sources, Access::Read(&recorder));
-        Analysis { recorded: Some(recorder.recorded.into_inner()), ..analysis }
+        Analysis { table_sources: Some(recorder.recorded.into_inner()), ..analysis }
     }
 
     fn of(mut sources: Vec<Source>, access: Access<'_>) -> Analysis {
@@ -88,7 +88,7 @@ impl Analysis {
         let index = session.index.take().unwrap_or_default();
         let trees = session.files.into_iter().map(|file| file.tree).collect();
         let problems = session.problems;
-        Analysis { sources, trees, scope, index, checked, cases, problems, recorded: None }
+        Analysis { sources, trees, scope, index, checked, cases, problems, table_sources: None }
     }
 
     /// The real locations of the diagnostics about table sources and plain files.

@@ -52,7 +52,7 @@ impl Analysis {
             return None;
         }
         let span_of = |node: NodeId| {
-            let (start, end) = tree.bytes(node);
+            let (start, end) = tree.byte_range(node);
             Span { file, start, end }
         };
         let kind_node = tree.child(node, 0)?;

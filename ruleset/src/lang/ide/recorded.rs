@@ -8,9 +8,9 @@ use crate::data::{FileSet, Files, Grid, Inputs, Problem};
 
 /// Table sources by path and sheet. It supplies no plain files, because no rename affects them.
 #[derive(Default)]
-pub(super) struct Recorded(BTreeMap<(String, Option<String>), Result<Arc<Grid>, Problem>>);
+pub(super) struct RecordedTables(BTreeMap<(String, Option<String>), Result<Arc<Grid>, Problem>>);
 
-impl Inputs for Recorded {
+impl Inputs for RecordedTables {
     fn table(&self, from: &str, sheet: Option<&str>) -> Result<Arc<Grid>, Problem> {
         let known = self.0.get(&(from.to_owned(), sheet.map(str::to_owned)));
         known.cloned().unwrap_or_else(|| Err(Problem::error(from, "the file has not been read")))
@@ -24,7 +24,7 @@ impl Inputs for Recorded {
 /// Forwards to other inputs, and records the table sources.
 pub(super) struct Recorder<'a> {
     pub(super) inputs: &'a dyn Inputs,
-    pub(super) recorded: RefCell<Recorded>,
+    pub(super) recorded: RefCell<RecordedTables>,
 }
 
 impl Inputs for Recorder<'_> {

@@ -14,7 +14,10 @@ fn tables() -> [(&'static str, Vec<String>); 4] {
         ("### Types", types()),
         ("### Functions", functions()),
         ("## Every attribute", attributes()),
-        ("## Limits", LIMITS.iter().map(|(name, max)| row(&[name, &grouped(*max)])).collect()),
+        (
+            "## Limits",
+            LIMITS.iter().map(|(name, max)| row(&[name, &with_separators(*max)])).collect(),
+        ),
     ]
 }
 
@@ -57,7 +60,7 @@ fn attributes() -> Vec<String> {
 }
 
 /// Formats a number with thousands separators.
-fn grouped(number: u64) -> String {
+fn with_separators(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {

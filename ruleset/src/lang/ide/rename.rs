@@ -116,7 +116,8 @@ impl Analysis {
 
     /// Checks the edited sources against the unchanged table sources, whose cells may use the old name.
     fn check_edited(&self, edits: &[Edit], options: Options) -> Checked {
-        let access = self.recorded.as_ref().map_or(Access::Refuse, |tables| Access::Read(tables));
+        let access =
+            self.table_sources.as_ref().map_or(Access::Refuse, |tables| Access::Read(tables));
         compile::run(&self.edited(edits), access, options).tested.checked
     }
 
@@ -139,13 +140,13 @@ impl Analysis {
 /// enough, because they quote names.
 fn new_error<'d>(before: &[Diagnostic], after: &'d [Diagnostic]) -> Option<&'d Diagnostic> {
     let mut known: BTreeMap<Code, usize> = BTreeMap::new();
-    let errors = |found: &&Diagnostic| found.severity == Severity::Error;
-    for found in before.iter().filter(errors) {
+    let is_error = |found: &&Diagnostic| found.severity == Severity::Error;
+    for found in before.iter().filter(is_error) {
         *known.entry(found.code).or_default() += 1;
     }
     let old: Vec<&str> = before.iter().map(|found| found.message.as_str()).collect();
     let mut counts: BTreeMap<Code, Vec<&Diagnostic>> = BTreeMap::new();
-    for found in after.iter().filter(errors) {
+    for found in after.iter().filter(is_error) {
         counts.entry(found.code).or_default().push(found);
     }
     counts.into_iter().find_map(|(code, found)| {

@@ -52,7 +52,7 @@ rule "claims" {
 const NOW_MS: i64 = 1_767_225_600_000;
 
 /// Analyzes `BASE` plus the file `marked`. Also returns that file's index and the marker's offset.
-fn at(marked: &str) -> (Analysis, u32, u32) {
+fn analyze_at(marked: &str) -> (Analysis, u32, u32) {
     let offset = marked.find("$0").expect("a `$0` marker") as u32;
     let source = |name: &str, text: &str| Source { name: name.into(), text: text.into() };
     let analysis = Analysis::new(vec![
@@ -64,7 +64,7 @@ fn at(marked: &str) -> (Analysis, u32, u32) {
 
 /// Analyzes `BASE`, with the cursor at the first occurrence of `needle`.
 fn base_at(needle: &str) -> (Analysis, u32, u32) {
-    let (analysis, ..) = at("$0");
+    let (analysis, ..) = analyze_at("$0");
     (analysis, 0, BASE.find(needle).expect("a match in BASE") as u32)
 }
 
@@ -166,20 +166,20 @@ fn completions_depend_on_context() {
         ("rule \"$0\" {\n}", ""),
         ("rule \"r\" {\n  on = kill\n  when = trigger.level >= 1$0\n}", ""),
     ] {
-        assert_eq!(labels(at(marked)), expected, "{marked}");
+        assert_eq!(labels(analyze_at(marked)), expected, "{marked}");
     }
-    assert!(labels(at("$0")).starts_with("enum trigger param"), "no second ruleset");
-    assert!(labels(at("timer \"t\" {\n  zone = \"Eur$0\"\n}")).contains("Europe/Paris"));
-    assert!(labels(at("condition \"c\" {\n  when = $0\n}")).contains("one_of between"));
+    assert!(labels(analyze_at("$0")).starts_with("enum trigger param"), "no second ruleset");
+    assert!(labels(analyze_at("timer \"t\" {\n  zone = \"Eur$0\"\n}")).contains("Europe/Paris"));
+    assert!(labels(analyze_at("condition \"c\" {\n  when = $0\n}")).contains("one_of between"));
 }
 
 #[test]
 fn a_completion_replaces_the_word_it_completes() {
     let (analysis, file, offset) =
-        at("rule \"r\" {\n  on = claim\n  when = trigger.le$0vel > 3\n}");
+        analyze_at("rule \"r\" {\n  on = claim\n  when = trigger.le$0vel > 3\n}");
     let found = analysis.complete(file, offset);
     assert_eq!(analysis.slice(found[0].edit.span), "level");
-    let (analysis, file, offset) = at("ru$0");
+    let (analysis, file, offset) = analyze_at("ru$0");
     let rule = analysis.complete(file, offset).into_iter().find(|found| found.label == "rule");
     let rule = rule.expect("the block");
     assert_eq!(analysis.slice(rule.edit.span), "ru");
@@ -227,7 +227,7 @@ fn hover_shows_resolved_values() {
         ("ru$0le \"r\" {\n  on = kill\n}", "Fires on a trigger or a timer"),
         ("trigger \"t\" {\n  fields = { a = in$0t(1, 2) }\n}", "Whole numbers in the range"),
     ] {
-        let text = hover(at(marked));
+        let text = hover(analyze_at(marked));
         assert!(text.contains(expected), "{marked}\n{text}");
     }
     let text = hover(base_at("gold\""));
@@ -245,7 +245,7 @@ fn hover_shows_resolved_values() {
 
 #[test]
 fn finds_definitions_and_references() {
-    let (analysis, file, offset) = at("condition \"c\" { when = condition.vet$0eran }");
+    let (analysis, file, offset) = analyze_at("condition \"c\" { when = condition.vet$0eran }");
     assert_eq!(locations(&analysis, &analysis.definition(file, offset)), "0:29:12=veteran");
     assert_eq!(
         locations(&analysis, &analysis.references(file, offset, true)),
@@ -258,7 +258,7 @@ fn finds_definitions_and_references() {
 
 #[test]
 fn navigation_survives_syntax_errors() {
-    let (analysis, file, offset) = at(
+    let (analysis, file, offset) = analyze_at(
         "rule \"r\" {\n  on = kil$0l\n  when = trigger.\n  emit \"x\" { v = param.factor }\n}\nrule \"",
     );
     assert_eq!(locations(&analysis, &analysis.definition(file, offset)), "0:6:10=kill");
@@ -269,7 +269,7 @@ fn navigation_survives_syntax_errors() {
 #[test]
 fn rename_edits_all_files_or_is_rejected() {
     let rename = |marked: &str, name: &str| {
-        let (analysis, file, offset) = at(marked);
+        let (analysis, file, offset) = analyze_at(marked);
         analysis.rename(file, offset, name).map_err(|error| error.to_string()).map(|edits| {
             let after = Analysis::new(analysis.edited(&edits));
             assert_eq!(after.diagnostics().len(), analysis.diagnostics().len());
@@ -318,7 +318,7 @@ fn quick_fixes_resolve_their_errors() {
         ("condition \"c\" { when = trigger.zone == \"crypd\" }", "\"crypt\""),
         ("param \"p\" {\n  type = bol\n  default = true\n}", "bool"),
     ] {
-        let (analysis, ..) = at(&format!("{text}$0"));
+        let (analysis, ..) = analyze_at(&format!("{text}$0"));
         let fixes: Vec<_> =
             analysis.diagnostics().iter().filter_map(|found| found.fix.clone()).collect();
         let texts: Vec<&str> = fixes.iter().map(|edit| edit.text.as_str()).collect();
@@ -336,7 +336,7 @@ fn references_and_rename_include_tests() {
     let test =
         "test \"t\" {\n  on      = claim\n  trigger = { level = 55 }\n  fired   = [cla$0ims]\n}";
     for text in [test.to_owned(), format!("{test}\ncondition \"c\" {{ when = missing }}")] {
-        let (analysis, file, offset) = at(&text);
+        let (analysis, file, offset) = analyze_at(&text);
         assert_eq!(
             locations(&analysis, &analysis.references(file, offset, true)),
             "0:37:7=claims 1:4:14=claims"
@@ -350,8 +350,9 @@ fn references_and_rename_include_tests() {
 
 #[test]
 fn outline_and_folding_ranges() {
-    let (analysis, ..) =
-        at("# one\n# two\nrule \"r\" {\n  on = kill\n  emit \"x\" {}\n}\nrule \"open\" {$0");
+    let (analysis, ..) = analyze_at(
+        "# one\n# two\nrule \"r\" {\n  on = kill\n  emit \"x\" {}\n}\nrule \"open\" {$0",
+    );
     let shape = |file| {
         let show = |block: &super::Outline| {
             let inner: Vec<&str> = block.children.iter().map(|c| c.name.as_str()).collect();

@@ -21,7 +21,6 @@ const CONTRIBUTOR_COUNT_MAX: usize = 5;
 /// A declared limit and its span.
 type Limit = Option<(u64, Span)>;
 
-/// The declared cost limits.
 #[derive(Default)]
 pub(crate) struct Budget {
     fragment_operations: Limit,
@@ -29,7 +28,6 @@ pub(crate) struct Budget {
     player_bytes: Limit,
 }
 
-/// Reads the block at `at`.
 pub(crate) fn read(session: &mut Session<'_>, at: At) -> Budget {
     let block = shape::read(session, at, &BUDGET);
     let mut limit = |name: &str| {

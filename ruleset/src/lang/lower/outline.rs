@@ -36,7 +36,7 @@ pub struct ConditionDef {
 const USE_COUNT_MAX: usize = 8;
 
 impl Outline {
-    pub(crate) fn condition(&mut self, name: &str, text: &str, on: Option<On>, expr: &Expr) {
+    pub(crate) fn record_condition(&mut self, name: &str, text: &str, on: Option<On>, expr: &Expr) {
         if let Some(known) = self.conditions.get_mut(name) {
             if known.uses.iter().any(|(other, _)| *other == on) {
                 return;
@@ -52,11 +52,11 @@ impl Outline {
         self.conditions.insert(name.to_owned(), def);
     }
 
-    pub(crate) fn rule(&mut self, name: &str, text: &str) {
+    pub(crate) fn record_rule(&mut self, name: &str, text: &str) {
         self.rules.insert(name.to_owned(), one_line(text));
     }
 
-    pub(crate) fn value(&mut self, rule: &str, outcome: usize, name: &str, text: &str) {
+    pub(crate) fn record_value(&mut self, rule: &str, outcome: usize, name: &str, text: &str) {
         let outcomes = self.values.entry(rule.to_owned()).or_default();
         if outcomes.len() <= outcome {
             outcomes.resize_with(outcome + 1, BTreeMap::new);
@@ -66,7 +66,7 @@ impl Outline {
         }
     }
 
-    pub(crate) fn entry(&mut self, table: &str, entry: &str, text: &str) {
+    pub(crate) fn record_entry(&mut self, table: &str, entry: &str, text: &str) {
         self.entries.insert((table.to_owned(), entry.to_owned()), one_line(text));
     }
 }

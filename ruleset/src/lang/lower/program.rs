@@ -7,8 +7,8 @@ use crate::ir::{
     OutcomeDef, PayloadDef, Program, RuleDef, Slot, TableDef, TriggerDef, Type,
 };
 use crate::lang::check::index::Symbol;
-use crate::lang::check::infer::{Checker, Keep, Shared, Ty, Val};
-use crate::lang::check::truth::{Constant, Truth};
+use crate::lang::check::infer::{Checker, RecordMode, SharedState, Ty, Val};
+use crate::lang::check::truth::{Constancy, ConstantWhen};
 use crate::lang::check::{conditions, unevaluated};
 use crate::lang::declare::blocks::{check_name, reference};
 use crate::lang::declare::constant::{self, shorten};
@@ -57,52 +57,52 @@ impl Group {
 }
 
 /// Whether an entry's condition was constant, by table and entry.
-pub(crate) type EntryTruths = BTreeMap<(usize, usize), Truth>;
+pub(crate) type EntryConstancy = BTreeMap<(usize, usize), Constancy>;
 
 /// Checks all rules and builds the program. Invalid parts are reported and omitted.
 pub(crate) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
     conditions::check_cycles(session, scope);
-    let mut shared = Shared::default();
+    let mut shared = SharedState::default();
     let mut groups: BTreeMap<(u32, u8, u16), Group> = BTreeMap::new();
     for (index, rule) in scope.rules.iter().enumerate() {
         let block = shape::read(session, rule.at, &RULE);
-        let on = block.value("on").and_then(|at| on(session, scope, at));
+        let on = block.value("on").and_then(|at| resolve_on(session, scope, at));
         // A rule without a valid `on` is still checked for other errors.
         let Some(on) = on else {
             let mut discarded = TableUses::new();
             lower_rule(session, scope, &mut shared, None, &rule.name, &block, &mut discarded);
             continue;
         };
-        let group = groups.entry(key(rule.at, on)).or_insert_with(|| Group::new(on));
+        let group = groups.entry(fragment_key(rule.at, on)).or_insert_with(|| Group::new(on));
         group.rules.push((index, block));
     }
     for (index, table) in scope.tables.iter().enumerate() {
         let Some((on, at)) = table.on else { continue };
-        let group = groups.entry(key(at, on)).or_insert_with(|| Group::new(on));
+        let group = groups.entry(fragment_key(at, on)).or_insert_with(|| Group::new(on));
         group.tables.insert(index, at);
     }
     for &at in &scope.unnamed.rules {
         let block = shape::read(session, at, &RULE);
-        let on = block.value("on").and_then(|at| on(session, scope, at));
+        let on = block.value("on").and_then(|at| resolve_on(session, scope, at));
         lower_rule(session, scope, &mut shared, on, "", &block, &mut TableUses::new());
     }
-    let mut truths = EntryTruths::new();
+    let mut truths = EntryConstancy::new();
     let mut fragments = Vec::new();
     for ((file, ..), group) in groups {
-        let fragment = fragment(session, scope, &mut shared, &mut truths, file, group);
+        let fragment = lower_fragment(session, scope, &mut shared, &mut truths, file, group);
         // Tables without a condition need no code.
         if !(fragment.rules.is_empty() && fragment.masks.is_empty()) {
             fragments.push(fragment);
         }
     }
-    unevaluated::unused(session, scope, &mut shared, &mut truths);
+    unevaluated::check_all(session, scope, &mut shared, &mut truths);
     let scope = &*scope;
     conditions::report_constant(session, scope, &mut shared, &truths);
     for table in &scope.tables {
         for entry in &table.entries {
             if let Some(when) = entry.when {
                 let text = session.text(when);
-                session.outline.entry(&table.name, &entry.name, text);
+                session.outline.record_entry(&table.name, &entry.name, text);
             }
         }
     }
@@ -132,7 +132,7 @@ pub(crate) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
             .iter()
             .map(|table| TableDef {
                 name: table.name.clone(),
-                entries: table.entries.iter().map(entry).collect(),
+                entries: table.entries.iter().map(lower_entry).collect(),
                 rolls: table.draws.pack(),
                 pities: table.pities.clone(),
                 id: table.id.clone(),
@@ -142,15 +142,15 @@ pub(crate) fn lower(session: &mut Session<'_>, scope: &mut Scope) -> Program {
     }
 }
 
-/// Returns the fragment key. There is one fragment per file and trigger or timer.
-fn key(at: At, on: On) -> (u32, u8, u16) {
+/// There is one fragment per file and trigger or timer.
+fn fragment_key(at: At, on: On) -> (u32, u8, u16) {
     match on {
         On::Trigger(trigger) => (at.file, 0, trigger),
         On::Timer(timer) => (at.file, 1, timer),
     }
 }
 
-fn entry(entry: &Entry) -> EntryDef {
+fn lower_entry(entry: &Entry) -> EntryDef {
     let loot = match (entry.table, &entry.item) {
         (Some(table), _) => Loot::Table(u16::try_from(table).unwrap_or(0)),
         (None, Some(item)) => Loot::Item(item.clone()),
@@ -166,7 +166,7 @@ fn entry(entry: &Entry) -> EntryDef {
     }
 }
 
-pub(crate) fn on(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<On> {
+pub(crate) fn resolve_on(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<On> {
     if let Some(name) = session.text(at).strip_prefix("timer.") {
         if let Some(index) = scope.timer_names.find(name) {
             session.record_use(at, Symbol::Timer(index));
@@ -208,11 +208,11 @@ pub(crate) fn on(session: &mut Session<'_>, scope: &Scope, at: At) -> Option<On>
     u16::try_from(index).ok().map(On::Trigger)
 }
 
-fn fragment(
+fn lower_fragment(
     session: &mut Session<'_>,
     scope: &Scope,
-    shared: &mut Shared,
-    truths: &mut EntryTruths,
+    shared: &mut SharedState,
+    truths: &mut EntryConstancy,
     file: u32,
     Group { on, rules, tables }: Group,
 ) -> FragmentDef {
@@ -265,7 +265,7 @@ fn fragment(
         nodes = nodes.saturating_add(size);
         lowered.push(rule);
     }
-    let masks = masks(session, scope, shared, truths, on, used, &mut nodes);
+    let masks = lower_masks(session, scope, shared, truths, on, used, &mut nodes);
     if nodes > FRAGMENT_NODE_COUNT_MAX
         && let Some(span) = first
     {
@@ -285,11 +285,11 @@ fn fragment(
 }
 
 /// Lowers the eligibility conditions of all tables reachable from `used`.
-fn masks(
+fn lower_masks(
     session: &mut Session<'_>,
     scope: &Scope,
-    shared: &mut Shared,
-    truths: &mut EntryTruths,
+    shared: &mut SharedState,
+    truths: &mut EntryConstancy,
     on: On,
     used: TableUses,
     nodes: &mut u32,
@@ -319,7 +319,7 @@ fn masks(
             let mut checker = Checker::new(session, scope, shared, Some(on), None, salt);
             checker.uses.push(at);
             let value = checker.check_when(when);
-            let truth = checker.entry_truth(&value);
+            let truth = checker.entry_constancy(&value);
             truth.merge_into((index, number), truths);
             *nodes = nodes.saturating_add(value.size);
             entries.push(value.ir);
@@ -333,7 +333,7 @@ fn masks(
 fn lower_rule(
     session: &mut Session<'_>,
     scope: &Scope,
-    shared: &mut Shared,
+    shared: &mut SharedState,
     on: Option<On>,
     name: &str,
     block: &Block,
@@ -343,18 +343,18 @@ fn lower_rule(
     let mut checker = Checker::new(session, scope, shared, on, Some(hash), hash);
     if on.is_none() {
         // An invalid rule does not count as a use of its conditions.
-        checker.keep = Keep::Nothing;
+        checker.record_mode = RecordMode::Nothing;
     }
     let (when, mut size) = match block.value("when") {
         None => (Expr::Const(1), 1),
         Some(at) => {
             if !name.is_empty() {
                 let text = checker.session.text(at);
-                checker.session.outline.rule(name, text);
+                checker.session.outline.record_rule(name, text);
             }
             let value = checker.check_when(at);
             if value.ty != Ty::Error {
-                constant_rule(&mut checker, &value);
+                record_constant_when(&mut checker, &value);
             }
             (value.ir, value.size)
         }
@@ -396,7 +396,7 @@ fn lower_rule(
     let mut outcomes = Vec::new();
     for (number, (kind, at)) in block.blocks.iter().take(OUTCOME_COUNT_MAX).enumerate() {
         let position = (name, number);
-        outcomes.push(outcome(&mut checker, position, kind, *at, used, &mut size));
+        outcomes.push(lower_outcome(&mut checker, position, kind, *at, used, &mut size));
     }
     // Loot draws are numbered after the expressions' draws, whose count is only known now.
     let draws = checker.draw_count();
@@ -407,11 +407,10 @@ fn lower_rule(
     (RuleDef { name: name.to_owned(), hash, when, outcomes, on_fault }, size)
 }
 
-/// Help for contradictory operands.
 pub(crate) const CONTRADICTION_HELP: &str = "reverse a comparison, or change a value; if either part is enough, join them with `||` in parentheses";
 
 /// Records a constant `when`. It is reported later, unless a referenced condition turns out to be the cause.
-fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
+fn record_constant_when(checker: &mut Checker<'_, '_>, value: &Val) {
     let span = checker.session.span(value.at);
     let mut part = None;
     let (always, detail, cause, help) = match value.range.single() {
@@ -446,7 +445,7 @@ fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
             let constant = constant_conditions::find(checker.scope, checker.on, &value.ir);
             let Some(constant @ ConstantCondition { always, input, .. }) = constant else { return };
             let input = input.map(|input| input.name(checker.scope, checker.on));
-            let contradicted = constant.contradicted(checker.scope, checker.on);
+            let contradicted = constant.conflicting_input(checker.scope, checker.on);
             let (has_negation, contradictory) = (input.is_none(), contradicted.is_some());
             let (detail, cause) = match (input, contradicted) {
                 (_, Some(input)) => (
@@ -488,11 +487,11 @@ fn constant_rule(checker: &mut Checker<'_, '_>, value: &Val) {
     };
     let diagnostic = diagnostic.cause(cause).help(help);
     let constant_deps = std::mem::take(&mut checker.constant_deps);
-    checker.shared.constants.push(Constant { diagnostic, constant_deps });
+    checker.shared.constants.push(ConstantWhen { diagnostic, constant_deps });
 }
 
 /// Lowers an outcome. `position` is the rule's name and the outcome's index in the rule.
-fn outcome(
+fn lower_outcome(
     checker: &mut Checker<'_, '_>,
     position: (&str, usize),
     kind: &str,
@@ -519,7 +518,7 @@ fn outcome(
     let loot = block.value("table").and_then(|at| {
         let table = reference(checker.session, at, "loot_table", &checker.scope.table_names)?;
         used.entry(table).or_insert(at);
-        let count = count(checker, at, block.value("count"), table);
+        let count = lower_count(checker, at, block.value("count"), table);
         record_source(checker, position, "count", block.value("count"), &count.0);
         *size = size.saturating_add(count.1);
         Some(LootDef { table: u16::try_from(table).ok()?, count: count.0, draw_base: 0 })
@@ -563,12 +562,17 @@ fn record_source(
 ) {
     if let (Some(at), false) = (at, rule.is_empty() || matches!(value, Expr::Const(_))) {
         let text = checker.session.text(at);
-        checker.session.outline.value(rule, outcome, name, text);
+        checker.session.outline.record_value(rule, outcome, name, text);
     }
 }
 
 /// Lowers the roll count for the table at `table_at`. Returns the expression and its size.
-fn count(checker: &mut Checker<'_, '_>, table_at: At, at: Option<At>, table: usize) -> (Expr, u32) {
+fn lower_count(
+    checker: &mut Checker<'_, '_>,
+    table_at: At,
+    at: Option<At>,
+    table: usize,
+) -> (Expr, u32) {
     let worst =
         checker.scope.tables.get(table).map_or_else(MaxDraws::default, |table| table.max_draws);
     let Some(at) = at else {
@@ -624,7 +628,10 @@ fn check_draw_limit(checker: &mut Checker<'_, '_>, at: At, worst: u64) {
 }
 
 /// Entries, by table and index, whose conditions no fragment has checked.
-pub(crate) fn unchecked(scope: &Scope, truths: &EntryTruths) -> BTreeSet<(usize, usize)> {
+pub(crate) fn unchecked_entries(
+    scope: &Scope,
+    truths: &EntryConstancy,
+) -> BTreeSet<(usize, usize)> {
     let tables = scope.tables.iter().enumerate();
     tables
         .flat_map(|(index, table)| {

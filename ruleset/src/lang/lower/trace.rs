@@ -130,13 +130,12 @@ fn key(at: At, on: On) -> Key {
     }
 }
 
-/// Classifies a syntax node.
 pub(crate) fn shape(session: &Session<'_>, at: At) -> Shape {
     match session.kind(at) {
         NodeKind::Binary(BinOp::And) => Shape::And,
         NodeKind::Binary(BinOp::Or) => Shape::Or,
         NodeKind::Unary(UnaryOp::Not) => Shape::Not,
-        NodeKind::Choice => Shape::Choice,
+        NodeKind::Conditional => Shape::Choice,
         NodeKind::Path if session.text(at).starts_with("condition.") => Shape::Condition,
         _ => Shape::Other,
     }

@@ -5,7 +5,7 @@
 
 use super::lexer::{Token, TokenKind};
 use super::literal;
-use super::parser::{Layout, Parsed, Parser, TOP_BLOCKS};
+use super::parser::{IndentHints, Parsed, Parser, TOP_BLOCKS};
 use super::repair::is_block_keyword;
 use super::tree::{NodeId, NodeKind};
 use crate::lang::diagnostics::names;
@@ -62,7 +62,7 @@ impl Parser<'_> {
             self.advance();
         }
         let Some(braced) = self.open_brace(name) else {
-            let labels = children.iter().skip(1).map(|id| self.tree.bytes(*id));
+            let labels = children.iter().skip(1).map(|id| self.tree.byte_range(*id));
             let labels: Vec<String> =
                 labels.map(|(start, end)| literal::string(self.slice(start, end))).collect();
             self.failed_names.extend(labels);
@@ -100,7 +100,7 @@ impl Parser<'_> {
             self.one_line_body(header, &mut children)?;
         }
         self.nesting -= 1;
-        self.tree.adopt(id, &children);
+        self.tree.set_children(id, &children);
         Ok(id)
     }
 
@@ -255,7 +255,7 @@ impl Parser<'_> {
     /// is indented no deeper.
     pub(crate) fn is_sibling(&self, open: (u32, u32)) -> bool {
         let token = self.token;
-        if self.layout == Layout::Nothing
+        if self.indent_hints == IndentHints::Ignored
             || token.kind != TokenKind::Name
             || !LEAF_BLOCKS.contains(&self.lexeme(token))
         {
@@ -272,7 +272,7 @@ impl Parser<'_> {
 
     /// Reports that the block at `open` is still unclosed at the declaration `before`, or at the end of the
     /// file.
-    pub(crate) fn unclosed(&mut self, open: (u32, u32), before: Option<Token>) {
+    pub(crate) fn report_unclosed(&mut self, open: (u32, u32), before: Option<Token>) {
         if self.stopped {
             return;
         }

@@ -5,7 +5,7 @@
 
 use super::blocks::is_block_start;
 use super::lexer::{Lexer, Token, TokenKind};
-use super::parser::{Failed, Layout, Parsed, Parser};
+use super::parser::{Failed, IndentHints, Parsed, Parser};
 use super::tree::{NodeId, NodeKind};
 use crate::lang::diagnostics::names;
 use crate::lang::{Code, Diagnostic};
@@ -49,7 +49,7 @@ impl<'a> Parser<'a> {
         self.close(open.start, TokenKind::BracketClose, "]", outer)?;
         self.nesting -= 1;
         let id = self.add(NodeKind::List, open.start, self.previous_end)?;
-        self.tree.adopt(id, &children);
+        self.tree.set_children(id, &children);
         Ok(id)
     }
 
@@ -57,7 +57,7 @@ impl<'a> Parser<'a> {
         let open = self.token;
         self.enter()?;
         let outer = self.set_in_brackets(false);
-        self.objects += 1;
+        self.open_objects += 1;
         self.advance();
         self.skip_newlines();
         self.reject_for()?;
@@ -72,7 +72,7 @@ impl<'a> Parser<'a> {
             );
             match (self.at(TokenKind::BraceClose), outside) {
                 // Indentation only matters once a brace is known to be missing.
-                (true, Some(start)) if self.layout == Layout::Objects && dedented => {
+                (true, Some(start)) if self.indent_hints == IndentHints::Objects && dedented => {
                     return self.unclosed_before(open, start);
                 }
                 (true, _) => break,
@@ -89,7 +89,7 @@ impl<'a> Parser<'a> {
             let before = self.slice(open.end, name.start).trim_end();
             let row = name.kind == TokenKind::BraceOpen && !before.is_empty();
             if row && !self.has_error() {
-                self.objects = 0;
+                self.open_objects = 0;
                 self.report(
                     Diagnostic::error(
                         Code::UnclosedBracket,
@@ -145,7 +145,7 @@ impl<'a> Parser<'a> {
                 _ => value,
             };
             let id = self.add(NodeKind::Attribute, name.start, self.previous_end)?;
-            self.tree.adopt(id, &[name_id, value]);
+            self.tree.set_children(id, &[name_id, value]);
             children.push(id);
             let mut separated = false;
             if self.at(TokenKind::Comma) {
@@ -161,10 +161,10 @@ impl<'a> Parser<'a> {
             }
         }
         self.close(open.start, TokenKind::BraceClose, "}", outer)?;
-        self.objects -= 1;
+        self.open_objects -= 1;
         self.nesting -= 1;
         let id = self.add(NodeKind::Object, open.start, self.previous_end)?;
-        self.tree.adopt(id, &children);
+        self.tree.set_children(id, &children);
         Ok(id)
     }
 
@@ -213,7 +213,7 @@ impl<'a> Parser<'a> {
                     .help(format!("add `{closer}` on the line before")),
             );
         }
-        self.resume = Some(name.start);
+        self.resume_at = Some(name.start);
         Err(Failed)
     }
 
@@ -262,22 +262,22 @@ impl<'a> Parser<'a> {
         let starts_value =
             matches!(token.kind, TokenKind::Name | TokenKind::Text | TokenKind::Number)
                 || token.kind == TokenKind::BraceOpen;
-        let named = token.kind == TokenKind::Name && self.peek().kind == TokenKind::Assign;
+        let starts_pair = token.kind == TokenKind::Name && self.peek().kind == TokenKind::Assign;
         let last = self.last_word();
-        let typed = ["int", "decimal", "duration"].into_iter().find(|ty| *ty == last);
+        let ranged_type = ["int", "decimal", "duration"].into_iter().find(|ty| *ty == last);
         // `values = (a, b)`
         let lists = ["values", "count", "rolls", "range"];
         let lists = lists.contains(&self.attribute_name());
         let listed = self.slice(self.attribute.1, open).trim_start().strip_prefix('=');
         let listed = lists && listed.is_some_and(|gap| gap.trim().is_empty());
-        let help = match (kind, typed) {
+        let help = match (kind, ranged_type) {
             (TokenKind::ParenClose, _) if listed && token.kind == TokenKind::Comma => {
                 "write a list between `[` and `]`".to_owned()
             }
             (_, Some(ty)) if token.kind == TokenKind::Number => {
                 format!("a type takes its range in parentheses, as in `{ty}(1, 100)`")
             }
-            (TokenKind::BraceClose, _) if named => {
+            (TokenKind::BraceClose, _) if starts_pair => {
                 format!("add a comma before `{}`, or `}}`", self.lexeme(token))
             }
             (TokenKind::BracketClose, _) if starts_value => {
@@ -326,13 +326,13 @@ impl<'a> Parser<'a> {
         let attribute = self.attribute_name();
         let (token, list) = (self.token, !self.is_balanced('[', ']'));
         // `pity` and `misses` are nested objects, keyed by table and then by entry.
-        let nested = self.objects == 1 && matches!(attribute, "pity" | "misses");
+        let nested = self.open_objects == 1 && matches!(attribute, "pity" | "misses");
         let failed = self.fail(
             Code::ExpectedToken,
             (token.start, token.end),
             format!("unexpected `=` in the value of `{attribute}`"),
             "`name = value` pairs must be enclosed in `{` and `}`",
-            match (list, self.objects == 0 || nested) {
+            match (list, self.open_objects == 0 || nested) {
                 (true, _) => "write `{` and `}` instead of the brackets around them",
                 (_, true) => "write `{` before the name on its left, and `}` after the last value",
                 (_, false) => "write one value, or a comma before the name on its left",
@@ -354,11 +354,11 @@ impl<'a> Parser<'a> {
             self.skip_token();
         }
         if list {
-            self.resume = Some(self.token.start);
+            self.resume_at = Some(self.token.start);
         }
-        let on_own_line = self.objects == 0 && self.indentation(self.attribute.0).is_some();
+        let on_own_line = self.open_objects == 0 && self.indentation(self.attribute.0).is_some();
         if !list && on_own_line && self.line_ends_object() {
-            self.objects = 1;
+            self.open_objects = 1;
         }
         failed
     }

@@ -3,7 +3,6 @@
 //! A declaration with a syntax error is incomplete, so anything that seems missing or wrong may be
 //! explained by the unparsed part.
 
-/// The regions of one file that failed to parse.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ErrorRegions {
     /// Sorted, disjoint byte ranges.

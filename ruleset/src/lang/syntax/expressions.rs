@@ -39,7 +39,6 @@ fn binary(kind: TokenKind) -> Option<(u8, BinOp)> {
 }
 
 impl Parser<'_> {
-    /// Parses a complete expression.
     pub(crate) fn expression(&mut self) -> Parsed<NodeId> {
         let outer = std::mem::take(&mut self.operators);
         let id = self.conditional()?;
@@ -71,7 +70,7 @@ impl Parser<'_> {
         self.advance();
         let otherwise = self.expression()?;
         self.nesting -= 1;
-        self.node(NodeKind::Choice, start, &[condition, then, otherwise])
+        self.node(NodeKind::Conditional, start, &[condition, then, otherwise])
     }
 
     /// Parses binary operators of precedence `min_level` or higher.
@@ -100,7 +99,7 @@ impl Parser<'_> {
                 self.advance();
             }
             if op == BinOp::Remainder && !begins_operand(self.token.kind) {
-                return self.percent(left, token);
+                return self.report_percent(left, token);
             }
             if cfg!(cairn_planted = "parser") {
                 // Seeded defect: accepts a line break after an operator.
@@ -124,7 +123,7 @@ impl Parser<'_> {
             let right = self.operators(level + 1, comparison || (in_comparison && level > 4))?;
             self.operators.chain += 1;
             if self.operators.total() > OPERATOR_COUNT_MAX {
-                return self.too_long(self.tree.bytes(left).0);
+                return self.report_too_long(self.tree.byte_range(left).0);
             }
             left = self.node(NodeKind::Binary(op), start, &[left, right])?;
         }
@@ -294,7 +293,7 @@ impl Parser<'_> {
     fn reject_postfix(&mut self) -> Parsed<()> {
         let token = self.token;
         match token.kind {
-            TokenKind::BracketOpen => self.indexing(),
+            TokenKind::BracketOpen => self.report_indexing(),
             TokenKind::Dot => {
                 self.advance();
                 let splat = self.at(TokenKind::Star);
@@ -444,15 +443,14 @@ impl Parser<'_> {
     /// Adds a node with `children`. Its span begins at `start`, to include a leading parenthesis.
     fn node(&mut self, kind: NodeKind, start: u32, children: &[NodeId]) -> Parsed<NodeId> {
         let id = self.add(kind, start, self.previous_end)?;
-        self.tree.adopt(id, children);
+        self.tree.set_children(id, children);
         if self.tree.height(id) > EXPRESSION_HEIGHT_MAX {
-            return self.too_long(start);
+            return self.report_too_long(start);
         }
         Ok(id)
     }
 
-    /// Reports the expression at `start` as too long.
-    fn too_long<T>(&mut self, start: u32) -> Parsed<T> {
+    fn report_too_long<T>(&mut self, start: u32) -> Parsed<T> {
         self.fail(
             Code::ExpressionTooLong,
             (start, self.previous_end),

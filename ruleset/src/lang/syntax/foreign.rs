@@ -83,7 +83,7 @@ pub(crate) fn unopened_word(rest: &str) -> Option<usize> {
 
 /// Returns the number of dashes if `rest` starts with a `--` comment. `--5`, `--(a)` and `- -a` are double
 /// negations instead.
-pub(crate) fn comment(rest: &str) -> Option<usize> {
+pub(crate) fn dash_comment(rest: &str) -> Option<usize> {
     let length = rest.bytes().take_while(|byte| *byte == b'-').count();
     let next = rest.as_bytes().get(length);
     let signs = length == 2 && next.is_some_and(|byte| *byte == b'(' || byte.is_ascii_digit());
@@ -205,7 +205,7 @@ pub(crate) fn attribute(name: &str) -> Option<(&'static str, bool)> {
 }
 
 /// Returns the length of a string in foreign quotes at the start of `rest`.
-pub(crate) fn quoted(rest: &str) -> Option<usize> {
+pub(crate) fn quoted_length(rest: &str) -> Option<usize> {
     let closing = match rest.chars().next()? {
         '\'' => ['\'', '\u{2019}'],
         '`' => ['`', '\''],
@@ -252,7 +252,7 @@ mod tests {
             ("- -5", None),
             ("-5", None),
         ] {
-            assert_eq!(comment(text), expected, "{text}");
+            assert_eq!(dash_comment(text), expected, "{text}");
         }
     }
 
@@ -266,11 +266,11 @@ mod tests {
             ("'over\nlines'", None),
             ("crypt", None),
         ] {
-            assert_eq!(quoted(text).map(|length| &text[..length]), expected, "{text}");
+            assert_eq!(quoted_length(text).map(|length| &text[..length]), expected, "{text}");
         }
         for (length, found) in [(LOOKAHEAD_BYTES_MAX - 1, true), (LOOKAHEAD_BYTES_MAX, false)] {
             let text = format!("'{}'", "a".repeat(length));
-            assert_eq!(quoted(&text).is_some(), found, "{length}");
+            assert_eq!(quoted_length(&text).is_some(), found, "{length}");
         }
     }
 

@@ -58,7 +58,6 @@ impl TokenKind {
     }
 }
 
-/// A lexical error and its byte range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LexError {
     pub(crate) code: Code,
@@ -147,14 +146,14 @@ impl<'a> Lexer<'a> {
                 if self.comments {
                     return self.token(TokenKind::Comment, start, None);
                 }
-            } else if let Some(length) = foreign::comment(rest) {
+            } else if let Some(length) = foreign::dash_comment(rest) {
                 let start = self.at;
                 let end = start + rest.find('\n').unwrap_or(rest.len());
                 self.at = foreign::before_brace(self.text, start, end).unwrap_or(end);
                 let error = lex_error(Code::UnknownCharacter, start, start + length);
                 return self.token(TokenKind::Bad, start, Some(error));
             } else {
-                return self.significant();
+                return self.lex_token();
             }
         }
     }
@@ -163,7 +162,7 @@ impl<'a> Lexer<'a> {
         Token { kind, start: start as u32, end: self.at as u32, error }
     }
 
-    fn significant(&mut self) -> Token {
+    fn lex_token(&mut self) -> Token {
         let start = self.at;
         let Some(first) = self.peek() else { return self.token(TokenKind::End, start, None) };
         let rest = self.rest();
@@ -171,7 +170,7 @@ impl<'a> Lexer<'a> {
             self.at += if first == '\n' { 1 } else { 2 };
             return self.token(TokenKind::Newline, start, None);
         }
-        if let Some(kind) = single(first) {
+        if let Some(kind) = single_char_token(first) {
             self.at += 1;
             return self.token(kind, start, None);
         }
@@ -192,7 +191,7 @@ impl<'a> Lexer<'a> {
         if first == '"' {
             return self.string(false);
         }
-        if let Some(length) = foreign::quoted(rest) {
+        if let Some(length) = foreign::quoted_length(rest) {
             self.at += length;
             let error = lex_error(Code::UnknownCharacter, start, self.at);
             return self.token(TokenKind::Text, start, Some(error));
@@ -253,7 +252,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// Lexes a string token again as free text, which may contain joiners and escape any character.
-    pub(crate) fn prose(&self, token: Token) -> Token {
+    pub(crate) fn relex_as_prose(&self, token: Token) -> Token {
         let mut lexer = Lexer { at: token.start as usize, ..*self };
         if lexer.peek() == Some('"') { lexer.string(true) } else { token }
     }
@@ -374,7 +373,7 @@ fn lex_error(code: Code, start: usize, end: usize) -> LexError {
 }
 
 /// Returns the token for a character that never starts a longer token.
-fn single(first: char) -> Option<TokenKind> {
+fn single_char_token(first: char) -> Option<TokenKind> {
     use TokenKind::*;
     Some(match first {
         '+' => Plus,

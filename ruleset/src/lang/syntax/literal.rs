@@ -3,7 +3,6 @@
 use crate::ir::{DECIMAL_ONE, INSTANT_MAX};
 use crate::scope::is_hidden;
 
-/// The value of a number literal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Number {
     Int(i64),

@@ -45,12 +45,11 @@ pub(crate) struct Parser<'a> {
     pub(crate) in_brackets: bool,
     pub(crate) nesting: u32,
     /// Number of open objects in the current statement.
-    pub(crate) objects: u32,
+    pub(crate) open_objects: u32,
     /// Offset of the statement at which to resume after an unclosed bracket.
-    pub(crate) resume: Option<u32>,
+    pub(crate) resume_at: Option<u32>,
     /// Byte range of the current attribute's name.
     pub(crate) attribute: (u32, u32),
-    /// Binary operator count of the current expression.
     pub(crate) operators: OperatorCount,
     pub(crate) tree: Tree,
     pub(crate) errors: Vec<Diagnostic>,
@@ -66,8 +65,8 @@ pub(crate) struct Parser<'a> {
     top_start: u32,
     /// Start of the current top-level statement.
     pub(crate) statement_start: u32,
-    /// The use of indentation in error recovery; see `is_sibling`.
-    pub(crate) layout: Layout,
+    /// See `is_sibling`.
+    pub(crate) indent_hints: IndentHints,
     /// Start of the declaration that follows a block already reported as unclosed.
     unclosed_before: Option<u32>,
     /// Header of a block in the current top-level statement whose `}` is indented less than the header.
@@ -96,7 +95,6 @@ impl OperatorCount {
     }
 }
 
-/// The result of parsing one file.
 pub(crate) struct Parse {
     pub(crate) tree: Tree,
     pub(crate) errors: Vec<Diagnostic>,
@@ -109,9 +107,8 @@ pub(crate) struct Parse {
 
 /// The extent to which error recovery uses indentation to locate a missing brace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layout {
-    /// Ignores indentation.
-    Nothing,
+pub(crate) enum IndentHints {
+    Ignored,
     /// Decides which of two blocks is unclosed.
     Blocks,
     /// Also decides between an object and its enclosing block.
@@ -121,18 +118,18 @@ pub(crate) enum Layout {
 /// Parses one file of at most [`crate::lang::limits::SOURCE_BYTES_MAX`] bytes, in linear time. Lines after a
 /// possibly unclosed object are reparsed at most `NESTING_MAX` times.
 pub(crate) fn parse(text: &str, file: u32) -> Parse {
-    let parse = parse_once(text, file, Layout::Nothing);
+    let parse = parse_once(text, file, IndentHints::Ignored);
     // Indentation is used only after a brace is known to be missing, so it never affects validity.
     if parse.errors.iter().all(|error| error.code != Code::UnclosedBlock) {
         return parse;
     }
-    let blocks = parse_once(text, file, Layout::Blocks);
-    let objects = parse_once(text, file, Layout::Objects);
-    // A valid but oddly indented object causes extra errors with `Layout::Objects`.
+    let blocks = parse_once(text, file, IndentHints::Blocks);
+    let objects = parse_once(text, file, IndentHints::Objects);
+    // A valid but oddly indented object causes extra errors with `IndentHints::Objects`.
     if objects.errors.len() <= blocks.errors.len() { objects } else { blocks }
 }
 
-fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
+fn parse_once(text: &str, file: u32, indent_hints: IndentHints) -> Parse {
     let mut parser = Parser {
         text,
         file,
@@ -141,8 +138,8 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
         previous_end: 0,
         in_brackets: false,
         nesting: 0,
-        objects: 0,
-        resume: None,
+        open_objects: 0,
+        resume_at: None,
         attribute: (0, 0),
         operators: OperatorCount::default(),
         tree: Tree::new(text.len() as u32),
@@ -153,7 +150,7 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
         top_failed: false,
         top_start: 0,
         statement_start: 0,
-        layout,
+        indent_hints,
         unclosed_before: None,
         dedented_close: None,
         early_close: None,
@@ -163,7 +160,7 @@ fn parse_once(text: &str, file: u32, layout: Layout) -> Parse {
     parser.advance();
     let mut statements = Vec::new();
     parser.body(None, &mut statements);
-    parser.tree.adopt(Tree::ROOT, &statements);
+    parser.tree.set_children(Tree::ROOT, &statements);
     if parser.stopped {
         parser.error_regions.truncate(parser.statement_start);
     }
@@ -205,7 +202,7 @@ impl<'a> Parser<'a> {
                 .help("correct those above and run the check again"),
             );
             self.stopped = true;
-            self.token = self.end();
+            self.token = self.eof_token();
         }
     }
 
@@ -241,8 +238,7 @@ impl<'a> Parser<'a> {
             self.errors.len().saturating_sub(usize::from(self.token.error.is_some()));
     }
 
-    /// Returns the end-of-file token.
-    pub(crate) fn end(&self) -> Token {
+    pub(crate) fn eof_token(&self) -> Token {
         let end = self.text.len() as u32;
         Token { kind: TokenKind::End, start: end, end, error: None }
     }
@@ -253,12 +249,12 @@ impl<'a> Parser<'a> {
         let before = self.token.kind;
         loop {
             if self.stopped {
-                self.token = self.end();
+                self.token = self.eof_token();
                 return;
             }
             self.token = self.lexer.next();
             if self.token.error.is_some() && self.is_in_param_value() {
-                self.token = self.lexer.prose(self.token);
+                self.token = self.lexer.relex_as_prose(self.token);
             }
             if let Some(lex_error) = self.token.error {
                 let (start, end) = (lex_error.start, lex_error.end);
@@ -268,10 +264,10 @@ impl<'a> Parser<'a> {
                     self.error_regions.truncate(self.statement_start);
                 }
                 self.report(match text.starts_with(';') {
-                    true => self.semicolon(end, span),
+                    true => self.semicolon_error(end, span),
                     false => lex_errors::describe(lex_error.code, span, text, self.slice(0, start)),
                 });
-                if foreign::comment(text).is_some() && before.ends_value() {
+                if foreign::dash_comment(text).is_some() && before.ends_value() {
                     self.mark_recovered();
                 }
             }
@@ -290,7 +286,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Whether the current token follows a block that was reported as unclosed.
-    pub(crate) fn ends_unclosed(&self) -> bool {
+    pub(crate) fn follows_unclosed(&self) -> bool {
         self.unclosed_before == Some(self.token.start)
     }
 
@@ -341,7 +337,7 @@ impl<'a> Parser<'a> {
             .help("move some declarations to another file; the rule set stays the same"),
         );
         self.stopped = true;
-        self.token = self.end();
+        self.token = self.eof_token();
         Err(Failed)
     }
 
@@ -369,7 +365,7 @@ impl<'a> Parser<'a> {
             match (token.kind, open) {
                 (TokenKind::End, None) => return,
                 (TokenKind::End, Some(open)) => {
-                    self.unclosed(open, None);
+                    self.report_unclosed(open, None);
                     self.push_error_node(statements);
                     return;
                 }
@@ -394,13 +390,13 @@ impl<'a> Parser<'a> {
                     self.error_regions.add(self.top_start, token.end);
                 }
                 (_, Some(open)) if self.is_top_block_at_line_start() || self.is_sibling(open) => {
-                    self.unclosed(open, Some(token));
+                    self.report_unclosed(open, Some(token));
                     self.unclosed_before = Some(token.start);
                     self.push_error_node(statements);
                     return;
                 }
                 _ => {
-                    let (nesting, objects) = (self.nesting, self.objects);
+                    let (nesting, objects) = (self.nesting, self.open_objects);
                     let start = token.start;
                     // Text after an abandoned statement may be part of that statement.
                     let orphaned = open.is_none() && {
@@ -429,7 +425,7 @@ impl<'a> Parser<'a> {
                             self.push_error_node(statements);
                             self.nesting = nesting;
                             self.recover();
-                            self.objects = objects;
+                            self.open_objects = objects;
                         }
                     }
                     if open.is_none() && (self.top_failed || orphaned) {
@@ -450,7 +446,7 @@ impl<'a> Parser<'a> {
     pub(crate) fn push_error_node(&mut self, statements: &mut Vec<NodeId>) {
         self.top_failed = true;
         let at = self.previous_end;
-        statements.extend(self.tree.add(NodeKind::Damaged, at, at));
+        statements.extend(self.tree.add(NodeKind::Error, at, at));
     }
 
     /// Parses an attribute or a block.
@@ -538,7 +534,7 @@ impl<'a> Parser<'a> {
         let value = self.reject_comma_number(value)?;
         let end = self.previous_end;
         let id = self.add(NodeKind::Attribute, name.start, end)?;
-        self.tree.adopt(id, &[name_id, value]);
+        self.tree.set_children(id, &[name_id, value]);
         Ok(id)
     }
 

@@ -12,8 +12,8 @@ impl Parser<'_> {
     pub(crate) fn recover(&mut self) {
         use TokenKind::*;
         self.in_brackets = false;
-        let mut depth = std::mem::take(&mut self.objects);
-        if self.resume.take() == Some(self.token.start) {
+        let mut depth = std::mem::take(&mut self.open_objects);
+        if self.resume_at.take() == Some(self.token.start) {
             return;
         }
         // An unclosed bracket is often detected at the first token of the next statement.
@@ -46,7 +46,7 @@ impl Parser<'_> {
 
     pub(crate) fn skip_token(&mut self) {
         self.previous_end = self.token.end;
-        self.token = if self.stopped { self.end() } else { self.lexer.next() };
+        self.token = if self.stopped { self.eof_token() } else { self.lexer.next() };
         while self.token.kind == TokenKind::Bad {
             self.token = self.lexer.next();
         }

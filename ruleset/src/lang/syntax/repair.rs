@@ -42,7 +42,7 @@ impl Parser<'_> {
     }
 
     /// Builds the diagnostic for a run of `;` that ends at `end`.
-    pub(crate) fn semicolon(&self, end: u32, span: Span) -> Diagnostic {
+    pub(crate) fn semicolon_error(&self, end: u32, span: Span) -> Diagnostic {
         let rest = self.text.get(end as usize..).unwrap_or("").trim_start_matches([' ', '\t']);
         let ends = ["\n", "\r", "}", "#", "//", "/*"];
         let last = rest.is_empty() || ends.iter().any(|end| rest.starts_with(end));
@@ -128,8 +128,8 @@ impl Parser<'_> {
     }
 
     /// Reports `5%`, whose number is `left`.
-    pub(crate) fn percent<T>(&mut self, left: NodeId, sign: Token) -> Parsed<T> {
-        let (start, end) = self.tree.bytes(left);
+    pub(crate) fn report_percent<T>(&mut self, left: NodeId, sign: Token) -> Parsed<T> {
+        let (start, end) = self.tree.byte_range(left);
         let start = start - self.decimal_comma(start);
         let number = &*self.slice(start, end).replace(',', ".");
         let fraction = literal::percent(number);
@@ -161,7 +161,7 @@ impl Parser<'_> {
     }
 
     /// Reports `[` after a value.
-    pub(crate) fn indexing<T>(&mut self) -> Parsed<T> {
+    pub(crate) fn report_indexing<T>(&mut self) -> Parsed<T> {
         let token = self.token;
         let before = self.slice(0, token.start);
         let ty = ["int", "decimal", "duration"].into_iter().find(|ty| before.ends_with(ty));
@@ -258,7 +258,7 @@ impl Parser<'_> {
             self.report(
                 diagnostic
                     .cause("every bracket before it is closed already")
-                    .help(trailing::UNOPENED),
+                    .help(trailing::UNOPENED_HELP),
             );
             return Err(Failed);
         }
@@ -284,7 +284,7 @@ impl Parser<'_> {
         children: &mut Vec<NodeId>,
     ) -> Parsed<()> {
         use TokenKind::*;
-        let (nesting, objects) = (self.nesting, self.objects);
+        let (nesting, objects) = (self.nesting, self.open_objects);
         let mut closed = false;
         loop {
             let attribute = self.statement(true);
@@ -348,11 +348,11 @@ impl Parser<'_> {
             }
         }
         // Continue as if this were a multi-line block.
-        let inside = self.objects > objects;
+        let inside = self.open_objects > objects;
         if inside || !(self.at(BraceClose) || self.at(Newline)) {
             self.recover();
         }
-        self.objects = objects;
+        self.open_objects = objects;
         if self.at(BraceClose) {
             self.advance();
             return Ok(());
@@ -460,7 +460,7 @@ impl Parser<'_> {
         while self.token.start < end {
             self.skip_token();
         }
-        self.add(NodeKind::Damaged, start, end)
+        self.add(NodeKind::Error, start, end)
     }
 }
 

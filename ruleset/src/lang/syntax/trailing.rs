@@ -20,7 +20,7 @@ const NON_TEXT_ATTRIBUTES: [&str; 16] = [
 ];
 
 /// Help for an unmatched closing bracket. Simply removing it could change the meaning.
-pub(crate) const UNOPENED: &str =
+pub(crate) const UNOPENED_HELP: &str =
     "add the matching opening bracket; remove this one only if none is missing";
 
 /// Attributes whose value is free text.
@@ -67,7 +67,7 @@ impl Parser<'_> {
                 Ok(())
             }
             // The preceding block was already reported as unclosed.
-            _ if self.ends_unclosed() || self.is_top_block_at_line_start() => Ok(()),
+            _ if self.follows_unclosed() || self.is_top_block_at_line_start() => Ok(()),
             kind => {
                 let before = self.slice(0, self.previous_end);
                 let beside_quote = before.ends_with('"') || kind == TokenKind::Text;
@@ -92,7 +92,7 @@ impl Parser<'_> {
                         _ if self.in_attribute("cron") && !quoted => {
                             "a cron expression is a string: write it between double quotes"
                         }
-                        TokenKind::ParenClose | TokenKind::BracketClose => UNOPENED,
+                        TokenKind::ParenClose | TokenKind::BracketClose => UNOPENED_HELP,
                         _ if token.start == self.previous_end && beside_quote => {
                             "a text has one quote on each side: remove the others"
                         }

@@ -32,14 +32,14 @@ pub(crate) enum NodeKind {
     Unary(UnaryOp),
     /// Both operands.
     Binary(BinOp),
-    /// Condition, then, otherwise.
-    Choice,
+    /// The condition and both branches.
+    Conditional,
     /// The elements.
     List,
     /// `Attribute`s.
     Object,
     /// A statement that failed to parse, so its block may be incomplete.
-    Damaged,
+    Error,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,15 +89,14 @@ impl BinOp {
 struct Node {
     start: u32,
     end: u32,
-    first: u32,
-    next: u32,
+    first_child: u32,
+    next_sibling: u32,
     kind: NodeKind,
     height: u8,
 }
 
 const NONE: u32 = u32::MAX;
 
-/// Maximum number of nodes in a tree.
 pub(crate) const NODE_COUNT_MAX: usize = TREE_BYTES_MAX / size_of::<Node>();
 
 /// The arena. Node 0 is the file.
@@ -111,8 +110,8 @@ impl Tree {
         let file = Node {
             start: 0,
             end: length,
-            first: NONE,
-            next: NONE,
+            first_child: NONE,
+            next_sibling: NONE,
             kind: NodeKind::File,
             height: 0,
         };
@@ -127,22 +126,29 @@ impl Tree {
             return None;
         }
         let id = NodeId(self.nodes.len() as u32);
-        self.nodes.push(Node { start, end, first: NONE, next: NONE, kind, height: 1 });
+        self.nodes.push(Node {
+            start,
+            end,
+            first_child: NONE,
+            next_sibling: NONE,
+            kind,
+            height: 1,
+        });
         Some(id)
     }
 
     /// Makes `children` the children of `parent`, in order; they must not have a parent yet.
-    pub(crate) fn adopt(&mut self, parent: NodeId, children: &[NodeId]) {
+    pub(crate) fn set_children(&mut self, parent: NodeId, children: &[NodeId]) {
         let mut height = 0;
         for (index, child) in children.iter().enumerate() {
             let next = children.get(index + 1).map_or(NONE, |next| next.0);
             if let Some(node) = self.nodes.get_mut(child.0 as usize) {
-                node.next = next;
+                node.next_sibling = next;
                 height = height.max(node.height);
             }
         }
         if let Some(node) = self.nodes.get_mut(parent.0 as usize) {
-            node.first = children.first().map_or(NONE, |first| first.0);
+            node.first_child = children.first().map_or(NONE, |first| first.0);
             node.height = height.saturating_add(1);
         }
     }
@@ -156,8 +162,7 @@ impl Tree {
         self.node(id).kind
     }
 
-    /// Start and end byte.
-    pub(crate) fn bytes(&self, id: NodeId) -> (u32, u32) {
+    pub(crate) fn byte_range(&self, id: NodeId) -> (u32, u32) {
         (self.node(id).start, self.node(id).end)
     }
 
@@ -167,10 +172,10 @@ impl Tree {
     }
 
     pub(crate) fn children(&self, id: NodeId) -> impl Iterator<Item = NodeId> + '_ {
-        let mut next = self.node(id).first;
+        let mut next = self.node(id).first_child;
         std::iter::from_fn(move || {
             let id = (next != NONE).then_some(NodeId(next))?;
-            next = self.node(id).next;
+            next = self.node(id).next_sibling;
             Some(id)
         })
     }
@@ -184,12 +189,11 @@ impl Tree {
         }
         self.nodes.len() == other.nodes.len()
             && self.nodes.iter().zip(&other.nodes).all(|(a, b)| {
-                (a.kind, a.first, a.next) == (b.kind, b.first, b.next)
+                (a.kind, a.first_child, a.next_sibling) == (b.kind, b.first_child, b.next_sibling)
                     && lexeme(a, text) == lexeme(b, other_text)
             })
     }
 
-    /// The child at `index`, counted from 0.
     pub(crate) fn child(&self, id: NodeId, index: usize) -> Option<NodeId> {
         self.children(id).nth(index)
     }
@@ -214,7 +218,7 @@ mod tests {
     fn children_keep_their_order() {
         let mut tree = Tree::new(9);
         let ids: Vec<NodeId> = (0..3).filter_map(|at| tree.add(NodeKind::Name, at, at)).collect();
-        tree.adopt(Tree::ROOT, &ids);
+        tree.set_children(Tree::ROOT, &ids);
         assert_eq!(tree.children(Tree::ROOT).collect::<Vec<_>>(), ids);
         assert_eq!(tree.height(Tree::ROOT), 2);
     }

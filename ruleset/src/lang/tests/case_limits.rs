@@ -1,6 +1,6 @@
 //! Limits of `test` blocks: N is accepted; N + 1 is an error and stops reading.
 
-use super::cases::{RULES, cases, tested};
+use super::cases::{RULES, cases, compile_tests};
 use super::{BASE, source};
 use crate::cases::{
     CASE_COUNT_MAX, CASES_READ_MAX, CASES_SIZE_MAX, Case, EXPECT_COUNT_MAX, ROW_COUNT_MAX,
@@ -11,7 +11,7 @@ use crate::lang::{Diagnostic, check_with_cases};
 #[test]
 fn limits_accept_n_and_reject_n_plus_one() {
     let codes = |text: &str| -> Vec<String> {
-        tested(text).checked.errors().map(|found| found.code.to_string()).collect()
+        compile_tests(text).checked.errors().map(|found| found.code.to_string()).collect()
     };
     for (length, expected) in [(128, &[][..]), (129, &["C1210"][..])] {
         let name = "n".repeat(length);
@@ -63,7 +63,7 @@ fn total_case_size_limit_stops_reading() {
     let names = vec!["pay"; CASES_SIZE_MAX / ROW_COUNT_MAX].join(", ");
     let rows = "{},".repeat(ROW_COUNT_MAX);
     let full = format!("test \"t\" {{\n  on = kill\n  fired = [{names}]\n  cases = [{rows}]\n}}\n");
-    let with = |more: &str| tested(&format!("{full}{more}"));
+    let with = |more: &str| compile_tests(&format!("{full}{more}"));
     let tested = with("");
     assert_eq!(tested.checked.errors().count(), 0);
     assert_eq!(tested.cases.iter().map(Case::size).sum::<usize>(), CASES_SIZE_MAX);

@@ -74,7 +74,7 @@ rule "night" {
 }
 "#;
 
-pub(super) fn tested(tests: &str) -> Tested {
+pub(super) fn compile_tests(tests: &str) -> Tested {
     check_with_cases(&[
         source("a_base.rules.hcl", BASE),
         source("b.rules.hcl", RULES),
@@ -84,7 +84,7 @@ pub(super) fn tested(tests: &str) -> Tested {
 
 pub(super) fn cases(tests: &str) -> (Program, Vec<Case>) {
     hcl_edit::parser::parse_body(tests).unwrap();
-    let tested = tested(tests);
+    let tested = compile_tests(tests);
     (
         tested.checked.program.unwrap_or_else(|| panic!("{:#?}", tested.checked.diagnostics)),
         tested.cases,
@@ -240,7 +240,7 @@ fn seeds_have_64_bits_and_one_spelling() {
         ("9223372036854775808", "`9223372036854775808` is too large"),
     ] {
         let text = format!("test \"t\" {{\n  on   = kill\n  seed = {seed}\n}}\n");
-        let found = tested(&text).checked.diagnostics;
+        let found = compile_tests(&text).checked.diagnostics;
         let messages: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
         assert!(messages.iter().any(|text| text.contains(message)), "{seed}: {messages:?}");
     }
@@ -425,7 +425,7 @@ fn errors_have_code_position_and_hint() {
     ];
     for (body, expected, help) in cases {
         let text = format!("test \"t\" {{\n{body}\n}}\n");
-        let tested = tested(&text);
+        let tested = compile_tests(&text);
         let found: Vec<String> = (tested.checked.errors())
             .map(|found| {
                 assert_eq!(found.span.file, 2);
@@ -447,7 +447,7 @@ fn errors_have_code_position_and_hint() {
         ("enum \"zones\" { values = [\"a\"] }\n", "C1208"),
     ] {
         let codes: Vec<String> =
-            tested(text).checked.errors().map(|found| found.code.to_string()).collect();
+            compile_tests(text).checked.errors().map(|found| found.code.to_string()).collect();
         assert_eq!(codes, [code], "{text}");
     }
 }
@@ -457,7 +457,7 @@ fn unclosed_brace_is_labeled() {
     let text =
         "test \"t\" {\n  on     = kill\n  active = { night = true\n  expect \"credit\" {}\n}\n";
     let only = |text: &str| -> (String, String, String) {
-        let found = tested(text).checked.diagnostics;
+        let found = compile_tests(text).checked.diagnostics;
         let found: Vec<_> =
             found.iter().filter(|found| found.code.to_string() != "C1101").collect();
         let [found] = found[..] else { panic!("{text}\n{found:#?}") };
@@ -470,7 +470,7 @@ fn unclosed_brace_is_labeled() {
     };
     assert_eq!(only(text), expected("C0205 3:12", "add `}` on the line before"));
     let fixed = text.replace("true\n", "true\n  }\n");
-    assert!(tested(&fixed).checked.errors().next().is_none(), "{fixed}");
+    assert!(compile_tests(&fixed).checked.errors().next().is_none(), "{fixed}");
     // Parsing continues after the error, and the label marks the innermost open brace.
     let text = "test \"t\" {\n  on    = kill\n  cases = [{\n    trigger = {\n      level = 1\n  expect \"credit\" {}\n}\ntest \"u\" {\n  on    = kill\n  fired = [pay]\n}\n";
     assert_eq!(only(text).0, "C0205 4:15");
@@ -482,7 +482,7 @@ fn unclosed_brace_is_labeled() {
         "{\n  level = 1\n  zone \"a\"\n  }",
     ] {
         let text = format!("test \"t\" {{\n  on      = kill\n  trigger = {trigger}\n}}\n");
-        let found = tested(&text).checked.diagnostics;
+        let found = compile_tests(&text).checked.diagnostics;
         let found = found.iter().find(|found| found.code.to_string() == "C0202").unwrap();
         assert!(found.labels.is_empty() && found.help.starts_with("write `"), "{found:?}");
     }
@@ -498,7 +498,7 @@ fn unknown_name_errors_describe_the_scope() {
             "there is no pity of the loot table calm for an entry `dust`",
         ),
     ] {
-        let found = tested(&format!("test \"t\" {{\n{block}\n}}\n")).checked.diagnostics;
+        let found = compile_tests(&format!("test \"t\" {{\n{block}\n}}\n")).checked.diagnostics;
         let found = found.iter().find(|found| found.code.to_string() == "C1201");
         assert_eq!(found.map(|found| found.message.as_str()), Some(expected), "{block}");
     }
@@ -507,7 +507,7 @@ fn unknown_name_errors_describe_the_scope() {
 #[test]
 fn error_in_one_test_does_not_hide_others() {
     let found = |tests: &str| -> Vec<String> {
-        let tested = tested(tests);
+        let tested = compile_tests(tests);
         let found = tested.checked.errors();
         found
             .map(|found| {
@@ -516,10 +516,10 @@ fn error_in_one_test_does_not_hide_others() {
             })
             .collect()
     };
-    let wrong = "test \"a\" {\n  on = kill\n  params = { nope = 1 }\n  fired = [pay]\n}\n";
+    let unknown_param = "test \"a\" {\n  on = kill\n  params = { nope = 1 }\n  fired = [pay]\n}\n";
     let empty = "test \"b\" {\n  on = kill\n}\n";
-    assert_eq!(found(&format!("{wrong}{empty}")), ["C1201 3:14", "C1204 6:1"]);
-    assert_eq!(found(&format!("{empty}{wrong}")), ["C1204 1:1", "C1201 6:14"]);
+    assert_eq!(found(&format!("{unknown_param}{empty}")), ["C1201 3:14", "C1204 6:1"]);
+    assert_eq!(found(&format!("{empty}{unknown_param}")), ["C1204 1:1", "C1201 6:14"]);
     // Rows are independent too. An error in the test itself applies to all rows, and the lack of exactly one
     // `expect` is reported once.
     let rows = "test \"a\" {\n  on = kill\n  cases = [\n    { params = { nope = 1 } },\n    {},\n    { rolls = 1 },\n    { rolls = 2 },\n  ]\n}\n";

@@ -273,7 +273,7 @@ fn invalid_declaration_yields_one_error() {
         (param("type = list(int(0, 3)); default = []; range = [0, 1]"), "C0305 4 the range is given twice"),
         (param("type = list(zone); default = [\"cript\"]"), "C0411 3 the enum zone has no value \"cript\""),
         (param("type = list(list(int)); default = []"), "C0307 2 a list of lists"),
-        (param("type = list(); default = []"), "C0502 2 `list` with 0 arguments, where one belongs"),
+        (param("type = list(); default = []"), "C0502 2 `list` with 0 arguments, expected 1"),
         (param("type = text; default = \"a\"; override {; zone = \"eu\"; value = \"a\"; }"),
             "C1105 4 the override for zone eu changes nothing: \"a\" already applies there"),
         (param("type = text; default = \"\"").replace("\"p\"", "\"factor\""),

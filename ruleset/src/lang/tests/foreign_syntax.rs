@@ -2,7 +2,7 @@
 
 use super::help::{HEAD, hints, when};
 use super::{Code, check, source};
-use crate::lang::syntax::trailing::UNOPENED;
+use crate::lang::syntax::trailing::UNOPENED_HELP;
 
 /// Returns a loot table with one valid entry followed by `entry`.
 fn table(entry: &str) -> String {
@@ -218,13 +218,13 @@ fn unmatched_closing_bracket_suggests_an_opener() {
     let text = when("(\n    trigger.gold\n    && trigger.gold || chance(0.5))\n  )");
     let checked = check(&[source("a.rules.hcl", &format!("{HEAD}{text}"))]);
     let [found] = &checked.diagnostics[..] else { panic!("{:#?}", checked.diagnostics) };
-    assert_eq!((found.code, found.help.as_str()), (Code::ExpectedStatement, UNOPENED));
+    assert_eq!((found.code, found.help.as_str()), (Code::ExpectedStatement, UNOPENED_HELP));
     let [(closed, label)] = &found.labels[..] else { panic!("{found:#?}") };
     assert_eq!(
         (closed.start, label.as_str()),
         (found.span.start - 4, "every bracket is closed here")
     );
-    assert_eq!(hints(&when("trigger.gold || trigger.gold)")), [format!("C0212 {UNOPENED}")]);
+    assert_eq!(hints(&when("trigger.gold || trigger.gold)")), [format!("C0212 {UNOPENED_HELP}")]);
     assert_eq!(
         hints(&when("(\n    trigger.gold && (trigger.gold || chance(0.5)\n    || trigger.gold")),
         ["C0205 add `)` above, or the comma or operator that is missing"]
@@ -266,7 +266,7 @@ fn missing_delimiter_in_test_row_yields_one_error() {
 #[test]
 fn one_typo_yields_one_error() {
     let chained = "C0213 write `between(b, a, c)`, or join two comparisons with `&&`";
-    let first = "C0207 put the whole expression in parentheses: `when = (a\\n && b)`";
+    let line_break = "C0207 put the whole expression in parentheses: `when = (a\\n && b)`";
     let param = |line: &str| {
         let rest = "type = bool\n  default = true\n  external = true\n";
         format!("param \"p\" {{\n  {line}\n  {rest}}}\n")
@@ -274,10 +274,10 @@ fn one_typo_yields_one_error() {
     for (text, expected) in [
         (when("trigger.level == 3 is 4"), chained),
         (when("trigger.gold ="), "C0202 write `==`"),
-        (when("trigger.gold\n    and trigger.level > 3"), first),
-        (when("trigger.gold\n    or trigger.level > 3"), first),
+        (when("trigger.gold\n    and trigger.level > 3"), line_break),
+        (when("trigger.gold\n    or trigger.level > 3"), line_break),
         (when("trigger.zone == \"\"a\""), "C0103 remove one of the two"),
-        (when("trigger.zone == \"a\")"), &format!("C0212 {UNOPENED}")),
+        (when("trigger.zone == \"a\")"), &format!("C0212 {UNOPENED_HELP}")),
         (
             when("trigger.dur < 60 s"),
             "C0212 a duration is a string: write \"1m\"; a number has no unit: remove `s`",
@@ -331,7 +331,7 @@ fn brackets_in_comments_are_ignored() {
     let text = when("trigger.gold # gold (not silver)\n  )");
     let checked = check(&[source("a.rules.hcl", &format!("{HEAD}{text}"))]);
     let [found] = &checked.diagnostics[..] else { panic!("{:#?}", checked.diagnostics) };
-    assert_eq!((found.help.as_str(), &found.labels[..]), (UNOPENED, &[][..]));
+    assert_eq!((found.help.as_str(), &found.labels[..]), (UNOPENED_HELP, &[][..]));
 }
 
 #[test]

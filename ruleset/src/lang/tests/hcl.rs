@@ -6,7 +6,7 @@ use super::{BASE, GAME, source};
 use crate::lang::check;
 use crate::lang::syntax::parser::parse;
 
-/// Fails when we accept a file that hcl-edit does not.
+/// Fails if the parser accepts a file that hcl-edit rejects.
 fn assert_hcl_subset(text: &str) {
     let errors = parse(text, 0).errors;
     if !errors.is_empty() {

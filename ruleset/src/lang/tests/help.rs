@@ -75,11 +75,11 @@ fn zero_divisor_hint_uses_the_divisor_type() {
         "C0602 divide by `max(abs(trigger.neg), 1)`",
         &value("100 / max(abs(trigger.neg), 1)"),
     );
-    let late = "max(since(trigger.born), \"1s\")";
+    let bounded_age = "max(since(trigger.born), \"1s\")";
     assert_fix(
         &value("\"1h\" / since(trigger.born)"),
-        &format!("C0602 divide by `{late}`, which takes \"1s\" for smaller values"),
-        &value(&format!("\"1h\" / {late}")),
+        &format!("C0602 divide by `{bounded_age}`, which takes \"1s\" for smaller values"),
+        &value(&format!("\"1h\" / {bounded_age}")),
     );
     // A long divisor is elided entirely instead of being truncated.
     let long = ["trigger.level"; 5].join(" + ");

@@ -163,12 +163,12 @@ fn expression_lengths() {
         format!("condition \"c\" {{ when = trigger.flag && (trigger.flag{left}){right} }}\n")
     };
     assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, inner);
-    let apart = |count: usize| {
+    let ternary = |count: usize| {
         let part = mixed(0, count);
         let flag = "trigger.flag";
         format!("condition \"c\" {{ when = {flag}{part} ? {flag}{part} : {flag}{part} }}\n")
     };
-    assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, apart);
+    assert_limit(OPERATOR_COUNT_MAX as usize, Code::ExpressionTooLong, ternary);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn names_and_counts() {
 }
 
 /// Compiles `part(0)` to `part(count - 1)`, with `per_file` parts in each file to stay under the tree limit.
-fn spread(count: usize, per_file: usize, part: impl Fn(usize) -> String) -> Vec<Code> {
+fn codes_across_files(count: usize, per_file: usize, part: impl Fn(usize) -> String) -> Vec<Code> {
     let mut sources = vec![source("a_base.rules.hcl", BASE)];
     for first in (0..count).step_by(per_file) {
         let text: String = (first..count.min(first + per_file)).map(&part).collect();
@@ -281,8 +281,12 @@ fn declarations_per_rule_set() {
     ];
     for (kind, limit, in_base, per_file, part) in table {
         let count = limit - in_base;
-        assert_eq!(spread(count, per_file, part), [], "{kind} at {limit}");
-        assert_eq!(spread(count + 1, per_file, part), [Code::TooMany], "{kind} above {limit}");
+        assert_eq!(codes_across_files(count, per_file, part), [], "{kind} at {limit}");
+        assert_eq!(
+            codes_across_files(count + 1, per_file, part),
+            [Code::TooMany],
+            "{kind} above {limit}"
+        );
     }
 }
 
@@ -297,7 +301,7 @@ fn rules_per_fragment() {
 fn symbols_per_rule_set() {
     // Each rule has one outcome with 32 symbols. The last rule has the remainder.
     let symbols = |count: usize| {
-        spread(count.div_ceil(32), 50, |rule| {
+        codes_across_files(count.div_ceil(32), 50, |rule| {
             let values: String = (rule * 32..count.min(rule * 32 + 32))
                 .map(|i| format!("  {} = \"s{i}\"\n", letters(i % 32)))
                 .collect();

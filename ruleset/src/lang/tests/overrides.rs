@@ -182,9 +182,9 @@ fn override_limits_are_exact() {
     assert_eq!(codes(&files(SCOPE_COUNT_MAX)), []);
     assert_eq!(codes(&files(SCOPE_COUNT_MAX + 1)), [Code::TooMany]);
     // Reusing a scope does not count against the limit.
-    let mut again = files(SCOPE_COUNT_MAX);
-    again.push(param(&scoped("", "s0", "6")));
-    assert_eq!(codes(&again), []);
+    let mut reused = files(SCOPE_COUNT_MAX);
+    reused.push(param(&scoped("", "s0", "6")));
+    assert_eq!(codes(&reused), []);
 }
 
 /// Proofs rely on the declared range, so an override changes only the parameter segment, not the code.

@@ -48,7 +48,7 @@ fn explained(trigger: &str, label: &str) -> Explained {
 }
 
 /// Returns `line: source is value` for every decisive leaf.
-fn deciding(trigger: &str) -> Vec<String> {
+fn decisive_leaves(trigger: &str) -> Vec<String> {
     let root = explained(trigger, "when");
     let line = |part: &Explained| {
         let (start, end) = (part.span.start as usize, part.span.end as usize);
@@ -61,19 +61,19 @@ fn deciding(trigger: &str) -> Vec<String> {
 #[test]
 fn decisive_parts_are_reported_with_their_line() {
     assert_eq!(
-        deciding("{ level = 39, zone = \"meadow\" }"),
+        decisive_leaves("{ level = 39, zone = \"meadow\" }"),
         ["1: trigger.level >= 40 is false", "1: trigger.flag is false"]
     );
     assert_eq!(
-        deciding("{ level = 40, zone = \"crypt\" }"),
+        decisive_leaves("{ level = 40, zone = \"crypt\" }"),
         ["4: trigger.zone == \"crypt\" is true"]
     );
     assert_eq!(
-        deciding("{ level = 40, zone = \"meadow\" }"),
+        decisive_leaves("{ level = 40, zone = \"meadow\" }"),
         ["1: trigger.level >= 40 is true", "4: trigger.zone == \"crypt\" is false"]
     );
     assert_eq!(
-        deciding("{ level = 1, flag = true, zone = \"meadow\" }"),
+        decisive_leaves("{ level = 1, flag = true, zone = \"meadow\" }"),
         ["1: trigger.flag is true", "4: trigger.zone == \"crypt\" is false"]
     );
 }

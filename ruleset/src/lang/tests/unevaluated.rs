@@ -391,17 +391,18 @@ fn reference_scan_counts_against_the_budget() {
         })
         .collect();
     let every = (0..10).map(|n| format!("condition.w{n}q")).collect::<Vec<_>>().join(" && ");
-    let high = |name: &str, inner: &str| {
+    let tall_condition = |name: &str, inner: &str| {
         format!("condition \"{name}\" {{ when = {inner}{} }}\n", " && trigger.x".repeat(100))
     };
     let head = "ruleset \"r\" {\n  dialect = 1\n  context = \"r@1\"\n}\n";
-    let deep: String =
-        (1..3).map(|n| high(&format!("d{n}e"), &format!("condition.d{}e", n - 1))).collect();
+    let deep: String = (1..3)
+        .map(|n| tall_condition(&format!("d{n}e"), &format!("condition.d{}e", n - 1)))
+        .collect();
     let text = format!(
         "{head}trigger \"k\" {{ fields = {{ x = bool }} }}
 {}{deep}condition \"every\" {{ when = condition.d2e && {every} }}
 ",
-        high("d0e", "trigger.x"),
+        tall_condition("d0e", "trigger.x"),
     );
     files.push(source("a.rules.hcl", &text));
     let mut add_and_check = |from: u32| {

@@ -2,7 +2,6 @@
 
 use super::*;
 
-/// The witness of one change.
 #[track_caller]
 fn witness<'p>(plan: &'p Plan, kind: Kind, name: &str) -> &'p Witness {
     let change = plan.changes.iter().find(|c| (c.kind, c.name.as_str()) == (kind, name));

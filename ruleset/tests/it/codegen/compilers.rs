@@ -31,8 +31,7 @@ fn tool(variable: &str, name: &str, package: &str) -> PathBuf {
         })
 }
 
-/// Runs a command with `input` on stdin and returns its stdout. Panics if it fails or writes to stderr, where
-/// warnings go.
+/// Runs a command on `input` and returns its stdout. Panics on failure or any stderr output (warnings).
 #[track_caller]
 pub(crate) fn run(command: &mut Command, input: &str) -> String {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -1,5 +1,4 @@
-//! Extracts and compiles fenced examples from Markdown, for the tests of the language reference and the error
-//! pages.
+//! Extracts and compiles the fenced examples of the language reference and the error pages.
 
 use cairn_ruleset::lang::{Source, check_with_cases, line_col};
 
@@ -13,7 +12,6 @@ pub(crate) struct Block {
     pub(crate) text: String,
 }
 
-/// All fenced blocks of a document.
 pub(crate) fn blocks(path: &str, document: &str) -> Vec<Block> {
     let mut blocks = Vec::new();
     let mut open: Option<Block> = None;

@@ -17,7 +17,6 @@ enum Form {
     Repeated(Box<Form>),
 }
 
-/// Productions by name.
 #[derive(Debug)]
 pub(crate) struct Grammar {
     productions: BTreeMap<String, Form>,
@@ -119,14 +118,14 @@ impl Grammar {
         }
     }
 
-    /// Whether `name` derives exactly these tokens. Each production's end positions are memoized, so the cost
-    /// is polynomial.
+    /// Whether `name` derives exactly these tokens. Memoization keeps the cost polynomial.
     pub(crate) fn derives(&self, name: &str, tokens: &[String]) -> bool {
         let mut memo = BTreeMap::new();
-        self.ends(&Form::Production(name.to_owned()), tokens, 0, &mut memo).contains(&tokens.len())
+        self.match_ends(&Form::Production(name.to_owned()), tokens, 0, &mut memo)
+            .contains(&tokens.len())
     }
 
-    fn ends<'a>(
+    fn match_ends<'a>(
         &'a self,
         form: &'a Form,
         tokens: &[String],
@@ -141,18 +140,18 @@ impl Grammar {
                 if let Some(ends) = memo.get(&(name.clone(), at)) {
                     return ends.clone();
                 }
-                let ends = self.ends(&self.productions[name], tokens, at, memo);
+                let ends = self.match_ends(&self.productions[name], tokens, at, memo);
                 memo.insert((name.clone(), at), ends.clone());
                 ends
             }
             Form::Sequence(forms) => forms.iter().fold(BTreeSet::from([at]), |from, form| {
-                from.into_iter().flat_map(|at| self.ends(form, tokens, at, memo)).collect()
+                from.into_iter().flat_map(|at| self.match_ends(form, tokens, at, memo)).collect()
             }),
             Form::Choice(forms) => {
-                forms.iter().flat_map(|form| self.ends(form, tokens, at, memo)).collect()
+                forms.iter().flat_map(|form| self.match_ends(form, tokens, at, memo)).collect()
             }
             Form::Optional(form) => {
-                let mut ends = self.ends(form, tokens, at, memo);
+                let mut ends = self.match_ends(form, tokens, at, memo);
                 ends.insert(at);
                 ends
             }
@@ -160,7 +159,7 @@ impl Grammar {
                 let mut ends = BTreeSet::from([at]);
                 let mut fresh = vec![at];
                 while let Some(at) = fresh.pop() {
-                    for end in self.ends(form, tokens, at, memo) {
+                    for end in self.match_ends(form, tokens, at, memo) {
                         if ends.insert(end) {
                             fresh.push(end);
                         }
@@ -172,8 +171,7 @@ impl Grammar {
     }
 }
 
-/// Splits EBNF into names, punctuation and literals. Literals keep their quotes, which distinguish them from
-/// punctuation.
+/// Splits EBNF into names, punctuation and literals, which keep their quotes.
 fn words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();

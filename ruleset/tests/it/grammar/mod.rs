@@ -137,8 +137,7 @@ pub(crate) fn files(folder: &Path) -> Vec<String> {
     found
 }
 
-/// Tokenizes text independently of the real lexer, into (class, text) pairs. Returns `None` on an invalid
-/// character.
+/// An independent lexer. Returns (class, text) pairs, or `None` on an invalid character.
 fn tokens(text: &str) -> Option<Vec<(String, String)>> {
     const PUNCTUATION: [&str; 26] = [
         "==", "!=", "<=", ">=", "&&", "||", "=", "<", ">", "!", "+", "-", "*", "/", "%", "?", ":",

@@ -6,7 +6,7 @@ use crate::import::declaration::snake_case;
 use crate::import::document::Node;
 use crate::import::document::yaml::quoted;
 use crate::import::ratio::Ratio;
-use crate::import::values::fields::{Role, compact, contains_odds, field, role, with_unit};
+use crate::import::values::fields::{Role, compact, contains_odds, field, parse_with_unit, role};
 
 const LOOT_WORDS: &str = "loot drop droplist droptable loottable weight";
 const RATE_WORDS: &str = "rate chance probability percent odds";
@@ -22,16 +22,16 @@ fn words(key: &str) -> Vec<String> {
 }
 
 /// Whether a list has the word, or its singular.
-fn is_among(word: &str, list: &str) -> bool {
+fn is_listed(word: &str, list: &str) -> bool {
     list.split(' ').any(|known| known == word || Some(known) == word.strip_suffix('s'))
 }
 
 fn mentions(key: &str, list: &str) -> bool {
-    words(key).iter().any(|word| is_among(word, list))
+    words(key).iter().any(|word| is_listed(word, list))
 }
 
 pub(super) fn is_loot(key: &str) -> bool {
-    mentions(key, LOOT_WORDS) || is_among(&compact(key), "table")
+    mentions(key, LOOT_WORDS) || is_listed(&compact(key), "table")
 }
 
 /// Returns whether a key is too generic to identify a list.
@@ -39,7 +39,7 @@ pub(super) fn is_generic(key: &str) -> bool {
     let is_plain = |word: &String| {
         [LOOT_WORDS, RATE_WORDS, "item entry entries list table"]
             .iter()
-            .any(|list| is_among(word, list))
+            .any(|list| is_listed(word, list))
     };
     words(key).iter().all(is_plain)
 }
@@ -48,7 +48,7 @@ pub(super) fn is_generic(key: &str) -> bool {
 fn is_setting(key: &str) -> bool {
     words(key)
         .last()
-        .is_some_and(|last| is_among(last, SETTING_WORDS) || is_among(last, RATE_WORDS))
+        .is_some_and(|last| is_listed(last, SETTING_WORDS) || is_listed(last, RATE_WORDS))
         || mentions(key, "min max multiplier duration cooldown")
 }
 
@@ -107,9 +107,9 @@ impl<'a> Lists<'a> {
     /// Whether the values are maps from item to chance.
     fn are_chances(&self) -> bool {
         let values = || self.values().map(|(_, value)| value);
-        let has_unit = |value: &Node| value.text().and_then(with_unit).is_some();
+        let has_unit = |value: &Node| value.text().and_then(parse_with_unit).is_some();
         let is_fraction = |value: &Node| number(value).is_some_and(|n| !n.exceeds_one());
-        // A lone `drop_rates: {common: 2}` holds multipliers; one for each monster holds chances.
+        // A single `drop_rates: {common: 2}` map holds multipliers; one such map per monster holds chances.
         let is_likely = match self.is_below(RATE_WORDS) {
             true => self.nodes.len() > 1,
             false => {
@@ -155,7 +155,7 @@ impl<'a> Lists<'a> {
         let find = |target| names.iter().find(|name| role_of(name) == Some(target));
         let weight = find(Role::Weight);
         let odds = weight.or(find(Role::Chance)).or_else(|| {
-            let is_fraction = |text: &str| text.contains('/') && with_unit(text).is_some();
+            let is_fraction = |text: &str| text.contains('/') && parse_with_unit(text).is_some();
             names.iter().find(|name| values(name).into_iter().any(is_fraction))
         })?;
         // Elsewhere, `{name, weight}` is more likely a sword and its mass.
@@ -174,14 +174,14 @@ impl<'a> Lists<'a> {
         if item.is_none() && (!is_keyed || is_nested) {
             return None;
         }
-        let has_units = values(odds).iter().all(|text| with_unit(text).is_some());
+        let has_units = values(odds).iter().all(|text| parse_with_unit(text).is_some());
         let (odds, note) = match weight.filter(|_| !has_units) {
-            Some(_) => (pair("weight", weight), ""),
+            Some(_) => (format_pair("weight", weight), ""),
             None => self.chance(lists, odds),
         };
-        let mut fields = pair("item", item) + &odds;
+        let mut fields = format_pair("item", item) + &odds;
         for (key, target) in [("count", Role::Count), ("min", Role::Min), ("max", Role::Max)] {
-            fields += &pair(key, find(target));
+            fields += &format_pair(key, find(target));
         }
         let outer = field_names(self.parents);
         for (key, target) in [
@@ -190,15 +190,15 @@ impl<'a> Lists<'a> {
             ("max_rolls", Role::MaxRolls),
             ("unique", Role::Unique),
         ] {
-            fields += &pair(key, outer.iter().find(|name| role(name) == Some(target)));
+            fields += &format_pair(key, outer.iter().find(|name| role(name) == Some(target)));
         }
         let table = names.iter().find(|name| {
-            is_among(&compact(name), "table chest") && values(name).len() == records.len()
+            is_listed(&compact(name), "table chest") && values(name).len() == records.len()
         });
         Some(Proposal { fields, owner: find(Role::Owner).or(table).cloned(), note })
     }
 
-    /// The keys for a chance, and a note. One unit applies to all lists; `?` makes the author state it.
+    /// Returns the mapping keys for a chance, and a note. All lists share one unit, which is `?` if unknown.
     fn chance(&self, lists: &[Vec<&Node>], name: &str) -> (String, &'static str) {
         let keys = |per: Option<&str>, draw: &str| {
             let per = per.map_or(String::new(), |per| format!(", per: {per}"));
@@ -236,7 +236,7 @@ impl<'a> Lists<'a> {
             return (keys(Some("\"?\""), "each"), note);
         };
         let sums_to_one =
-            per.map_or_else(|| add_up_to(&read(with_unit), 1), |per| add_up_to(&bare, per));
+            per.map_or_else(|| add_up_to(&read(parse_with_unit), 1), |per| add_up_to(&bare, per));
         let (draw, note) = match sums_to_one {
             true => {
                 ("one", "the chances add up to 100%; if they are independent, write `draw: each`")
@@ -251,7 +251,7 @@ fn number(node: &Node) -> Option<Ratio> {
     Ratio::parse(node.scalar()?)
 }
 
-fn pair(key: &str, name: Option<&String>) -> String {
+fn format_pair(key: &str, name: Option<&String>) -> String {
     name.map_or(String::new(), |name| format!(", {key}: {}", quoted(name)))
 }
 

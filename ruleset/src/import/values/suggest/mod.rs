@@ -23,7 +23,7 @@ const PARAM_RECORDS_MAX: usize = 32;
 const PATH_BYTES_MAX: usize = 160;
 /// Fields that name a record, best first.
 const NAME_FIELDS: [&str; 5] = ["aegisname", "id", "key", "name", "table"];
-const PLAIN_FILE: &str = "`cairn init --files` distributes the file unchanged";
+const PLAIN_FILE_HINT: &str = "`cairn init --files` distributes the file unchanged";
 
 /// Proposes a mapping for a document: drop lists and weights become loot tables, other records data tables, and
 /// single values parameters. A comment names what fits none of these.
@@ -34,7 +34,7 @@ pub fn suggest(input: &Input) -> Result<String, DocumentError> {
     let document = Document::detect(&input.path, &input.text)?;
     let root = &document.root;
     let error = |reason| DocumentError { path: input.path.clone(), line: 1, column: 1, reason };
-    if let Some(importer) = own_importer(root) {
+    if let Some(importer) = dedicated_importer(root) {
         return Err(error(format!("this format has its own importer: `cairn import {importer}`")));
     }
     let file = input.path.rsplit(['/', '\\']).next().unwrap_or("");
@@ -45,7 +45,7 @@ pub fn suggest(input: &Input) -> Result<String, DocumentError> {
     };
     draft.visit(&[root], &[], &Scope::default());
     if !draft.imports_something {
-        return Err(error(format!("the document has no value to import; {PLAIN_FILE}")));
+        return Err(error(format!("the document has no value to import; {PLAIN_FILE_HINT}")));
     }
     let mut out = format!(
         "# A first mapping for {}: review names, types and ranges.\n",
@@ -56,13 +56,13 @@ pub fn suggest(input: &Input) -> Result<String, DocumentError> {
     out.extend(draft.lines.iter().take(LINE_COUNT_MAX).map(String::as_str));
     if draft.lines.len() > LINE_COUNT_MAX {
         out += &format!(
-            "  # The other paths exceed the limit of {LINE_COUNT_MAX} lines; {PLAIN_FILE}.\n"
+            "  # The other paths exceed the limit of {LINE_COUNT_MAX} lines; {PLAIN_FILE_HINT}.\n"
         );
     }
     Ok(out)
 }
 
-fn own_importer(root: &Node) -> Option<&'static str> {
+fn dedicated_importer(root: &Node) -> Option<&'static str> {
     let kind = fields::field(root, "Container.Type").and_then(Node::text);
     if matches!(kind, Some("Multiple" | "Choice" | "Single" | "Droplist")) {
         return Some("hytale");
@@ -165,7 +165,7 @@ impl Draft<'_> {
     /// Leaves a path without a line, so that the import reports its values.
     fn unmapped(&mut self, scope: &Scope) {
         let path = comment_text(&scope.text());
-        self.lines.push(format!("  # {path} fits no parameter or table; {PLAIN_FILE}\n"));
+        self.lines.push(format!("  # {path} fits no parameter or table; {PLAIN_FILE_HINT}\n"));
     }
 
     /// Proposes lines for all values that one path matches.
