@@ -31,8 +31,7 @@ pub struct ContextView<'a> {
 }
 
 impl<'a> ContextView<'a> {
-    /// Wraps an encoded context. Returns `None` if it has fewer than `slots` slots or a different ABI
-    /// version.
+    /// Wraps an encoded context; `None` if it has fewer than `slots` slots or another ABI version.
     #[must_use]
     #[inline]
     pub fn new(bytes: &'a [u8], slots: usize) -> Option<ContextView<'a>> {

@@ -54,7 +54,7 @@ fn leaf(entry: &FragmentEntry) -> [u8; 32] {
     Blake3::hash(&postcard::to_stdvec(entry).unwrap_or_default())
 }
 
-fn bind(tree_root: [u8; 32], count: u64) -> Digest {
+fn bind_count(tree_root: [u8; 32], count: u64) -> Digest {
     Digest::derive(ROOT_DOMAIN, &[&tree_root, &count.to_le_bytes()])
 }
 
@@ -63,7 +63,7 @@ fn bind(tree_root: [u8; 32], count: u64) -> Digest {
 pub fn root(fragments: &[FragmentEntry]) -> Digest {
     let leaves: Vec<_> = fragments.iter().map(leaf).collect();
     let tree = MerkleTree::<Blake3>::from_leaves(&leaves);
-    bind(tree.root().unwrap_or_default(), fragments.len() as u64)
+    bind_count(tree.root().unwrap_or_default(), fragments.len() as u64)
 }
 
 /// A Merkle proof that a fragment is at a given index of the bundle with a known signed root.
@@ -134,7 +134,7 @@ impl Proof {
         let tree_root = MerkleProof::<Blake3>::new(path)
             .root(&[index], &[leaf(&self.entry)], count)
             .map_err(|_| bad())?;
-        if bind(tree_root, u64::from(self.count)) != *root {
+        if bind_count(tree_root, u64::from(self.count)) != *root {
             return Err(bad());
         }
         Ok(())
@@ -155,8 +155,8 @@ impl Proof {
 fn path_length(mut index: usize, mut count: usize) -> usize {
     let mut length = 0;
     while count > 1 {
-        let alone = index + 1 == count && count % 2 == 1;
-        length += usize::from(!alone);
+        let is_unpaired = index + 1 == count && count % 2 == 1;
+        length += usize::from(!is_unpaired);
         index /= 2;
         count = count.div_ceil(2);
     }

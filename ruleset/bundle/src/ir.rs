@@ -253,8 +253,7 @@ pub struct TableDef {
     /// Pities in declaration order, which is their precedence. At most one per entry.
     #[serde(deserialize_with = "bounded::list::<PITIES_MAX, _, _>")]
     pub pities: Vec<PityDef>,
-    /// Game-defined id, an alias for `name`. Encoded in the loot segment's extension lists; see
-    /// [`crate::meta`].
+    /// Game-defined alias for `name`. Encoded in the loot segment's extension lists; see [`crate::meta`].
     #[serde(skip)]
     pub id: Option<String>,
 }

@@ -170,8 +170,7 @@ impl<'de> Deserialize<'de> for PublicKey {
 pub struct SecretKey(SigningKey);
 
 impl SecretKey {
-    /// Derives a key from 32 bytes, which must come from the operating system's RNG. The argument is
-    /// zeroized.
+    /// Derives a key from 32 bytes, which must come from the OS's RNG. The argument is zeroized.
     #[must_use]
     pub fn from_seed(mut seed: [u8; 32]) -> SecretKey {
         let key = SecretKey(SigningKey::from_bytes(&seed));

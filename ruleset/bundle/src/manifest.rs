@@ -30,7 +30,7 @@ pub struct Manifest {
     /// Name of the rule set.
     #[serde(deserialize_with = "bounded::name")]
     pub ruleset: String,
-    /// Semantic version; create-only.
+    /// Semantic version, which can be published only once.
     #[serde(deserialize_with = "bounded::name")]
     pub version: String,
     /// Version of the rule language.
@@ -68,8 +68,7 @@ impl Manifest {
     /// The canonical bytes. Limits are checked by [`Manifest::check`], not here.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        // Serialising into a growing vector fails only for types without a known length, and
-        // every type above has one.
+        // Serializing plain data into a vector cannot fail.
         postcard::to_stdvec(self).unwrap_or_default()
     }
 

@@ -304,8 +304,7 @@ pub trait Segment: Serialize + DeserializeOwned {
     /// The canonical bytes.
     #[must_use]
     fn encode(&self) -> Vec<u8> {
-        // Plain data in a growing vector: postcard's only failures are a full buffer and
-        // sequences of unknown length, and neither exists here.
+        // Serializing plain data into a vector cannot fail.
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
@@ -319,12 +318,12 @@ pub trait Segment: Serialize + DeserializeOwned {
         if actual != FORMAT {
             return Err(MetaError::Format { what, actual, newest: FORMAT });
         }
-        body(what, bytes)
+        decode_body(what, bytes)
     }
 }
 
 /// Decodes everything after the version byte. Rejects trailing bytes.
-fn body<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, MetaError> {
+fn decode_body<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, MetaError> {
     let rest = bytes.get(1..).unwrap_or(&[]);
     if rest.len() > SEGMENT_BYTES_MAX {
         return Err(MetaError::TooLong { what, actual_bytes: bytes.len() });

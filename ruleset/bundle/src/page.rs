@@ -117,8 +117,7 @@ mod tests {
 
     use super::*;
 
-    /// Reference model of the documented rule: the most specific matching override wins, and shard beats
-    /// zone.
+    /// Reference model: the most specific matching override wins, and shard beats zone.
     fn model(default: i64, overrides: &BTreeMap<Scope, i64>, at: &Scope) -> (i64, Origin) {
         let fits = |own: &Option<String>, here: &Option<String>| own.is_none() || own == here;
         let fitting = overrides

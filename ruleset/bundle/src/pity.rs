@@ -144,8 +144,7 @@ impl Misses {
         })
     }
 
-    /// Migrates the counts to another version's tables by name. Removed pities are dropped, and new ones
-    /// start at 0.
+    /// Migrates the counts to another version by name. Removed pities are dropped; new ones start at 0.
     #[must_use]
     pub fn carry<A: Tables + ?Sized, B: Tables + ?Sized>(&self, from: &A, to: &B) -> Misses {
         let mut carried = Misses::new(to);
@@ -165,7 +164,6 @@ fn slots<T: Tables + ?Sized>(tables: &T) -> BTreeMap<(&str, &str), usize> {
     names.collect()
 }
 
-/// Truncates a name for an error message.
 fn truncate(name: &str) -> String {
     name.chars().take(128).collect()
 }

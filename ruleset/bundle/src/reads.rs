@@ -1,5 +1,4 @@
-//! The inputs that expressions read: those required to evaluate them, and those that can affect the
-//! result.
+//! The inputs that expressions read.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! The hash of what generated code relies on: names, indices, types, ranges and units. Values,
-//! weights, schedules and conditions are no part of it, so most releases leave it as it is.
+//! The hash of the schema that generated code relies on: names, indices, types, ranges and units. It excludes
+//! values, weights, schedules and conditions, so most releases do not change it.
 //!
 //! `cairn codegen` writes it into every file as a constant. A game compares that with the hash of the
 //! version it loads, and rejects the version or regenerates its code when they differ.

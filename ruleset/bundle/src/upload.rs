@@ -47,8 +47,7 @@ impl Upload {
     /// Assembles a bundle and checks `blobs` against its manifest.
     ///
     /// # Errors
-    /// Any error of [`Manifest::decode`]; `MissingBlob`, `ExtraBlob`, `WrongLength` or `WrongDigest` for
-    /// `blobs`.
+    /// Any error of [`Manifest::decode`], or `MissingBlob`, `ExtraBlob`, `WrongLength` or `WrongDigest`.
     pub fn new(
         envelope: Envelope,
         blobs: BTreeMap<Digest, Vec<u8>>,
@@ -60,8 +59,8 @@ impl Upload {
             };
             entry.verify(bytes)?;
         }
-        let named: BTreeSet<_> = manifest.fragments.iter().map(|entry| entry.digest).collect();
-        if let Some(digest) = blobs.keys().find(|digest| !named.contains(digest)) {
+        let listed: BTreeSet<_> = manifest.fragments.iter().map(|entry| entry.digest).collect();
+        if let Some(digest) = blobs.keys().find(|digest| !listed.contains(digest)) {
             return Err(BundleError::ExtraBlob { digest: *digest });
         }
         Ok(Upload { envelope, manifest, blobs })
@@ -89,8 +88,7 @@ impl Upload {
         Upload::read(envelope, manifest, rest)
     }
 
-    /// Decodes and verifies a bundle. Checks limits and publisher signatures before parsing the manifest or
-    /// the fragments.
+    /// Decodes and verifies a bundle. Checks limits and publisher signatures before parsing its contents.
     ///
     /// # Errors
     /// Any [`BundleError`].

@@ -95,7 +95,8 @@ impl Value {
     /// Interprets a raw value as `ty`. An enum or symbol index without a name becomes `#index`.
     #[must_use]
     pub fn from_raw(ty: Type, raw: i64, names: &dyn Names) -> Value {
-        let named = |name: Option<&str>| name.map_or_else(|| format!("#{raw}"), str::to_owned);
+        let name_or_index =
+            |name: Option<&str>| name.map_or_else(|| format!("#{raw}"), str::to_owned);
         let index = u32::try_from(raw).ok();
         match ty {
             Type::Bool => Value::Bool(raw != 0),
@@ -103,8 +104,10 @@ impl Value {
             Type::Decimal => Value::Decimal(raw),
             Type::Duration => Value::Duration(raw),
             Type::Instant => Value::Instant(raw),
-            Type::Enum(of) => Value::Enum(named(index.and_then(|i| names.enum_value(of, i)))),
-            Type::Symbol => Value::Symbol(named(index.and_then(|i| names.symbol(i)))),
+            Type::Enum(of) => {
+                Value::Enum(name_or_index(index.and_then(|i| names.enum_value(of, i))))
+            }
+            Type::Symbol => Value::Symbol(name_or_index(index.and_then(|i| names.symbol(i)))),
         }
     }
 
@@ -285,8 +288,7 @@ pub fn parse_duration(text: &str) -> Result<i64, ValueError> {
     Ok(if negative { -total } else { total })
 }
 
-/// Formats an instant as RFC 3339 in UTC with milliseconds, or as plain milliseconds outside the years 1970
-/// to 9999.
+/// Formats an instant as RFC 3339 in UTC with milliseconds, or as a number outside 1970 to 9999.
 #[must_use]
 pub fn instant_text(ms: i64) -> String {
     match DateTime::<Utc>::from_timestamp_millis(ms) {

@@ -153,8 +153,7 @@ pub fn examine(wasm: &[u8]) -> Result<Proof, WhitelistError> {
     let mut allocations = FuncValidatorAllocations::default();
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.map_err(invalid)?;
-        // Check the whitelist first, so that the validator spends nothing on a forbidden section or a huge
-        // count.
+        // Check the whitelist first, so that the validator never sees a forbidden section or a huge count.
         examiner.payload(&payload)?;
         if let ValidPayload::Func(function, body) = validator.payload(&payload).map_err(invalid)? {
             let index = function.index;
@@ -359,8 +358,7 @@ impl Examiner {
     }
 }
 
-/// Whether an operator is straight-line integer code. Division is allowed although it may trap; see the
-/// module docs.
+/// Whether an operator is straight-line integer code. Division is allowed although it may trap.
 fn allowed(operator: &Operator<'_>) -> bool {
     use Operator as O;
     matches!(

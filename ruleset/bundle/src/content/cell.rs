@@ -149,7 +149,7 @@ impl fmt::Debug for List<'_> {
     }
 }
 
-/// The bytes that a raw value of this type takes: 1, 2, 4 or 8. It is stored as its distance from `min`.
+/// Returns the size of a raw value: 1, 2, 4 or 8 bytes. Values are stored as offsets from `min`.
 #[inline]
 pub(super) fn width(ty: &CellType) -> usize {
     match ty.max.abs_diff(ty.min) {

@@ -37,7 +37,6 @@ const GEAR: [u64; 256] = {
     table
 };
 
-/// Cuts a stream into chunks.
 pub(super) fn split(mut stream: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (mut hash, mut length) = (0_u64, stream.len().min(BYTES_MIN));
@@ -53,7 +52,7 @@ pub(super) fn split(mut stream: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Whether a fragment is a chunk. Its [`FragmentKind`] has no meaning then.
+/// Whether a fragment is a chunk, in which case its [`FragmentKind`] is meaningless.
 #[must_use]
 pub fn is_chunk(entry: &FragmentEntry) -> bool {
     entry.name.starts_with(PREFIX)

@@ -57,7 +57,7 @@ impl Draft {
         default: &Datum,
         overrides: &BTreeMap<Scope, Datum>,
     ) -> Result<(), ContentError> {
-        let (layout, mut bytes) = (Layout::of_one(&def.ty), Vec::new());
+        let (layout, mut bytes) = (Layout::for_param(&def.ty), Vec::new());
         for value in std::iter::once(default).chain(overrides.values()) {
             if write_row(&layout, std::slice::from_ref(value), &mut bytes).is_none() {
                 return invalid(format!("a value of `{}` does not fit its type", def.name));
@@ -130,7 +130,7 @@ impl Draft {
 /// Appends a row; `None` if a value does not fit its column.
 fn write_row(layout: &Layout, values: &[Datum], out: &mut Vec<u8>) -> Option<()> {
     let start = out.len();
-    out.resize(start + layout.fixed, 0);
+    out.resize(start + layout.fixed_bytes, 0);
     for (field, value) in layout.fields.iter().zip(values) {
         let (ty, at) = (&field.ty, start + field.at.start..start + field.at.end);
         match (value, field.is_variable) {

@@ -31,7 +31,7 @@ impl<'a> Content<'a> {
             return invalid(format!("this version has no text or list parameter `{name}`"));
         };
         match &param.def().ty {
-            actual if is_spelled(actual, ty) => Ok(param),
+            actual if has_type_name(actual, ty) => Ok(param),
             actual => invalid(format!("parameter `{name}` has the type {actual}, expected {ty}")),
         }
     }
@@ -53,7 +53,7 @@ impl Table<'_> {
             return invalid(format!("data table `{table}` has no column `{name}`"));
         };
         let column = &self.def().columns[index];
-        let problem = if !is_spelled(&column.ty, ty) {
+        let problem = if !has_type_name(&column.ty, ty) {
             format!("has the type {}, expected {ty}", column.ty)
         } else if column.is_optional && !allows_empty {
             "is optional, expected a required column".to_owned()
@@ -64,8 +64,7 @@ impl Table<'_> {
     }
 }
 
-/// Whether a type displays as `spelling`.
-fn is_spelled(ty: &CellType, spelling: &str) -> bool {
-    let item = spelling.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
-    ty.is_list == item.is_some() && ty.kind.name() == item.unwrap_or(spelling)
+fn has_type_name(ty: &CellType, name: &str) -> bool {
+    let item = name.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
+    ty.is_list == item.is_some() && ty.kind.name() == item.unwrap_or(name)
 }

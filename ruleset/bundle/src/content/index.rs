@@ -38,9 +38,9 @@ impl Rows {
     }
 }
 
-/// A hash table with linear probing, half full. A slot has its row's offset in the lower [`START_BITS`] and a
-/// part of the key's hash above them; 0, where no row can start, marks a free slot. Slots are this small so
-/// that they stay in the processor's cache, and a lookup waits for memory only for the row.
+/// A half-full hash table with linear probing. A slot holds a row's offset in the low [`START_BITS`] and a
+/// hash tag above them; 0 marks a free slot. Small slots stay in the CPU cache, so a lookup misses the cache
+/// only for the row.
 #[derive(Clone, Debug)]
 pub(super) struct Slots(Vec<u32>);
 
@@ -60,7 +60,7 @@ impl Slots {
             }
             let (mut at, tag) = slots.home(key);
             while slots.0[at] != 0 {
-                at = slots.after(at);
+                at = slots.next_slot(at);
             }
             slots.0[at] = tag | start;
         }
@@ -75,7 +75,7 @@ impl Slots {
     }
 
     #[inline]
-    fn after(&self, at: usize) -> usize {
+    fn next_slot(&self, at: usize) -> usize {
         if at + 1 < self.0.len() { at + 1 } else { 0 }
     }
 
@@ -90,7 +90,7 @@ impl Slots {
             {
                 return Some(row);
             }
-            at = self.after(at);
+            at = self.next_slot(at);
         }
     }
 }
@@ -133,7 +133,7 @@ impl Index {
 
         let (mut index, mut at) = (Index::default(), stream.len() - rest.len());
         for ParamEntry { def, scopes } in &catalog.params {
-            match Rows::scan(Layout::of_one(&def.ty), 1 + scopes.len(), stream, &mut at) {
+            match Rows::scan(Layout::for_param(&def.ty), 1 + scopes.len(), stream, &mut at) {
                 Some(rows) => index.params.push(rows),
                 None => return invalid(format!("parameter `{}` has an invalid value", def.name)),
             }

@@ -33,29 +33,29 @@ impl<'a> Content<'a> {
 
     /// The files, in ascending order of their paths.
     pub fn files(self) -> impl ExactSizeIterator<Item = File<'a>> + Clone {
-        (0..self.index.files.len()).map(move |at| self.file_in(at))
+        (0..self.index.files.len()).map(move |at| self.file_view(at))
     }
 
     /// The file at this path, such as `config/server.yaml`. O(log files).
     #[must_use]
     pub fn file(self, path: &str) -> Option<File<'a>> {
-        self.index.catalog.file(path).map(|at| self.file_in(at))
+        self.index.catalog.file(path).map(|at| self.file_view(at))
     }
 
     /// The file at this position of [`Content::files`]. O(1).
     #[must_use]
     pub fn file_at(self, position: usize) -> Option<File<'a>> {
-        (position < self.index.files.len()).then(|| self.file_in(position))
+        (position < self.index.files.len()).then(|| self.file_view(position))
     }
 
-    fn file_in(self, at: usize) -> File<'a> {
+    fn file_view(self, at: usize) -> File<'a> {
         let bytes = &self.stream[self.index.files[at].clone()];
         File { path: &self.index.catalog.files[at].path, bytes }
     }
 
     /// The data tables, in ascending order of their names.
     pub fn tables(self) -> impl ExactSizeIterator<Item = Table<'a>> + Clone {
-        (0..self.index.tables.len()).map(move |at| self.table_in(at))
+        (0..self.index.tables.len()).map(move |at| self.table_view(at))
     }
 
     /// The data table with this name. O(log tables).
@@ -64,18 +64,18 @@ impl<'a> Content<'a> {
     pub fn table(self, name: &str) -> Option<Table<'a>> {
         let tables = &self.index.catalog.tables;
         let at = tables.binary_search_by(|table| table.def.name.as_str().cmp(name)).ok()?;
-        Some(self.table_in(at))
+        Some(self.table_view(at))
     }
 
     /// The data table with this [`Table::index`].
     #[must_use]
     #[inline]
     pub fn table_at(self, index: usize) -> Option<Table<'a>> {
-        (index < self.index.tables.len()).then(|| self.table_in(index))
+        (index < self.index.tables.len()).then(|| self.table_view(index))
     }
 
     #[inline]
-    fn table_in(self, index: usize) -> Table<'a> {
+    fn table_view(self, index: usize) -> Table<'a> {
         let (def, (rows, slots)) =
             (&self.index.catalog.tables[index].def, &self.index.tables[index]);
         Table { index, def, rows, slots, stream: self.stream }

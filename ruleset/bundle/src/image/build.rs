@@ -55,7 +55,7 @@ pub fn build_after<B: AsRef<[u8]>>(
     let mut bytes = build_head(manifest, blobs, before)?;
     bytes.reserve_exact(chunk::entries(manifest).map(|entry| entry.length_bytes as usize).sum());
     for entry in chunk::entries(manifest) {
-        bytes.extend(verified(entry, blobs(&entry.digest))?);
+        bytes.extend(verify_blob(entry, blobs(&entry.digest))?);
     }
     // The same check that every reader makes.
     Image::open(bytes.as_slice())?;
@@ -85,7 +85,7 @@ pub fn build_head<B: AsRef<[u8]>>(
         let name = entry.name.clone();
         let cached = cached.get(&entry.digest).filter(|_| entry.kind == FragmentKind::Code);
         let bytes = cached.map(|code| code.wasm.to_vec()).or_else(|| blobs(&entry.digest));
-        let bytes = verified(entry, bytes)?;
+        let bytes = verify_blob(entry, bytes)?;
         let segment = |source: MetaError| ImageError::Segment { name: name.clone(), source };
         match entry.kind {
             FragmentKind::Schema => parts.schemas.push(Schema::decode(&bytes).map_err(segment)?),
@@ -111,7 +111,7 @@ pub fn build_head<B: AsRef<[u8]>>(
     Ok(bytes)
 }
 
-fn verified(entry: &FragmentEntry, bytes: Option<Vec<u8>>) -> Result<Vec<u8>, ImageError> {
+fn verify_blob(entry: &FragmentEntry, bytes: Option<Vec<u8>>) -> Result<Vec<u8>, ImageError> {
     let missing = || ImageError::Missing { name: entry.name.clone(), digest: entry.digest };
     let bytes = bytes.ok_or_else(missing)?;
     entry.verify(&bytes)?;
@@ -127,7 +127,7 @@ fn seal(
     let (mut length, mut checksum) = (head.len() as u64, blake3::Hasher::new());
     checksum.update(head.get(CHECKED_FROM..).unwrap_or(&[]));
     for entry in chunk::entries(manifest) {
-        checksum.update(&verified(entry, blobs(&entry.digest))?);
+        checksum.update(&verify_blob(entry, blobs(&entry.digest))?);
         length += u64::from(entry.length_bytes);
     }
     if let Ok((header, _)) = Header::mut_from_prefix(head) {
@@ -176,7 +176,7 @@ struct DecodedBundle {
 
 impl Parts {
     fn into_bundle(self) -> Result<DecodedBundle, ImageError> {
-        fn one<T>(kind: FragmentKind, mut parts: Vec<T>) -> Result<T, ImageError> {
+        fn exactly_one<T>(kind: FragmentKind, mut parts: Vec<T>) -> Result<T, ImageError> {
             let count = parts.len();
             match parts.pop() {
                 Some(part) if count == 1 => Ok(part),
@@ -184,10 +184,10 @@ impl Parts {
             }
         }
         Ok(DecodedBundle {
-            schema: one(FragmentKind::Schema, self.schemas)?,
-            params: one(FragmentKind::Params, self.params)?,
-            loot: one(FragmentKind::Loot, self.loot)?,
-            timers: one(FragmentKind::Timers, self.timers)?,
+            schema: exactly_one(FragmentKind::Schema, self.schemas)?,
+            params: exactly_one(FragmentKind::Params, self.params)?,
+            loot: exactly_one(FragmentKind::Loot, self.loot)?,
+            timers: exactly_one(FragmentKind::Timers, self.timers)?,
             code: self.code,
         })
     }
@@ -323,7 +323,6 @@ impl Writer {
         }
     }
 
-    /// Returns the number of records of type `R` in a section.
     fn count<R>(&self, section: Section) -> u32 {
         let bytes = self.sections.get(section as usize).map_or(0, Vec::len);
         (bytes / size_of::<R>()) as u32
@@ -516,7 +515,7 @@ fn write_tables(writer: &mut Writer, tables: &[TableDef]) {
                 count_min: entry.count.0.into(),
                 count_max: entry.count.1.into(),
                 table: table.into(),
-                gives: gives.into(),
+                reward_kind: gives.into(),
                 conditional: u16::from(entry.conditional).into(),
             };
             writer.push(Section::Entries, &record);

@@ -99,7 +99,7 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
         if end > self.image.section(Section::Blobs).len() { malformed(what, index) } else { Ok(()) }
     }
 
-    fn params(&self, enums: &[Group]) -> Result<usize, ImageError> {
+    fn check_params(&self, enums: &[Group]) -> Result<usize, ImageError> {
         let params = self.bounded_records::<Param>(Section::Params, "parameter")?;
         let values = self.records::<I64>(Section::Values, "parameter value")?;
         let order = self.records::<U16>(Section::ParamsByName, "parameter order")?;
@@ -127,12 +127,12 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             }
             previous = Some(name);
         }
-        self.overrides(params, enums)?;
+        self.check_overrides(params, enums)?;
         Ok(count)
     }
 
     /// Checks that scopes are sorted, their override ranges are contiguous, and every value is in range.
-    fn overrides(&self, params: &[Param], enums: &[Group]) -> Result<(), ImageError> {
+    fn check_overrides(&self, params: &[Param], enums: &[Group]) -> Result<(), ImageError> {
         let scopes = self.bounded_records::<ScopeRecord>(Section::Scopes, "scope")?;
         let overrides = self.records::<OverrideRecord>(Section::Overrides, "override")?;
         let mut previous = None;
@@ -164,7 +164,7 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
         if end != overrides.len() { malformed("override", end) } else { Ok(()) }
     }
 
-    fn tables(&self) -> Result<usize, ImageError> {
+    fn check_tables(&self) -> Result<usize, ImageError> {
         let entries = self.records::<Entry>(Section::Entries, "loot entry")?;
         let pities = self.records::<Pity>(Section::Pities, "pity")?;
         let tables = self.bounded_records::<Table>(Section::Tables, "loot table")?;
@@ -199,20 +199,22 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             self.text(entry.name, "loot entry", index)?;
             self.text(entry.item, "loot entry", index)?;
             let table = usize::from(entry.table.get());
-            if entry.gives.get() > 1 || (entry.gives.get() == 1 && table >= tables.len()) {
+            if entry.reward_kind.get() > 1
+                || (entry.reward_kind.get() == 1 && table >= tables.len())
+            {
                 return malformed("loot entry", index);
             }
         }
         self.or_better_masks(tables, pities)?;
-        self.ids(tables.len())?;
+        self.check_table_ids(tables.len())?;
         Ok(tables.len())
     }
 
     /// Checks that each pity's `or_better` mask contains only other entries of the same table.
     fn or_better_masks(&self, tables: &[Table], pities: &[Pity]) -> Result<(), ImageError> {
-        let better = self.records::<U64>(Section::OrBetter, "end of a pity")?;
+        let better = self.records::<U64>(Section::OrBetter, "or_better mask")?;
         if !better.is_empty() && better.len() != pities.len() {
-            return malformed("end of a pity", better.len());
+            return malformed("or_better mask", better.len());
         }
         for (index, (entries, pity)) in better.iter().zip(pities).enumerate() {
             let table = tables.get(usize::from(pity.table.get()));
@@ -220,14 +222,14 @@ impl<'a, B: AsRef<[u8]>> Checker<'a, B> {
             let all = if count < 64 { (1u64 << count) - 1 } else { u64::MAX };
             let own = 1u64.checked_shl(pity.entry.get().into()).unwrap_or(0);
             if entries.get() & !(all & !own) != 0 {
-                return malformed("end of a pity", index);
+                return malformed("or_better mask", index);
             }
         }
         Ok(())
     }
 
     /// Checks that table ids are sorted, unique and refer to existing tables.
-    fn ids(&self, tables: usize) -> Result<(), ImageError> {
+    fn check_table_ids(&self, tables: usize) -> Result<(), ImageError> {
         let mut previous = None;
         let ids = self.bounded_records::<TableId>(Section::TableIds, "id of a loot table")?;
         for (index, record) in ids.iter().enumerate() {
@@ -291,8 +293,8 @@ pub(super) fn check<B: AsRef<[u8]>>(image: &Image<B>) -> Result<(), ImageError> 
     if ends != 0 && ends != timers.len() {
         return malformed("end of a timer", ends);
     }
-    let params = checker.params(enums)?;
-    let tables = checker.tables()?;
+    let params = checker.check_params(enums)?;
+    let tables = checker.check_tables()?;
 
     for (index, fragment) in
         checker.bounded_records::<Fragment>(Section::Fragments, "fragment")?.iter().enumerate()

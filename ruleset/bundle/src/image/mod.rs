@@ -55,8 +55,7 @@ pub struct Image<B> {
 }
 
 impl<B: AsRef<[u8]>> Image<B> {
-    /// Validates an image in linear time. Allocates only to decode fragment metadata and to index the
-    /// content.
+    /// Validates an image in linear time. Allocates only for fragment metadata and the content index.
     ///
     /// # Errors
     /// `NotAnImage`, `Format`, `Length`, `Checksum` or `Malformed`; `Contradiction` for invalid content.

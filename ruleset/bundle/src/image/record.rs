@@ -5,7 +5,6 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::ir::{Slot, Type};
 
-/// First bytes of every image.
 pub(super) const MAGIC: [u8; 8] = *b"CAIRNIMG";
 
 /// Sections in file order. Append only: a new section requires a new format version. Sections past
@@ -23,21 +22,17 @@ pub(super) enum Section {
     Enums,
     /// [`Text`] per value.
     EnumValues,
-    /// [`Param`] per parameter.
     Params,
     /// `I64` per parameter: its value where no override applies.
     Values,
     /// [`ScopeRecord`] per scope of an override, ascending, over `Overrides`.
     Scopes,
-    /// [`OverrideRecord`] per override.
     Overrides,
     /// `U16` per parameter: indices sorted by name.
     ParamsByName,
     /// [`Group`] per trigger, over `Fields`.
     Triggers,
-    /// [`Field`] per field.
     Fields,
-    /// [`Counter`] per counter.
     Counters,
     /// [`Timer`] per timer, over `Days`.
     Timers,
@@ -45,7 +40,6 @@ pub(super) enum Section {
     Days,
     /// [`Table`] per loot table, over `Entries` and `Pities`.
     Tables,
-    /// [`Entry`] per entry.
     Entries,
     /// [`Pity`] per pity. The record's index is its slot in the player state.
     Pities,
@@ -63,7 +57,6 @@ pub(super) enum Section {
 
 /// Number of sections in the newest format.
 pub(super) const SECTIONS: usize = Section::Ends as usize + 1;
-/// Number of sections in format 3.
 pub(super) const SECTIONS_V3: usize = Section::Blobs as usize + 1;
 
 /// A byte range in the text section.
@@ -276,7 +269,7 @@ pub(super) struct Entry {
     pub(super) count_max: U32,
     pub(super) table: U16,
     /// 0 item, 1 table.
-    pub(super) gives: U16,
+    pub(super) reward_kind: U16,
     /// 1 when conditional.
     pub(super) conditional: U16,
 }

@@ -378,7 +378,7 @@ impl<B: AsRef<[u8]>> Image<B> {
     }
 
     fn entry_view(&self, entry: &Entry) -> loot::Entry<'_> {
-        let gives = match entry.gives.get() {
+        let gives = match entry.reward_kind.get() {
             0 => Gives::Item(self.text(entry.item)),
             _ => Gives::Table(entry.table.get()),
         };

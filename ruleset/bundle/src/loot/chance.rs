@@ -16,9 +16,8 @@ const FRACTION: u32 = 3;
 
 /// A fraction above 0 and at most 1. It is never rounded.
 ///
-/// It is stored in the 32-bit weight of an entry that is not drawn by weight, so tables keep their layout
-/// and their public types. The top two bits select the first of three forms that holds the fraction, which
-/// gives equal chances equal bits.
+/// It is packed into the unused 32-bit weight of an unweighted entry, so tables keep their layout and public
+/// types. The top two bits select the first of three encodings that fits, so equal chances have equal bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chance(u32);
 
@@ -30,14 +29,15 @@ impl Chance {
     /// The smallest chance is one in this many.
     pub const ONE_IN_MAX: u64 = BILLION;
 
-    /// Returns `None` for 0, above 1, and unless the reduced fraction has a denominator that divides 10⁹,
-    /// is one in at most [`Self::ONE_IN_MAX`], or has a denominator of at most [`Self::DENOMINATOR_MAX`].
+    /// Returns `None` unless the fraction is in (0, 1] and exactly representable. In lowest terms, its
+    /// denominator must divide 10⁹ or be at most [`Self::DENOMINATOR_MAX`] ([`Self::ONE_IN_MAX`] if the
+    /// numerator is 1).
     #[must_use]
     pub fn new(numerator: u64, denominator: u64) -> Option<Chance> {
         if numerator == 0 || numerator > denominator {
             return None;
         }
-        let (form, value) = match reduced(numerator, denominator) {
+        let (form, value) = match lowest_terms(numerator, denominator) {
             (n, d) if BILLION.is_multiple_of(d) => (BILLIONTHS, n * (BILLION / d)),
             (1, d) if d <= Self::ONE_IN_MAX => (ONE_IN, d - 1),
             (n, d) if d <= Self::DENOMINATOR_MAX => (FRACTION, n << PART_BITS | (d - 1)),
@@ -63,7 +63,7 @@ impl Chance {
     #[must_use]
     pub fn fraction(self) -> (u32, u32) {
         let (numerator, denominator) = self.parts();
-        let (numerator, denominator) = reduced(numerator, denominator);
+        let (numerator, denominator) = lowest_terms(numerator, denominator);
         (numerator as u32, denominator as u32)
     }
 
@@ -80,7 +80,7 @@ impl Chance {
         Chance::new(numerator, denominator) == Some(self)
     }
 
-    /// Whether 64 uniform bits are a success, which has this probability to within 2⁻⁶⁴.
+    /// Runs one trial on 64 uniform bits. The success probability is exact to within 2⁻⁶⁴.
     #[inline]
     pub(super) fn succeeds(self, bits: u64) -> bool {
         let (numerator, denominator) = self.parts();
@@ -109,7 +109,7 @@ impl fmt::Display for Chance {
     }
 }
 
-fn reduced(numerator: u64, denominator: u64) -> (u64, u64) {
+fn lowest_terms(numerator: u64, denominator: u64) -> (u64, u64) {
     let (mut divisor, mut rest) = (denominator, numerator);
     while rest != 0 {
         (divisor, rest) = (rest, divisor % rest);

@@ -125,19 +125,18 @@ pub(super) fn ones(mut mask: u64) -> impl Iterator<Item = usize> {
 }
 
 impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
-    fn bits(&mut self) -> u64 {
+    fn next_bits(&mut self) -> u64 {
         let bits = rng::mix(self.state.wrapping_add(rng::draw_step(self.draw)));
         self.draw = self.draw.wrapping_add(1);
         bits
     }
 
-    fn scaled(&mut self, n: u64) -> u64 {
-        rng::scale(self.bits(), n)
+    fn draw_below(&mut self, n: u64) -> u64 {
+        rng::scale(self.next_bits(), n)
     }
 
-    /// Counts one entry against [`ROLLS_MAX`].
     #[inline(always)]
-    fn spend(&mut self) -> Result<(), LootError> {
+    fn count_roll(&mut self) -> Result<(), LootError> {
         self.rolls += 1;
         if self.rolls > ROLLS_MAX { Err(LootError::TooManyRolls) } else { Ok(()) }
     }
@@ -147,7 +146,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         if max <= min {
             return min;
         }
-        min + self.scaled(u64::from(max - min) + 1) as u32
+        min + self.draw_below(u64::from(max - min) + 1) as u32
     }
 
     fn request(&mut self, at: u16, count: u32, depth: u32) -> Result<(), LootError> {
@@ -174,12 +173,12 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
                 return Err(LootError::NothingEligible { table: at, mask });
             }
             let count = if independent == 0 { 0 } else { count };
-            return (0..count).try_for_each(|_| self.trials(at, table, independent, depth));
+            return (0..count).try_for_each(|_| self.run_trials(at, table, independent, depth));
         }
         let draws = Draws::unpack(table.rolls());
         for _ in 0..count {
             if independent != 0 {
-                self.trials(at, table, independent, depth)?;
+                self.run_trials(at, table, independent, depth)?;
             }
             let mut candidates = all;
             for _ in 0..self.between(draws.range()) {
@@ -198,7 +197,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
 
     /// Tries each of the `entries` once with its own chance, and counts its misses.
     #[inline(never)]
-    fn trials(
+    fn run_trials(
         &mut self,
         at: u16,
         table: impl Table<'a>,
@@ -207,7 +206,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
     ) -> Result<(), LootError> {
         for index in ones(entries) {
             let chance = Chance::unpack(table.weight(index));
-            let mut is_hit = chance.is_some_and(|chance| chance.succeeds(self.bits()));
+            let mut is_hit = chance.is_some_and(|chance| chance.succeeds(self.next_bits()));
             if let Some((slot, pity)) =
                 table.pities().find(|(_, pity)| usize::from(pity.entry) == index)
                 && let Some(misses) = self.misses.get_mut(slot)
@@ -217,7 +216,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
             }
             match is_hit {
                 true => self.award(at, table, index, depth)?,
-                false => self.spend()?,
+                false => self.count_roll()?,
             }
         }
         Ok(())
@@ -231,7 +230,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         let has_active_pity = candidates.pity_misses(self.misses).any(is_active);
         let chosen = match has_active_pity {
             true => self.choose_with_pity(candidates),
-            false => candidates.select(self.scaled(candidates.total), |_| 0),
+            false => candidates.select(self.draw_below(candidates.total), |_| 0),
         };
         for (slot, pity) in candidates.pities() {
             if let Some(misses) = self.misses.get_mut(slot) {
@@ -264,7 +263,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         let total = candidates.total + boosted.iter().map(|(_, extra)| *extra).sum::<u64>();
         // Draw even if a pity is due. This keeps later draw numbers stable, and lets `or_better` entries drop
         // at their normal rate.
-        let drawn = candidates.select(self.scaled(total), |index| {
+        let drawn = candidates.select(self.draw_below(total), |index| {
             boosted.iter().filter(|(at, _)| *at == index).map(|(_, extra)| *extra).sum()
         });
         match due {
@@ -281,7 +280,7 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
         index: usize,
         depth: u32,
     ) -> Result<(), LootError> {
-        self.spend()?;
+        self.count_roll()?;
         let Some(entry) = table.entry(index) else { return Ok(()) };
         let count = self.between(entry.count);
         match entry.gives {
@@ -296,7 +295,6 @@ impl<'a, S: Source<'a>, F: FnMut(Drop<'a>)> Roller<'_, S, F> {
 }
 
 impl<'a, T: Table<'a>> Candidates<T> {
-    /// Removes a drawn entry from the candidates.
     #[inline]
     fn without(self, index: usize) -> Self {
         let mask = self.mask & !1_u64.unbounded_shl(index as u32);
@@ -311,7 +309,6 @@ impl<'a, T: Table<'a>> Candidates<T> {
             .filter(move |(_, pity)| pity.entry < 64 && self.mask >> pity.entry & 1 == 1)
     }
 
-    /// Returns the pities of eligible entries, with their miss counts.
     #[inline(always)]
     fn pity_misses(self, misses: &[u32]) -> impl Iterator<Item = (Pity, u32)> {
         self.pities().filter_map(|(slot, pity)| Some((pity, *misses.get(slot)?)))

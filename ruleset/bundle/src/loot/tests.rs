@@ -40,7 +40,6 @@ fn request(table: u16, count: u32, seed: u64) -> Roll<'static> {
     Roll { table, count, seed, rule_hash: 42, draw_base: 3, masks: &all }
 }
 
-/// Rolls and returns the name and count of each drop.
 fn roll_items(tables: &[TableDef], roll: &Roll<'_>, misses: &mut Misses) -> Vec<(String, u32)> {
     let mut out = Vec::new();
     super::roll(tables, roll, misses.counts_mut(), &mut out).unwrap();

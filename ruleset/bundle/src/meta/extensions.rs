@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{FORMAT, LootTables, MetaError, Segment, Timers, body};
+use super::{FORMAT, LootTables, MetaError, Segment, Timers, decode_body};
 use crate::bounded;
 use crate::ir::{INSTANT_MAX, TableDef};
 use crate::limits::{PITIES_MAX, TABLES_MAX, TIMERS_MAX};
@@ -118,7 +118,7 @@ impl LootExtensions {
 }
 
 /// Encodes a version byte, the base segment and the extensions, if any.
-fn encoded<T: Serialize, B: Serialize>(segment: &T, extensions: Option<&B>) -> Vec<u8> {
+fn encode_segment<T: Serialize, B: Serialize>(segment: &T, extensions: Option<&B>) -> Vec<u8> {
     // See `Segment::encode` for why neither can fail.
     match extensions {
         None => postcard::to_extend(segment, vec![FORMAT]).unwrap_or_default(),
@@ -128,14 +128,14 @@ fn encoded<T: Serialize, B: Serialize>(segment: &T, extensions: Option<&B>) -> V
     }
 }
 
-fn decoded<T: DeserializeOwned, B: DeserializeOwned>(
+fn decode_segment<T: DeserializeOwned, B: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],
 ) -> Result<(T, Option<B>), MetaError> {
     match bytes.first().copied().unwrap_or(0) {
-        FORMAT => Ok((body(what, bytes)?, None)),
+        FORMAT => Ok((decode_body(what, bytes)?, None)),
         BESIDE_FORMAT => {
-            let (segment, extensions) = body(what, bytes)?;
+            let (segment, extensions) = decode_body(what, bytes)?;
             Ok((segment, Some(extensions)))
         }
         actual => Err(MetaError::Format { what, actual, newest: BESIDE_FORMAT }),
@@ -154,16 +154,16 @@ impl Segment for LootTables {
             let format = vec![EXTENDED_LOOT_FORMAT];
             return postcard::to_extend(&(self, extensions), format).unwrap_or_default();
         }
-        encoded(self, (!extensions.is_empty()).then_some(&extensions))
+        encode_segment(self, (!extensions.is_empty()).then_some(&extensions))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
         let format = bytes.first().copied().unwrap_or(0);
         let (mut loot, extensions): (LootTables, Option<LootExtensions>) = match format {
-            FORMAT | BESIDE_FORMAT => decoded(what, bytes)?,
+            FORMAT | BESIDE_FORMAT => decode_segment(what, bytes)?,
             EXTENDED_LOOT_FORMAT => {
-                body(what, bytes).map(|(loot, extensions)| (loot, Some(extensions)))?
+                decode_body(what, bytes).map(|(loot, extensions)| (loot, Some(extensions)))?
             }
             actual => return Err(MetaError::Format { what, actual, newest: EXTENDED_LOOT_FORMAT }),
         };
@@ -192,12 +192,13 @@ impl Segment for Timers {
             def.except.until_ms.map(|until_ms| TimerEnd { timer, until_ms })
         });
         let extensions = TimerExtensions { ends: ends.collect() };
-        encoded(self, (!extensions.ends.is_empty()).then_some(&extensions))
+        encode_segment(self, (!extensions.ends.is_empty()).then_some(&extensions))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, MetaError> {
         let what = Self::WHAT;
-        let (mut timers, extensions): (Timers, Option<TimerExtensions>) = decoded(what, bytes)?;
+        let (mut timers, extensions): (Timers, Option<TimerExtensions>) =
+            decode_segment(what, bytes)?;
         let malformed = |reason| MetaError::Malformed { what, reason };
         let Some(TimerExtensions { ends }) = extensions else { return Ok(timers) };
         if ends.is_empty() {

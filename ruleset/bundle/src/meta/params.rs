@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FORMAT, MetaError, Segment, body};
+use super::{FORMAT, MetaError, Segment, decode_body};
 use crate::bounded;
 use crate::limits::{OVERRIDES_MAX, PARAMS_MAX, SCOPES_MAX};
 use crate::scope::Scope;
@@ -130,11 +130,11 @@ impl Segment for Params {
         let what = Self::WHAT;
         match bytes.first().copied().unwrap_or(0) {
             FORMAT => {
-                let Plain { values } = body(what, bytes)?;
+                let Plain { values } = decode_body(what, bytes)?;
                 Ok(Params { values, ..Params::default() })
             }
             PARAMS_FORMAT => {
-                let params: Params = body(what, bytes)?;
+                let params: Params = decode_body(what, bytes)?;
                 let malformed = |reason| MetaError::Malformed { what, reason };
                 params.check().map_err(malformed)?;
                 // Also refuses this version without overrides.

@@ -16,7 +16,6 @@ pub(super) struct Calendar {
 }
 
 impl Calendar {
-    /// Validates the date ranges and resolves the zone.
     pub(super) fn new(except: &Except) -> Result<Calendar, ScheduleError> {
         let count = except.days.len();
         if count == 0 {
@@ -46,13 +45,12 @@ impl Calendar {
             return None;
         }
         let since = self.zone.local(t)?.date_naive().signed_duration_since(NaiveDate::default());
-        self.day(u32::try_from(since.num_days()).ok()?)
+        self.range_containing(u32::try_from(since.num_days()).ok()?)
     }
 
-    /// Returns the excluded range that contains `day`.
-    pub(super) fn day(&self, day: u32) -> Option<Days> {
-        let after = self.days.partition_point(|days| days.first <= day);
-        self.days.get(after.checked_sub(1)?).copied().filter(|days| day <= days.last)
+    pub(super) fn range_containing(&self, range_containing: u32) -> Option<Days> {
+        let after = self.days.partition_point(|days| days.first <= range_containing);
+        self.days.get(after.checked_sub(1)?).copied().filter(|days| range_containing <= days.last)
     }
 
     /// The first moment of a date.

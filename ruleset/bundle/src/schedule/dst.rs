@@ -51,8 +51,8 @@ pub struct Zones {
 }
 
 impl Zones {
-    pub(super) fn changes(&mut self, zone: Zone) -> &[Transition] {
-        self.transitions.entry(zone.name()).or_insert_with(|| changes(zone))
+    pub(super) fn transitions(&mut self, zone: Zone) -> &[Transition] {
+        self.transitions.entry(zone.name()).or_insert_with(|| find_transitions(zone))
     }
 }
 
@@ -61,7 +61,7 @@ fn offset(zone: Zone, at: NaiveDateTime) -> TimeDelta {
     TimeDelta::seconds(offset.local_minus_utc().into())
 }
 
-fn changes(zone: Zone) -> Vec<Transition> {
+fn find_transitions(zone: Zone) -> Vec<Transition> {
     let year =
         |year| NaiveDate::from_ymd_opt(year, 1, 1).unwrap_or_default().and_time(Default::default());
     let (mut at, end) = (year(YEARS.0), year(YEARS.1 + 1));
@@ -93,9 +93,9 @@ pub(super) fn affected_times(
         let (mut first, mut last) = (None, None);
         let mut years: Vec<i32> = Vec::new();
         for transition in transitions.iter().filter(|one| one.skipped == skipped) {
-            let Some(at) = within(cron, transition) else { continue };
+            let Some(at) = first_match_within(cron, transition) else { continue };
             let since = at.date().signed_duration_since(NaiveDate::default()).num_days();
-            if u32::try_from(since).is_ok_and(|day| calendar.day(day).is_some()) {
+            if u32::try_from(since).is_ok_and(|day| calendar.range_containing(day).is_some()) {
                 continue;
             }
             first = first.or(Some(at));
@@ -108,8 +108,7 @@ pub(super) fn affected_times(
     })
 }
 
-/// Finds the last active window of length `duration` that spans a transition, ignoring dates that `calendar`
-/// excludes.
+/// Finds the last active window of length `duration` that spans a transition, ignoring excluded dates.
 pub(super) fn shift(
     cron: &Cron,
     transitions: &[Transition],
@@ -120,7 +119,7 @@ pub(super) fn shift(
         let start = cron.find_previous_occurrence(&change.from.and_utc(), false).ok()?.naive_utc();
         let meant = start.checked_add_signed(duration).filter(|meant| *meant >= change.to)?;
         let since = start.date().signed_duration_since(NaiveDate::default()).num_days();
-        if u32::try_from(since).is_ok_and(|day| calendar.day(day).is_some()) {
+        if u32::try_from(since).is_ok_and(|day| calendar.range_containing(day).is_some()) {
             return None;
         }
         let delta = change.to - change.from;
@@ -129,7 +128,7 @@ pub(super) fn shift(
 }
 
 /// The first local time of a cron in `[from, to)`.
-fn within(cron: &Cron, transition: &Transition) -> Option<NaiveDateTime> {
+fn first_match_within(cron: &Cron, transition: &Transition) -> Option<NaiveDateTime> {
     let from: DateTime<Utc> = transition.from.and_utc();
     let found = cron.find_next_occurrence(&from, true).ok()?.naive_utc();
     (found < transition.to).then_some(found)

@@ -73,8 +73,7 @@ pub enum ScheduleError {
     },
 }
 
-/// A timer's effective schedule, including jitter, excluded dates and end time. Parsed once for repeated
-/// queries.
+/// A timer's parsed, effective schedule, including jitter, excluded dates and end time.
 #[derive(Clone, Debug)]
 pub struct Clockwork {
     plan: Plan,
@@ -161,7 +160,6 @@ impl Clockwork {
                 .is_some_and(|instant| now.abs_diff(instant) < duration_ms)
     }
 
-    /// Applies jitter to a planned instant.
     fn jittered(&self, planned: i64) -> i64 {
         if self.jitter_ms == 0 {
             return planned;

@@ -64,8 +64,7 @@ impl Plan {
         }
     }
 
-    /// Returns the maximum jitter that cannot reorder firings: less than [`Plan::gap_ms`], and at most one
-    /// day.
+    /// Returns the maximum jitter that cannot reorder firings: below [`Plan::gap_ms`], and at most a day.
     #[must_use]
     pub fn jitter_ms_max(&self) -> u64 {
         self.gap_ms().saturating_sub(1).min(JITTER_MS_MAX)
@@ -76,7 +75,7 @@ impl Plan {
     pub fn gap_ms_least(&self) -> u64 {
         match &self.0 {
             Kind::Every { period_ms } => period_ms.unsigned_abs(),
-            Kind::Cron { cron, .. } => gaps_of_days(cron)
+            Kind::Cron { cron, .. } => daily_gaps(cron)
                 .map_or(0, |(intraday, over_night)| intraday.unwrap_or(over_night).min(over_night)),
         }
     }
@@ -105,14 +104,13 @@ impl Plan {
         match &self.0 {
             Kind::Cron { cron, zone, repeats: false } => {
                 let calendar = Calendar::new(except)?;
-                Ok(dst::affected_times(cron, zones.changes(*zone), &calendar))
+                Ok(dst::affected_times(cron, zones.transitions(*zone), &calendar))
             }
             _ => Ok([None, None]),
         }
     }
 
-    /// Finds the last active window of `duration_ms` that spans a DST transition. Always `None` for a fixed
-    /// interval.
+    /// Finds the last active window of `duration_ms` that spans a DST transition; `None` for an interval.
     ///
     /// # Errors
     /// `except` is invalid.
@@ -125,7 +123,7 @@ impl Plan {
         let Kind::Cron { cron, zone, .. } = &self.0 else { return Ok(None) };
         let calendar = Calendar::new(except)?;
         let duration = Duration::milliseconds(i64::try_from(duration_ms).unwrap_or(i64::MAX));
-        Ok(dst::shift(cron, zones.changes(*zone), &calendar, duration))
+        Ok(dst::shift(cron, zones.transitions(*zone), &calendar, duration))
     }
 
     /// The first instant after `t`.
@@ -140,7 +138,7 @@ impl Plan {
             }
             Kind::Cron { cron, zone, repeats } => {
                 let local = local(*zone, t)?;
-                let width = spread(*zone, t);
+                let width = offset_spread(*zone, t);
                 let (mut from, mut reach) = (local - width, width);
                 let mut best: Option<(i64, NaiveDateTime)> = None;
                 for _ in 0..CANDIDATES_MAX {
@@ -154,7 +152,7 @@ impl Plan {
                         }
                     }
                     if let Some((instant, _)) = best {
-                        reach = width.max(spread(*zone, instant));
+                        reach = width.max(offset_spread(*zone, instant));
                         if reach.is_zero() {
                             break;
                         }
@@ -176,7 +174,7 @@ impl Plan {
             Kind::Every { period_ms } => Some(t.div_euclid(*period_ms) * *period_ms),
             Kind::Cron { cron, zone, repeats } => {
                 let local = local(*zone, t)?;
-                let width = spread(*zone, t);
+                let width = offset_spread(*zone, t);
                 let (mut from, mut reach) = (local + width, width);
                 let mut best: Option<(i64, NaiveDateTime)> = None;
                 for round in 0..CANDIDATES_MAX {
@@ -193,7 +191,7 @@ impl Plan {
                         }
                     }
                     if let Some((instant, _)) = best {
-                        reach = width.max(spread(*zone, instant));
+                        reach = width.max(offset_spread(*zone, instant));
                         if reach.is_zero() {
                             break;
                         }
@@ -206,14 +204,13 @@ impl Plan {
     }
 }
 
-/// Looks up a zone by its IANA name.
 pub(super) fn read_zone(zone: &str) -> Result<Zone, ScheduleError> {
     Zone::named(zone).ok_or_else(|| ScheduleError::Zone { zone: zone.to_owned() })
 }
 
 const DAY_MS: u64 = 86_400_000;
 
-fn ms_of(at: DateTime<Utc>) -> u64 {
+fn ms_since_start(at: DateTime<Utc>) -> u64 {
     at.timestamp_millis().abs_diff(START_MS)
 }
 
@@ -227,7 +224,7 @@ fn numbers(field: &str, max: u64) -> Vec<u64> {
 
 /// Returns the minimum local-time gap between firings within a day (if there are several), and the gap from
 /// one day's last firing to the next day's first.
-fn gaps_of_days(cron: &Cron) -> Option<(Option<u64>, u64)> {
+fn daily_gaps(cron: &Cron) -> Option<(Option<u64>, u64)> {
     let mut fields = cron.as_str().split_whitespace();
     let (minutes, hours) = (numbers(fields.next()?, 59), numbers(fields.next()?, 23));
     let min_gap = |numbers: &[u64]| numbers.windows(2).map(|pair| pair[1] - pair[0]).min();
@@ -243,7 +240,7 @@ fn gaps_of_days(cron: &Cron) -> Option<(Option<u64>, u64)> {
 fn min_gap_ms(cron: &Cron) -> u64 {
     let fields: Vec<&str> = cron.as_str().split_whitespace().collect();
     let [_, _, days @ ..] = fields.as_slice() else { return 0 };
-    let Some((intraday, over_night)) = gaps_of_days(cron) else { return 0 };
+    let Some((intraday, over_night)) = daily_gaps(cron) else { return 0 };
     let Ok(daily) = CronParser::new().parse(&format!("0 0 {}", days.join(" "))) else { return 0 };
     let start = DateTime::<Utc>::from_timestamp_millis(START_MS).unwrap_or_default();
     let mut gap = intraday.unwrap_or(366 * DAY_MS);
@@ -255,10 +252,10 @@ fn min_gap_ms(cron: &Cron) -> u64 {
             [_, _, "*"] => 4 * 366,
             _ => 28 * 366,
         };
-        while let Some(now) = at.filter(|now| ms_of(*now) < cycle_days * DAY_MS) {
+        while let Some(now) = at.filter(|now| ms_since_start(*now) < cycle_days * DAY_MS) {
             at = daily.find_next_occurrence(&now, false).ok();
             if let Some(next) = at {
-                let skipped_days = (ms_of(next) - ms_of(now)) / DAY_MS - 1;
+                let skipped_days = (ms_since_start(next) - ms_since_start(now)) / DAY_MS - 1;
                 gap = gap.min(over_night + skipped_days * DAY_MS);
                 if skipped_days == 0 {
                     break;
@@ -301,7 +298,7 @@ fn local(zone: Zone, t: i64) -> Option<NaiveDateTime> {
 
 /// Returns the variation of the zone's offset around `t`, which is zero away from transitions. Local times
 /// further apart than this are ordered like their instants.
-fn spread(zone: Zone, t: i64) -> Duration {
+fn offset_spread(zone: Zone, t: i64) -> Duration {
     let offset = |ms| zone.offset(ms).local_minus_utc();
     let (before, at, after) =
         (offset(t - TRANSITION_RADIUS_MS), offset(t), offset(t + TRANSITION_RADIUS_MS));

@@ -10,8 +10,7 @@ use crate::ir::{INSTANT_MAX, TimerDef};
 /// comparisons, and a schedule is consulted only when its timer starts or ends. Clones share the schedules.
 #[derive(Clone, Debug)]
 pub struct Windows {
-    /// Each schedule with its duration. `None` if the timer is invalid or has no duration, and so is never
-    /// active.
+    /// Each schedule with its duration; `None` if the timer is invalid or has no duration.
     timers: Arc<[Option<(Clockwork, u64)>]>,
     active: Vec<bool>,
     /// The time range in which each entry of `active` is valid.

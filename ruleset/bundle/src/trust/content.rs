@@ -1,8 +1,8 @@
 //! The contents of a format 2 key list, as a value that can be edited and signed.
 //!
-//! The list and each of its parts begin with a format and a length. A later version may add fields
-//! at the end of a part: this one skips them, and refuses to rewrite such a list. A change that
-//! must not be skipped gets a higher format, which is rejected with an error that names it.
+//! The list and each of its parts begin with a format and a length. A later release may append fields to a
+//! part; this build skips them, and refuses to re-sign such a list. Incompatible changes need a higher format
+//! number, which older builds reject.
 
 use std::collections::BTreeMap;
 
@@ -49,8 +49,7 @@ pub struct Draft {
     pub(super) lineage: Lineage,
     /// The channel patterns of the keys that are limited to some channels.
     pub(super) scopes: BTreeMap<KeyId, Vec<String>>,
-    /// Whether the decoded list had fields that this build does not know.
-    pub(super) is_partial: bool,
+    pub(super) has_unknown_fields: bool,
 }
 
 impl Draft {
@@ -62,7 +61,7 @@ impl Draft {
             revoked: Vec::new(),
             lineage: Lineage::of(root),
             scopes: BTreeMap::new(),
-            is_partial: false,
+            has_unknown_fields: false,
         }
     }
 
@@ -147,7 +146,7 @@ impl Draft {
         if root.public() != self.lineage.root() {
             return Err(TrustError::UnknownKey { key: root.public().id() });
         }
-        if self.is_partial {
+        if self.has_unknown_fields {
             return Err(TrustError::malformed(
                 "it has fields from a newer Cairn that this one would drop",
             ));
@@ -202,8 +201,8 @@ impl Draft {
     pub(super) fn decode(bytes: &[u8]) -> Result<Draft, TrustError> {
         let (list, rest) =
             postcard::take_from_bytes::<List>(bytes).map_err(TrustError::malformed)?;
-        let mut is_partial = !rest.is_empty();
-        let has_unknown = &mut is_partial;
+        let mut has_unknown_fields = !rest.is_empty();
+        let has_unknown = &mut has_unknown_fields;
         let changes: Result<Vec<Change>, _> = list
             .changes
             .iter()
@@ -212,7 +211,7 @@ impl Draft {
         let lineage = Lineage { origin: list.origin, changes: changes? };
         let (mut entries, mut scopes) = (Vec::new(), BTreeMap::new());
         for part in &list.entries {
-            // Without a scope, the second half of the pair is missing.
+            // An unscoped key has no `Scope`, so it fails to decode as a pair.
             let entry = match part.read::<(Entry, Scope)>("a key", has_unknown) {
                 Ok((mut entry, Scope { roles, channels })) => {
                     entry.roles.extend(roles);
@@ -222,15 +221,15 @@ impl Draft {
                 }
                 Err(_) => part.read("a key", has_unknown)?,
             };
-            entries.push(entry.entry(has_unknown));
+            entries.push(entry.into_key_entry(has_unknown));
         }
         let mut revoked = Vec::new();
         for part in &list.revoked {
             let RevokedEntry { entry, valid } = part.read("a revoked key", has_unknown)?;
-            revoked.push(Revoked { entry: entry.entry(has_unknown), valid });
+            revoked.push(Revoked { entry: entry.into_key_entry(has_unknown), valid });
         }
         let list = KeyList { serial: list.serial, entries, threshold: list.threshold };
-        Ok(Draft { list, revoked, lineage, scopes, is_partial })
+        Ok(Draft { list, revoked, lineage, scopes, has_unknown_fields })
     }
 }
 
@@ -295,7 +294,7 @@ impl Entry {
         Entry { key: entry.key, name: entry.name.clone(), roles }
     }
 
-    fn entry(self, has_unknown: &mut bool) -> KeyEntry {
+    fn into_key_entry(self, has_unknown: &mut bool) -> KeyEntry {
         let mut roles = Vec::new();
         for number in self.roles {
             match ROLES.into_iter().find(|role| *role as u8 == number) {

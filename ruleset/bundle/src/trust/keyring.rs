@@ -23,15 +23,15 @@ impl Keyring {
     /// `UnknownKey` when `root` is not among the roots of the list, `BadSignature`,
     /// `MalformedList`.
     pub fn open(root: &PublicKey, list: &SignedKeyList) -> Result<Keyring, TrustError> {
-        let content = list.content(root)?;
+        let content = list.decode_content(root)?;
         if !content.lineage.contains(root) {
             return Err(TrustError::UnknownKey { key: list.signed.signature.key });
         }
-        Keyring::verified(content, list)
+        Keyring::verify_list(content, list)
     }
 
     /// Verifies all signatures of the list, without checking which cluster it belongs to.
-    pub(super) fn verified(content: Draft, list: &SignedKeyList) -> Result<Keyring, TrustError> {
+    pub(super) fn verify_list(content: Draft, list: &SignedKeyList) -> Result<Keyring, TrustError> {
         list.check_signature(&content.lineage.root())?;
         content.lineage.check().map_err(TrustError::malformed)?;
         content.check()?;
@@ -95,8 +95,7 @@ impl Keyring {
         draft
     }
 
-    /// Like [`super::Trust::verify`], but also accepts a revoked key if the list exempts `digest` from the
-    /// revocation.
+    /// Like [`super::Trust::verify`], but also accepts a revoked key if the list exempts `digest`.
     ///
     /// # Errors
     /// The first check that fails.

@@ -98,7 +98,6 @@ pub(super) enum Relation {
     Ahead,
     /// The other history is a proper prefix of this one.
     Behind,
-    /// The histories diverge.
     Forked,
 }
 

@@ -94,7 +94,6 @@ impl SignedKeyList {
         Keyring::open(root, self).map(|keyring| keyring.list().clone())
     }
 
-    /// Verifies that `root` signed the list.
     pub(super) fn check_signature(&self, root: &PublicKey) -> Result<(), TrustError> {
         let Signed { list, signature } = &self.signed;
         if signature.key != root.id() {
@@ -106,9 +105,8 @@ impl SignedKeyList {
         }
     }
 
-    /// Decodes the contents without verifying them. A format 1 list has no history, so `root` becomes its
-    /// origin.
-    pub(super) fn content(&self, root: &PublicKey) -> Result<Draft, TrustError> {
+    /// Decodes the contents without verifying them. `root` becomes the origin of a format 1 list.
+    pub(super) fn decode_content(&self, root: &PublicKey) -> Result<Draft, TrustError> {
         match self.format {
             KEYRING_FORMAT => Draft::decode(&self.signed.list),
             _ => Ok(Draft::of(*root, take_all(&self.signed.list)?)),

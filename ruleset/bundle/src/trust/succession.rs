@@ -77,13 +77,13 @@ fn evaluate(current: &Keyring, received: &SignedKeyList) -> Result<Option<Keyrin
         return Ok(None);
     }
     let ours = current.lineage();
-    let content = received.content(&ours.origin)?;
+    let content = received.decode_content(&ours.origin)?;
     let theirs = content.lineage.clone();
     if theirs.origin != ours.origin {
         let theirs = super::digest_of(&theirs.origin);
         return Err(Refusal::OtherCluster { ours: current.cluster(), theirs });
     }
-    let keyring = Keyring::verified(content, received)?;
+    let keyring = Keyring::verify_list(content, received)?;
     let is_later = match ours.relation(&theirs) {
         Relation::Ahead => true,
         Relation::Behind => false,
@@ -99,7 +99,7 @@ fn evaluate(current: &Keyring, received: &SignedKeyList) -> Result<Option<Keyrin
 /// # Errors
 /// `MalformedList`.
 pub fn place(current: &Keyring, received: &SignedKeyList) -> Result<u64, TrustError> {
-    let content = received.content(&current.lineage().origin)?;
+    let content = received.decode_content(&current.lineage().origin)?;
     let changes = content.lineage.changes.len() as u64;
     let Digest([a, b, c, d, ..]) = Digest::of(&received.signed.list);
     let serial = content.list.serial.min((1 << 24) - 1);
